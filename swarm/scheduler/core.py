@@ -386,12 +386,13 @@ class Scheduler(LeaderParts):
         self._doubtful = {}
         self._timers.cancel(TIMER_DOUBT, b"")
         for job_id, tasks in doubtful.items():
-            if self.jobs[job_id].is_session and not self.watches.watchers(job_id):
-                self._doubtful[job_id] = tasks  # its client will say which results it wants no more
+            job = self.jobs[job_id]
+            if self._is_too_early(job):
+                self._doubtful[job_id] = tasks
                 self._timers.set(TIMER_DOUBT, b"", now + self._config.collect_s)
                 continue
             for task in tasks:
-                self.jobs[job_id].revive_if_lost(task)
+                job.revive_if_lost(task)
             self._adopt(job_id)
 
     # Time

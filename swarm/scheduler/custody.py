@@ -32,6 +32,7 @@ from swarm.scheduler.keeping import fetch_time_s
 from swarm.scheduler.records import JobRecords
 from swarm.scheduler.replication import Keeper, are_enough, choose_copies
 from swarm.scheduler.workers import Worker
+from swarm.wire.messages import KIND_DATA
 
 FACTS_FLUSH_S: Final = 0.1
 OWN_FLUSH_S: Final = 0.01
@@ -40,6 +41,8 @@ SEND_PAUSE_S: Final = 0.25
 SLOWEST_BYTES_S: Final = 20_000
 """What a new keeper takes in at the least, before it is asked no more for a while."""
 COPYINGS_MAX: Final = 16
+SOURCES_MAX: Final = 16
+"""So many nodes are named to a new keeper that has to fetch what a part refers to."""
 SPARE_PAUSE_S: Final = 60.0
 """How long a node that was asked to give up a spare copy has time for that."""
 REFUSED_FIRST_S: Final = 30.0
@@ -146,6 +149,14 @@ class Custody:
         for key in [key for key in self._refused if key[1] == node]:
             del self._refused[key]
             self.note_job(key[0], now)
+
+    def forgive(self, job: JobId) -> None:
+        """Take that one node more has what a job's client brought: who could not get it, may now.
+
+        Whoever did not keep a copy is asked again at the next look; while copies lack, there is always one.
+        """
+        for key in [key for key in self._refused if key[0] == job]:
+            del self._refused[key]
 
     def lose(self, node: NodeId, jobs: dict[JobId, Job], now: float) -> None:
         """Take that a member is gone, and with it its copies."""
@@ -328,7 +339,7 @@ class Custody:
         for node in chosen:
             held = job.records.get(node)
             parts = [number for number in sorted(record.parts) if held is None or number not in held.parts]
-            sources = [keeper for keeper in job.records if keeper != node]
+            sources = [source for source in _sources(job) if source != node]
             under_way = self._copyings.get((job.job, node))
             if held is None:
                 facts = list(record.facts.values())
@@ -450,3 +461,12 @@ def _has_all(holding: Holding | None, parts: dict[int, bytes]) -> bool:
         if number not in holding.parts:
             return False
     return True
+
+
+def _sources(job: Job) -> list[NodeId]:
+    """Return who may have what parts refer to: the keepers, then other holders of what the client brought."""
+    nodes = dict.fromkeys(job.records)
+    for task in job.tasks if job.has_brought else []:
+        if task.spec.kind == KIND_DATA:
+            nodes.update(dict.fromkeys(task.holders))
+    return list(nodes)[:SOURCES_MAX]

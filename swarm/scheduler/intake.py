@@ -99,6 +99,16 @@ def take_end(job: Job, records: JobRecords) -> bool:
     return True
 
 
+def is_coming_back(job: Job, records: JobRecords) -> bool:
+    """Return whether a job is done by its record, of which parts are still to come from its keepers.
+
+    With the last one :func:`take_end` ends it. What its first parts seem to lack is not to be made again.
+    """
+    record = records.record(job.job)
+    is_done = record is not None and record.ended == VERDICTS.index(VERDICT_DONE) + 1
+    return is_done and not job.verdict and job.parts_added < job.parts_total
+
+
 def _has_all_results(job: Job) -> bool:
     for task in job.tasks:
         if task.is_kept and not task.is_final():

@@ -186,10 +186,10 @@ class Job:
         if broken:
             self._end(task, FAILED, dependency_failure(broken))
             return
-        for producer in producers_of(task):
-            source = self.tasks[producer]
-            if source.state == DONE and source.is_released:
-                self.revive(source)
+        for source in [self.tasks[producer] for producer in producers_of(task)]:
+            if source.is_released:
+                source.is_released = False
+                self.revive_if_lost(source)
         if task.waiting_count == 0:
             self._make_ready(task)
 
@@ -413,7 +413,6 @@ class Job:
             lost.lose_outputs()
             lost.holders = {}
             lost.copies = {}
-            lost.is_released = False
             self.done -= 1
             self.changed = True
             for index in lost.dependents:
@@ -426,7 +425,8 @@ class Job:
             for producer in producers_of(lost):
                 source = self.tasks[producer]
                 source.consumers_left += 1
-                if source.state == DONE and (source.is_released or not is_available(source)):
+                source.is_released = False  # what nobody has been told to drop yet is still there
+                if source.state == DONE and not is_available(source):
                     stack.append(source)
                 elif source.state in (FAILED, CANCELLED):
                     broken = source.spec.name

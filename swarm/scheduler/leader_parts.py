@@ -12,6 +12,7 @@ from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.custody import Custody
 from swarm.scheduler.dispatch import Dispatcher
 from swarm.scheduler.endings import ask_for_ends, crowded_out, ttl_of
+from swarm.scheduler.intake import is_coming_back
 from swarm.scheduler.inventory import Found, adopt_found
 from swarm.scheduler.jobs import Job
 from swarm.scheduler.lost_clients import LostClients
@@ -23,7 +24,7 @@ from swarm.scheduler.reruns import is_caller_gone, may_run_again
 from swarm.scheduler.results import Results
 from swarm.scheduler.task_states import DONE, Task
 from swarm.scheduler.watches import Watches
-from swarm.wire.messages import INTENT_CANCEL, JOB_FORGET
+from swarm.wire.messages import INTENT_CANCEL, JOB_FORGET, KIND_DATA
 
 TIMER_COLLECT: Final = 1
 TIMER_REPORT: Final = 2
@@ -199,6 +200,12 @@ class LeaderParts:
         """Return whether results may have to be made again; which of a session's, only its client knows."""
         return job.job in self._doubtful and (not job.is_session or bool(self.watches.watchers(job.job)))
 
+    def _is_too_early(self, job: Job) -> bool:
+        """Return whether it may turn out yet that results which nobody has are not wanted."""
+        # The client of a session will say which ones it wants.
+        is_unwatched = job.is_session and not self.watches.watchers(job.job)
+        return is_unwatched or is_coming_back(job, self._records)
+
     # What nodes were found to run, to hold and to lack
 
     def _take_losses(self, sender: NodeId, rows: list[object], now: float) -> None:
@@ -245,6 +252,8 @@ class LeaderParts:
             return
         facts = self._records.facts_of(job_id)
         found, is_doubted = self.pending.take_found(job_id), job_id in self._doubtful
+        if job.has_brought and any([_is_brought(job, row) for row in found]):
+            self.custody.forgive(job_id)
         for row in adopt_found(job, found, facts, self.dispatcher, is_doubted):
             self.pending.note(row)
         self._touched[job_id] = True
@@ -282,3 +291,8 @@ class LeaderParts:
 def _needs_client(job: Job) -> bool:
     """Return whether a job is a session, or of another one parts are still to be brought."""
     return not job.verdict and job.parts_added > 0 and (job.is_session or not job.has_all_parts())
+
+
+def _is_brought(job: Job, row: Found) -> bool:
+    """Return whether a row is about a copy of what a client brought."""
+    return not row.attempt and row.task < len(job.tasks) and job.tasks[row.task].spec.kind == KIND_DATA

@@ -8,6 +8,7 @@ from swarm.core.ids import NodeId
 from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.custody import OWN_FLUSH_S, REFUSED_FIRST_S, SPARE_PAUSE_S
 from swarm.wire.codec import Body
+from swarm.wire.job_part import data_output_untrusted
 from swarm.wire.messages import (
     FACTS,
     INTENT_CANCEL,
@@ -15,13 +16,14 @@ from swarm.wire.messages import (
     INTENT_END,
     INVENTORY,
     JOB_INTENT,
+    OBJECT_COPIED,
     RECORD_GIVE,
     RECORD_OFFER,
     RECORD_SPARE,
     RECORD_STORE,
     REPORT_WANTED,
 )
-from tests.unit.scheduler_builder import JOB, ME, ONE, OTHER_JOB, THREE, TWO, bag
+from tests.unit.scheduler_builder import JOB, ME, ONE, OTHER_JOB, THREE, TWO, bag, data, part
 from tests.unit.scheduler_env import NODES, SchedulerEnv
 
 CONFIG = SchedulerConfig(replicas=3)
@@ -185,6 +187,20 @@ def test_who_does_not_confirm_is_replaced_and_asked_again_later() -> None:
     assert {first, second} == {TWO, THREE}
     env.wait(REFUSED_FIRST_S + 2 * DELAY_S)
     assert first in asked(env)
+
+
+def test_who_could_not_get_what_the_client_brought_is_asked_again_when_somebody_has_it() -> None:
+    env = SchedulerEnv(3, config=CONFIG)
+    spec = data("bytes", is_brought=True)
+    env.submit(part(spec))
+    offer(env, ONE, [0])
+    env.wait(3 * CONFIG.record_retry_s + DELAY_S + 1.0)
+    assert asked(env) == [TWO]
+    digest = data_output_untrusted(spec.payload).digest
+    env.receive(ME, OBJECT_COPIED, [[[JOB, 0, 0, digest]]])
+    env.wait(DELAY_S + 0.1)
+    (store,) = env.take(RECORD_STORE, TWO)
+    assert set(Body(store[5:]).take_list()) == {ME, ONE}
 
 
 @pytest.mark.parametrize("unconfirmed_s", [0.1, 3 * CONFIG.record_retry_s + 1.0])

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
-from swarm.wire.messages import INVENTORY, OBJECT_LOST, REPORT_WANTED
-from tests.unit.scheduler_builder import JOB, ME, ONE, bag, chain
+from swarm.scheduler.jobs import VERDICT_DONE, VERDICTS
+from swarm.wire.facts import Completion
+from swarm.wire.messages import FACTS, INVENTORY, OBJECT_LOST, RECORD_GIVE, RECORD_OFFER, REPORT_WANTED
+from tests.unit.scheduler_builder import JOB, ME, ONE, TWO, bag, chain, digest_for, output_of, part, task
 from tests.unit.scheduler_env import NODES, SchedulerEnv
 
 
@@ -76,3 +78,24 @@ def test_a_job_that_has_ended_does_not_run_again_for_a_copy_that_failed() -> Non
     env.report(other)
     assert env.job().verdict == "done"
     assert env.take_given() == []
+
+
+def test_a_job_that_has_ended_does_not_run_again_while_its_parts_come() -> None:
+    """Its keeper was slow, so that the leader had begun: of the first part nobody has the large outputs."""
+    env = SchedulerEnv(2)
+    parts = [part(task()), part(task(0, kept=True), first=1)]
+    made = [output_of(text, is_large=True) for text in ("0:0", "1:0")]
+    rows: list[object] = [
+        Completion(0, 1, TWO, digest_for(), 0.1, [made[0]], None).to_wire(),
+        Completion(1, 1, TWO, digest_for("0"), 0.1, [made[1]], None).to_wire(),
+    ]
+    ended = VERDICTS.index(VERDICT_DONE) + 1
+    env.receive(ONE, RECORD_OFFER, [[[JOB, [0, 1], 2, False, ended, [], 2]]])
+    env.receive(ONE, FACTS, [JOB, rows])
+    env.receive(ONE, RECORD_GIVE, [JOB, 0, 2, parts[0].to_wire()])
+    env.wait(5.0)
+    assert env.take_given() == []
+    env.receive(ONE, RECORD_GIVE, [JOB, 1, 2, parts[1].to_wire()])
+    env.wait(5.0)
+    assert env.take_given() == []
+    assert env.job().verdict == VERDICT_DONE

@@ -133,8 +133,8 @@ def test_a_late_part_of_a_session_may_use_what_is_done_or_released() -> None:
     give_up_outputs(build.job.tasks[0])
     build.job.add_part(1, part(task(0), task(1), first=2), build.estimates)
     build.check()
-    # What nobody holds any more is computed again; what is still there too, its release was decided.
-    assert build.states() == ["ready", "waiting", "waiting", "waiting"]
+    # What nobody holds any more is computed again; what nobody was told to drop yet is still there.
+    assert build.states() == ["ready", "done", "waiting", "ready"]
 
 
 def test_two_late_tasks_may_use_the_same_released_output() -> None:

@@ -129,6 +129,19 @@ def test_a_running_dependent_of_a_lost_output_may_still_succeed() -> None:
     assert build.states() == ["done", "done"]
 
 
+def test_what_is_wanted_again_before_it_was_dropped_is_not_made_again() -> None:
+    """The end of the pass would have told its holder to drop it."""
+    build = JobBuilder(part(task(), task(0), task(1, kept=True)))
+    build.finish(0, is_large=True)
+    build.finish(1, node=TWO, is_large=True)
+    assert build.job.released == [0]
+    build.job.drop_holder(TWO)
+    build.check()
+    assert build.states() == ["done", "ready", "waiting"]
+    assert give_up_outputs(build.task(0)) == []
+    assert list(build.task(0).holders) == [ONE]
+
+
 def test_data_of_the_client_is_not_computed_again() -> None:
     build = JobBuilder(part(data(is_brought=True), task(0)))
     build.task(0).holders[ONE] = True
