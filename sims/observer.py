@@ -7,17 +7,19 @@ change nothing, so that a run with and without them is the same run.
 
 from __future__ import annotations
 
+from typing import Final
+
 from mypy_extensions import mypyc_attr
 
 from sims.host import Host
 from swarm.core.effects import Effect, ExecutorTask
 from swarm.core.ids import NodeId, ObjectName
 
-PACKET = "packet"
-MESSAGE = "message"
-CLIENT = "client"
-LINK_LOST = "link lost"
-PACKET_REFUSED = "packet refused"
+PACKET: Final = "packet"
+MESSAGE: Final = "message"
+CLIENT: Final = "client"
+LINK_LOST: Final = "link lost"
+PACKET_REFUSED: Final = "packet refused"
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)

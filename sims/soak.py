@@ -2,8 +2,8 @@
 
 Runs over processes and shows progress on a terminal. With ``--state FILE`` it goes on where it stopped: the
 file says which seeds of which profile are done, for one version of the sources, and how long they took; an
-interrupt loses nothing that has ended. A seed that breaks an invariant is printed, and with ``--keep FOLDER``
-shrunk to a small case and stored there. ``--case FILE`` runs a stored case instead.
+interrupt loses nothing that has ended, and no violation. A seed that breaks an invariant is printed, and with
+``--keep FOLDER`` shrunk to a small case and stored there. ``--case FILE`` runs a stored case instead.
 """
 
 from __future__ import annotations
@@ -52,7 +52,8 @@ def main() -> int:
         return 2
     wanted = range(options.first, options.first + options.seeds)
     left = [seed for seed in wanted if not state.is_done(seed)]
-    failed: list[Verdict] = []
+    for seed, checker in state.failures(wanted).items():
+        print(f"seed {seed} of {options.profile}: {checker}, in an earlier run", file=sys.stderr)
     progress = Progress(len(wanted), len(wanted) - len(left))
     is_interrupted = False
     try:
@@ -61,7 +62,6 @@ def main() -> int:
             progress.show(verdict.checker != "")
             _tell(verdict, options)
             if verdict.checker:
-                failed.append(verdict)
                 if options.keep is not None:
                     _keep(verdict, options.keep)
                 if options.stop:
@@ -71,10 +71,10 @@ def main() -> int:
     finally:
         state.save()
     if not options.json:
-        print(("interrupted: " if is_interrupted else "") + state.summary(len(wanted), len(failed)))
+        print(("interrupted: " if is_interrupted else "") + state.summary(wanted))
     if is_interrupted:
         return INTERRUPTED
-    return 1 if failed else 0
+    return 1 if state.failures(wanted) else 0
 
 
 def _tell(verdict: Verdict, options: argparse.Namespace) -> None:

@@ -65,10 +65,14 @@ class SoakState:
             partial.write_text(json.dumps(self._all, indent=1) + "\n", encoding="utf-8")
             partial.replace(self._path)
 
-    def summary(self, wanted: int, failed: int) -> str:
+    def failures(self, seeds: range) -> dict[int, str]:
+        """Return those of some seeds that broke an invariant, in this run or before, and its number."""
+        return {int(seed): checker for seed, checker in self._mine["failed"].items() if int(seed) in seeds}
+
+    def summary(self, wanted: range) -> str:
         """Return one line for people."""
         return (
-            f"{wanted} seeds, {failed} of this run broke an invariant; with these sources "
+            f"{len(wanted)} seeds, {len(self.failures(wanted))} broke an invariant; with these sources "
             f"{len(self._done)} seeds and {self._mine['virtual_s'] / 3600:.1f} simulated hours "
             f"in {self._mine['wall_s']:.0f} s"
         )
@@ -93,7 +97,7 @@ def _read(path: Path) -> dict[str, Any]:
         states: dict[str, Any] = json.loads(path.read_text(encoding="utf-8"))
         for state in states.values():
             _seeds(state["ranges"])
-            state["failed"].items()
+            sorted(state["failed"].keys(), key=int)
             float(state["wall_s"] + state["virtual_s"])
     except OSError as error:
         raise ConfigError(f"{path}: cannot be read: {error.strerror or error}") from error

@@ -49,13 +49,13 @@ def mesh_status(me: NodeId, name: str, members: list[Member], election: Election
 
 def work_status(scheduler: Scheduler, records: JobRecords, core: ExecCore) -> dict[str, object]:
     """Return what this node knows of jobs and what it runs."""
-    running, _ = core.inventory()
+    running = len(core.attempts)
     jobs: dict[str, int] = {}
     for job in scheduler.jobs.values():
         state = shown_state(job)
         jobs[state] = jobs.get(state, 0) + 1
     known = jobs if scheduler.is_leading else {"known": len(records.jobs())}
-    return {"jobs": known, "running": len(running), "is_idle": not running}
+    return {"jobs": known, "running": running, "is_idle": not running}
 
 
 def has_told(

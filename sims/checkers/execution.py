@@ -24,7 +24,7 @@ from sims.host import Host
 from sims.observer import MESSAGE
 from swarm.core.effects import DropObject, Effect, ExecutorTask, KillExecutor, RunTasks, SendMessage
 
-_OF_ATTEMPTS: Final = (ASSIGN, CANCEL_ATTEMPTS, COMPLETIONS, REPORT_WANTED, RETRACTED)
+_OF_ATTEMPTS: Final = (ASSIGN, CANCEL_ATTEMPTS, REPORT_WANTED)
 
 QUIET_S: Final = 6.0
 """Nobody was in trouble for so long: then a task that runs on two nodes was given out twice."""
@@ -318,8 +318,6 @@ class HeldChecker(Checker):
     Read from frames: a valid order brings an attempt; its outcome, its return or its cancel takes it away.
     What was ordered before a question that came first is void: the leader learns from the answer that it is
     not there. Who stood in this life may have ordered and reported to itself, which is on no cable.
-
-    A report to an identity that two hosts have may reach the one that did not ask for it: see `is_astray`.
     """
 
     def __init__(self, truth: Truth, fences: FenceChecker) -> None:
@@ -327,8 +325,6 @@ class HeldChecker(Checker):
         self._fences: Final = fences
         self._held: dict[int, dict[tuple[bytes, int, int], bool]] = {}
         self._cancelled: dict[int, dict[tuple[bytes, int, int], float]] = {}
-        self._givers: dict[tuple[bytes, int, int], int] = {}
-        self._under_way: dict[tuple[bytes, int, int], bool] = {}
         self._asked: dict[int, tuple[Ballot, int]] = {}
 
     def on_boot(self, host: Host, now: float) -> None:
@@ -340,11 +336,6 @@ class HeldChecker(Checker):
         if kind != MESSAGE or kind_of(payload) not in _OF_ATTEMPTS:
             return
         frame = read(payload)
-        if frame.kind in (COMPLETIONS, RETRACTED):
-            for key in _answered(frame):
-                if self._givers.get(key) == host.index:
-                    self._under_way.pop(key, None)
-            return
         given = (frame.ballot, frame.beat)
         if frame.ballot < self._fences.fence_of(host) or given < self._asked.get(host.index, given):
             return
@@ -383,22 +374,13 @@ class HeldChecker(Checker):
             return
         kind = kind_of(effect.payload)
         held = self._held.get(host.index, {})
-        if kind == ASSIGN:
-            for row in read(effect.payload).body[0]:
-                self._givers[(row[0], row[1], row[2])] = host.index
-        elif kind == INVENTORY:
+        if kind == INVENTORY:
             # What it does not list it gave up, as what was ordered ahead of an input that is not there.
             listed = {(row[0], row[1], row[2]): True for row in read(effect.payload).body[1]}
             self._held[host.index] = {key: True for key in held if key in listed}
         elif kind in (COMPLETIONS, RETRACTED):
             for key in _answered(read(effect.payload)):
                 held.pop(key, None)
-                if effect.peer in self.truth.cloned:
-                    self._under_way[key] = True
-
-    def is_astray(self, job: bytes) -> bool:
-        """Return whether a report about a job went to an identity with a clone, and not to who ordered."""
-        return any([key[0] == job for key in self._under_way])
 
     def held_by(self, host: Host) -> list[tuple[bytes, int, int]]:
         """Return the attempts that a node holds, none where that cannot be seen."""

@@ -59,14 +59,15 @@ class ProbeChecker(Checker):
         if kind == CLIENT:
             return
         self._heard_at[(host.index, source)] = now
-        questions = self._open.get(host.index, {})
+        answered = -1
         if kind == PACKET and kind_of(payload) == ACK:
-            sequence = read(payload).body[0]
-            self._answered[host.index] = sequence, now
-            questions.pop(sequence, None)
-        for question in list(questions.values()):
-            if question.place == source:
-                del questions[question.sequence]
+            answered = read(payload).body[0]
+            self._answered[host.index] = answered, now
+        questions = self._open.get(host.index)
+        if questions:
+            for question in list(questions.values()):
+                if question.place == source or question.sequence == answered:
+                    del questions[question.sequence]
 
     def on_performed(self, host: Host, effect: Effect, now: float) -> None:
         if isinstance(effect, SendPacket):
@@ -128,5 +129,5 @@ class ProbeChecker(Checker):
                         "nothing, and does not accuse it",
                     )
         for begun in self._begun.values():
-            for sequence in [number for number, (_, begun_s) in begun.items() if now - begun_s > KEPT_S]:
-                del begun[sequence]
+            while begun and now - begun[next(iter(begun))][1] > KEPT_S:  # the oldest stands first
+                del begun[next(iter(begun))]

@@ -32,72 +32,72 @@ class Unwrapping(Observer):
     def _sort(self, checkers: list[Checker]) -> None:
         """Note who overrides what."""
         self._known_count = len(checkers)
-        self._boot = [one.on_boot for one in checkers if _overrides(one, "on_boot")]
-        self._down = [one.on_down for one in checkers if _overrides(one, "on_down")]
-        self._input = [one.on_input for one in checkers if _overrides(one, "on_input")]
-        self._effects = [one.on_effects for one in checkers if _overrides(one, "on_effects")]
-        self._performed = [one.on_performed for one in checkers if _overrides(one, "on_performed")]
-        self._synced = [one.on_synced for one in checkers if _overrides(one, "on_synced")]
-        self._copied = [one.on_copied for one in checkers if _overrides(one, "on_copied")]
-        self._task = [one.on_task for one in checkers if _overrides(one, "on_task")]
+        self._boot = [one for one in checkers if _overrides(one, "on_boot")]
+        self._down = [one for one in checkers if _overrides(one, "on_down")]
+        self._input = [one for one in checkers if _overrides(one, "on_input")]
+        self._effects = [one for one in checkers if _overrides(one, "on_effects")]
+        self._performed = [one for one in checkers if _overrides(one, "on_performed")]
+        self._synced = [one for one in checkers if _overrides(one, "on_synced")]
+        self._copied = [one for one in checkers if _overrides(one, "on_copied")]
+        self._task = [one for one in checkers if _overrides(one, "on_task")]
 
     def on_boot(self, host: Host, now: float) -> None:
         """See Observer."""
         if len(self._checkers) != self._known_count:
             self._sort(self._checkers)
         self._hosts[host.node_id] = host
-        for tell in self._boot:
-            tell(host, now)
+        for checker in self._boot:
+            checker.on_boot(host, now)
 
     def on_down(self, host: Host, how: str, now: float) -> None:
         """See Observer."""
-        for tell in self._down:
-            tell(host, how, now)
+        for checker in self._down:
+            checker.on_down(host, how, now)
 
     def on_input(self, host: Host, kind: str, source: int, payload: bytes, now: float) -> None:
         """See Observer."""
-        for tell in self._input:
-            tell(host, kind, source, payload, now)
+        for checker in self._input:
+            checker.on_input(host, kind, source, payload, now)
         if kind_of(payload) == _CARRIERS.get(kind):
             inner = read(payload).body[0]
             sender = read(inner).sender
             # Who gave it to the relay may have another identity by now.
             origin = self._hosts.get(sender)
             if origin is not None and sender != host.node_id:
-                for tell in self._input:
-                    tell(host, kind, origin.index, inner, now)
+                for checker in self._input:
+                    checker.on_input(host, kind, origin.index, inner, now)
 
     def on_effects(self, host: Host, effects: list[Effect], now: float) -> None:
         """See Observer."""
         if any([_is_relaying(effect) for effect in effects]):
             effects = [part for effect in effects for part in _parts(effect)]
-        for tell in self._effects:
-            tell(host, effects, now)
+        for checker in self._effects:
+            checker.on_effects(host, effects, now)
 
     def on_performed(self, host: Host, effect: Effect, now: float) -> None:
         """See Observer."""
-        for tell in self._performed:
-            tell(host, effect, now)
+        for checker in self._performed:
+            checker.on_performed(host, effect, now)
         if _is_relaying(effect):
-            for tell in self._performed:
-                tell(host, _parts(effect)[1], now)
+            for checker in self._performed:
+                checker.on_performed(host, _parts(effect)[1], now)
 
     def on_synced(self, host: Host, now: float) -> None:
         """See Observer."""
-        for tell in self._synced:
-            tell(host, now)
+        for checker in self._synced:
+            checker.on_synced(host, now)
 
     def on_copied(
         self, host: Host, name: ObjectName, failed: list[NodeId], is_here: bool, now: float
     ) -> None:
         """See Observer."""
-        for tell in self._copied:
-            tell(host, name, failed, is_here, now)
+        for checker in self._copied:
+            checker.on_copied(host, name, failed, is_here, now)
 
     def on_task(self, host: Host, task: ExecutorTask, begin_s: float, end_s: float, how: str) -> None:
         """See Observer."""
-        for tell in self._task:
-            tell(host, task, begin_s, end_s, how)
+        for checker in self._task:
+            checker.on_task(host, task, begin_s, end_s, how)
 
 
 def _overrides(checker: Checker, method: str) -> bool:

@@ -1,10 +1,12 @@
-"""L8, demanded at the end of a trial: a quiet minute after the last fault jobs have all their copies."""
+"""L8 and L3 at the end of a trial: a quiet minute after the last fault jobs have all copies, equal ones."""
 
 from __future__ import annotations
 
+from itertools import pairwise
 from typing import TYPE_CHECKING, Final
 
 from sims.checkers.base import Violation
+from sims.checkers.frames import read_intents
 from sims.checkers.records import COPIES, JOB_SIZE
 from sims.host import Host
 from swarm.wire.messages import INLINE_SIZE_MAX
@@ -24,13 +26,14 @@ def judge_copies(trial: Trial, core: list[Host], since_s: float) -> None:
     rows under a running node has fewer copies than that node believes, and than others do whom it told.
 
     Raises:
-        Violation: a job has too few copies, or too many on one machine.
+        Violation: a job has too few copies, too many on one machine, or ones that differ.
     """
     engine = trial.cluster.engine
     while engine.now < since_s + QUIET_MINUTE_S:
         trial.step(engine.now + STEP_S)
     _judge_results(trial, core)
     sound = [host for host in core if host.node_id not in trial.truth.forgot]
+    _judge_records(trial, sound)
     for key in trial.records.acknowledged:
         job = key[:JOB_SIZE]
         if any([host.disk.row("tombs", job) is not None for host in core]):
@@ -49,6 +52,38 @@ def judge_copies(trial: Trial, core: list[Host], since_s: float) -> None:
                 f"{engine.now:.3f} s: job {job.hex()[:6]} is on {names} only, "
                 f"{engine.now - since_s:.0f} s after the last fault, with {len(sound)} nodes there",
             )
+
+
+def _judge_records(trial: Trial, sound: list[Host]) -> None:
+    """L3: all keepers of a job that has ended have the same end and the same completions on their disks."""
+    limit_s = trial.cluster.engine.now + QUIET_MINUTE_S
+    for _, client in trial.clients:
+        while client.is_final() and (difference := records_differ(client.job, sound)):
+            now = trial.cluster.engine.now
+            if now > limit_s:
+                raise Violation("L3", f"{now:.3f} s: job {client.job.hex()[:6]}: {difference}")
+            trial.step(now + STEP_S)
+
+
+def records_differ(job: bytes, hosts: list[Host]) -> str:
+    """Return how the records of a job differ on the disks of the hosts that keep it, "" when they do not."""
+    keepers = [host for host in hosts if host.disk.row("parts", job + bytes(4)) is not None]
+    for one, other in pairwise(keepers):
+        names = f"{one.spec.name} and {other.spec.name}"
+        if _end_of(one, job) != _end_of(other, job):
+            return f"{names} keep different ends, {_end_of(one, job)} and {_end_of(other, job)}"
+        if odd := _completions_of(one, job) ^ _completions_of(other, job):
+            return f"{len(odd)} completions are kept by only one of {names}"
+    return ""
+
+
+def _end_of(host: Host, job: bytes) -> int:
+    row = host.disk.row("intents", job)
+    return 0 if row is None else int(read_intents(row)[2])
+
+
+def _completions_of(host: Host, job: bytes) -> set[bytes]:
+    return {key for key in host.disk.tables.get("facts", {}) if key.startswith(job)}
 
 
 def _judge_results(trial: Trial, core: list[Host]) -> None:

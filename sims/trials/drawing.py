@@ -100,7 +100,7 @@ def _equipped(case: Case, rng: Rng) -> Case:
 
 
 def _soak(seed: int, rng: Rng) -> Case:
-    return _behind_nat(_mixed(seed, "soak", rng, 5 + rng.below(4), 60.0), rng)
+    return _behind_nat(_mixed(seed, "soak", rng, 5 + rng.below(4), BEGIN_S + 60.0), rng)
 
 
 def _small(seed: int, rng: Rng) -> Case:

@@ -18,7 +18,6 @@ from sims.trials.case import JobPlan
 from sims.trials.copies import judge_copies
 from sims.trials.jobs import answers, task_count
 from swarm.core.quorums import STRICT
-from swarm.wire.messages import INLINE_SIZE_MAX
 
 if TYPE_CHECKING:
     from sims.trials.run import Trial
@@ -48,15 +47,11 @@ EXCUSES: Final = {
     "time that it takes to make others, or all at once",
     "verdict-alone": "a success that one side of a cut was shown is not known on the other, where a cancel "
     "may win until they meet (see StatusChecker); the crash of processes excuses nothing",
-    "recomputed-random": "large outputs of a task whose runs differ are computed anew when their only holder "
-    "dies, and what used the old ones stays; S8 is demanded where outputs travel inside messages",
     "late-copies": "a copy that is reported while its task is made anew elsewhere stays until its job "
     "expires, so stores are judged where at most one process crashed",
     "group-loss": "a lone survivor of many takes long to believe that all others are gone",
     "voters-lost": "a strict mesh does not go on once a majority of its voters has lost what it promised; "
     "then only safety is judged",
-    "report-to-clone": "a report to a leader whose identity is on two hosts may reach the other one, which "
-    "takes it, so that nobody knows that the attempt has ended; jobs to which that happened need not end",
 }
 
 
@@ -179,9 +174,6 @@ def _wait_for_jobs(trial: Trial, core: list[Host]) -> None:
         if not waiting:
             return
         if _wait(trial, limit_s):
-            waiting = [(plan, client) for plan, client in waiting if not trial.held.is_astray(client.job)]
-            if not waiting:
-                return
             plan, client = waiting[0]
             _fail(
                 trial,
@@ -254,8 +246,7 @@ def _judge_answers(trial: Trial) -> None:
         if client.state not in allowed:
             _fail(trial, "P4", f"job {client.job.hex()[:6]} ended as {client.state}: {client.reason}")
         if client.state == "done" and plan.is_random:
-            if plan.size_bytes <= INLINE_SIZE_MAX:
-                _judge_consistency(trial, client)
+            _judge_consistency(trial, client)
         elif client.state == "done":
             wanted = answers(plan, client.job)
             for task, completion in client.results.items():

@@ -22,6 +22,7 @@ from sims.checkers.membership import MembershipChecker, RefutationChecker
 from sims.checkers.probes import ProbeChecker
 from sims.checkers.records import RecordChecker, StatusChecker
 from sims.checkers.relayed import Unwrapping
+from sims.checkers.repeats import RepeatChecker
 from sims.checkers.strict import ConfigurationChecker, HoldChecker, LeaseChecker, MinorityChecker
 from sims.checkers.traffic import TrafficChecker
 from sims.client import SimulatedClient
@@ -86,6 +87,7 @@ class Trial:
         self.records: Final = RecordChecker(self.truth)
         self.statuses: Final = StatusChecker(self.truth, self.records)
         self.runs: Final = RunChecker(self.truth, self.records)
+        self._repeats: Final = RepeatChecker(self.truth)
         self.objects: Final = ObjectChecker(self.truth, self.records)
         self.cores: Final = CoreChecker(self.truth)
         self.units: Final = UnitChecker(self.truth)
@@ -105,6 +107,7 @@ class Trial:
             EndChecker(self.truth),
             AttemptChecker(self.truth),
             self.runs,
+            self._repeats,
             self.cores,
             self.units,
             VersionChecker(self.truth),
@@ -189,6 +192,7 @@ class Trial:
         assert client.job == blake2b(name.encode(), digest_size=10).digest(), (
             "a job's id is a digest of its name"
         )
+        self._repeats.on_submitted(client.job)
         for task in range(task_count(plan)):
             self.cores.wants[(client.job, task)] = (plan.cpus, plan.memory_bytes)
             self.units.wants[(client.job, task)] = plan.resources

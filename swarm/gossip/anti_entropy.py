@@ -2,8 +2,8 @@
 
 Every probe carries a digest of the sender's table. Two differing digests in a row, of whomever, mean that
 a rumour missed somebody (rumours under way make one differ for a moment): the two exchange their whole
-tables, one exchange at a time, and those that bring nothing new get rarer and rarer. A peer just met is
-synchronised with at once when its digest differs.
+tables, one exchange at a time, and those that bring nothing new get rarer and rarer, the more so the larger
+the table is. A peer just met is synchronised with at once when its digest differs.
 
 When the digests of some peers in a row are ours and stay it, everybody's are: what is still queued about
 the living need not be told any more. After a start of a large mesh, where each node has just heard of all
@@ -27,6 +27,17 @@ from swarm.wire.messages import PUSH_PULL
 _MISMATCHES_WANTED: Final = 2
 _MATCHES_WANTED: Final = 3
 """Peers in a row whose digest is ours before we believe that everybody's is."""
+_UNSCALED_BITS: Final = 5
+
+
+def push_pull_scale(member_count: int) -> int:
+    """Return by how much exchanges in vain become rarer with a table of so many members, >= 1.
+
+    1 up to 32 members, and one more for each doubling.
+
+    Source: memberlist `pushPullScale`.
+    """
+    return 1 + max(0, (member_count - 1).bit_length() - _UNSCALED_BITS)
 
 
 class AntiEntropy:
@@ -65,7 +76,8 @@ class AntiEntropy:
         if self.exchange_with(peer, now):
             self._mismatch_count = 0
             self._allowed_at = now + self._interval_s
-            self._interval_s = min(2 * self._interval_s, config.push_pull_interval_max_s)
+            longest_s = config.push_pull_interval_max_s * push_pull_scale(len(self._membership.table))
+            self._interval_s = min(2 * self._interval_s, longest_s)
 
     def exchange_with(self, peer: NodeId, now: float) -> bool:
         """Send our table to a peer, which answers with its own; return whether the rate allowed it."""

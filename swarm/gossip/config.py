@@ -98,7 +98,8 @@ class GossipConfig:
             moved or slept; an hour outlasts every rumour under way by which they live.
         push_pull_interval_s, push_pull_interval_max_s: seconds between two exchanges started because the
             table digests differ; doubles while they bring nothing new. Rumours under way, which settle within
-            a second, make them differ, too; 30 s is memberlist's interval.
+            a second, make them differ, too; 30 s is memberlist's interval, and grows like that one above 32
+            members (`anti_entropy.push_pull_scale`).
         push_pull_burst: exchanges that may be started at once: whoever joins may ask one that is as new, or
             that does not answer.
         push_pull_replies_per_second: exchanges answered per second. The table of 500 members has some 200 kB,

@@ -22,7 +22,6 @@ from typing import Final
 from swarm.core.effects import Message, Notify
 from swarm.core.errors import DecodeError
 from swarm.core.ids import JOB_ID_SIZE, Ballot, JobId, NodeId, short
-from swarm.scheduler.earlier_winners import winners_first
 from swarm.scheduler.endings import ask_for_ends, finish_job, tell_end
 from swarm.scheduler.intake import take_end, take_intent, take_part
 from swarm.scheduler.inventory import attempts_untrusted, copies_untrusted
@@ -265,7 +264,8 @@ class Scheduler(LeaderParts):
             self._take_question(sender, body, now)
 
     def _take_completions(self, sender: NodeId, body: Body, now: float) -> None:
-        for job_id, completion in completions_untrusted(body):
+        completions = completions_untrusted(body)
+        for job_id, completion in completions:
             if self._records.add_completion(job_id, completion):
                 is_live = completion.node == sender
                 self._take_completion(job_id, completion, is_live, now)
@@ -274,8 +274,8 @@ class Scheduler(LeaderParts):
                     self.pending.note_outputs(job_id, completion)
             else:
                 self.counts["duplicates"] += 1
-        if sender == self._me:
-            self.custody.spread_own(now)
+        if sender == self._me and not self.is_collecting:
+            self.custody.spread_own(completions, self.jobs, self.dispatcher.workers, now)
 
     def _take_question(self, sender: NodeId, body: Body, now: float) -> None:
         request, op = body.take_int(), body.take_text()
@@ -365,7 +365,7 @@ class Scheduler(LeaderParts):
         job = self.jobs.get(job_id)
         if job is None:
             return
-        for completion in winners_first(job.tasks, self.pending.take_held(job_id)):
+        for completion in self._take_held(job):
             self._take_completion(job_id, completion, False, now)
         self._adopt(job_id)
 

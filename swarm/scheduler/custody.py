@@ -32,6 +32,7 @@ from swarm.scheduler.keeping import fetch_time_s
 from swarm.scheduler.records import JobRecords
 from swarm.scheduler.replication import Keeper, are_enough, choose_copies
 from swarm.scheduler.workers import Worker
+from swarm.wire.facts import Completion
 from swarm.wire.messages import KIND_DATA
 
 FACTS_FLUSH_S: Final = 0.1
@@ -135,9 +136,21 @@ class Custody:
         if not self._timers.is_set(_TIMER_FACTS, b""):
             self._timers.set(_TIMER_FACTS, b"", now + FACTS_FLUSH_S)
 
-    def spread_own(self, now: float) -> None:
-        """Let the keepers have what this very node has computed: it would be lost with its leader."""
-        self._timers.set(_TIMER_FACTS, b"", max(now, self._spread_at + OWN_FLUSH_S))
+    def spread_own(
+        self,
+        own: list[tuple[JobId, Completion]],
+        jobs: dict[JobId, Job],
+        workers: dict[NodeId, Worker],
+        now: float,
+    ) -> None:
+        """Let the keepers have what this very node has computed: it would be lost with its leader.
+
+        It leaves before any client is told, unless it took less time than the pause for tiny tasks.
+        """
+        if any([completion.duration_s > OWN_FLUSH_S for _, completion in own]):
+            self.spread(jobs, workers, now)
+        else:
+            self._timers.set(_TIMER_FACTS, b"", max(now, self._spread_at + OWN_FLUSH_S))
 
     def distrust(self, node: NodeId, now: float) -> None:
         """Take that what a node was sent may be lost: it is asked what it has, and to keep it once more."""

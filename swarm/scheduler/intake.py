@@ -93,9 +93,7 @@ def take_end(job: Job, records: JobRecords) -> bool:
     job.ended_at = max(record.ended_at, job.started_at)
     job.changed = True
     for task in job.tasks:
-        for attempt, node in list(task.running.items()):
-            job.stopped.append((task.index, attempt, node))
-            job.give_back(task, attempt)
+        job.take_back(task)
     return True
 
 

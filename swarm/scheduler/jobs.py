@@ -7,7 +7,7 @@ J1 A task's `waiting_count` is the number of its producers that are not DONE.
 J2 READY means `waiting_count` is 0; a READY task is in its heap.
 J3 `consumers_left` is the number of a task's dependents that are not final.
 J4 A DONE task has outputs, unless released; a success counts only while its inputs' digests equal the
-   winners' (promise P3).
+   winners' (promise P3; `outdated` sees to that when a winner is replaced).
 J5 The counters of the job equal a recount.
 """
 
@@ -187,7 +187,7 @@ class Job:
             self._end(task, FAILED, dependency_failure(broken))
             return
         for source in [self.tasks[producer] for producer in producers_of(task)]:
-            if source.is_released:
+            if source.is_released or source.is_unsure:
                 source.is_released = False
                 self.revive_if_lost(source)
         if task.waiting_count == 0:
@@ -239,13 +239,17 @@ class Job:
 
     def _accept_duplicate(self, task: Task, completion: Completion, is_holder: bool) -> bool:
         self.duplicates += 1
-        if task.outputs is None or completion.outputs is None:
+        if (
+            task.outputs is None
+            or completion.outputs is None
+            or completion.inputs_digest != task.inputs_digest
+        ):
             return False
         mine = [output.digest for output in task.outputs]
         if mine != [output.digest for output in completion.outputs]:
             self.unsure += task.note_other(completion.node, completion.attempt, completion.outputs)
             return False
-        if is_holder:
+        if is_holder and not task.is_released:
             task.holders[completion.node] = True
         return True
 
@@ -253,18 +257,10 @@ class Job:
         self._stop_all(task)
         if task.state == READY:
             self.ready_count -= 1
-        task.state = DONE
-        task.ahead = False
-        task.outputs = outputs
-        task.is_released = False
-        task.inputs_digest = completion.inputs_digest
-        task.ran_on, task.duration_s = completion.node, completion.duration_s
-        task.holders = {completion.node: True} if is_holder else {}
-        task.copies = {}
+        self.unsure += task.win(completion, outputs, is_holder)
         self.done += 1
         self.changed = True
         self.won.append(task.index)
-        self.unsure += task.note_anew(outputs)
         if task.is_kept:
             self.updates.append(completion)
         for index in task.dependents:
@@ -364,6 +360,11 @@ class Job:
         self.stop(task, attempt, task.running.get(attempt, b""))
         self._leave_running(task)
 
+    def take_back(self, task: Task) -> None:
+        """Have all attempts of a task cancelled; it may be given out again."""
+        self._stop_all(task)
+        self._leave_running(task)
+
     def _stop_all(self, task: Task) -> None:
         for attempt, node in list(task.running.items()):
             self.stop(task, attempt, node)
@@ -460,10 +461,9 @@ class Job:
         self.release_if_idle(source)
 
     def release_if_idle(self, task: Task) -> None:
-        """Release outputs that nobody needs; what a client brought stays, for it may refer to it again."""
-        if task.state == DONE and not (
-            task.is_released or self._is_needed(task) or task.spec.kind == KIND_DATA
-        ):
+        """Release outputs that nobody needs, unless they could not be had again: data, and what differs."""
+        is_unique = task.spec.kind == KIND_DATA or task.is_unsure
+        if task.state == DONE and not (task.is_released or is_unique or self._is_needed(task)):
             task.is_released = True
             self.released.append(task.index)
 

@@ -11,6 +11,7 @@ from swarm.core.timers import Timers
 from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.custody import Custody
 from swarm.scheduler.dispatch import Dispatcher
+from swarm.scheduler.earlier_winners import winners_first
 from swarm.scheduler.endings import ask_for_ends, crowded_out, ttl_of
 from swarm.scheduler.intake import is_coming_back
 from swarm.scheduler.inventory import Found, adopt_found
@@ -24,6 +25,7 @@ from swarm.scheduler.reruns import is_caller_gone, may_run_again
 from swarm.scheduler.results import Results
 from swarm.scheduler.task_states import DONE, Task
 from swarm.scheduler.watches import Watches
+from swarm.wire.facts import Completion
 from swarm.wire.messages import INTENT_CANCEL, JOB_FORGET, KIND_DATA
 
 TIMER_COLLECT: Final = 1
@@ -245,6 +247,13 @@ class LeaderParts:
         """Ask everybody about jobs that nobody offers: they may have ended before this node joined."""
         unknown = [job for job in dict.fromkeys(jobs) if job not in self.jobs and self.pending.has(job)]
         self._effects.extend(ask_for_ends(unknown, list(self.dispatcher.workers), self._me))
+
+    def _take_held(self, job: Job) -> list[Completion]:
+        """Remove and return the completions that waited for a job, those first that are to win."""
+        record = self._records.record(job.job)
+        has_ended = record is not None and record.ended > 0
+        held = self.pending.take_held(job.job)
+        return winners_first(job.tasks, held, self.pending.found(job.job), has_ended)
 
     def _adopt(self, job_id: JobId) -> None:
         job = self.jobs.get(job_id)

@@ -8,6 +8,7 @@ from swarm.core.rounding import to_ms
 from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.dispatch import Dispatcher
 from swarm.scheduler.jobs import Job
+from swarm.scheduler.outdated import outdate_descendants
 from swarm.scheduler.task_graph import is_available
 from swarm.scheduler.task_states import DONE, Task
 from swarm.wire.facts import Completion, Failure
@@ -48,6 +49,8 @@ def take_success(
     doubtful: list[Task] = []
     for index in won:
         winner = job.tasks[index]
+        if winner.is_replaced:
+            outdate_descendants(job, winner)
         dispatcher.recall_stray(job, winner, maker if winner is task else b"")
         if not is_available(winner):
             doubtful.append(winner)

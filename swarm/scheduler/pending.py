@@ -93,6 +93,10 @@ class Pending:
         successes.extend([completion for completion in held if completion.failure is not None])
         return successes
 
+    def found(self, job: JobId) -> list[Found]:
+        """Return the rows that wait for a job; the caller does not change the list."""
+        return self._found.get(job, [])
+
     def take_found(self, job: JobId) -> list[Found]:
         """Remove and return the rows that wait for a job."""
         found = self._found.pop(job, [])

@@ -163,6 +163,8 @@ class RecordStore:
         record = self._open(job)
         if durable and not record.is_kept:
             record.is_kept = True
+            if record.has_intents():  # they left the disk if a copy was given up here before
+                self._effects.append(Persist(TABLE_INTENTS, job, pack(record.intents()), False))
             for completion in list(record.facts.values()):
                 self._persist_fact(job, completion)
         # Before the part: the sync of the part's row is that of all rows before it.

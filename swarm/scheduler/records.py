@@ -341,7 +341,7 @@ class JobRecords(RecordStore):
         elif kind == JOB_FORGET:
             self._on_forget(body.take_list(), now)
         elif kind == JOB_ENDED:
-            self._on_ended(body.take_list())
+            self._on_ended(sender, body.take_list())
         elif kind in SPARING:
             self._on_spare(sender, kind, body.take_id(JOB_ID_SIZE), body, now)
 
@@ -373,11 +373,12 @@ class JobRecords(RecordStore):
             job = entry.take_id(JOB_ID_SIZE)
             self.forget(job, entry.take_text(), now)
 
-    def _on_ended(self, rows: list[object]) -> None:
+    def _on_ended(self, sender: NodeId, rows: list[object]) -> None:
+        """Forget jobs that others keep, if the present leader says so: it counts on what it was told."""
         for row in rows:
             job = Body([row]).take_id(JOB_ID_SIZE)
             record = self._records.get(job)
-            if record is not None and not record.is_kept and self._leader != self._me:
+            if record is not None and not record.is_kept and sender == self._leader != self._me:
                 del self._records[job]
                 if record.has_intents():
                     self._effects.append(Erase(TABLE_INTENTS, job))

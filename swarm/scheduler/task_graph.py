@@ -23,6 +23,18 @@ def producers_of(task: Task) -> list[int]:
     return list(seen)
 
 
+def descendants_of(tasks: list[Task], task: Task) -> list[Task]:
+    """Return all tasks that need a task's outputs, directly or through others, by index."""
+    seen: dict[int, bool] = {}
+    stack = [task]
+    while stack:
+        for index in stack.pop().dependents:
+            if index not in seen:
+                seen[index] = True
+                stack.append(tasks[index])
+    return [tasks[index] for index in sorted(seen)]
+
+
 def expected_inputs_digest(tasks: list[Task], task: Task) -> bytes | None:
     """Return the digest that a success of `task` must carry (P3), None while an input has no winner."""
     digests: list[bytes] = []
@@ -55,10 +67,16 @@ def give_up_outputs(task: Task) -> list[NodeId]:
     if task.avoided is not None:
         # They were believed to have lost the outputs, and may have them.
         holders.extend([node for node in task.avoided if node not in holders])
+    forget_bytes(task)
+    return holders
+
+
+def forget_bytes(task: Task) -> None:
+    """Keep only the digests of a DONE task's outputs: who needs them has them made again."""
+    assert task.outputs is not None, "J4: a task that is done has outputs"
     task.holders = {}
     task.copies = {}
     task.outputs = [Output(output.digest, output.size, output.encoding, None) for output in task.outputs]
-    return holders
 
 
 def missing_output(tasks: list[Task], part: JobPart) -> str:

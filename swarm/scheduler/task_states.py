@@ -16,7 +16,7 @@ from __future__ import annotations
 from typing import Final, final
 
 from swarm.core.ids import NODE_ID_SIZE, NodeId
-from swarm.wire.facts import Failure, Output
+from swarm.wire.facts import Completion, Failure, Output
 from swarm.wire.job_part import TaskSpec
 
 WAITING: Final = 0
@@ -69,6 +69,7 @@ class Task:
         is_unsure: whether accepted outputs of two attempts differed: it does not compute the same every time.
         others: (node, attempt, digests) of successes whose outputs differed from the winner's, None for none.
         lost: of the outputs that nobody has any more, so that it runs again: (node, attempt, digests).
+        is_replaced: whether the winner's outputs differ from those lost ones, with the same inputs.
     """
 
     def __init__(self, index: int, spec: TaskSpec) -> None:
@@ -100,6 +101,7 @@ class Task:
         self.is_unsure = False
         self.others: list[tuple[NodeId, int, list[bytes]]] | None = None
         self.lost: tuple[NodeId, int, list[bytes]] | None = None
+        self.is_replaced = False
         self.retractions = 0
         self.avoided: dict[NodeId, bool] | None = None
         self.failed_on: dict[NodeId, bool] | None = None
@@ -149,12 +151,19 @@ class Task:
         """
         return self._keep_other((node, attempt, [output.digest for output in outputs]))
 
-    def note_anew(self, outputs: list[Output]) -> int:
-        """Take the outputs that replace lost ones; return 1 when they are the first that differ, else 0."""
-        lost = self.lost
-        if lost is None or lost[2] == [output.digest for output in outputs]:
-            return 0
-        return self._keep_other(lost)
+    def win(self, completion: Completion, outputs: list[Output], is_holder: bool) -> int:
+        """Become DONE by a success; return 1 when it shows for the first time that runs differ, else 0."""
+        lost = self.lost if completion.inputs_digest == self.inputs_digest else None
+        self.state = DONE
+        self.ahead = False
+        self.outputs = outputs
+        self.is_released = False
+        self.inputs_digest = completion.inputs_digest
+        self.ran_on, self.duration_s = completion.node, completion.duration_s
+        self.holders = {completion.node: True} if is_holder else {}
+        self.copies = {}
+        self.is_replaced = lost is not None and lost[2] != [output.digest for output in outputs]
+        return self._keep_other(lost) if lost is not None and self.is_replaced else 0
 
     def _keep_other(self, other: tuple[NodeId, int, list[bytes]]) -> int:
         if self.others is None:

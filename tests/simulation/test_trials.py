@@ -19,7 +19,7 @@ from sims import soak
 from sims.host import Host
 from sims.observer import Observer
 from sims.trials.case import Event, from_json, to_json
-from sims.trials.drawing import PROFILES, draw
+from sims.trials.drawing import BEGIN_S, PROFILES, draw
 from sims.trials.faults import FAULTS
 from sims.trials.jobs import SHAPES, answers, parts_of
 from sims.trials.run import Trial, Verdict, run_case
@@ -203,6 +203,27 @@ def test_a_soak_goes_on_where_it_stopped(tmp_path: Path) -> None:
     assert [entry["ranges"] for entry in kept.values()] == [[[0, 4]]]
 
 
+def test_a_soak_that_goes_on_remembers_what_broke(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    def broken(_options: object, seeds: list[int]) -> Iterator[Verdict]:
+        for seed in seeds:
+            yield Verdict(
+                seed=seed, profile="soak", checker="S1", text="", digest="", inputs=0, virtual_s=1.0
+            )
+
+    monkeypatch.setattr(soak, "_verdicts", broken)
+    monkeypatch.setattr(sys, "argv", ["soak", "--seeds", "1", "--state", str(tmp_path / "state.json")])
+    assert [soak.main(), soak.main()] == [1, 1]
+    assert capsys.readouterr().err == "seed 0 of soak: S1, in an earlier run\n"
+
+
+def test_every_trial_of_the_soak_has_five_nodes_and_a_minute_for_faults() -> None:
+    for case in [draw(seed, "soak") for seed in range(20)]:
+        assert len(case.hosts) >= 5
+        assert case.faults_s - BEGIN_S >= 60.0
+
+
 def test_an_interrupted_soak_keeps_every_seed_that_ended(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -215,7 +236,7 @@ def test_an_interrupted_soak_keeps_every_seed_that_ended(
     monkeypatch.setattr(soak, "_verdicts", interrupted)
     monkeypatch.setattr(sys, "argv", ["soak", "--profile", "pair", "--seeds", "9", "--state", str(path)])
     assert soak.main() == 130
-    assert capsys.readouterr().out.startswith("interrupted: 9 seeds, 0 of this run broke")
+    assert capsys.readouterr().out.startswith("interrupted: 9 seeds, 0 broke")
     kept = json.loads(path.read_text(encoding="utf-8"))
     assert [entry["ranges"] for entry in kept.values()] == [[[0, 1]]]
 

@@ -414,6 +414,18 @@ def test_differing_digests_lead_to_exchanges_that_back_off() -> None:
     assert [effect for effect in core.take_effects() if isinstance(effect, Message)]
 
 
+@pytest.mark.parametrize(("member_count", "scale"), [(32, 1), (33, 2), (65, 3)])
+def test_exchanges_in_vain_are_rarer_in_larger_meshes(member_count: int, scale: int) -> None:
+    core = acquainted()
+    others = [alive(bytes([n]) * 15 + b"x", 1, ("10.0.1.1", 7000 + n)) for n in range(member_count - 3)]
+    core.receive_message(ONE, messages.PUSH_PULL, [1, True, others], 1.0)
+    started_at: list[int] = []
+    for now in range(1, 400):
+        core.receive_packet(ONE, messages.PING, [now, OWN, DIGEST, []], PLACE_ONE, float(now))
+        started_at += [now for effect in core.take_effects() if isinstance(effect, Message)]
+    assert started_at[-1] - started_at[-2] == scale * CONFIG.push_pull_interval_max_s
+
+
 def test_exchanges_that_bring_something_new_go_on_without_waiting_longer() -> None:
     core = acquainted()
     started_at: list[float] = []

@@ -6,7 +6,7 @@ import pytest
 
 from swarm.core.ids import NodeId
 from swarm.scheduler.config import SchedulerConfig
-from swarm.scheduler.custody import OWN_FLUSH_S, REFUSED_FIRST_S, SPARE_PAUSE_S
+from swarm.scheduler.custody import REFUSED_FIRST_S, SPARE_PAUSE_S
 from swarm.wire.codec import Body
 from swarm.wire.job_part import data_output_untrusted
 from swarm.wire.messages import (
@@ -279,26 +279,6 @@ def test_what_a_report_brings_is_news_for_the_others() -> None:
     env.receive(TWO, FACTS, [JOB, [env.completion_of(given[0]).to_wire()]])
     env.wait(0.2)
     assert tasks_told(env, ONE) == [0]
-
-
-def test_what_the_leaders_own_node_computed_leaves_it_at_once() -> None:
-    """It would be lost with the leader, and computed again; others keep theirs until a leader has it."""
-    env = leader(4, ONE, TWO, tasks=8)
-    given = env.take_given(8)
-    env.wait(1.0)
-    own = [one for one in given if one.node == ME]
-    others = [one for one in given if one.node != ME]
-    env.done(own[0])
-    env.wait(0.0)
-    assert tasks_told(env, ONE) == [own[0].order.task]
-    env.done(own[1])
-    env.wait(OWN_FLUSH_S / 2)
-    assert tasks_told(env, ONE) == [], "many at a time where they are tiny"
-    env.wait(OWN_FLUSH_S)
-    assert tasks_told(env, ONE) == [own[1].order.task]
-    env.done(others[0])
-    env.wait(OWN_FLUSH_S)
-    assert tasks_told(env, ONE) == []
 
 
 # Spare copies

@@ -15,12 +15,12 @@ def success(index: int, text: str, *inputs: str, attempt: int = 1) -> Completion
 
 def order(build: JobBuilder, *completions: Completion) -> list[tuple[int, int]]:
     """(task, attempt) as they are to be taken."""
-    return [(one.task, one.attempt) for one in winners_first(build.job.tasks, list(completions))]
+    return [(one.task, one.attempt) for one in winners_first(build.job.tasks, list(completions), [], False)]
 
 
 def test_without_differing_results_nothing_changes() -> None:
     given = [success(1, "b", "a"), success(0, "a"), success(0, "a", attempt=2)]
-    assert winners_first(JobBuilder(chain(2)).job.tasks, given) is given
+    assert winners_first(JobBuilder(chain(2)).job.tasks, given, [], False) is given
 
 
 def test_the_result_that_others_built_on_wins() -> None:

@@ -82,7 +82,7 @@ def test_a_keeper_confirms_when_it_has_the_objects_too() -> None:
     assert output is not None
     assert env.take() == []
     env.core.on_object_fetched((JOB, 1, 0), 0.0)
-    written, confirmation = env.take()
+    _, written, confirmation = env.take()
     assert written == Persist(TABLE_PARTS, JOB + bytes(4), brought().to_wire(), True), "not before"
     assert confirmation == Message(ONE, RECORD_STORED, [7, JOB, 0, True])
     assert env.core.on_object_fetched((JOB, 1, 0), 0.0) is None

@@ -4,25 +4,27 @@ from __future__ import annotations
 
 from swarm.core.ids import JOB_ID_SIZE, JobId
 from swarm.scheduler.config import SchedulerConfig
-from swarm.scheduler.custody import COPYINGS_MAX
+from swarm.scheduler.custody import COPYINGS_MAX, OWN_FLUSH_S
 from swarm.scheduler.keeping import FETCH_BYTES_S
 from swarm.wire.codec import Body
-from swarm.wire.facts import Output, digest_of
+from swarm.wire.facts import Completion, Output, digest_of
 from swarm.wire.job_part import TaskSpec, data_payload
 from swarm.wire.messages import (
+    COMPLETIONS,
     ENCODING_RAW,
     FACTS,
     INTENT_CANCEL,
     INTENT_CLOSE,
     JOB_ENDED,
     JOB_INTENT,
+    JOB_UPDATE,
     KIND_DATA,
     RECORD_OFFER,
     RECORD_STORE,
 )
-from tests.unit.scheduler_builder import JOB, ONE, OPTIONS, THREE, TWO, bag, part, task
+from tests.unit.scheduler_builder import JOB, ME, ONE, OPTIONS, THREE, TWO, bag, output_of, part, task
 from tests.unit.scheduler_env import Given, SchedulerEnv
-from tests.unit.test_scheduler_custody import CONFIG, DELAY_S, kinds_to, offer, tasks_told
+from tests.unit.test_scheduler_custody import CONFIG, DELAY_S, kinds_to, leader, offer, tasks_told
 
 
 def test_the_copies_of_many_jobs_do_not_wait_for_each_other_long() -> None:
@@ -145,3 +147,34 @@ def test_who_is_about_to_keep_a_job_hears_that_it_is_cancelled() -> None:
     offer(env, THREE, [0])
     env.wait(60.0)
     assert [JOB, INTENT_CANCEL, 0] in env.take(JOB_INTENT, THREE)
+
+
+def test_what_the_leaders_own_node_computed_leaves_it_at_once() -> None:
+    """It would be lost with the leader, and computed again; others keep theirs until a leader has it."""
+    env = leader(4, ONE, TWO, tasks=8)
+    given = env.take_given(8)
+    env.wait(1.0)
+    own = [one for one in given if one.node == ME]
+    others = [one for one in given if one.node != ME]
+    env.done(own[0])
+    env.wait(0.0)
+    assert tasks_told(env, ONE) == [own[0].order.task]
+    env.done(own[1])
+    env.wait(OWN_FLUSH_S / 2)
+    assert tasks_told(env, ONE) == [], "many at a time where they are tiny"
+    env.wait(OWN_FLUSH_S)
+    assert tasks_told(env, ONE) == [own[1].order.task]
+    env.done(others[0])
+    env.wait(OWN_FLUSH_S)
+    assert tasks_told(env, ONE) == []
+
+
+def test_keepers_are_sent_the_leaders_own_result_before_a_client_is() -> None:
+    env = leader(4, ONE, TWO, tasks=8)
+    env.watch(THREE)
+    own = next(one for one in env.take_given(8) if one.node == ME)
+    env.wait(1.0)
+    env.outbox.clear()
+    success = Completion(own.order.task, 1, ME, b"", 2 * OWN_FLUSH_S, [output_of("x")], None)
+    env.receive(ME, COMPLETIONS, [[[JOB, success.to_wire()]]])
+    assert [one.kind for one in env.outbox] == [FACTS, FACTS, JOB_UPDATE]

@@ -16,6 +16,7 @@ from sims.checkers.execution import (
 )
 from sims.checkers.leadership import FenceChecker
 from sims.checkers.records import RecordChecker
+from sims.checkers.repeats import RepeatChecker
 from sims.cluster import Cluster
 from sims.executors import Executor
 from sims.network import Network, NetworkConfig
@@ -262,17 +263,15 @@ def hold(cluster: Cluster, task: int, *numbers: int) -> None:
     executor.queue = [ExecutorTask(task, JOB, task, 1, 2, "t", None, b"", [], 1, 0, units=units)]
 
 
-def test_a_report_that_its_orderer_never_took_is_astray() -> None:
+def test_l6_each_further_success_needs_a_reason_since_the_submission() -> None:
     cluster, truth = mesh()
-    checker = HeldChecker(truth, FenceChecker(truth))
-    leader, worker, clone = cluster.hosts
-    report = frame(66, HIGH, [[[JOB, [1, 1, b"n" * 16, b"", 0.1, [], None]]]])
-    checker.on_performed(leader, assign(worker.node_id, 1, 1), 5.0)
-    checker.on_performed(worker, SendMessage(leader.node_id, [ADDRESS], report), 5.0)
-    assert not checker.is_astray(JOB)
-    truth.cloned[leader.node_id] = True
-    checker.on_performed(worker, SendMessage(leader.node_id, [ADDRESS], report), 6.0)
-    checker.on_input(clone, MESSAGE, 1, report, 6.0)
-    assert checker.is_astray(JOB)
-    checker.on_input(leader, MESSAGE, 1, report, 6.0)
-    assert not checker.is_astray(JOB)
+    checker = RepeatChecker(truth)
+    host, other, _ = cluster.hosts
+    task = ExecutorTask(1, JOB, 1, 1, 2, "t", None, b"", [], 1, 0)
+    checker.on_down(other, "kill", 4.0)
+    checker.on_submitted(JOB)
+    checker.on_task(host, task, 5.0, 6.0, "done")
+    checker.on_down(other, "kill", 6.0)
+    checker.on_task(host, task, 6.0, 7.0, "done")
+    with pytest.raises(Violation, match=r"L6: .*succeeded 3 times, with 1 "):
+        checker.on_task(host, task, 7.0, 8.0, "done")

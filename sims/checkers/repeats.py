@@ -1,0 +1,65 @@
+"""L6 under all faults: a task runs to its end no more often than there were reasons for it."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from sims.checkers.base import Checker, Truth
+from sims.host import Host
+from sims.observer import LINK_LOST
+from swarm.core.effects import Effect, ExecutorTask, Notify
+from swarm.core.ids import NodeId, ObjectName
+
+_REASONS: Final = ("leading", "member_dead", "member_left")
+
+
+class RepeatChecker(Checker):
+    """L6 successes of a task <= 1 + leaderships + losses of a holder, since its job was submitted.
+
+    Each side of a cut that runs it has a leadership of its own. A holder is lost when it goes down, when one
+    that may lead holds it gone or loses the stream to it, and when a copy for the job cannot be had from it.
+    `RunChecker` demands more where all is well.
+    """
+
+    def __init__(self, truth: Truth) -> None:
+        super().__init__(truth)
+        self._reason_count = 0
+        self._reasons_before: Final[dict[bytes, int]] = {}
+        self._failed_copies: Final[dict[bytes, int]] = {}
+        self._successes: Final[dict[tuple[bytes, int], int]] = {}
+
+    def on_submitted(self, job: bytes) -> None:
+        """Take that a client begins to submit a job: what happened before is no reason for it."""
+        self._reasons_before[job] = self._reason_count
+
+    def on_down(self, host: Host, how: str, now: float) -> None:
+        self._reason_count += 1
+
+    def on_input(self, host: Host, kind: str, source: int, payload: bytes, now: float) -> None:
+        if kind == LINK_LOST and self.truth.has_stood(host):
+            self._reason_count += 1
+
+    def on_effects(self, host: Host, effects: list[Effect], now: float) -> None:
+        for effect in effects:
+            if isinstance(effect, Notify) and effect.event in _REASONS and self.truth.has_stood(host):
+                self._reason_count += 1
+
+    def on_copied(
+        self, host: Host, name: ObjectName, failed: list[NodeId], is_here: bool, now: float
+    ) -> None:
+        if not is_here:
+            self._failed_copies[name[0]] = self._failed_copies.get(name[0], 0) + 1
+
+    def on_task(self, host: Host, task: ExecutorTask, begin_s: float, end_s: float, how: str) -> None:
+        if how != "done":
+            return
+        job = task.job
+        count = self._successes.get((job, task.task), 0) + 1
+        self._successes[(job, task.task)] = count
+        reasons = self._reason_count - self._reasons_before.get(job, 0) + self._failed_copies.get(job, 0)
+        if count > 1 + reasons:
+            self.fail(
+                "L6",
+                f"task {task.task} of job {job.hex()[:6]} has succeeded {count} times, "
+                f"with {reasons} leaderships and losses to explain it",
+            )
