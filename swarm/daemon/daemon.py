@@ -14,7 +14,6 @@ from __future__ import annotations
 
 import contextlib
 import functools
-import gc
 import os
 import shutil
 import signal
@@ -35,6 +34,7 @@ from swarm.daemon.api import LocalApi
 from swarm.daemon.api_client import call_local
 from swarm.daemon.assembly import Assembly
 from swarm.daemon.capacity import CapacityKeeper
+from swarm.daemon.collector import calm_collector
 from swarm.daemon.config_file import keep_options
 from swarm.daemon.discovery_view import DiscoveryView, NodeGround
 from swarm.daemon.guests import Doorkeeper, make_guest_home
@@ -353,8 +353,7 @@ class Daemon:
         make_guest_home(parts.home, parts.keys.invitation, parts.sockets.port, parts.settings.limits)
         await nursery.start(functools.partial(_run_part, parts.keys))
         self._write_ready()
-        gc.collect()
-        gc.freeze()
+        calm_collector()
 
     async def _listen_for_meshes(self) -> None:
         """Before founding a mesh without having been told to, make sure that none is near.

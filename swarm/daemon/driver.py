@@ -144,10 +144,10 @@ class Driver:
             self._recorder.close()
 
     async def wait_writable(self) -> None:
-        """After :meth:`run` has failed: wait until all rows that wait could be written."""
+        """After :meth:`run` has failed: wait until all rows are written, or only a new start helps."""
         writes = self._batch + [effect for effect in self._waiting if isinstance(effect, (Persist, Erase))]
         self._batch, self._waiting = writes, []
-        while True:
+        while not self._journal.is_damaged:
             try:
                 await self._thread.commit(writes, True)
             except StorageError as error:
@@ -447,7 +447,7 @@ class Driver:
                 if str(error) != self._journal_error:
                     self._journal_error = str(error)
                     self._log.event("journal_failed", {"error": str(error)})
-                if trio.current_time() >= give_up:
+                if self._journal.is_damaged or trio.current_time() >= give_up:
                     raise
                 await trio.sleep(COMMIT_RETRY_S)
             else:

@@ -7,7 +7,8 @@ does not notice a flipped bit inside a value. Nor does it tell a flipped bit in 
 crash tore the last write: it silently forgets all transactions from there on. So the log is looked at first,
 and when more than the last transaction is forgotten, that is damage, too. A database in which anything is
 wrong is moved aside whole, what can still be read with a right checksum is copied into a new one, and the
-damage is told to the caller.
+damage is told to the caller. Damage that a write meets leaves a mark beside the database, by which the next
+opening does the same even if it finds nothing wrong itself.
 
 The methods block; the driver calls :meth:`Journal.commit` in a worker thread, one call at a time.
 """
@@ -89,10 +90,13 @@ class Journal:
 
     Attributes:
         path: of the database.
+        is_damaged: whether a write has met damage; only opening it anew mends that.
     """
 
     def __init__(self, path: Path) -> None:
         self.path: Final = path
+        self.is_damaged = False
+        self._mark: Final = path.with_name(f"{path.name}.unsound")
         self._connection: sqlite3.Connection | None = None
         self._is_full_sync = False
         self._is_sound = False
@@ -143,6 +147,10 @@ class Journal:
         except _FAILURES as error:
             with contextlib.suppress(*_FAILURES):
                 connection.execute("ROLLBACK")
+            if _is_damage(error):
+                self.is_damaged = True
+                with contextlib.suppress(OSError):  # without the mark most damage is found all the same
+                    self._mark.touch(0o600)
             raise StorageError(self._explain(error)) from None
         self.commit_count += 1
         self.durable_count += 1 if durable else 0
@@ -197,6 +205,8 @@ class Journal:
             return self._rescue(told.decode("utf-8", "replace"))
         if self._log_damage:
             return self._rescue(self._log_damage)
+        if self._mark.exists():
+            return self._rescue("a write found it malformed")
         self._is_sound = True
         rows: list[Row] = []
         bad_count = 0
@@ -227,6 +237,7 @@ class Journal:
             saved.close()
             _move(self.path, aside)
             _move(saved.path, self.path)
+            self._mark.unlink(missing_ok=True)
             self._connect()
         except (OSError, StorageError, *_FAILURES) as error:
             saved.close()

@@ -6,6 +6,7 @@ import contextlib
 import json
 import os
 import signal
+import sqlite3
 import subprocess
 import sys
 import time
@@ -235,6 +236,18 @@ def test_power_is_lost_everywhere_and_one_journal_is_damaged(mesh: Mesh, name: s
     assert bool(events(victim, "journal_damaged")) == is_noticed
     aside = list(victim.home.root.glob("journal.db.damaged-*"))
     assert bool(aside) == is_noticed, "the log of a journal that is gone is put aside, too"
+
+
+def test_a_journal_that_is_ruined_under_a_running_node_is_moved_aside(mesh: Mesh) -> None:
+    taker, victim, _ = mesh.nodes
+    with contextlib.closing(sqlite3.connect(victim.home.journal, timeout=30.0)) as vandal:
+        vandal.execute("DROP TABLE rows")  # noise in the file would go unseen while its pages are in memory
+    jobs = mesh.submit(taker)
+    wait_for(lambda: events(victim, "journal_damaged"), AWAY_WITHIN_S, "it begins again and says why")
+    assert list(victim.home.root.glob("journal.db.damaged-*"))
+    mesh.whole()
+    for job in jobs:
+        mesh.check(job)
 
 
 def test_what_a_client_brought_survives_a_power_cut_and_the_node_that_took_it(mesh: Mesh) -> None:

@@ -65,8 +65,9 @@ def text_of(found: dict[str, Any]) -> str:
             ("next_s", "from then until the next task begins, s"),
             ("gap_s", "longest time after the kill without a beginning, s"),
             ("executions", "executions per task"),
-            ("again", "finished tasks that ran again, of 1,000"),
-            ("again_late", "… of those finished more than 1 s before the kill"),
+            ("again", "tasks that ran again after the client had their results, of 1,000"),
+            ("unreported", "functions that had returned before the kill and ran again"),
+            ("unreported_s", "… how long before the kill, s"),
             ("broken", "answers wrong or missing"),
         )
         lines += [

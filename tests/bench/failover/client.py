@@ -9,6 +9,8 @@ from __future__ import annotations
 import json
 import sys
 import time
+from functools import partial
+from pathlib import Path
 
 import swarm
 from swarm.core.errors import SwarmError, TaskError
@@ -21,6 +23,8 @@ def main(address: str, path: str, count: int, nap_s: float) -> int:
     """Run the job; return the exit code."""
     with swarm.connect(address, name="failover") as mesh:
         futures = mesh.map(noted, range(count), [path] * count, [nap_s] * count)
+        for number, future in enumerate(futures):
+            future.add_done_callback(partial(_note_told, path, number))
         print("submitted", flush=True)
         right = wrong = failed = 0
         give_up = time.monotonic() + TIMEOUT_S
@@ -34,6 +38,11 @@ def main(address: str, path: str, count: int, nap_s: float) -> int:
                 wrong += value != number * number
         print(json.dumps({"right": right, "wrong": wrong, "failed": failed}), flush=True)
     return 0
+
+
+def _note_told(path: str, number: int, _future: object) -> None:
+    with Path(path).open("a", encoding="ascii") as file:
+        file.write(f"{time.time():.6f} told {number}\n")
 
 
 if __name__ == "__main__":

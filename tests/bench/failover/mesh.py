@@ -92,9 +92,9 @@ def leader_deaths(rounds: int, say: Say) -> list[dict[str, float]]:
     Returns:
         For each time: seconds from the kill until the last survivor knew the new leader (`known_s`), from
         then until the next task began (`next_s`), the longest time after the kill without a beginning
-        (`gap_s`), how often a task began on the average (`executions`), tasks that had ended and began again
-        (`again`; of those that ended more than a second before the kill `again_late`), and wrong or missing
-        answers (`broken`).
+        (`gap_s`), how often a task began on the average (`executions`), tasks that began again after the
+        client had their results (`again`), functions that had returned before the kill and began again
+        (`unreported`; at most `unreported_s` before it), and wrong or missing answers (`broken`).
     """
     draw = random.Random(rounds)
     rows: list[dict[str, float]] = []
@@ -117,8 +117,9 @@ def leader_deaths(rounds: int, say: Say) -> list[dict[str, float]]:
                     "next_s": round(max(ran.first_begin(known_at) - known_at, 0.0), 3),
                     "gap_s": round(ran.longest_gap_s(killed_at), 3),
                     "executions": round(ran.executions_per_task(), 4),
-                    "again": ran.again(killed_at),
-                    "again_late": len(_begun_again_long_after(ran, killed_at)),
+                    "again": ran.again_after_told(),
+                    "unreported": len(ran.lost_ends_s(killed_at)),
+                    "unreported_s": round(max(ran.lost_ends_s(killed_at), default=0.0), 4),
                     "broken": result["wrong"] + result["failed"],
                 }
             )
@@ -181,8 +182,3 @@ def known_to_all_at(nodes: Sequence[Node], since: float) -> float:
         moments += [moment for moment in [logged_at(line) for line in told] if moment >= since][:1]
     assert len(moments) == len(nodes), f"only {len(moments)} of the nodes told of ballot {counter}"
     return max(moments)
-
-
-def _begun_again_long_after(ran: Ran, killed_at: float) -> list[int]:
-    ended = {task for moment, task in ran.ends if moment < killed_at - 1.0}
-    return sorted({task for moment, task in ran.begins if moment > killed_at and task in ended})

@@ -27,12 +27,14 @@ class Ran:
 
     Attributes:
         begins, ends: (seconds of the wall clock, task), in order.
+        told: task -> when the client had its result.
     """
 
     def __init__(self, path: Path) -> None:
         lines = sorted(line.split() for line in path.read_text().splitlines()) if path.exists() else []
         self.begins = [(float(words[0]), int(words[2])) for words in lines if words[1] == "begin"]
         self.ends = [(float(words[0]), int(words[2])) for words in lines if words[1] == "end"]
+        self.told = {int(words[2]): float(words[0]) for words in lines if words[1] == "told"}
 
     def executions_per_task(self) -> float:
         """Return how often a task that began at all has begun, on the average."""
@@ -48,7 +50,11 @@ class Ran:
         moments = [after, *[moment for moment, _ in self.begins if moment > after]]
         return max([late - early for early, late in itertools.pairwise(moments)], default=0.0)
 
-    def again(self, before: float) -> int:
-        """Return how many tasks that had ended before a moment began once more after it."""
-        ended = {task for moment, task in self.ends if moment < before}
-        return len({task for moment, task in self.begins if moment > before and task in ended})
+    def again_after_told(self) -> int:
+        """Return how many tasks began once more after the client had their results."""
+        return len({task for moment, task in self.begins if moment > self.told.get(task, moment)})
+
+    def lost_ends_s(self, killed_at: float) -> list[float]:
+        """Return how long before a kill those functions returned that began once more after it, seconds."""
+        again = {task for moment, task in self.begins if moment > killed_at}
+        return [killed_at - moment for moment, task in self.ends if moment < killed_at and task in again]

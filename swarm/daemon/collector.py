@@ -1,0 +1,17 @@
+"""Python's collector of cycles in a daemon, most of whose objects are facts about tasks and form none."""
+
+from __future__ import annotations
+
+import gc
+from typing import Final
+
+FULL_PASS_RARER: Final = 20
+"""Passes over all objects took a quarter of the time in which a new leader heard of 30,000 tasks."""
+
+
+def calm_collector() -> None:
+    """Leave out for good what was made at the start, and look at old objects seldom; young ones as before."""
+    gc.collect()
+    gc.freeze()
+    young, middle, old = gc.get_threshold()
+    gc.set_threshold(young, middle, FULL_PASS_RARER * old)
