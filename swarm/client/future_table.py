@@ -10,13 +10,11 @@ import threading
 import weakref
 from collections import deque
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
+from swarm.client.futures import BaseFuture, replaces
 from swarm.core.errors import SwarmError
 from swarm.wire.facts import Output
-
-if TYPE_CHECKING:
-    from swarm.client.futures import BaseFuture
 
 
 class FutureTable:
@@ -100,7 +98,7 @@ class FutureTable:
         return bool(self._kept)
 
     def settle(self, task: int, outcomes: Sequence[Output | SwarmError], has_others: bool) -> None:
-        """Give the futures of a task their outcomes; the first outcomes stay.
+        """Give the futures of a task their outcomes; see `BaseFuture.settle` for later ones.
 
         Args:
             outcomes: one for each output, or a single error.
@@ -109,7 +107,10 @@ class FutureTable:
         others: Sequence[weakref.ref[BaseFuture[Any]]] = ()
         if has_others or self.remembers:
             with self._lock:
-                outcomes = self._outcomes.setdefault(task, outcomes)
+                known = self._outcomes.setdefault(task, outcomes)
+                if any(map(replaces, outcomes, known)):
+                    known = self._outcomes[task] = outcomes
+                outcomes = known
                 others = self._others.get(task, ())
         reference = self._first.get(task)
         future = None if reference is None else reference()

@@ -56,7 +56,7 @@ class BaseFuture(Reference, Generic[T]):
         output: which output of the task.
     """
 
-    __slots__ = ("__weakref__", "_callbacks", "_outcome", "_value", "job", "output", "task")
+    __slots__ = ("__weakref__", "_callbacks", "_is_read", "_outcome", "_value", "job", "output", "task")
 
     def __init__(self, job: ClientJob, task: int, output: int = 0) -> None:
         self.job: Final = job
@@ -65,6 +65,7 @@ class BaseFuture(Reference, Generic[T]):
         self._outcome: Output | SwarmError | None = None
         self._callbacks: list[Callable[[Any], object]] | None = None
         self._value: Any = _NOT_LOADED
+        self._is_read = False
 
     def __del__(self) -> None:
         try:
@@ -128,11 +129,16 @@ class BaseFuture(Reference, Generic[T]):
         return f"<Future {self.job.task_name(self.task)!r} {state}>"
 
     def settle(self, outcome: Output | SwarmError) -> None:
-        """Give the future its outcome and run its callbacks; the first outcome stays (session thread)."""
+        """Give the future its outcome and run its callbacks (session thread).
+
+        The first outcome stays, unless it is a result that nobody has read and the mesh has replaced (P3).
+        """
         if isinstance(outcome, SwarmError):
             outcome = fresh(outcome)  # the job keeps it, too, and others may get the same
         with _lock:
             if self._outcome is not None:
+                if replaces(outcome, self._outcome) and not self._is_read:
+                    self._outcome = outcome
                 return
             self._outcome = outcome
             callbacks, self._callbacks = self._callbacks, None
@@ -160,6 +166,7 @@ class BaseFuture(Reference, Generic[T]):
 
     def _unfetched(self) -> Output | None:
         """Return the output whose bytes are still in the mesh, None when there is nothing to fetch."""
+        self._is_read = self._outcome is not None
         if self._value is _NOT_LOADED and isinstance(self._outcome, Output) and self._outcome.data is None:
             return self._outcome
         return None
@@ -313,6 +320,11 @@ class Future(BaseFuture[T]):
             return True
         self.remove_done_callback(open_gate)
         return self._outcome is not None
+
+
+def replaces(later: Output | SwarmError, earlier: Output | SwarmError) -> bool:
+    """Return whether two outcomes of a task are results that differ: it was made again, and otherwise."""
+    return isinstance(later, Output) and isinstance(earlier, Output) and later.digest != earlier.digest
 
 
 def items_of(future: BaseFuture[Any], result: object) -> list[Any]:

@@ -246,7 +246,9 @@ class Dispatcher:
         self.given += 1
 
     def _run_ahead(self, job: Job, task: Task, worker: Worker) -> None:
-        while not worker.quarantine:
+        # What is made again may come out otherwise, and must not meet what was built on it before. Where
+        # runs have differed, a node may have an earlier result, and would take it for the awaited one.
+        while not worker.quarantine and task.lost is None and not job.unsure:
             follower = choose_ahead(job, task, worker, self._config)
             if follower is None or follower.spec.options.resources:
                 break  # units would be held for it before it can start

@@ -338,7 +338,7 @@ class Job:
         task.running[attempt] = node
         self.note_attempt(task, attempt)
         task.state = ASSIGNED
-        task.ahead = is_ahead
+        task.ahead, task.is_outdated = is_ahead, False
         self.changed = True
 
     def note_attempt(self, task: Task, attempt: int) -> None:

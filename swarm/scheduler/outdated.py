@@ -12,6 +12,7 @@ from __future__ import annotations
 from swarm.scheduler.jobs import Job
 from swarm.scheduler.task_graph import descendants_of, forget_bytes
 from swarm.scheduler.task_states import DONE, Task
+from swarm.wire.facts import Completion
 
 
 def outdate_descendants(job: Job, task: Task) -> None:
@@ -21,6 +22,10 @@ def outdate_descendants(job: Job, task: Task) -> None:
     descendants = descendants_of(job.tasks, task)
     for other in descendants:
         job.take_back(other)
+        other.is_outdated = True
+        if other.has_data():  # it counts again if its inputs come out as before
+            about = (other.index, max(other.attempts, 1), other.ran_on, other.inputs_digest, other.duration_s)
+            job.early.setdefault(other.index, []).append(Completion(*about, other.outputs, None))
         if other.state == DONE:
             forget_bytes(other)
     for other in descendants:

@@ -24,12 +24,12 @@ def producers_of(task: Task) -> list[int]:
 
 
 def descendants_of(tasks: list[Task], task: Task) -> list[Task]:
-    """Return all tasks that need a task's outputs, directly or through others, by index."""
+    """Return the tasks behind a task, by index; not those that are outdated, with all behind them."""
     seen: dict[int, bool] = {}
     stack = [task]
     while stack:
         for index in stack.pop().dependents:
-            if index not in seen:
+            if index not in seen and not tasks[index].is_outdated:
                 seen[index] = True
                 stack.append(tasks[index])
     return [tasks[index] for index in sorted(seen)]
@@ -59,7 +59,7 @@ def dependency_failure(name: str) -> Failure:
 
 
 def give_up_outputs(task: Task) -> list[NodeId]:
-    """Drop the bytes of a released task; return who held them, [] when it is wanted again."""
+    """Give up the copies of a released task; return who held them, [] when it is wanted again."""
     if task.state != DONE or not task.is_released or task.outputs is None:
         return []
     holders = list(task.holders)
@@ -67,7 +67,10 @@ def give_up_outputs(task: Task) -> list[NodeId]:
     if task.avoided is not None:
         # They were believed to have lost the outputs, and may have them.
         holders.extend([node for node in task.avoided if node not in holders])
-    forget_bytes(task)
+    if task.has_data():  # the facts hold these bytes anyway
+        task.holders, task.copies = {}, {}
+    else:
+        forget_bytes(task)
     return holders
 
 

@@ -70,6 +70,7 @@ class Task:
         others: (node, attempt, digests) of successes whose outputs differed from the winner's, None for none.
         lost: of the outputs that nobody has any more, so that it runs again: (node, attempt, digests).
         is_replaced: whether the winner's outputs differ from those lost ones, with the same inputs.
+        is_outdated: whether one before it was replaced, and it has neither run nor won since.
     """
 
     def __init__(self, index: int, spec: TaskSpec) -> None:
@@ -102,6 +103,7 @@ class Task:
         self.others: list[tuple[NodeId, int, list[bytes]]] | None = None
         self.lost: tuple[NodeId, int, list[bytes]] | None = None
         self.is_replaced = False
+        self.is_outdated = False
         self.retractions = 0
         self.avoided: dict[NodeId, bool] | None = None
         self.failed_on: dict[NodeId, bool] | None = None
@@ -155,6 +157,7 @@ class Task:
         """Become DONE by a success; return 1 when it shows for the first time that runs differ, else 0."""
         lost = self.lost if completion.inputs_digest == self.inputs_digest else None
         self.state = DONE
+        self.is_outdated = False
         self.ahead = False
         self.outputs = outputs
         self.is_released = False

@@ -98,3 +98,13 @@ def test_no_end_of_time_is_too_far() -> None:
     (future,) = made(1)
     threading.Timer(0.01, end, [future]).start()
     assert list(as_completed([future], float("inf"))) == [future]
+
+
+def test_a_result_that_the_mesh_replaces_changes_only_until_it_is_read() -> None:
+    read, unread = both = made(2)
+    for future in both:
+        end(future)
+    assert read.result() == b"x"
+    for future in both:
+        future.settle(Output(digest_of(b"y"), 1, ENCODING_RAW, b"y"))
+    assert (read.fetched()[0], unread.result()) == (b"x", b"y")

@@ -127,8 +127,8 @@ def test_lost_outputs_that_a_part_to_come_may_need_are_made_again() -> None:
 def test_a_late_part_of_a_session_may_use_what_is_done_or_released() -> None:
     build = JobBuilder(part(task(), task(0)), total=2)
     build.job.is_session = True
-    build.finish(0)
-    build.finish(1)
+    build.finish(0, is_large=True)
+    build.finish(1, is_large=True)
     assert build.job.released == [0, 1]
     give_up_outputs(build.job.tasks[0])
     build.job.add_part(1, part(task(0), task(1), first=2), build.estimates)

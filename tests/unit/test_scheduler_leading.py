@@ -118,7 +118,7 @@ def test_a_result_that_no_inventory_names_is_computed_again() -> None:
     new_leader(env)
     env.report(ME)
     env.report(ONE)
-    (again,) = [one for one in env.take_given(2) if one.order.task == 0]
+    (again,) = [one for one in env.take_given(1) if one.order.task == 0]
     assert again.order.attempt == 2
 
 
@@ -472,7 +472,7 @@ def test_what_is_made_again_although_it_was_found_is_cancelled_and_keeps_its_num
     assert env.take_cancelled(ONE) == [(0, 2)]
     env.take_given(1)
     env.lose(ME)
-    assert (ONE, 0, 3) in [one.key for one in env.take_given(2)]
+    assert (ONE, 0, 3) in [one.key for one in env.take_given(1)]
 
 
 def test_what_may_have_to_be_made_again_waits_for_who_may_have_it() -> None:

@@ -29,9 +29,7 @@ def test_outputs_are_released_when_the_last_consumer_is_done() -> None:
     assert build.job.released == [1, 0, 2] or build.job.released == [1, 2, 0]
     assert give_up_outputs(build.job.tasks[0]) == [ONE]
     build.check()
-    outputs = build.task(0).outputs
-    assert outputs is not None
-    assert outputs[0].data is None
+    assert build.task(0).has_data(), "small ones are among the facts, and need never be made again"
     assert not build.task(0).holders
 
 

@@ -269,9 +269,10 @@ def test_l6_each_further_success_needs_a_reason_since_the_submission() -> None:
     host, other, _ = cluster.hosts
     task = ExecutorTask(1, JOB, 1, 1, 2, "t", None, b"", [], 1, 0)
     checker.on_down(other, "kill", 4.0)
-    checker.on_submitted(JOB)
+    checker.on_submitted(JOB, 0)
+    checker.on_task(host, task, 4.0, 5.0, "done")
     checker.on_task(host, task, 5.0, 6.0, "done")
     checker.on_down(other, "kill", 6.0)
     checker.on_task(host, task, 6.0, 7.0, "done")
-    with pytest.raises(Violation, match=r"L6: .*succeeded 3 times, with 1 "):
+    with pytest.raises(Violation, match=r"L6: .*succeeded 4 times, with 2 "):
         checker.on_task(host, task, 7.0, 8.0, "done")
