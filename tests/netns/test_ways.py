@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from typing import Any
 
 import pytest
@@ -37,6 +38,21 @@ def notices(node: Node) -> list[str]:
 def whole(nodes: list[Node]) -> None:
     """Check that nodes agree on exactly each other."""
     wait_for(lambda: agreed_leader(nodes), FOUND_WITHIN_S, "one mesh")
+
+
+def submit_detached(node: Node, program: str) -> str:
+    """Return the job of a shell program that was accepted through a node."""
+    tasks = [{"id": "only", "command": program, "shell": True}]
+    (node.host.folder / "work.json").write_text(json.dumps({"tasks": tasks}))
+    words = ["submit", "work.json", "--detach", "--json", "--home", str(node.home.root)]
+    return str(finished_json(node.host.swarm(*words))["job"])
+
+
+def results_through(node: Node, job: str) -> list[object]:
+    """Wait until a node knows a job as done, and return the results that it gives."""
+    wait_for(lambda: node.ask("job", {"job": job})["state"] == "done", what=f"the end of job {job}")
+    told = finished_json(node.host.swarm("results", job, "--json", "--home", str(node.home.root)))
+    return [row["value"] for row in told["results"]]
 
 
 @pytest.mark.parametrize("way", EVERYBODY)
@@ -114,17 +130,28 @@ def test_multicast_that_dies_is_told_and_loses_nothing(lab: Lab) -> None:
 
 
 def test_two_meshes_of_one_secret_that_meet_become_one(lab: Lab, record_property: Any) -> None:
+    """No job is lost: each side brings one that is done and one that is not."""
     nodes = lab.nodes(("a", "b", "c", "d"))
     lab.separate(lab.hosts[2:])
     invitation = new_invitation()
     start_together(nodes[:2], invitation)
     start_together(nodes[2:], invitation)
     assert len({node.ask("status")["leader"] for node in nodes}) == 2
+    met = lab.hosts[0].folder / "met"
+    jobs: list[tuple[Node, str, str]] = []
+    for here, there in ((nodes[0], nodes[3]), (nodes[2], nodes[1])):
+        early = submit_detached(here, f"echo early {here.name}")
+        assert results_through(here, early) == [f"early {here.name}\n"]
+        late = submit_detached(here, f"until test -e {met}; do sleep 0.2; done; echo late {here.name}")
+        jobs += [(there, early, f"early {here.name}\n"), (there, late, f"late {here.name}\n")]
     lab.reunite()
     began = wait_for(lambda: nodes[0].ask("status")["uptime_s"])
     wait_for(lambda: agreed_leader(nodes), MERGED_WITHIN_S, "one mesh of four")
     took_s = float(nodes[0].ask("status")["uptime_s"]) - float(began)
     record_property("merged_s", round(took_s, 3))
+    met.touch()
+    for there, job, printed in jobs:
+        assert results_through(there, job) == [printed]
 
 
 def test_meshes_of_other_secrets_are_told_of_once(lab: Lab) -> None:
