@@ -68,6 +68,12 @@ class Reach:
         """Return where the node of this home listens now, which may have moved since; none for no node."""
         return [] if self.file is None else _own_node(Home(self.file.parent))
 
+    def remembered_addresses(self) -> list[Address]:
+        """Return where the node of this home has met other members; none for no node."""
+        from swarm.daemon.members_file import read_members_file  # it loads gossip, and is seldom needed
+
+        return [] if self.file is None else read_members_file(Home(self.file.parent).members)
+
     def why_own_node_is_away(self) -> str:
         """Return why the node of this home stands aside, "" when it does not or says nothing; blocks."""
         if self.file is None:

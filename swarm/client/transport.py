@@ -72,7 +72,7 @@ class Transport(Protocol):
         ...
 
     async def discover(self) -> list[Address]:
-        """Return addresses of nodes that answer nearby, none when nobody does; ConnectFailed if none can."""
+        """Return addresses of nodes that answer a call, none when nobody does; ConnectFailed if none can."""
         ...
 
     async def aclose(self) -> None:
@@ -125,14 +125,16 @@ class NetTransport:
                 "a client's invitation only says where nodes were: a newer one comes from"
                 " `swarm invite --client`"
             )
-        return await _discover(self._reach.keys, self._reach.credentials.identity)
+        remembered = self._reach.remembered_addresses()
+        return await _discover(self._reach.keys, self._reach.credentials.identity, remembered)
 
     async def aclose(self) -> None:
         """See :class:`Transport`."""
         await self._objects.aclose()
 
 
-async def _discover(keys: MeshKeys, identity: NodeId) -> list[Address]:
+async def _discover(keys: MeshKeys, identity: NodeId, remembered: list[Address]) -> list[Address]:
+    """Call everybody nearby and remembered members at once, so that those who are gone cost no time."""
     sealer = Sealer(keys, identity)
     found: dict[Address, None] = {}
     heard = trio.Event()
@@ -159,6 +161,8 @@ async def _discover(keys: MeshKeys, identity: NodeId) -> list[Address]:
                     if heard.is_set():
                         break
                     endpoint.send_everywhere_nowait(sealer.seal(hello))
+                    for address in remembered:
+                        endpoint.send_nowait(address, sealer.seal(hello))
                 await heard.wait()
                 await trio.sleep(_ANSWER_GRACE_S)
             nursery.cancel_scope.cancel()

@@ -33,6 +33,7 @@ from swarm.daemon.inputs import Inputs
 from swarm.daemon.kept_objects import KeptObject, KeptObjects
 from swarm.daemon.key_service import KeyService
 from swarm.daemon.logs import Log
+from swarm.daemon.members_file import MembersFile
 from swarm.daemon.mesh_file import MeshChoice, choose_mesh
 from swarm.daemon.options import DaemonOptions
 from swarm.daemon.owner import Owner
@@ -125,6 +126,7 @@ class Assembly:
         ]
         journal.commit([*first], durable=True)
         rows = merge_rows(loaded.rows, first)
+        journal.on_committed = MembersFile(self.home.members, rows).on_committed
         self.log.bind(self.key.node_id, self.incarnation)
         if self.damage:
             self.log.event("journal_damaged", {"damage": self.damage, "lost": loaded.lost_count})

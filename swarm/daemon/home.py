@@ -47,6 +47,7 @@ class Home:
         mesh: the invitation text of the mesh that this node belongs to; the secret is in it.
         keys: the keys of the mesh that were or will be used besides; secrets.
         journal: the node's durable rows (SQLite).
+        members: JSON, the addresses of members that the node remembers, for clients.
         store, scratch: objects, and working directories of running tasks.
         api_socket, api_address: the local API: a Unix socket, or (JSON) where else it listens.
         ready: JSON {id, name, host, port, pid}, there only while the node is ready.
@@ -67,6 +68,7 @@ class Home:
         self.mesh: Final = root / "mesh"
         self.keys: Final = root / "keys"
         self.journal: Final = root / "journal.db"
+        self.members: Final = root / "members.json"
         self.store: Final = root / "store"
         self.scratch: Final = root / "scratch"
         self.api_socket: Final = root / "api.sock"

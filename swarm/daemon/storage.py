@@ -21,6 +21,7 @@ import sqlite3
 import struct
 import time
 import zlib
+from collections.abc import Callable
 from pathlib import Path
 from typing import Final, TypeAlias, final
 
@@ -91,11 +92,13 @@ class Journal:
     Attributes:
         path: of the database.
         is_damaged: whether a write has met damage; only opening it anew mends that.
+        on_committed: is told the writes of each commit that succeeded, in its thread; raises nothing.
     """
 
     def __init__(self, path: Path) -> None:
         self.path: Final = path
         self.is_damaged = False
+        self.on_committed: Callable[[list[Write]], None] = lambda _writes: None
         self._mark: Final = path.with_name(f"{path.name}.unsound")
         self._connection: sqlite3.Connection | None = None
         self._is_full_sync = False
@@ -155,6 +158,7 @@ class Journal:
         self.commit_count += 1
         self.durable_count += 1 if durable else 0
         self.row_count += len(writes)
+        self.on_committed(writes)
 
     def close(self) -> None:
         """Bring everything into the main file and close it; nothing is raised."""

@@ -18,6 +18,7 @@ from swarm.core.ids import object_path
 from swarm.daemon.config_file import load_settings, parse_address, parse_size
 from swarm.daemon.home import read_json_file
 from swarm.daemon.kept_objects import KeptObjects
+from swarm.daemon.members_file import read_members_file
 from swarm.daemon.options import DaemonOptions
 from swarm.daemon.recorder import Recorder, read_recording
 from swarm.daemon.storage import Journal
@@ -108,6 +109,7 @@ def _json_file(data: bytes) -> None:
     path = folder("settings") / "file.json"
     path.write_bytes(data)
     read_json_file(path)
+    read_members_file(path)
 
 
 def _graph(suffix: str) -> Callable[[bytes], None]:
@@ -172,7 +174,9 @@ FILE_TARGETS = [
         (DecodeError,),
     ),
     Target("settings-file", plain(_settings), lambda _: _SETTINGS, errors=(ConfigError,)),
-    Target("json-file", plain(_json_file), lambda _: [b'{"port": 7117}'], JSON),
+    Target(
+        "json-file", plain(_json_file), lambda _: [b'{"port": 7117}', b'{"addresses": [["::1", 7117]]}'], JSON
+    ),
     Target("graph-json", plain(_graph(".json")), _graphs, JSON, (ConfigError, GraphError)),
     Target(
         "graph-gzip",
