@@ -13,7 +13,7 @@ from __future__ import annotations
 import math
 import zlib
 from collections.abc import Callable, Sequence
-from contextlib import AbstractAsyncContextManager
+from contextlib import AbstractAsyncContextManager, closing
 from typing import Final, Protocol, final
 
 import h11
@@ -336,9 +336,11 @@ class BlockFetch:
             await trio.to_thread.run_sync(self._write_unpacked, packed, start, end)
         else:
             progress = _Progress(self, lane, start, end, self._draft.blocks.step)
-            await receive_file(
-                http.stream, first, size, self._draft.descriptor, start, self._stall_s, limit, progress.note
-            )
+            descriptor = self._draft.descriptor
+            with closing(progress):
+                await receive_file(
+                    http.stream, first, size, descriptor, start, self._stall_s, limit, progress.note
+                )
         source.rate = size / max(trio.current_time() - began_s, 1e-6)
         note_bytes(self.counts, "bytes_in", size, http.stream)
         self.arrive(lane, start, end)
@@ -391,13 +393,22 @@ class _Progress:
         self._end = end
         self._step = step
         self._next = start + step
+        self._is_closed = False
         self._token = trio.lowlevel.current_trio_token()
 
     def note(self, end: int) -> None:
         """Take up to which byte the range is written; from any thread, while the range is received."""
         if self._next <= end < self._end:
             self._next += self._step
-            self._token.run_sync_soon(self._fetch.arrive, self._lane, self._start, end)
+            self._token.run_sync_soon(self._tell, end)
+
+    def close(self) -> None:
+        """Drop notes that are still on their way: the lane, and even the draft, may be gone by then."""
+        self._is_closed = True
+
+    def _tell(self, end: int) -> None:
+        if not self._is_closed:
+            self._fetch.arrive(self._lane, self._start, end)
 
 
 def _range_untrusted(response: h11.Response, size: int) -> tuple[int, int, int, bool]:

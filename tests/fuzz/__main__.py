@@ -10,9 +10,13 @@ from pathlib import Path
 from random import Random
 
 from tests.fuzz.corpus import stored_inputs, write_inputs
+from tests.fuzz.drawing import give_drawn
 from tests.fuzz.fuzzing import Fuzzer, rss_bytes
 from tests.fuzz.gathering import gather
 from tests.fuzz.targets import TARGETS
+
+DRAWN_SHARE = 0.15
+"""Of the time of each target: for examples of hypothesis."""
 
 
 def main() -> int:
@@ -35,14 +39,18 @@ def main() -> int:
     for name in names:
         target = TARGETS[name]
         began = time.monotonic()
-        fuzzer = Fuzzer(target, [*target.seeds(traffic), *stored_inputs(name)], Random(f"{seed}:{name}"))
-        outcome = fuzzer.run(given.seconds * target.share / shares)
+        real = [*target.seeds(traffic), *stored_inputs(name)]
+        seconds = given.seconds * target.share / shares
+        fuzzer = Fuzzer(target, real, Random(f"{seed}:{name}"))
+        give_drawn(fuzzer.give, target.shape, real, Random(f"{seed}:{name}:drawn"), seconds * DRAWN_SHARE)
+        drawn = fuzzer.outcome.executions - len(real)
+        outcome = fuzzer.run(seconds * (1 - DRAWN_SHARE))
         took_s = time.monotonic() - began
         executions += outcome.executions
         edges += outcome.edges
         finds += len(outcome.finds)
         print(
-            f"{name:22} {outcome.executions:8} inputs {outcome.executions / took_s:7.0f}/s"
+            f"{name:22} {outcome.executions:8} inputs {drawn:5} drawn {outcome.executions / took_s:7.0f}/s"
             f" {outcome.edges:6} edges {len(outcome.corpus):5} kept {outcome.grown_bytes:7} B grown"
             f" {rss_bytes() / 1e6:6.0f} MB {len(outcome.finds)} finds",
             flush=True,

@@ -118,6 +118,10 @@ class Fuzzer:
         self.outcome.edges = len(self._edges)
         return self.outcome
 
+    def give(self, data: bytes) -> None:
+        """Try an input from elsewhere like one of its own."""
+        self._try(data, is_seed=False)
+
     def _try(self, data: bytes, *, is_seed: bool) -> None:
         act = self._prepared()
         target = self._target

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from tests.fuzz.answer_targets import ANSWER_TARGETS
 from tests.fuzz.door_targets import DOOR_TARGETS
 from tests.fuzz.file_targets import FILE_TARGETS
 from tests.fuzz.key_targets import KEY_TARGETS
@@ -11,5 +12,12 @@ from tests.fuzz.wire_targets import WIRE_TARGETS
 
 TARGETS: dict[str, Target] = {
     target.name: target
-    for target in [*WIRE_TARGETS, *DOOR_TARGETS, *FILE_TARGETS, *KEY_TARGETS, *SERVICE_TARGETS]
+    for target in [
+        *WIRE_TARGETS,
+        *DOOR_TARGETS,
+        *ANSWER_TARGETS,
+        *FILE_TARGETS,
+        *KEY_TARGETS,
+        *SERVICE_TARGETS,
+    ]
 }

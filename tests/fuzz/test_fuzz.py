@@ -7,10 +7,12 @@ from __future__ import annotations
 
 import os
 import re
+import sys
 import time
 from functools import cache
 from pathlib import Path
 from random import Random
+from types import CodeType
 
 import pytest
 from hypothesis import given, settings
@@ -22,6 +24,7 @@ from swarm.wire.codec import pack, unpack_untrusted
 from tests.conftest import TESTS
 from tests.fuzz import fuzzing
 from tests.fuzz.corpus import stored_inputs
+from tests.fuzz.drawing import give_drawn
 from tests.fuzz.fuzzing import Fuzzer, raised_by
 from tests.fuzz.gathering import gather
 from tests.fuzz.mutation import JSON, MSGPACK, Mutator
@@ -88,6 +91,7 @@ FINDS = [
     ("program", pack({"argv": "true", "stdin": []})),
     ("local-api-token", b'{"token": "\\ud800"}\n'),
     ("json-value", '{"a": {"base64": "é"}}'.encode()),
+    ("block-answers", b"\n--\nHTTP/1.1 200\ncontent-length:84\n\n" + b"a" * 32),
 ]
 
 
@@ -195,6 +199,26 @@ def test_finds_are_kept_as_files(tmp_path: Path) -> None:
     assert path.name.startswith("frame-")
 
 
+def test_another_seed_draws_other_examples() -> None:
+    drawn: list[set[bytes]] = [set(), set()]
+    for seed, examples in enumerate(drawn):
+        give_drawn(examples.add, MSGPACK, [b"real"], Random(seed), 0.0)
+    assert drawn[0] - drawn[1]
+
+
+PRIVATE = {
+    ("block_fetch.py", "_range_untrusted"): "block-answers",
+    ("executor_frames.py", "_frame_untrusted"): "executor-frames",
+    ("facts.py", "_output_untrusted"): "outputs",
+    ("job_part.py", "_options_untrusted"): "job-part",
+    ("job_part.py", "_task_untrusted"): "job-part",
+    ("orders.py", "_input_untrusted"): "assignment",
+    ("own_frames.py", "_frame_untrusted"): "own-frames",
+    ("service_finder.py", "_match_untrusted"): "service-answer",
+}
+"""The row that reaches each private decoder."""
+
+
 def test_every_function_for_untrusted_bytes_is_in_the_table() -> None:
     told = "".join([path.read_text(encoding="utf-8") for path in (TESTS / "fuzz").glob("*_targets.py")])
     known = set(re.findall(r"\w+", told))
@@ -204,6 +228,20 @@ def test_every_function_for_untrusted_bytes_is_in_the_table() -> None:
     inner |= {"uid_of_untrusted", "object_untrusted"}
     for path in (ROOT / "swarm").rglob("*.py"):
         for name in re.findall(r"def (\w+_untrusted)\(", path.read_text(encoding="utf-8")):
-            assert name in known | inner or name.startswith("_"), (
-                f"{path.name}: {name} is fuzzed by no target"
-            )
+            is_fuzzed = (path.name, name) in PRIVATE if name.startswith("_") else name in known | inner
+            assert is_fuzzed, f"{path.name}: {name} is fuzzed by no target"
+
+
+@pytest.mark.skipif(is_compiled(), reason="machine code has no calls to see")
+@pytest.mark.parametrize(("file", "function"), PRIVATE)
+def test_a_private_decoder_is_reached_by_its_row(file: str, function: str) -> None:
+    name = PRIVATE[file, function]
+    inputs = _inputs(name)
+    called: set[CodeType] = set()
+    before = sys.getprofile()
+    sys.setprofile(lambda frame, event, arg: called.add(frame.f_code))
+    try:
+        _give(TARGETS[name], inputs)
+    finally:
+        sys.setprofile(before)
+    assert (file, function) in {(Path(code.co_filename).name, code.co_name) for code in called}
