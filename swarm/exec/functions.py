@@ -65,6 +65,7 @@ class PythonRunner:
         inputs: list[TaskInput],
         output_count: int,
         writer: OutputWriter,
+        settle: Callable[[None], None] | None = None,
     ) -> list[Output]:
         """Run one task and return its outputs.
 
@@ -72,6 +73,7 @@ class PythonRunner:
             name: of the task.
             function: digest of one that was noted.
             payload, inputs, output_count, writer: of the task.
+            settle: may fail it when the function has returned; see `swarm.exec.reckoning`.
 
         Raises:
             AttemptFailed: for whatever reason it has none.
@@ -85,6 +87,8 @@ class PythonRunner:
                 _stop_alarm()
             del args, kwargs
             given.check_unchanged(name)
+            if settle is not None:
+                settle(None)
         labels = call.labels if isinstance(call, Labelled) else ()
         return _outputs_of(name, result, output_count, labels, writer)
 

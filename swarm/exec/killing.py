@@ -81,3 +81,17 @@ def _children(spared: Container[int]) -> list[int]:
 def _send(pid: int, number: signal.Signals) -> None:
     with suppress(OSError):
         os.kill(pid, number)
+
+
+def reason_of_end(status: int) -> str:
+    """Return how a process ended, in words."""
+    code = os.waitstatus_to_exitcode(status)
+    if code >= 0:
+        return f"exited with {code}"
+    try:
+        name = signal.Signals(-code).name
+    except ValueError:
+        name = f"signal {-code}"
+    if name == "SIGKILL":
+        return "killed by SIGKILL, from outside or because memory ran out"
+    return f"killed by {name}"

@@ -11,6 +11,7 @@ from __future__ import annotations
 import contextlib
 import json
 import resource
+import signal
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Final, NamedTuple
@@ -31,6 +32,8 @@ PROCESSES_DEFAULT: Final = 1024
 OPEN_FILES_DEFAULT: Final = 4096
 MIB: Final = 1024 * 1024
 _LIFTED: Final = "[Errno 27]"
+_LIFTED_STATUSES: Final = ("SIGXFSZ", str(128 + signal.SIGXFSZ))
+"""How a program ends that wrote too large a file, and a shell that ran it."""
 _NO_DESCRIPTORS: Final = "[Errno 24]"
 
 
@@ -81,6 +84,16 @@ def size_text(size: int) -> str:
             return f"{amount:.3g} {unit}"
         amount /= 1000
     return f"{amount:.4g} TB"
+
+
+def memory_offence(asked_bytes: int, had_bytes: int) -> str:
+    """Return the error of a task that had more memory than it asked for."""
+    return f"the task used more than its memory of {size_text(asked_bytes)} (it had {size_text(had_bytes)})"
+
+
+def disk_offence(most_bytes: int, had_bytes: int) -> str:
+    """Return the error of a task that had more in its scratch folder than it may."""
+    return f"the task wrote more than its disk of {size_text(most_bytes)} (it had {size_text(had_bytes)})"
 
 
 # In an executor
@@ -138,10 +151,10 @@ class Fence:
             return failure
         said = failure.message
         why = ""
+        largest = min([size for size in (disk_bytes, self.limits.file_bytes) if size] or [0])
         if memory_bytes > 0 and failure.type_name.endswith("MemoryError"):
             why = f"the task wanted more than its memory of {size_text(memory_bytes)}"
-        elif _LIFTED in said or said.endswith("SIGXFSZ"):
-            largest = min([size for size in (disk_bytes, self.limits.file_bytes) if size] or [0])
+        elif largest and (_LIFTED in said or said.endswith("SIGXFSZ") or failure.status in _LIFTED_STATUSES):
             why = f"the task wrote a file of more than {size_text(largest)}, which is its limit"
         elif _NO_DESCRIPTORS in said:
             why = f"the task opened more than {self.limits.open_files} files, the limit of this node"

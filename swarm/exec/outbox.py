@@ -7,7 +7,7 @@ task that is blamed is the one that was really running.
 
 The page: u64 `base` (bytes of the stream before the region), u64 `length` (bytes in the region), u64
 `handle` (the run in progress, 0 for none), u64 `before` (bytes of memory that the executor had before it;
-told for runs that asked for memory), u64 `since` (when it began, ns since 1970), then the region. The node
+exact for runs that asked for memory), u64 `since` (when it began, ns since 1970), then the region. The node
 knows how much of the stream it has received; the rest is ``region[received - base : length]``.
 """
 
@@ -82,7 +82,7 @@ class OutboxPage:
         return int.from_bytes(self._page[16:24], "little")
 
     def before_bytes(self) -> int:
-        """Return the memory that the executor had before the run in progress, if that asked for memory."""
+        """Return the memory that the executor had before the run in progress."""
         return int.from_bytes(self._page[24:32], "little")
 
     def since(self) -> float:

@@ -4,7 +4,7 @@ The fork server (`swarm.exec.forkserver`) makes the processes; this module keeps
 the node asks is synchronous and immediate; answers come by callback, from trio tasks, one at a time:
 
 * ``on_ready(executor, pid)`` once per successful start;
-* ``on_frame(executor, frames)`` with DONE, FAILED, OUTPUT, RECALLED and STOPPED frames, in order;
+* ``on_frame(executor, frames)`` with DONE, FAILED, OUTPUT, LEFT, RECALLED and STOPPED frames, in order;
 * ``on_exit(executor, reason, last_output)`` once per :meth:`ExecutorPool.spawn_nowait`, after everything the
   executor said, and after its whole process group was killed.
 
@@ -32,7 +32,7 @@ import trio
 from swarm.core.effects import ExecutorTask
 from swarm.core.errors import DecodeError
 from swarm.exec.cgroups import ExecutorGroups, find_groups
-from swarm.exec.killing import kill_marked
+from swarm.exec.killing import kill_marked, reason_of_end
 from swarm.exec.limits import ISOLATED, NONE, Limits
 from swarm.exec.limits import VARIABLE as LIMITS_VARIABLE
 from swarm.exec.link import ExecutorLink
@@ -40,7 +40,7 @@ from swarm.exec.removing import remove_folder
 from swarm.exec.sandbox import bubblewrap, environment_of
 from swarm.exec.server_frames import ENDED, FREEZE, KILL, SPAWN, THROTTLE
 from swarm.exec.watchdog import Watchdog
-from swarm.wire.executor_frames import READY, STOPPED, ExecutorFrameReader, pack_executor_frame
+from swarm.wire.executor_frames import LEFT, READY, STOPPED, ExecutorFrameReader, pack_executor_frame
 from swarm.wire.facts import Failure
 from swarm.wire.messages import ERROR_NODE, ERROR_TASK
 
@@ -403,14 +403,19 @@ class ExecutorPool:
         _, generation, status, words = frame
         for link in self._links.values():
             if link.generation == generation:
-                self._end(link, link.kill_reason or words or _reason_of(status))
+                self._end(link, link.kill_reason or words or reason_of_end(status))
                 return
 
     def _stop_task(self, executor: int, handle: int, reason: str, seen_s: float, fault: int) -> None:
-        """The task `handle` broke a limit: kill its executor; `_end` tells why."""
+        """The task `handle` broke a limit: kill its executor; `_end` tells why. 0 is any task, or none."""
         link = self._links.get(executor)
-        if link is not None and link.running()[0] == handle:
-            link.offence = (handle, reason, seen_s, fault)
+        if link is None:
+            return
+        running = link.running()[0]
+        if not handle and not running:  # only the core knows that no task is on its way there
+            self._on_frame(executor, [[LEFT, 0]])
+        elif handle in (0, running):
+            link.offence = (running, reason, seen_s, fault)
             self._counts["over_limits"] += 1
             self.kill_nowait(executor, reason)
 
@@ -481,17 +486,3 @@ def _wait_or_kill(server: subprocess.Popen[bytes]) -> None:
     except subprocess.TimeoutExpired:
         server.kill()
         server.wait()
-
-
-def _reason_of(status: int) -> str:
-    """Return how a process ended, in words."""
-    code = os.waitstatus_to_exitcode(status)
-    if code >= 0:
-        return f"exited with {code}"
-    try:
-        name = signal.Signals(-code).name
-    except ValueError:
-        name = f"signal {-code}"
-    if name == "SIGKILL":
-        return "killed by SIGKILL, from outside or because memory ran out"
-    return f"killed by {name}"

@@ -18,6 +18,7 @@ attempt with the last it said. What it left running is killed.
 from __future__ import annotations
 
 import os
+import resource
 import selectors
 import signal
 import subprocess
@@ -55,6 +56,8 @@ _beside: Final[list[Path]] = []
 
 Stream = Callable[[int, bytes], None]
 """Takes what a program printed: 1 (stdout) or 2 (stderr), and the bytes."""
+Settle = Callable[[resource.struct_rusage | None], None]
+"""Takes what a program used that ended well, and may fail it; see `swarm.exec.reckoning`."""
 
 
 def run_program(
@@ -64,6 +67,7 @@ def run_program(
     folder: Path,
     writer: OutputWriter,
     stream: Stream,
+    settle: Settle | None = None,
 ) -> list[Output]:
     """Run the program that `payload` describes in `folder`, an existing empty one, and return its outputs.
 
@@ -85,7 +89,7 @@ def run_program(
     label = f"program {order.label!r}"
     environment = {**os.environ, **order.environment}
     try:
-        _Run(label, argv, folder, environment, order.is_shell, stdin, stdout, stream).finish()
+        _Run(label, argv, folder, environment, order.is_shell, stdin, stdout, stream).finish(settle)
         written = files.written()
         if written:
             raise wrong(f"{label} wrote into its input {written!r}, which is read-only; name it in write=[…]")
@@ -122,7 +126,9 @@ def _link_beside(folder: Path, outputs: Iterable[str]) -> None:
             place.symlink_to(path)
 
 
-def run_script(payload: bytes, job: str, folder: Path, writer: OutputWriter, stream: Stream) -> list[Output]:
+def run_script(
+    payload: bytes, job: str, folder: Path, writer: OutputWriter, stream: Stream, settle: Settle | None = None
+) -> list[Output]:
     """Run the Python script in `payload` in `folder`; its one output is empty.
 
     Args:
@@ -148,7 +154,7 @@ def run_script(payload: bytes, job: str, folder: Path, writer: OutputWriter, str
     environment = {"PYTHONHASHSEED": "0", **os.environ, **_script_variables, **variables}
     environment.update({"SWARM_JOB": job, "SWARM_SCRIPT_PARENT": str(os.getpid())})
     argv = [sys.executable, "-u", name, *args]
-    _Run(f"script {name!r}", argv, folder, environment, False, None, None, stream).finish()
+    _Run(f"script {name!r}", argv, folder, environment, False, None, None, stream).finish(settle)
     return [writer.keep(0, ENCODING_RAW, b"")]
 
 
@@ -278,6 +284,7 @@ class _Run:
         self._stream = stream
         self._tail = {1: b"", 2: b""}
         self._stdout = stdout
+        self._used: resource.struct_rusage | None = None
         self._siblings = children_of(os.getpid())
         with ExitStack() as files:
             source: int | IO[bytes] = subprocess.DEVNULL
@@ -305,7 +312,7 @@ class _Run:
                 why = why_not_started(error, argv[0], folder)
                 raise wrong(f"{label} cannot be started: {why}") from None
 
-    def finish(self) -> None:
+    def finish(self, settle: Settle | None = None) -> None:
         """Wait for the end; raises AttemptFailed when it was a bad one."""
         process = self._process
         with selectors.DefaultSelector() as selector:
@@ -314,6 +321,7 @@ class _Run:
                     os.set_blocking(pipe.fileno(), False)
                     selector.register(pipe, selectors.EVENT_READ, number)
             self._pass_on(selector)
+        self._reap(0)
         status = process.wait()
         kill_children(self._siblings)  # what it left running
         for pipe in (process.stdout, process.stderr):
@@ -322,13 +330,27 @@ class _Run:
         if status:
             words, ended = verdict(self._label, status), status_text(status)
             raise AttemptFailed(Failure(ERROR_TASK, "", words, self._last_words(), b"", ended))
+        if settle is not None:
+            settle(self._used)
+
+    def _reap(self, options: int) -> bool:
+        """Return whether the program has ended, and note what it used: `subprocess` throws that away."""
+        process = self._process
+        if process.returncode is None:
+            try:
+                pid, status, used = os.wait4(process.pid, options)
+            except ChildProcessError:  # an earlier task has had SIGCHLD ignored
+                return True
+            if pid:
+                process.returncode, self._used = os.waitstatus_to_exitcode(status), used
+        return process.returncode is not None
 
     def _pass_on(self, selector: selectors.BaseSelector) -> None:
         """Stream until the pipes end, or the program does while something it left behind holds them."""
         wait_s = 0.001
         left = READS_MAX
         while selector.get_map():
-            is_over = self._process.poll() is not None
+            is_over = self._reap(os.WNOHANG)
             events = selector.select(0 if is_over else wait_s)
             wait_s = min(2 * wait_s, _POLL_S)
             for key, _ in events:

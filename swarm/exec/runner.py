@@ -24,17 +24,19 @@ from swarm.exec import priority
 from swarm.exec.environments import ExecutorEnvironment
 from swarm.exec.failures import AttemptFailed, failure_of
 from swarm.exec.functions import PythonRunner
-from swarm.exec.limits import Fence, memory_in_use
+from swarm.exec.leftovers import Leftovers, restore_variables, variables
+from swarm.exec.limits import Fence
 from swarm.exec.outbox import UNCOUNTED, Outbox, TaskStream, TaskText, wait_until_read
 from swarm.exec.own_executors import OwnExecutors
 from swarm.exec.permits import Permits
-from swarm.exec.programs import WorkFolder, run_program, run_script
+from swarm.exec.programs import Settle, WorkFolder, run_program, run_script
+from swarm.exec.reckoning import Reckoning
 from swarm.exec.removing import remove_folder
 from swarm.exec.sandbox import TEMPORARY, keep_temporary_files
 from swarm.exec.task_data import OutputWriter, TaskInput
 from swarm.exec.telling import Teller
 from swarm.exec.this_task import enter_task
-from swarm.exec.usage import children_of, is_ending, own_bytes, process_tree
+from swarm.exec.usage import children_of, is_ending
 from swarm.wire.executor_frames import (
     DONE,
     FAILED,
@@ -58,8 +60,8 @@ RESULT_DELAY_S: Final = 0.001
 """How long a finished result waits for others before it leaves."""
 
 LEFT_S: Final = 10.0
-"""How long an executor has nothing to do before it tells of processes that its tasks left, such as a pool of
-workers that the next task may use."""
+"""How long an executor has nothing to do before it tells of processes and temporary files that its tasks
+left, such as a pool of workers that the next task may use."""
 
 RECEIVE_SIZE: Final = 256 * 1024
 _RAW_PATIENCE_S: Final = 0.05
@@ -100,9 +102,11 @@ class Runner:
         self._streams = (TaskStream(self._outbox, 1), TaskStream(self._outbox, 2))
         self._texts = (TaskText(self._streams[0]), TaskText(self._streams[1]))
         self._temporary = str(home / TEMPORARY)
+        self._leftovers = Leftovers(fence, home / TEMPORARY)
+        self._has_high_peak = False
 
     def serve(self) -> None:
-        """Run tasks until the node hangs up."""
+        """Run tasks until the node hangs up, or this executor is spent."""
         self._home.mkdir(parents=True, exist_ok=True)
         os.chdir(self._home)
         self._take_over_streams()
@@ -110,6 +114,20 @@ class Runner:
         self._outbox.flush()
         while (frame := self._next_frame()) is not None:
             self._run(frame)
+            if self._is_spent(frame[11]):
+                self._outbox.flush()
+                return
+
+    def _is_spent(self, disk_bytes: int) -> bool:
+        """Return whether tasks have left so much that the next one needs a fresh executor."""
+        leftovers = self._leftovers
+        if self._has_high_peak or leftovers.lacks_descriptors():
+            return True
+        if time.perf_counter() >= leftovers.due:
+            self._outbox.flush()  # no result waits for the measuring
+        elif not disk_bytes:
+            return False
+        return leftovers.is_too_much(disk_bytes)
 
     def _next_frame(self) -> list[Any] | None:
         """Return the frame of the task to run next, skipping recalled ones; None when the node hung up."""
@@ -156,10 +174,10 @@ class Runner:
             return b""
 
     def _tell_left(self) -> None:
-        """Tell the node when processes of ended tasks still run: it ends this executor, and them with it."""
+        """Tell the node of processes and files of ended tasks: it ends this executor, and they go with it."""
         kept = self._own.pids()
         left = [pid for pid in children_of(os.getpid()) if pid not in kept and not is_ending(pid)]
-        if left:
+        if left or self._leftovers.temporary_bytes():
             self._outbox.put(pack_executor_frame([LEFT, len(left)]))
             self._outbox.flush()
 
@@ -200,9 +218,8 @@ class Runner:
             if frame[12]:
                 inputs = self._environment.enter(frame[12], inputs)
                 self._begin(frame)
-            if memory_bytes > 0 or disk_bytes > 0:
-                with self._fence.around(frame[2], memory_bytes, disk_bytes):
-                    outputs = self._outputs_of(frame, inputs)
+            if (memory_bytes > 0 or disk_bytes > 0) and self._fence.is_on:
+                outputs = self._outputs_within_limits(frame, inputs)
             else:
                 outputs = self._outputs_of(frame, inputs)
         except AttemptFailed as error:
@@ -223,13 +240,12 @@ class Runner:
 
     def _begin(self, frame: list[Any]) -> None:
         """Let what is taken from now on count as the task's own."""
-        before_bytes = 0
+        leftovers = self._leftovers
         if frame[9] > 0:
-            before_bytes = memory_in_use()[1]
-            if (
-                frame[2] != KIND_FOREIGN
-            ):  # what is kept warm, or earlier tasks left, such as a pool of workers
-                before_bytes += own_bytes(process_tree(os.getpid())[1:])
+            leftovers.measure_memory()
+        before_bytes = leftovers.own_bytes
+        if frame[2] != KIND_FOREIGN:  # what is kept warm, or earlier tasks left, such as a pool of workers
+            before_bytes += leftovers.children_bytes
         self._outbox.begin(frame[1], before_bytes, time.time_ns())
 
     def _finish(self, frame: list[object]) -> None:
@@ -240,24 +256,40 @@ class Runner:
         self._teller.finish()
         self._outbox.put(pack_executor_frame(frame))
 
-    def _outputs_of(self, frame: list[Any], inputs: list[TaskInput]) -> list[Output]:
+    def _outputs_within_limits(self, frame: list[Any], inputs: list[TaskInput]) -> list[Output]:
+        reckoning = Reckoning(frame[9], frame[11], self._home)
+        try:
+            with self._fence.around(frame[2], frame[9], frame[11]):
+                return self._outputs_of(frame, inputs, reckoning.settle)
+        finally:
+            # Where it cannot be forgotten, it would hide that of the next attempt.
+            self._has_high_peak = reckoning.took_too_much_memory
+
+    def _outputs_of(
+        self, frame: list[Any], inputs: list[TaskInput], settle: Settle | None = None
+    ) -> list[Output]:
         _, _, kind, name, function, payload, _, output_count, stem, _ = frame[:10]
         writer = OutputWriter(self._store, stem)
         if kind == KIND_PYTHON:
             with self._work:
                 if self._environment.folder is not None:
                     os.chdir(self._environment.folder)
-                return self._python.run(name, function[0], payload, inputs, output_count, writer)
+                before = variables.copy()
+                try:
+                    return self._python.run(name, function[0], payload, inputs, output_count, writer, settle)
+                finally:
+                    if variables != before:
+                        restore_variables(before)
         os.chdir(self._home)
         folder = self._home / f"{stem}.{frame[1]}"
         folder.mkdir()
         try:
             if kind == KIND_PROGRAM:
-                return run_program(payload, inputs, output_count, folder, writer, self._say)
+                return run_program(payload, inputs, output_count, folder, writer, self._say, settle)
             if kind == KIND_FOREIGN:
                 return self._own.run(payload, inputs, output_count, folder, writer, self._say)
             assert kind == KIND_SCRIPT, f"an executor runs no task of kind {kind}"
-            return run_script(payload, stem.partition(".")[0], folder, writer, self._say)
+            return run_script(payload, stem.partition(".")[0], folder, writer, self._say, settle)
         finally:
             remove_folder(folder)
 

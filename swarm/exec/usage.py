@@ -128,6 +128,22 @@ def own_bytes(pids: list[int], proc: Path = PROC) -> int:
     return size
 
 
+def forget_peak(proc: Path = PROC) -> int:
+    """Let the peak of this process's resident memory begin anew, if it may; return what it has now, or 0."""
+    with contextlib.suppress(OSError):
+        descriptor = os.open(f"{proc}/self/clear_refs", os.O_WRONLY | os.O_CLOEXEC)
+        try:
+            os.write(descriptor, b"5")  # see proc_pid_clear_refs(5)
+        finally:
+            os.close(descriptor)
+    return resident_bytes([os.getpid()], proc)
+
+
+def huge_page_count(proc: Path = PROC) -> int:
+    """Return how many huge pages the kernel has given to all processes so far, 0 when it does not say."""
+    return int(_text(f"{proc}/vmstat").partition("\nthp_fault_alloc ")[2].partition("\n")[0] or 0)
+
+
 def _sum_of(text: str, names: tuple[str, ...]) -> int:
     """Return the sum of lines ``Name: 12 kB`` in bytes, -1 when there is none of them."""
     found = [int(line.split()[1]) * _KIB for line in text.splitlines() if line.startswith(names)]

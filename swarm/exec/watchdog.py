@@ -8,7 +8,8 @@ are tested without processes.
 Each task has its own bounds. Three more hold for all together: the memory that the owner gives to the mesh,
 the share of the machine's memory that his rules leave to tasks at present, and a rest of memory and disk that
 the machine itself needs. There the task goes first that has most above what it asked for; one within what it
-asked for never goes for the sake of others.
+asked for never goes for the sake of others. Memory that earlier tasks left in executors, idle ones too,
+counts for these three and is no task's fault: such an executor goes, and its task is tried again.
 """
 
 from __future__ import annotations
@@ -25,7 +26,8 @@ from typing import Final, NamedTuple, Protocol
 import trio
 
 from swarm.exec import usage
-from swarm.exec.limits import MIB, NONE, Limits, size_text
+from swarm.exec.limits import MIB, NONE, Limits, disk_offence, memory_offence, size_text
+from swarm.exec.outbox import UNCOUNTED
 from swarm.wire.messages import ERROR_NODE, ERROR_TASK
 
 INTERVAL_S: Final = 0.25
@@ -42,6 +44,8 @@ DISK_REST_SHARE: Final = 0.02
 DISK_REST_MAX: Final = 512 * MIB
 OFFENCE_MIN: Final = 64 * MIB
 """Nobody goes for the sake of others who has less than this above what he asked for."""
+LEFT_MIN: Final = 32 * MIB
+"""No executor goes for less memory than this that tasks have left: a fresh one has some, too."""
 _CPU_SPAN_S: Final = 1.0
 CPU_TOLERANCE: Final = 0.25
 """Cores above what it asked for that a task may use, on average, without being held to some."""
@@ -77,12 +81,13 @@ class Use(NamedTuple):
     """What one task uses now.
 
     Attributes:
-        executor, handle: which task it is.
+        executor, handle: which task it is; handle 0 for an idle executor.
         asked: what it asked for.
         memory_bytes: of all its processes, without what the executor had before.
         processes: how many they are.
         left_processes: how many more there are that earlier tasks left, if all are too many.
         disk_bytes: of its files in the scratch folder.
+        left_bytes: memory that the executor had before, and still has.
     """
 
     executor: int
@@ -92,6 +97,7 @@ class Use(NamedTuple):
     processes: int
     disk_bytes: int
     left_processes: int = 0
+    left_bytes: int = 0
 
 
 class Rest(NamedTuple):
@@ -114,7 +120,7 @@ def judge(uses: list[Use], limits: Limits, rest: Rest) -> dict[int, str]:
         return found  # what they had is free in a moment: then look again
     by_memory = max(uses, key=lambda use: use.memory_bytes - use.asked.memory_bytes)
     if by_memory.memory_bytes - by_memory.asked.memory_bytes >= OFFENCE_MIN:
-        total = sum([use.memory_bytes for use in uses])
+        total = _total_bytes(uses)
         about = f"and this task had {size_text(by_memory.memory_bytes)} of it{_asked_text(by_memory)}"
         if limits.memory_bytes and total > limits.memory_bytes:
             shown = size_text(limits.memory_bytes)
@@ -122,6 +128,39 @@ def judge(uses: list[Use], limits: Limits, rest: Rest) -> dict[int, str]:
         if 0 <= rest.memory_bytes < rest.memory_bytes_min:
             return {by_memory.executor: f"the memory of this node was nearly used up, {about}"}
     return {}
+
+
+def judge_left(uses: list[Use], most_bytes: int, is_short: bool) -> dict[int, str]:
+    """Return which executor has to go for the memory that earlier tasks left in it, an idle one first.
+
+    Args:
+        uses: of all executors.
+        most_bytes: what they may have together, 0 for no bound.
+        is_short: whether the memory of the machine is nearly used up.
+    """
+    heirs = [use for use in uses if _unasked_left_bytes(use) >= LEFT_MIN]
+    if not heirs or 0 < most_bytes < sum([use.memory_bytes for use in uses]):
+        return {}  # it would not help
+    first = max(heirs, key=lambda use: (not use.handle, _unasked_left_bytes(use)))
+    about = f"earlier tasks had left {size_text(first.left_bytes)} of memory in this task's executor"
+    if 0 < most_bytes < _total_bytes(uses):
+        return {first.executor: f"{about}, and this node gives {size_text(most_bytes)} to all together"}
+    worst = max([OFFENCE_MIN, *[use.memory_bytes - use.asked.memory_bytes for use in uses]])
+    if is_short and (not first.handle or _unasked_left_bytes(first) >= worst):
+        return {first.executor: f"{about}, and the memory of this node was nearly used up"}
+    return {}
+
+
+def _unasked_left_bytes(use: Use) -> int:
+    """Return what was left and has no room in what the task asked for, as a model that it uses has."""
+    return use.left_bytes - max(0, use.asked.memory_bytes - use.memory_bytes)
+
+
+def _total_bytes(uses: list[Use]) -> int:
+    """Return the memory of all, without idle executors that are as good as fresh: no task goes for those."""
+    return sum(
+        [use.memory_bytes + use.left_bytes for use in uses if use.handle or use.left_bytes >= LEFT_MIN]
+    )
 
 
 def judge_blameless(uses: list[Use], limits: Limits, rest: Rest) -> dict[int, str]:
@@ -150,7 +189,7 @@ def judge_share(uses: list[Use], most_bytes: int) -> dict[int, str]:
         uses: of all tasks that run.
         most_bytes: what they may have together, 0 for no bound.
     """
-    if not uses or not 0 < most_bytes < sum([use.memory_bytes for use in uses]):
+    if not uses or not 0 < most_bytes < _total_bytes(uses):
         return {}
     first = max(uses, key=lambda use: use.memory_bytes - use.asked.memory_bytes)
     if first.memory_bytes <= first.asked.memory_bytes:
@@ -164,12 +203,10 @@ def judge_share(uses: list[Use], most_bytes: int) -> dict[int, str]:
 def _own_offence(use: Use, limits: Limits) -> str:
     asked = use.asked
     if 0 < asked.memory_bytes < use.memory_bytes:
-        wanted, had = size_text(asked.memory_bytes), size_text(use.memory_bytes)
-        return f"the task used more than its memory of {wanted} (it had {had})"
+        return memory_offence(asked.memory_bytes, use.memory_bytes)
     disk_bytes = asked.disk_bytes or limits.disk_bytes
     if 0 < disk_bytes < use.disk_bytes:
-        wanted, had = size_text(disk_bytes), size_text(use.disk_bytes)
-        return f"the task wrote more than its disk of {wanted} (it had {had})"
+        return disk_offence(disk_bytes, use.disk_bytes)
     if use.processes > limits.processes:
         return f"the task had more than {limits.processes} processes, the limit of this node"
     return ""
@@ -193,6 +230,14 @@ class _Target(NamedTuple):
     since: float
 
 
+def _with_memory(use: Use, target: _Target, memory_bytes: int) -> Use:
+    """Return a use with the memory of all its processes, divided into the task's and what was there."""
+    if target.before_bytes == UNCOUNTED:
+        return use
+    left_bytes = min(memory_bytes, target.before_bytes) if target.handle else memory_bytes
+    return use._replace(memory_bytes=memory_bytes - left_bytes, left_bytes=left_bytes)
+
+
 class _Run:
     """One task while it is watched."""
 
@@ -205,7 +250,8 @@ class _Run:
 
 
 Stop = Callable[[int, int, str, float, int], None]
-"""Takes executor, handle of its task, reason, seconds for which the task was seen, and whose fault it is."""
+"""Takes executor, handle of its task (0: whichever it has, or none), reason, seconds for which the task was
+seen, and whose fault it is."""
 
 
 class Watchdog:
@@ -266,21 +312,27 @@ class Watchdog:
             targets = self._targets()
             if targets:
                 start = time.perf_counter()
-                verdicts, fault = await trio.to_thread.run_sync(self._look, targets, abandon_on_cancel=True)
+                await self._look_and_stop(targets)
                 took_s = time.perf_counter() - start
-                self.look_count += 1
-                for target in targets:
-                    if target.executor in verdicts:
-                        seen_s = time.monotonic() - self._runs[target.executor].seen
-                        self._stop(target.executor, target.handle, verdicts[target.executor], seen_s, fault)
+
+    async def _look_and_stop(self, targets: list[_Target]) -> None:
+        verdicts, fault, is_left = await trio.to_thread.run_sync(self._look, targets, abandon_on_cancel=True)
+        self.look_count += bool(self._runs)
+        for target in targets:
+            if target.executor in verdicts:
+                seen_s = time.monotonic() - self._runs[target.executor].seen if target.handle else 0.0
+                handle = 0 if is_left else target.handle  # tiny tasks are over before they can be stopped
+                self._stop(target.executor, handle, verdicts[target.executor], seen_s, fault)
 
     def _targets(self) -> list[_Target]:
-        """Return the tasks that run now."""
+        """Return the tasks that run now, and the executors that have none."""
         now = time.monotonic()
         found: list[_Target] = []
         runs: dict[int, _Run] = {}
         for place in self._executors():
             handle, asked, before_bytes, since = place.running()
+            if place.pid and not place.is_busy():
+                found.append(_Target(place.executor, place.pid, place.home, 0, Asked(0, 1.0, 0), 0, 0.0))
             if not handle or not place.pid:
                 continue
             run = self._runs.get(place.executor)
@@ -295,11 +347,11 @@ class Watchdog:
 
     # In a worker thread
 
-    def _look(self, targets: list[_Target]) -> tuple[dict[int, str], int]:
+    def _look(self, targets: list[_Target]) -> tuple[dict[int, str], int, bool]:
         trees = [usage.process_tree(target.pid, 2 * self._limits.processes) for target in targets]
         rest = rest_of(self._scratch)
         uses = [
-            self._use_of(target, pids, usage.resident_bytes(pids))
+            _with_memory(self._use_of(target, pids), target, usage.resident_bytes(pids))
             for target, pids in zip(targets, trees, strict=True)
         ]
         if self._limits.sandbox != NONE:
@@ -309,21 +361,31 @@ class Watchdog:
         if not found[0]:
             return found
         exact = [
-            use._replace(memory_bytes=max(0, usage.own_bytes(pids) - target.before_bytes))
+            _with_memory(use, target, usage.own_bytes(pids))
             for use, target, pids in zip(uses, targets, trees, strict=True)
         ]
         return self._judge(exact, rest)
 
-    def _judge(self, uses: list[Use], rest: Rest) -> tuple[dict[int, str], int]:
-        """Return who has to stop and why, and whose fault that is."""
-        found = {} if self._limits.sandbox == NONE else judge(uses, self._limits, rest)
+    def _judge(self, uses: list[Use], rest: Rest) -> tuple[dict[int, str], int, bool]:
+        """Return who has to stop and why, whose fault that is, and whether it is for what others left."""
+        limits, is_on = self._limits, self._limits.sandbox != NONE
+        if not (is_on and any([_own_offence(use, limits) for use in uses])):
+            bounds = [size for size in (limits.memory_bytes if is_on else 0, self._memory_bytes_max) if size]
+            is_short = is_on and 0 <= rest.memory_bytes < rest.memory_bytes_min
+            for most_bytes in bounds or [0]:
+                if found := judge_left(uses, most_bytes, is_short):
+                    return found, ERROR_NODE, True
+        found = judge(uses, limits, rest) if is_on else {}
         if found:
-            return found, ERROR_TASK
-        if self._limits.sandbox != NONE:
-            found = judge_blameless(uses, self._limits, rest)
-        return found or judge_share(uses, self._memory_bytes_max), ERROR_NODE
+            return found, ERROR_TASK, False
+        if is_on:
+            found = judge_blameless(uses, limits, rest)
+        return found or judge_share(uses, self._memory_bytes_max), ERROR_NODE, False
 
-    def _use_of(self, target: _Target, pids: list[int], memory_bytes: int) -> Use:
+    def _use_of(self, target: _Target, pids: list[int]) -> Use:
+        """Return all that a task uses but memory."""
+        if not target.handle:
+            return Use(target.executor, 0, target.asked, 0, 0, 0)
         count = len(pids)
         if count > self._limits.processes:
             count = 1 + len(usage.started_since(pids[1:], time.time() - target.since))
@@ -331,7 +393,7 @@ class Watchdog:
             target.executor,
             target.handle,
             target.asked,
-            max(0, memory_bytes - target.before_bytes),
+            0,
             count,
             usage.folder_bytes(target.home, target.since)
             + usage.nameless_bytes(target.home, pids, target.since),

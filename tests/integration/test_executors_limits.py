@@ -6,6 +6,7 @@ Everything here is small and bounded, also when a limit should fail to hold: ten
 from __future__ import annotations
 
 import os
+import re
 import signal
 import subprocess
 import sys
@@ -252,13 +253,10 @@ def test_opens_files_without_end(tmp_path: Path) -> None:
     def collect() -> int:
         return len([os.open("/dev/null", os.O_RDONLY) for _ in range(500)])
 
-    def close_all() -> None:
-        os.closerange(16, 500)
-
     async def test(h: Harness) -> None:
-        failure = await h.failure(h.call(collect))
+        failure = await stopped(h, h.call(collect))
         assert failure.message.startswith("the task opened more than 100 files, the limit of this node: ")
-        await h.value(h.call(close_all))
+        await h.value(h.call(os.pipe))
 
     run_with_pool(tmp_path, test, limits=Limits(open_files=100))
 
@@ -365,26 +363,31 @@ def test_nothing_is_left_after_two_hundred_rounds(tmp_path: Path) -> None:
     forks = f"import os, time\nfor _ in range(40): {fork}\ntime.sleep({LINGER_S})"
     hoard = f"import time; kept = b'x' * {4 * MEMORY}; time.sleep({LINGER_S})"
     deaf = f"import signal; signal.signal(signal.SIGTERM, signal.SIG_IGN); {hoard}"
-    rounds: list[tuple[bool, Callable[[Harness], ExecutorTask]]] = [  # whether the executor ends, too
-        (False, lambda h: h.call(grow, memory_bytes=MEMORY)),
-        (True, lambda h: h.program(python(deaf), memory_bytes=MEMORY)),
-        (True, lambda h: h.program(python(forks))),
-        (True, lambda h: h.call(fill, 1_000_000, 16, disk_bytes=DISK)),
-        (False, lambda h: h.program(["head", "-c", str(2 * DISK), "/dev/zero"], disk_bytes=DISK)),
-        (True, lambda h: h.call(crash)),
-        (False, lambda h: h.program(["head -c 1000000000 /dev/zero; exit 3"], shell=True)),
-        (True, lambda h: h.call(shut)),
+    large: list[object] = ["head", "-c", str(2 * DISK), "/dev/zero"]
+    flood: list[object] = ["head -c 1000000000 /dev/zero; exit 3"]
+    rounds: list[tuple[bool, str, Callable[[Harness], ExecutorTask]]] = [  # whether the executor ends; why
+        (False, "wanted more than its memory of 30 MB", lambda h: h.call(grow, memory_bytes=MEMORY)),
+        (True, "used more than its memory of 30 MB", lambda h: h.program(python(deaf), memory_bytes=MEMORY)),
+        (True, f"had more than {PROCESSES} processes", lambda h: h.program(python(forks))),
+        (True, "wrote more than its disk of 8 MB", lambda h: h.call(fill, 1_000_000, 16, disk_bytes=DISK)),
+        (False, "wrote a file of more than 8 MB", lambda h: h.program(large, disk_bytes=DISK)),
+        (True, "killed by SIGSEGV", lambda h: h.call(crash)),
+        (False, "exited with 3", lambda h: h.program(flood, shell=True)),
+        (True, "nothing is open any more|closed its connection", lambda h: h.call(shut)),  # which is first
     ]
 
     async def test(h: Harness) -> None:
         before = 0
         for number in range(200):
             exits = len(h.exits)
-            is_last, make = rounds[number % len(rounds)]
+            is_last, reason, make = rounds[number % len(rounds)]
             task = make(h)
             h.pool.run_nowait(0, [task])
             await h.wait(lambda: task.handle in h.results or len(h.exits) > exits)  # noqa: B023 - waited for here
-            assert not isinstance(h.results.get(task.handle), list), f"round {number} went well"
+            result = h.results.get(task.handle)
+            assert not isinstance(result, list), f"round {number} went well"
+            assert result is None or result.kind == ERROR_TASK, result
+            assert re.search(reason, h.exits[-1][1] if result is None else result.message), f"round {number}"
             if is_last:
                 await h.wait(lambda: len(h.exits) > exits)  # noqa: B023 - as above
                 h.pool.spawn_nowait(0)

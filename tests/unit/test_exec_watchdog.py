@@ -21,6 +21,7 @@ from swarm.exec.watchdog import (
     confine,
     judge,
     judge_blameless,
+    judge_left,
     judge_share,
 )
 from swarm.wire.messages import ERROR_NODE, ERROR_TASK
@@ -108,6 +109,19 @@ def test_processes_that_earlier_tasks_left_are_not_the_fault_of_the_next() -> No
     assert judge_blameless([heir], Limits(processes=10), PLENTY) == {
         3: "earlier tasks had left 9 processes in this task's executor, and this node's limit is 10"
     }
+
+
+def test_memory_that_earlier_tasks_left_goes_before_any_task_is_blamed() -> None:
+    heir, other = use(0)._replace(left_bytes=200 * MIB), use(1, memory=100 * MIB)
+    idle = use(2)._replace(handle=0, left_bytes=50 * MIB)
+    assert judge_left([heir, other], 300 * MIB, False) == judge_left([heir, other], 0, False) == {}
+    assert list(judge_left([heir, other], 250 * MIB, False)) == [0]
+    assert list(judge_left([heir, other], 0, True)) == [0]
+    assert list(judge_left([heir, other, idle], 300 * MIB, False)) == [2]
+    assert judge_left([heir, other], 90 * MIB, False) == {}, "the other is too large by itself"
+    fair = heir._replace(asked=Asked(200 * MIB, 1.0, 0))
+    assert judge_left([fair, other], 250 * MIB, True) == {}, "it asked for what it inherited"
+    assert list(judge([fair, other], Limits(memory_bytes=250 * MIB), PLENTY)) == [1]
 
 
 def test_sizes_as_people_write_them() -> None:
