@@ -66,7 +66,7 @@ MEETING_PAUSE_S = 0.1
     " a phone one).",
 )
 @size_option("--memory", "How much memory the mesh may use: 2G is 2 GB, 2Gi is 2 GiB.")
-@size_option("--disk", "How much disk the mesh's objects may take, written likewise.")
+@size_option("--disk", "How much disk the mesh's objects may take, written likewise or as 10%.")
 @click.option(
     "--tag", multiple=True, metavar="KEY=VALUE", help="A word that tasks can ask for; may be repeated."
 )

@@ -47,7 +47,7 @@ from swarm.election.ledger import LEDGER_KEY, LEDGER_TABLE, founding_row
 from swarm.exec.android import EXECUTOR_IDLE_S, SCRIPT_COUNT_MAX, is_android
 from swarm.exec.config import ExecConfig
 from swarm.exec.process import ExecutorPool
-from swarm.exec.variables import NODE_VARIABLE, STORE_MAX_VARIABLE
+from swarm.exec.variables import FREE_MIN_VARIABLE, NODE_VARIABLE, STORE_MAX_VARIABLE
 from swarm.gossip.config import GossipConfig
 from swarm.net.identity import NodeKey
 from swarm.net.keys import MeshKeys
@@ -261,6 +261,7 @@ class Assembly:
             {
                 **environment,
                 STORE_MAX_VARIABLE: str(settings.store_bytes_max),
+                FREE_MIN_VARIABLE: str(settings.limits.free_bytes_min),
                 NODE_VARIABLE: settings.name,
             },
             self.starts.on_ready,
@@ -281,7 +282,11 @@ class Assembly:
                 self.restored_objects.append(kept)
         store = self.home.store
         self.room: StoreRoom = StoreRoom(
-            store, self.settings.store_bytes_max, self._spare_copies, self.driver.on_object_missing
+            store,
+            self.settings.store_bytes_max,
+            self._spare_copies,
+            self.driver.on_object_missing,
+            self.settings.limits.free_bytes_min,
         )
         find = self.node.exec.find_object
         self.results: ResultKeeper = ResultKeeper(store, self.kept, find, self.room, self.log)

@@ -9,8 +9,10 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Mapping
+import shutil
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import Final
 
@@ -177,11 +179,12 @@ def load_settings(
             source.add(setting, value, f"{setting} in {kept}")
     memory_bytes = _size(source, "memory", host.memory_bytes())
     table, where = source.limits
+    read_disk = partial(_disk_size, store)
     limits = limits_of(
         source.text("sandbox", ""),
         table,
         where,
-        parse_size,
+        read_disk,
         memory_bytes=memory_bytes,
         disk_bytes=_task_disk_default(store),
     )
@@ -196,7 +199,7 @@ def load_settings(
         preset=_preset(source),
         cores=_cores(source, memory_bytes),
         memory_bytes=memory_bytes,
-        store_bytes_max=_size(source, "disk", HALF),
+        store_bytes_max=_size(source, "disk", HALF, read_disk),
         tags=_tags(source),
         resources=_resources(source, environment),
         services=Path(source.text("services", str(SYSTEM_FOLDER))[0]).expanduser().absolute(),
@@ -380,11 +383,11 @@ def _cores(source: _Source, memory_bytes: int) -> float:
     return cores
 
 
-def _size(source: _Source, setting: str, default: int) -> int:
+def _size(source: _Source, setting: str, default: int, read: Callable[[str, str], int] = parse_size) -> int:
     text, where = source.text(setting, "")
     if not text:
         return default
-    size = parse_size(text, where)
+    size = read(text, where)
     if size < SIZE_MIN:
         raise ConfigError(f"{where} is {text!r}, which is {size} bytes; write for example 500M or 2G")
     return size
@@ -423,10 +426,26 @@ def _resources(source: _Source, environment: Mapping[str, str]) -> Resources:
 
 def _task_disk_default(store: Path) -> int:
     """Return half of what is free where the store is, without the store."""
-    existing = store
-    while not existing.exists() and existing != existing.parent:
-        existing = existing.parent
-    return max(bound_of(existing, HALF, store_size(store)), SIZE_MIN)
+    return max(bound_of(_existing(store), HALF, store_size(store)), SIZE_MIN)
+
+
+def _disk_size(store: Path, text: str, where: str) -> int:
+    """Return the bytes that a size means, or ``10%`` of the whole disk with the store."""
+    if not text.endswith("%"):
+        return parse_size(text, where)
+    number = text[:-1].strip()
+    if not number.replace(".", "", 1).isdecimal() or not 0 < float(number) <= 100:
+        raise ConfigError(f"{where} is {text!r}; a share of the disk is above 0% and at most 100%")
+    try:
+        return max(int(shutil.disk_usage(_existing(store)).total * float(number) / 100), SIZE_MIN)
+    except OSError as error:
+        raise ConfigError(f"{where} is {text!r} of a disk of unknown size ({error}); write a size") from None
+
+
+def _existing(place: Path) -> Path:
+    while not place.exists() and place != place.parent:
+        place = place.parent
+    return place
 
 
 def daemon_environment(home: Home, limits: Limits, executors: Mapping[str, list[str]]) -> dict[str, str]:

@@ -152,6 +152,7 @@ class Daemon:
             self.object_client.drafts,
             parts.room.make_room,
             self.object_client.rates,
+            parts.settings.limits.free_bytes_min,
         )
         self.server = Server(
             parts.sockets, credentials, self.links, self.sessions, self.object_server, parts.keys.serve

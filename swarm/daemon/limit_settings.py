@@ -11,7 +11,7 @@ from swarm.exec.limits import ISOLATED, LEVELS, OPEN_FILES_DEFAULT, PROCESSES_DE
 
 _COUNTS: Final = {"processes": (1, PROCESSES_DEFAULT), "open_files": (64, OPEN_FILES_DEFAULT)}
 """The smallest value that makes sense, and the default one."""
-_SIZES: Final = ("file_size", "disk")
+_SIZES: Final = ("file_size", "disk", "disk_free")
 _COUNT_MAX: Final = 10_000_000
 
 
@@ -54,7 +54,7 @@ def limits_of(
             known = ", ".join([name.replace("_", "-") for name in (*_COUNTS, *_SIZES, "bubblewrap")])
             raise ConfigError(f"{where} sets {key!r}, which is unknown; known are {known}")
     counts = {key: _count(key, values, where) for key in _COUNTS}
-    sizes = {"file_size": 0, "disk": disk_bytes}
+    sizes = {"file_size": 0, "disk": disk_bytes, "disk_free": 0}
     for key in _SIZES:
         if key in values:
             sizes[key] = read_size(str(values[key]), f"{key.replace('_', '-')} of {where}")
@@ -66,6 +66,7 @@ def limits_of(
         disk_bytes=sizes["disk"],
         memory_bytes=memory_bytes,
         bubblewrap=bubblewrap and chosen == ISOLATED,
+        free_bytes_min=sizes["disk_free"],
     )
 
 

@@ -28,6 +28,7 @@ class StoreRoom:
         bytes_max: see `swarm.exec.room.bound_of`.
         spare_copies: returns (name, bytes) of files that nobody here needs and others have, oldest first.
         drop: takes away such a file and tells the mesh, as if it had been lost.
+        free_bytes_min: what has to stay free on the disk.
 
     Attributes:
         counts: copies dropped, and objects refused.
@@ -39,7 +40,9 @@ class StoreRoom:
         bytes_max: int,
         spare_copies: Callable[[], list[tuple[ObjectName, int]]],
         drop: Callable[[ObjectName, list[NodeId]], None],
+        free_bytes_min: int = 0,
     ) -> None:
+        self._free_bytes_min = free_bytes_min
         self._store = store
         self._bytes_max = bytes_max
         self._spare_copies = spare_copies
@@ -61,7 +64,7 @@ class StoreRoom:
     def _excess(self, size: int, share: float) -> int:
         """Return how many bytes are too many when so many come, and a share of the bound; blocks."""
         used = store_size(self._store)
-        bound = bound_of(self._store, self._bytes_max, used)
+        bound = bound_of(self._store, self._bytes_max, used, self._free_bytes_min)
         return used + size + int(share * bound) - bound
 
     def _drop_some(self, excess: int) -> None:

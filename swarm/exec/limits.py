@@ -50,6 +50,7 @@ class Limits(NamedTuple):
         private: the node's home, hidden from isolated tasks; "" for none.
         shown: a folder that they may read all the same, "" for none.
         bubblewrap: isolated tasks have shared memory of their own, too.
+        free_bytes_min: what tasks and objects have to leave free on the disk.
     """
 
     sandbox: str = LIMITED
@@ -61,6 +62,7 @@ class Limits(NamedTuple):
     private: str = ""
     shown: str = ""
     bubblewrap: bool = False
+    free_bytes_min: int = 0
 
     def inside(self, private: Path, shown: Path) -> Limits:
         """Return the same limits for a node with this home, of which isolated tasks see `shown` only."""

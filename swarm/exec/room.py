@@ -14,7 +14,7 @@ import time
 from pathlib import Path
 from typing import Final
 
-from swarm.exec.variables import STORE_MAX_VARIABLE
+from swarm.exec.variables import FREE_MIN_VARIABLE, STORE_MAX_VARIABLE
 
 HALF: Final = 0
 """The setting `disk` of who set none: half of what is free without the store, at any time."""
@@ -23,20 +23,22 @@ _FRESH_S: Final = 1.0
 _seen: dict[Path, tuple[float, int]] = {}
 
 
-def bound_of(store: Path, setting: int, used: int) -> int:
+def bound_of(store: Path, setting: int, used: int, free_bytes_min: int = 0) -> int:
     """Return how many bytes may be in a store.
 
     Args:
         store: the folder.
         setting: bytes, or `HALF`.
-        used: how many there are; they may stay, however full others make the disk.
+        used: how many there are; with `HALF` they may stay, however full others make the disk.
+        free_bytes_min: what has to stay free on the disk, whatever the setting.
     """
-    if setting != HALF:
+    if setting != HALF and not free_bytes_min:
         return setting
     free = 0
     with contextlib.suppress(OSError):  # then what comes fails anyway
         free = shutil.disk_usage(store).free
-    return max((free + used) // 2, used)
+    bound = max((free + used) // 2, used) if setting == HALF else setting
+    return min(bound, max(0, used + free - free_bytes_min))
 
 
 def check_room(store: Path, size: int) -> None:
@@ -50,10 +52,11 @@ def check_room(store: Path, size: int) -> None:
         return
     since_s, used = _seen.get(store, (-_FRESH_S, 0))
     now_s = time.monotonic()
-    bound = bound_of(store, int(setting), used)
+    free_bytes_min = int(os.environ.get(FREE_MIN_VARIABLE, "0"))
+    bound = bound_of(store, int(setting), used, free_bytes_min)
     if now_s - since_s >= _FRESH_S or used + size > bound:
         since_s, used = now_s, store_size(store)
-        bound = bound_of(store, int(setting), used)
+        bound = bound_of(store, int(setting), used, free_bytes_min)
     if used + size > bound:
         free = max(bound - used, 0)
         raise OSError(errno.ENOSPC, f"it has {size} bytes, and the store of this node room for {free}")

@@ -11,6 +11,8 @@ CUDA_VARIABLE: Final = "CUDA_VISIBLE_DEVICES"
 
 STORE_MAX_VARIABLE: Final = "SWARM_STORE_BYTES_MAX"
 
+FREE_MIN_VARIABLE: Final = "SWARM_FREE_BYTES_MIN"
+
 GUESTS_VARIABLE: Final = "SWARM_GUESTS"
 """The home for functions that are clients of the mesh; from the daemon to its fork server only."""
 

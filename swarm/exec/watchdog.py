@@ -175,7 +175,7 @@ def judge_blameless(uses: list[Use], limits: Limits, rest: Rest) -> dict[int, st
     if not uses:
         return {}
     by_disk = max(uses, key=lambda use: use.disk_bytes - use.asked.disk_bytes)
-    is_full = 0 <= rest.disk_bytes < rest.disk_bytes_min
+    is_full = 0 <= rest.disk_bytes < max(rest.disk_bytes_min, limits.free_bytes_min)
     if is_full and by_disk.disk_bytes - by_disk.asked.disk_bytes >= OFFENCE_MIN:
         about = f"and this task had written {size_text(by_disk.disk_bytes)}"
         return {by_disk.executor: f"the disk of this node was nearly full, {about}"}

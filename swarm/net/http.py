@@ -97,6 +97,7 @@ class ObjectServer:
         drafts: Drafts | None = None,
         make_room: Callable[[int], Awaitable[bool]] | None = None,
         rates: Rates | None = None,
+        free_bytes_min: int = 0,
     ) -> None:
         """Prepare.
 
@@ -111,10 +112,12 @@ class ObjectServer:
             make_room: drops copies that others have until so many bytes fit; returns whether they do. None:
                 nothing can be dropped.
             rates: how fast objects may leave and come; None for any speed.
+            free_bytes_min: a PUT that would leave less of the disk free is refused.
         """
         self._store: Final = store
         self._on_put: Final = on_put
         self._store_bytes_max: Final = store_bytes_max
+        self._free_bytes_min: Final = free_bytes_min
         self._health: Final = health
         self._answers: Final = answers or {}
         self._why_closed: Final = why_closed
@@ -337,7 +340,7 @@ class ObjectServer:
 
     def _free_bytes(self) -> int:
         used = store_size(self._store)
-        return bound_of(self._store, self._store_bytes_max, used) - used
+        return bound_of(self._store, self._store_bytes_max, used, self._free_bytes_min) - used
 
     async def _receive_file(self, http: HttpStream, path: Path, size: int) -> bytes:
         """Write the body of a PUT; return its digest."""

@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 
+import swarm
 from swarm.exec.config import ExecConfig
 from swarm.exec.limits import MIB
 from swarm.exec.sandbox import refusal
@@ -72,6 +73,19 @@ def test_printing_without_end_fills_neither_memory_nor_disk(host: Host) -> None:
     assert proportional_bytes(node.pid) - before < 4 * bound
     size = sum([path.stat().st_size for path in node.home.root.rglob("*") if path.is_file()])
     assert size < 2 * bound
+
+
+def test_a_node_stores_nothing_in_what_its_owner_wants_free(host: Host) -> None:
+    node = host.node("node", "--no-multicast", "--listen", "127.0.0.1", "--disk", "50%")
+    node.home.create()
+    node.home.config.write_text('[limits]\ndisk-free = "100%"')
+    node.join("--new")
+    with swarm.connect(home=node.home.root) as mesh:
+        assert mesh.submit(bytes, 1).result(60) == bytes(1)
+        with pytest.raises(swarm.SwarmError, match="room for 0"):
+            mesh.submit(bytes, MIB).result(60)
+        with pytest.raises(swarm.SwarmError, match=r"room|full"):
+            mesh.submit(len, mesh.put(bytes(MIB))).result(60)
 
 
 SCRIPT = """

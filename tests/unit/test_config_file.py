@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import resource
+import shutil
 from pathlib import Path
 
 import pytest
@@ -406,3 +407,13 @@ def test_a_wrong_table_of_marcopolo_is_said_with_its_place(tmp_path: Path) -> No
 def test_the_folder_of_services(tmp_path: Path) -> None:
     assert load(tmp_path).services == Path("/etc/swarm/services")
     assert load(tmp_path, DaemonOptions(services="/srv/s")).services == Path("/srv/s")
+
+
+def test_disk_as_a_share_and_what_stays_free(tmp_path: Path) -> None:
+    total = shutil.disk_usage(tmp_path).total
+    settings = load(tmp_path, DaemonOptions(disk="50%"), toml='[limits]\ndisk = "12.5 %"\ndisk-free = "2G"')
+    assert (settings.store_bytes_max, settings.limits.disk_bytes) == (total // 2, total // 8)
+    assert settings.limits.free_bytes_min == 2 * 10**9
+    for wrong in ("0%", "101%", "nan%", "%"):
+        with pytest.raises(ConfigError, match="a share of the disk is above 0%"):
+            load(tmp_path, DaemonOptions(disk=wrong))

@@ -101,6 +101,7 @@ def test_when_the_disk_is_nearly_full_the_one_that_wrote_most_goes_and_is_tried_
         1: "the disk of this node was nearly full, and this task had written 94.4 MB"
     }
     assert judge_blameless(uses, Limits(), PLENTY) == judge_blameless([], Limits(), full) == {}
+    assert list(judge_blameless(uses, Limits(free_bytes_min=2 * PLENTY.disk_bytes), PLENTY)) == [1]
 
 
 def test_processes_that_earlier_tasks_left_are_not_the_fault_of_the_next() -> None:

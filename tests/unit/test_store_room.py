@@ -14,7 +14,7 @@ from swarm.daemon.store_room import StoreRoom
 from swarm.exec.failures import AttemptFailed
 from swarm.exec.room import HALF, bound_of, check_room
 from swarm.exec.task_data import OutputWriter
-from swarm.exec.variables import STORE_MAX_VARIABLE
+from swarm.exec.variables import FREE_MIN_VARIABLE, STORE_MAX_VARIABLE
 from swarm.wire.messages import ENCODING_RAW, ERROR_NODE
 
 JOB = b"j" * 10
@@ -86,3 +86,18 @@ def test_without_a_bound_everything_fits(tmp_path: Path, monkeypatch: pytest.Mon
     with pytest.raises(OSError, match="room for 10") as caught:
         check_room(tmp_path, 11)
     assert caught.value.errno == errno.ENOSPC
+
+
+@pytest.mark.parametrize("setting", [HALF, 10**9])
+def test_what_the_owner_wants_free_stays_free(
+    setting: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("shutil.disk_usage", lambda _folder: SimpleNamespace(free=1000))
+    monkeypatch.setenv(STORE_MAX_VARIABLE, str(setting))
+    monkeypatch.setenv(FREE_MIN_VARIABLE, "900")
+    (tmp_path / "own").write_bytes(bytes(50))
+    with pytest.raises(OSError, match="room for 100"):
+        check_room(tmp_path, 101)
+    room = StoreRoom(tmp_path, setting, list, lambda _name, _failed: None, 900)
+    assert trio.run(room.make_room, 100)
+    assert not trio.run(room.make_room, 101)
