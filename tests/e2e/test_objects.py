@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import os
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
@@ -13,6 +15,7 @@ import swarm.aio
 from swarm.core.errors import LocalProtocolError
 from swarm.daemon.api_client import call_local
 from swarm.daemon.home import Home
+from swarm.exec.sandbox import TEMPORARY
 from swarm.objects.table import ENTRY_COST_BYTES
 from tests.mesh_processes import wait_for
 
@@ -79,6 +82,10 @@ def test_a_large_argument_given_again_and_again_is_there_once() -> None:
         assert len(stored) == 1
 
 
+def scratch_files(homes: Sequence[Home]) -> list[str]:
+    return [name for home in homes for _, _, names in os.walk(home.scratch) for name in names]
+
+
 def size_of(path: Path) -> int:
     return path.stat().st_size
 
@@ -97,9 +104,11 @@ def test_nothing_is_left_when_a_session_has_closed() -> None:
             with pytest.raises(swarm.TaskError):
                 session.submit(failing)["out"].result(60)
             assert sizes_in(homes[0]) | sizes_in(homes[1])
+            litter = swarm.program(f"echo left > ../{TEMPORARY}/litter", shell=True)
+            session.submit(litter).result(60)
         wait_for(lambda: not (sizes_in(homes[0]) | sizes_in(homes[1])), 120.0, "both stores empty")
-        folders = [home.scratch for home in homes]
-    assert [file for folder in folders for file in folder.rglob("*")] == []
+        assert all([home.scratch.is_dir() for home in homes])
+        wait_for(lambda: not scratch_files(homes), 60.0, "no file in the scratch folders")
 
 
 @pytest.mark.soak
