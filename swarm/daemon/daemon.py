@@ -132,8 +132,7 @@ class Daemon:
 
     def _make_parts(self) -> None:
         parts = self._assembly
-        driver = parts.driver
-        credentials = parts.keys.tls
+        driver, credentials = parts.driver, parts.keys.tls
         self.pool = parts.make_pool()
         self.links = PeerLinks(
             credentials, driver.receive_message, driver.on_peer_connected, driver.on_peer_lost

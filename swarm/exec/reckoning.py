@@ -31,7 +31,8 @@ _PAGE_SIZE: Final = resource.getpagesize()
 _HUGE_PAGE_SIZE: Final = _PAGE_SIZE * (_PAGE_SIZE // 8)
 _BLOCK_SIZE: Final = 512
 _KIB: Final = 1024
-_NOTHING: Final = resource.struct_rusage((0,) * 16)
+_NOTHING: Final = (0,) * 16
+"""Fields of a `struct_rusage`; one that lives until Python 3.11 ends makes it complain."""
 
 
 def proven_bytes(peak_bytes: int, fault_bytes: int, huge_bytes: int) -> int:
@@ -94,7 +95,7 @@ class Reckoning:
         if program is None:  # where the earlier peak could not be forgotten, only a higher one tells
             before, after, inherited, base = self._before, own, self._before.ru_maxrss, self._resident_bytes
         else:  # a process begins with the peak of who started it
-            before, after, inherited, base = _NOTHING, program, own.ru_maxrss, 0
+            before, after, inherited, base = resource.struct_rusage(_NOTHING), program, own.ru_maxrss, 0
         peak, most = after.ru_maxrss * _KIB - base, PEAK_FACTOR * self._memory_bytes + PEAK_SLACK
         is_new = (after.ru_maxrss - inherited) * _KIB > PEAK_SLACK
         if peak <= most or not is_new or after.ru_utime - before.ru_utime > SHORT_S:

@@ -75,6 +75,7 @@ def test_printing_without_end_fills_neither_memory_nor_disk(host: Host) -> None:
     assert size < 2 * bound
 
 
+@pytest.mark.soak  # a fault of the node is tried again for half a minute
 def test_a_node_stores_nothing_in_what_its_owner_wants_free(host: Host) -> None:
     node = host.node("node", "--no-multicast", "--listen", "127.0.0.1", "--disk", "50%")
     node.home.create()
