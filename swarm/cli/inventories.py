@@ -11,7 +11,7 @@ from swarm.core.records import Record
 
 LIVING: Final = ("alive", "suspect")
 _NOT_IN_GROUP_NAMES: Final = re.compile(r"[^a-zA-Z0-9_]")
-_IMPLICIT_TAGS: Final = ("node=", "id=")
+_IMPLICIT_TAGS: Final = ("node=", "id=", "power=mains")
 
 
 @final
@@ -99,6 +99,6 @@ def _variables(host: str, row: dict[str, Any]) -> dict[str, Any]:
 
 
 def _own_tags(row: dict[str, Any]) -> list[str]:
-    """Return the tags that the owner gave, without the name and the id, which every node has as tags."""
+    """Return the tags that the owner gave, without those that nodes have by themselves."""
     tags = [str(tag) for tag in row.get("tags") or []]
     return [tag for tag in tags if not tag.startswith(_IMPLICIT_TAGS)]

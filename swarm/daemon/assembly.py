@@ -13,6 +13,7 @@ import secrets
 import sys
 import time
 from collections.abc import Sequence
+from dataclasses import replace
 from typing import Final, final
 
 from swarm.core.effects import Persist
@@ -36,6 +37,7 @@ from swarm.daemon.logs import Log
 from swarm.daemon.mesh_file import MeshChoice, choose_mesh
 from swarm.daemon.options import DaemonOptions
 from swarm.daemon.owner import Owner
+from swarm.daemon.power import MAINS_TAG, is_on_mains, tags_beside_power
 from swarm.daemon.recorder import Recorder
 from swarm.daemon.renewal import identity_facts
 from swarm.daemon.result_keeper import ResultKeeper
@@ -170,7 +172,8 @@ class Assembly:
             Capacity(host.memory_bytes(), host.fitness(self.settings.memory_bytes)),
         )
         slots = math.ceil(self.settings.cores)
-        told = capacity.facts(sensors.read(), slots, IDLE, time.monotonic())
+        readings = sensors.read()
+        told = capacity.facts(readings, slots, IDLE, time.monotonic())
         facts = merged(merged(machine, service_facts(self.registry)), told)
         config = NodeConfig(
             node_id=self.key.node_id,
@@ -186,6 +189,10 @@ class Assembly:
             gossip=gossip,
             exec=_exec_config(self.settings.memory_bytes),
         )
+        tags = tags_beside_power(config)
+        if tags is not None and is_on_mains(readings):  # from the start, so that it costs no rumour
+            facts = {**facts, "tags": [MAINS_TAG, *self.settings.tags]}
+            config = replace(config, facts=facts)
         recorder = None
         if self.settings.record:
             about = {
@@ -205,11 +212,16 @@ class Assembly:
         self.keys.attach(self.node.gossip.members, self.udp)
         self.driver: Driver = Driver(self.node, journal, self.log, Watch(SystemClock()), recorder)
         self._exit.callback(self.driver.close)
-        self._make_keeper(sensors, capacity, told, speeds.mean)
+        self._make_keeper(sensors, capacity, told, speeds.mean, tags)
         self._make_store(rows)
 
     def _make_keeper(
-        self, sensors: SystemSensors, capacity: Capacity, told: dict[str, object], speed: float
+        self,
+        sensors: SystemSensors,
+        capacity: Capacity,
+        told: dict[str, object],
+        speed: float,
+        tags: list[str] | None,
     ) -> None:
         """Make what watches the machine, and the owner's policy, which decides by it."""
         self.starts: ExecutorStarts = ExecutorStarts(
@@ -236,6 +248,7 @@ class Assembly:
             tell=self.driver.update_facts,
             log=self.log,
             listener=self.owner,
+            tags=tags,
         )
 
     def _make_commands(self) -> CommandSensors:

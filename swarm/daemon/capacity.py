@@ -19,6 +19,7 @@ from swarm.core.errors import ConfigError
 from swarm.core.resources import RESOURCES_FREE, resource_words
 from swarm.daemon.fitness import Fitness
 from swarm.daemon.logs import Log
+from swarm.daemon.power import MAINS_TAG, is_on_mains
 from swarm.daemon.sensor_commands import CommandSensors
 from swarm.daemon.sensors import FileSensors, Readings, read_load, read_psutil
 from swarm.node_capacity import (
@@ -165,6 +166,7 @@ class CapacityKeeper:
         log: hears when facts cannot be told.
         listener: decides by every reading, and again between two when reading is slow.
         interval_s: seconds between two readings, at least.
+        tags: all that the node has, to be told with `MAINS_TAG` while that is true; None for never.
     """
 
     def __init__(
@@ -179,7 +181,9 @@ class CapacityKeeper:
         log: Log,
         listener: Listener | None = None,
         interval_s: float = READ_INTERVAL_S,
+        tags: list[str] | None = None,
     ) -> None:
+        self._tags: Final = tags
         self._sensors: Final = sensors
         self._commands: Final = commands
         self._capacity: Final = capacity
@@ -244,6 +248,8 @@ class CapacityKeeper:
         )
         free = own.get(RESOURCES_FREE)
         facts[RESOURCES_FREE] = (isinstance(free, dict) and resource_words(list(free.items()))) or None
+        if self._tags is not None:
+            facts["tags"] = [MAINS_TAG, *self._tags] if is_on_mains(known) else self._tags
         changes = {name: value for name, value in facts.items() if value != self._told.get(name)}
         if changes:
             self._counts["changes"] += 1

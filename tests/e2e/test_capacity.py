@@ -10,6 +10,7 @@ from typing import Any
 
 import pytest
 
+import swarm
 from swarm.daemon.api_client import call_local
 from swarm.daemon.home import Home
 from tests.machines import LAPTOP, Machine
@@ -108,6 +109,29 @@ def test_a_changed_sensor_is_seen_by_another_node(host: Host) -> None:
     gone = row()
     assert [gone[name] for name in names[:6]] == [None] * 6
     assert gone["reason"] == ""
+
+
+@pytest.mark.slow
+def test_a_task_that_asks_for_mains_waits_for_the_charger(host: Host) -> None:
+    first = host.node("desk", *ALONE, "--tag", "power=solar")
+    machine = Machine(host.folder / "machine", LAPTOP)
+    process, _ = start_on(host, machine, first.join("--new")["invitation"])
+
+    def on_mains() -> list[str]:
+        return [row["name"] for row in first.ask("nodes") if "power=mains" in row["tags"]]
+
+    try:
+        with swarm.connect(home=first.home.root) as mesh:
+            waiting = mesh.submit(os.getenv, "SWARM_NODE", tags=["power=mains", "node=laptop"])
+            assert mesh.submit(abs, -1, tags=["node=laptop"]).result(60) == 1
+            assert (waiting.done(), on_mains()) == (False, [])
+            machine.write("sys/power_supply/BAT0/status", "Charging")
+            assert waiting.result(90) == "laptop"
+        machine.write("sys/power_supply/BAT0/status", "Discharging")
+        wait_for(lambda: not on_mains(), 90.0, "news of the pulled charger")
+    finally:
+        process.terminate()
+        process.wait(timeout=20)
 
 
 def test_a_preset_is_chosen_by_option_and_a_wrong_one_named(host: Host) -> None:
