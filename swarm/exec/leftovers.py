@@ -23,23 +23,47 @@ MEASURE_INTERVAL_S: Final = 0.01
 _SHARE_MAX: Final = 200
 """So many times as long as counting children and files takes is the pause after it."""
 _DESCRIPTORS_MAX: Final = 2**20
+_OPENING_S: Final = 2e-7
+"""No descriptor is opened faster."""
 
-variables: Final[dict[bytes, bytes]] = vars(os.environ)["_data"]
-"""What is behind `os.environ`, to be read only: copying and comparing this is a hundred times as fast."""
 
+@final
+class Variables(dict[bytes, bytes]):
+    """What is behind `os.environ` in an executor. It notes changes: comparing would slow tiny tasks down.
 
-def restore_variables(before: dict[bytes, bytes]) -> None:
-    """Make the variables of this process what they were when `variables` was copied."""
-    for name in {**variables, **before}:
-        if variables.get(name) == before.get(name):
-            continue
-        if name in before:
-            os.environb[name] = before[name]
-        else:
-            del os.environb[name]
-        if name == b"TMPDIR":
+    Attributes:
+        before: what the changed ones were, None for missing; who clears it lets the changes stay.
+    """
+
+    def __init__(self) -> None:
+        super().__init__(os.environb)
+        self.before: dict[bytes, bytes | None] = {}
+
+    def install(self) -> None:
+        """Stand behind the variables of this process from now on."""
+        vars(os.environ)["_data"] = vars(os.environb)["_data"] = self
+
+    def __setitem__(self, name: bytes, value: bytes) -> None:
+        self.before.setdefault(name, self.get(name))
+        super().__setitem__(name, value)
+
+    def __delitem__(self, name: bytes) -> None:
+        self.before.setdefault(name, self.get(name))
+        super().__delitem__(name)
+
+    def __reduce__(self) -> tuple[object, ...]:
+        return dict, (dict(self),)  # a task may return `os.environ`
+
+    def restore(self) -> None:
+        """Undo the changes."""
+        for name, value in list(self.before.items()):
+            if value is None:
+                os.environb.pop(name, None)
+            else:
+                os.environb[name] = value
+        if b"TMPDIR" in self.before:
             tempfile.tempdir = None  # it is looked for again
-        elif name == b"TZ" and hasattr(time, "tzset"):
+        if b"TZ" in self.before and hasattr(time, "tzset"):
             time.tzset()
 
 
@@ -54,6 +78,7 @@ class Leftovers:
     Attributes:
         own_bytes, children_bytes: memory of this process, and of all below it, when last measured.
         due: from when on :meth:`is_too_much` is worth its cost, by `time.perf_counter`.
+        glance_due: the same for :meth:`lacks_descriptors`: before it, the other half cannot be used up.
     """
 
     def __init__(self, fence: Fence, temporary: Path) -> None:
@@ -61,9 +86,10 @@ class Leftovers:
         self._temporary = temporary
         self._fresh_bytes = self.own_bytes = memory_in_use()[1]
         self.children_bytes = 0
-        self.due = self._count_due = 0.0
+        self.due = self.glance_due = self._count_due = 0.0
         most = resource.getrlimit(resource.RLIMIT_NOFILE)[0]
         most = most if 0 < most < _DESCRIPTORS_MAX else _DESCRIPTORS_MAX
+        self._glance_interval_s = min(most // 2 * _OPENING_S, MEASURE_INTERVAL_S)
         self._marks = select.poll()
         for descriptor in (most // 2, most * 3 // 4):
             self._marks.register(descriptor, 0)
@@ -71,6 +97,7 @@ class Leftovers:
 
     def lacks_descriptors(self) -> bool:
         """Return whether half of all descriptors are open: the kernel gives the lowest free number."""
+        self.glance_due = time.perf_counter() + self._glance_interval_s
         try:
             return self._marks.poll(0) != self._unused
         except OSError:  # a task has lowered the limit to nothing

@@ -24,7 +24,7 @@ from swarm.exec import priority
 from swarm.exec.environments import ExecutorEnvironment
 from swarm.exec.failures import AttemptFailed, failure_of
 from swarm.exec.functions import PythonRunner
-from swarm.exec.leftovers import Leftovers, restore_variables, variables
+from swarm.exec.leftovers import Leftovers, Variables
 from swarm.exec.limits import Fence
 from swarm.exec.outbox import UNCOUNTED, Outbox, TaskStream, TaskText, wait_until_read
 from swarm.exec.own_executors import OwnExecutors
@@ -104,6 +104,8 @@ class Runner:
         self._temporary = str(home / TEMPORARY)
         self._leftovers = Leftovers(fence, home / TEMPORARY)
         self._has_high_peak = False
+        self._variables = Variables()
+        self._variables.install()
 
     def serve(self) -> None:
         """Run tasks until the node hangs up, or this executor is spent."""
@@ -114,7 +116,8 @@ class Runner:
         self._outbox.flush()
         while (frame := self._next_frame()) is not None:
             self._run(frame)
-            if self._is_spent(frame[11]):
+            is_due = frame[9] or frame[11] or time.perf_counter() >= self._leftovers.glance_due
+            if is_due and self._is_spent(frame[11]):
                 self._outbox.flush()
                 return
 
@@ -274,12 +277,12 @@ class Runner:
             with self._work:
                 if self._environment.folder is not None:
                     os.chdir(self._environment.folder)
-                before = variables.copy()
+                self._variables.before.clear()
                 try:
                     return self._python.run(name, function[0], payload, inputs, output_count, writer, settle)
                 finally:
-                    if variables != before:
-                        restore_variables(before)
+                    if self._variables.before:
+                        self._variables.restore()
         os.chdir(self._home)
         folder = self._home / f"{stem}.{frame[1]}"
         folder.mkdir()
