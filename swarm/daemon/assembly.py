@@ -13,6 +13,7 @@ import secrets
 import sys
 import time
 from collections.abc import Sequence
+from dataclasses import replace
 from typing import Final, final
 
 from swarm.core.effects import Persist
@@ -37,6 +38,7 @@ from swarm.daemon.members_file import MembersFile
 from swarm.daemon.mesh_file import MeshChoice, choose_mesh
 from swarm.daemon.options import DaemonOptions
 from swarm.daemon.owner import Owner
+from swarm.daemon.power import MAINS_TAG, is_on_mains, tags_beside_power
 from swarm.daemon.recorder import Recorder
 from swarm.daemon.renewal import identity_facts
 from swarm.daemon.result_keeper import ResultKeeper
@@ -48,7 +50,7 @@ from swarm.election.ledger import LEDGER_KEY, LEDGER_TABLE, founding_row
 from swarm.exec.android import EXECUTOR_IDLE_S, SCRIPT_COUNT_MAX, is_android
 from swarm.exec.config import ExecConfig
 from swarm.exec.process import ExecutorPool
-from swarm.exec.variables import NODE_VARIABLE, STORE_MAX_VARIABLE
+from swarm.exec.variables import FREE_MIN_VARIABLE, NODE_VARIABLE, STORE_MAX_VARIABLE
 from swarm.gossip.config import GossipConfig
 from swarm.net.identity import NodeKey
 from swarm.net.keys import MeshKeys
@@ -172,7 +174,8 @@ class Assembly:
             Capacity(host.memory_bytes(), host.fitness(self.settings.memory_bytes)),
         )
         slots = math.ceil(self.settings.cores)
-        told = capacity.facts(sensors.read(), slots, IDLE, time.monotonic())
+        readings = sensors.read()
+        told = capacity.facts(readings, slots, IDLE, time.monotonic())
         facts = merged(merged(machine, service_facts(self.registry)), told)
         config = NodeConfig(
             node_id=self.key.node_id,
@@ -188,6 +191,10 @@ class Assembly:
             gossip=gossip,
             exec=_exec_config(self.settings.memory_bytes),
         )
+        tags = tags_beside_power(config)
+        if tags is not None and is_on_mains(readings):  # from the start, so that it costs no rumour
+            facts = {**facts, "tags": [MAINS_TAG, *self.settings.tags]}
+            config = replace(config, facts=facts)
         recorder = None
         if self.settings.record:
             about = {
@@ -207,11 +214,16 @@ class Assembly:
         self.keys.attach(self.node.gossip.members, self.udp)
         self.driver: Driver = Driver(self.node, journal, self.log, Watch(SystemClock()), recorder)
         self._exit.callback(self.driver.close)
-        self._make_keeper(sensors, capacity, told, speeds.mean)
+        self._make_keeper(sensors, capacity, told, speeds.mean, tags)
         self._make_store(rows)
 
     def _make_keeper(
-        self, sensors: SystemSensors, capacity: Capacity, told: dict[str, object], speed: float
+        self,
+        sensors: SystemSensors,
+        capacity: Capacity,
+        told: dict[str, object],
+        speed: float,
+        tags: list[str] | None,
     ) -> None:
         """Make what watches the machine, and the owner's policy, which decides by it."""
         self.starts: ExecutorStarts = ExecutorStarts(
@@ -238,6 +250,7 @@ class Assembly:
             tell=self.driver.update_facts,
             log=self.log,
             listener=self.owner,
+            tags=tags,
         )
 
     def _make_commands(self) -> CommandSensors:
@@ -263,6 +276,7 @@ class Assembly:
             {
                 **environment,
                 STORE_MAX_VARIABLE: str(settings.store_bytes_max),
+                FREE_MIN_VARIABLE: str(settings.limits.free_bytes_min),
                 NODE_VARIABLE: settings.name,
             },
             self.starts.on_ready,
@@ -283,7 +297,11 @@ class Assembly:
                 self.restored_objects.append(kept)
         store = self.home.store
         self.room: StoreRoom = StoreRoom(
-            store, self.settings.store_bytes_max, self._spare_copies, self.driver.on_object_missing
+            store,
+            self.settings.store_bytes_max,
+            self._spare_copies,
+            self.driver.on_object_missing,
+            self.settings.limits.free_bytes_min,
         )
         find = self.node.exec.find_object
         self.results: ResultKeeper = ResultKeeper(store, self.kept, find, self.room, self.log)

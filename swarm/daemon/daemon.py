@@ -132,8 +132,7 @@ class Daemon:
 
     def _make_parts(self) -> None:
         parts = self._assembly
-        driver = parts.driver
-        credentials = parts.keys.tls
+        driver, credentials = parts.driver, parts.keys.tls
         self.pool = parts.make_pool()
         self.links = PeerLinks(
             credentials, driver.receive_message, driver.on_peer_connected, driver.on_peer_lost
@@ -152,6 +151,7 @@ class Daemon:
             self.object_client.drafts,
             parts.room.make_room,
             self.object_client.rates,
+            parts.settings.limits.free_bytes_min,
         )
         self.server = Server(
             parts.sockets, credentials, self.links, self.sessions, self.object_server, parts.keys.serve
