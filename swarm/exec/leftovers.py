@@ -1,6 +1,6 @@
-"""What tasks leave in their executor: variables, memory, descriptors, temporary files.
+"""What tasks leave in their executor: memory, descriptors, temporary files.
 
-Variables are put back. The rest may be in use, as a loaded model or a pool of workers is, and nobody can tell
+All of it may be in use, as a loaded model or a pool of workers is, and nobody can tell
 that from a leak: so it stays until it is too much. Then the executor is *spent* and ends between two tasks,
 which fails none: those that it was given ahead still have their permits (`swarm.exec.permits`).
 """
@@ -10,7 +10,6 @@ from __future__ import annotations
 import os
 import resource
 import select
-import tempfile
 import time
 from pathlib import Path
 from typing import Final, final
@@ -25,46 +24,6 @@ _SHARE_MAX: Final = 200
 _DESCRIPTORS_MAX: Final = 2**20
 _OPENING_S: Final = 2e-7
 """No descriptor is opened faster."""
-
-
-@final
-class Variables(dict[bytes, bytes]):
-    """What is behind `os.environ` in an executor. It notes changes: comparing would slow tiny tasks down.
-
-    Attributes:
-        before: what the changed ones were, None for missing; who clears it lets the changes stay.
-    """
-
-    def __init__(self) -> None:
-        super().__init__(os.environb)
-        self.before: dict[bytes, bytes | None] = {}
-
-    def install(self) -> None:
-        """Stand behind the variables of this process from now on."""
-        vars(os.environ)["_data"] = vars(os.environb)["_data"] = self
-
-    def __setitem__(self, name: bytes, value: bytes) -> None:
-        self.before.setdefault(name, self.get(name))
-        super().__setitem__(name, value)
-
-    def __delitem__(self, name: bytes) -> None:
-        self.before.setdefault(name, self.get(name))
-        super().__delitem__(name)
-
-    def __reduce__(self) -> tuple[object, ...]:
-        return dict, (dict(self),)  # a task may return `os.environ`
-
-    def restore(self) -> None:
-        """Undo the changes."""
-        for name, value in list(self.before.items()):
-            if value is None:
-                os.environb.pop(name, None)
-            else:
-                os.environb[name] = value
-        if b"TMPDIR" in self.before:
-            tempfile.tempdir = None  # it is looked for again
-        if b"TZ" in self.before and hasattr(time, "tzset"):
-            time.tzset()
 
 
 @final

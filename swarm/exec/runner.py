@@ -24,7 +24,7 @@ from swarm.exec import priority
 from swarm.exec.environments import ExecutorEnvironment
 from swarm.exec.failures import AttemptFailed, failure_of
 from swarm.exec.functions import PythonRunner
-from swarm.exec.leftovers import Leftovers, Variables
+from swarm.exec.leftovers import Leftovers
 from swarm.exec.limits import Fence
 from swarm.exec.outbox import UNCOUNTED, Outbox, TaskStream, TaskText, wait_until_read
 from swarm.exec.own_executors import OwnExecutors
@@ -104,8 +104,6 @@ class Runner:
         self._temporary = str(home / TEMPORARY)
         self._leftovers = Leftovers(fence, home / TEMPORARY)
         self._has_high_peak = False
-        self._variables = Variables()
-        self._variables.install()
 
     def serve(self) -> None:
         """Run tasks until the node hangs up, or this executor is spent."""
@@ -277,12 +275,7 @@ class Runner:
             with self._work:
                 if self._environment.folder is not None:
                     os.chdir(self._environment.folder)
-                self._variables.before.clear()
-                try:
-                    return self._python.run(name, function[0], payload, inputs, output_count, writer, settle)
-                finally:
-                    if self._variables.before:
-                        self._variables.restore()
+                return self._python.run(name, function[0], payload, inputs, output_count, writer, settle)
         os.chdir(self._home)
         folder = self._home / f"{stem}.{frame[1]}"
         folder.mkdir()

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import io
-import os
 import signal
 import sys
 from collections.abc import Callable
@@ -148,25 +147,5 @@ def test_an_alarm_ends_with_its_task(tmp_path: Path) -> None:
         await h.value(h.call(set_alarm))
         found = await h.value(h.call(lambda: (signal.alarm(0), signal.getsignal(signal.SIGALRM))))
         assert found == (0, signal.SIG_DFL)
-
-    run_with_pool(tmp_path, test)
-
-
-def test_variables_end_with_their_task(tmp_path: Path) -> None:
-    environment = Description({"CHANGED": "a", "DELETED": "b"}, b"", [], []).packed()
-
-    def change() -> None:
-        os.environ.update(ADDED="x", CHANGED="y")
-        del os.environ["DELETED"]
-        raise ValueError("also when it fails")
-
-    def look() -> list[str | None]:
-        return [os.environ.get(name) for name in ("ADDED", "CHANGED", "DELETED")]
-
-    async def test(h: Harness) -> None:
-        await h.failure(h.call(change, environment=environment))
-        assert await h.value(h.call(look, environment=environment)) == [None, "a", "b"]
-        inherited = h.call(os.system, 'test "$ADDED$CHANGED$DELETED" = ab', environment=environment)
-        assert await h.value(inherited) == 0
 
     run_with_pool(tmp_path, test)
