@@ -5,8 +5,9 @@ from __future__ import annotations
 from typing import Final
 
 from sims.checkers.base import Checker, Truth
+from sims.checkers.frames import OBJECT_LOST, kind_of
 from sims.host import Host
-from sims.observer import LINK_LOST
+from sims.observer import LINK_LOST, MESSAGE
 from swarm.core.effects import Effect, ExecutorTask, Notify
 from swarm.core.ids import NodeId, ObjectName
 
@@ -17,7 +18,7 @@ class RepeatChecker(Checker):
     """L6 successes of a task <= 1 + leaderships + losses of a holder, since its job was submitted.
 
     Each side of a cut that runs it has a leadership of its own. A holder is lost when it goes down, when one
-    that may lead holds it gone or loses the stream to it, and when a copy for the job cannot be had from it.
+    that may lead holds it gone or loses the stream to it, and when somebody cannot get a copy from it.
     Where runs differ, each result that is lost with a holder makes all behind it run again, one after the
     other. `RunChecker` demands more where all is well.
     """
@@ -39,7 +40,8 @@ class RepeatChecker(Checker):
         self._reason_count += 1
 
     def on_input(self, host: Host, kind: str, source: int, payload: bytes, now: float) -> None:
-        if kind == LINK_LOST and self.truth.has_stood(host):
+        is_loss = kind == LINK_LOST or (kind == MESSAGE and kind_of(payload) == OBJECT_LOST)
+        if is_loss and self.truth.has_stood(host):
             self._reason_count += 1
 
     def on_effects(self, host: Host, effects: list[Effect], now: float) -> None:

@@ -9,7 +9,7 @@ machines again, or as many as there are members. That waits for a moment, in whi
 back, and takes a bounded rate. A copy made twice, by two leaders, does no harm: facts merge.
 
 An end is *withheld* from everybody until the keepers have confirmed that it, and all that came before
-it, is on their disks. Keepers that do not answer are waited for once only.
+it, is on their disks. Keepers that do not answer are waited for once only, unless there are no others.
 
 Invariants, checked by :meth:`Custody.check_invariants`:
 
@@ -204,9 +204,10 @@ class Custody:
         """
         fact_count = len(self._records.facts_of(job.job))
         waiting: dict[NodeId, int] = {} if job.records else {_NOBODY: fact_count}
+        has_prompt = any([node not in self._laggards for node in job.records])
         for node, holding in job.records.items():
             has_end = holding.ended != 0 and holding.fact_count >= fact_count
-            if node != self._me and node not in self._laggards and not has_end:
+            if node != self._me and not (has_prompt and node in self._laggards) and not has_end:
                 waiting[node] = fact_count
         if waiting:
             job.is_withheld = True

@@ -22,6 +22,8 @@ from swarm.wire.orders import Assignment, InputRef
 NODE_FAULT_PAUSE_S: Final = 10.0
 """How much longer, with each attempt that failed because of its node, a task waits for one that is no such
 node."""
+RETURNS_MAX: Final = 4
+"""So often a task comes back from nodes before it goes where others of its kind meet, if they do."""
 AHEAD_MOVE_S: Final = 0.02
 """What copying finished inputs may cost a task that follows another one: the round trip it is spared."""
 
@@ -142,9 +144,11 @@ def _meeting_place(job: Job, options: TaskOptions, workers: list[Worker]) -> lis
 def _gathering_place(job: Job, task: Task, workers: list[Worker], now: float) -> list[Worker]:
     """Return the one node where a task meets others that ask for the same, [] where it need not or cannot.
 
-    What it lacks there is made there, too; only what came from the client cannot be.
+    What it lacks there is made there, too; only what came from the client cannot be. A task that has come
+    back often goes there as well: where making its inputs takes long, cuts are forgotten between its tries.
     """
-    if task.avoided is None or task.spec.options not in job.gathered:
+    is_free = task.avoided is None and task.retractions <= RETURNS_MAX
+    if is_free or task.spec.options not in job.gathered:
         return []
     place = _meeting_place(job, task.spec.options, workers)
     if place and any([source.spec.kind == KIND_DATA for source in _out_of_reach(job, task, place[0], now)]):
