@@ -274,6 +274,24 @@ def _strict(seed: int, rng: Rng) -> Case:
     return replace(case, hosts=tuple(hosts), network=network, jobs=jobs, core=core, quorum="strict")
 
 
+def _lapse(seed: int, rng: Rng) -> Case:
+    """A strict mesh whose hosts are in turn cut off with a disk that hangs, and brought jobs meanwhile.
+
+    A leader then hears nothing and handles no deadline: only the clock says that its lease is over.
+    """
+    case = _strict(seed, rng)
+    events: list[Event] = []
+    jobs: list[JobPlan] = []
+    for index in case.core:
+        at_s, others = 15.0 + 6.0 * index, tuple([other for other in case.core if other != index])
+        plan = JobPlan(at_s=at_s, host=index, shape="bag", width=1, task_s=0.01, size_bytes=10)
+        jobs += [plan, replace(plan, at_s=at_s + rng.choose([2.5, 3.5]), width=8)]
+        events.append(Event(at_s=at_s, kind="stick", targets=(index,), value=4.0))
+        events.append(Event(at_s=at_s, kind="cut", groups=((index,), others)))
+        events.append(Event(at_s=at_s + 4.0, kind="heal"))
+    return replace(case, profile="lapse", network=NetworkConfig(), events=tuple(events), jobs=tuple(jobs))
+
+
 def _mixed(
     seed: int,
     profile: str,
@@ -381,13 +399,15 @@ PROFILES: Final[dict[str, Callable[[int, Rng], Case]]] = {
     "crowd": _crowd,
     "star": _star,
     "strict": _strict,
+    "lapse": _lapse,
     "owners": _owners,
 }
 """soak: 5 to 8 nodes, a minute of every fault; small: 1 to 4 nodes; pair: 2 or 3 without loss; calm: only
 single crashes; handover: only crashes of leaders; lossy: no fault but loss; large: 12 to 24 nodes; apart:
 long cuts, and nobody restarts; ended: cancelled and forgotten jobs; versions: tasks that never give the
 same twice; crowd: many rumours and loss; star: in the end everybody is reached through one host only;
-strict: a mesh of voters, with drift and sleep; owners: nodes that are held back."""
+strict: a mesh of voters, with drift and sleep; lapse: one whose leaders outlive their leases; owners: nodes
+that are held back."""
 RELAYED: Final = ("soak", "large")
 """Profiles of which some cases end like those of star."""
 SUSPENDING: Final = ("small", "large", "owners", "star")
