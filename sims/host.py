@@ -55,7 +55,7 @@ class Host:
         givers: hosts -> when the last copy from them ended; their connections are kept for a while.
         deadline: true time of the wake-up that is scheduled, infinity for none.
         store: objects on disk: name -> (digest, size).
-        kept: names of those that a client has put there; they survive a restart.
+        kept: names of those that a client has put there, or that were synced; they survive a restart.
         slowness: factor on the run times of its tasks, beside its speed.
         runs: tasks that its executors ended.
         is_renewing: its node has ended and is about to start with a new identity.

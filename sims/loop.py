@@ -34,6 +34,7 @@ from swarm.core.effects import (
     ExecutorTask,
     FetchObject,
     FreezeExecutors,
+    KeepObject,
     KillExecutor,
     LeaveFinished,
     Persist,
@@ -218,6 +219,9 @@ class Loop(Workplace, ABC):
                 node.on_object_fetched(extra.effect.name, extra.effect.kept_encoding != NOT_KEPT, local)
             else:
                 node.on_object_missing(extra.effect.name, extra.failed, local)
+        elif kind == kinds.KEPT:
+            assert isinstance(extra, KeepObject), "what was kept carries its effect"
+            self._end_keeping(now, local, host, node, extra)
         elif kind == kinds.EXECUTOR:
             if arrival.source in host.executors:
                 node.on_executor_ready(arrival.source, 1000 + arrival.source, local)
@@ -226,6 +230,16 @@ class Loop(Workplace, ABC):
         elif kind == kinds.RECALL:
             assert isinstance(extra, RecallTasks), "a recall carries its effect"
             self._recall_tasks(now, local, host, node, extra)
+
+    def _end_keeping(self, now: float, local: float, host: Host, node: Node, effect: KeepObject) -> None:
+        held = host.store.get(effect.name)
+        if held is None:
+            node.on_object_missing(effect.name, [], local)
+        elif held[0] == effect.digest:
+            host.kept[effect.name] = 1
+            for observer in self.observers:
+                observer.on_kept(host, effect.name, now)
+            node.on_object_kept(effect.name, effect.digest, local)
 
     def remap(self, index: int) -> None:
         """Let the translator of a host give it another port; what is sent to the one before is lost."""
@@ -367,6 +381,9 @@ class Loop(Workplace, ABC):
     def _perform_local(self, host: Host, effect: Effect, now: float) -> None:
         if isinstance(effect, FetchObject):
             self._begin_fetch(now, host, effect)
+        elif isinstance(effect, KeepObject):
+            when = max(now + host.settings.sync_s, host.disk_stuck_until)
+            self.engine.schedule(when, kinds.KEPT, host.index, Arrival(host.epoch, -1, b""), effect)
         elif isinstance(effect, SpillObject):
             digest = blake2b(effect.data, digest_size=16).digest()
             host.store[effect.name] = (digest, len(effect.data))

@@ -52,5 +52,8 @@ class Observer:
     ) -> None:
         """A node is about to be told how a copy ended: it is here, or all holders in `failed` failed."""
 
+    def on_kept(self, host: Host, name: ObjectName, now: float) -> None:
+        """A node is about to be told that a result is on its disk."""
+
     def on_task(self, host: Host, task: ExecutorTask, begin_s: float, end_s: float, how: str) -> None:
         """An executor is done with a task: `how` is "done", "failed", "recalled" or "killed"."""

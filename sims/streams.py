@@ -29,7 +29,7 @@ from swarm.core.ids import Address, NodeId
 
 STUCK_FIRST_S: Final = 0.2
 STUCK_LIMIT_S: Final = 15.0
-IDLE_ASK_S: Final = 15.0
+IDLE_ASK_S: Final = 30.0
 IDLE_ANSWER_S: Final = 5.0
 REDIAL_GAP_S: Final = 0.1
 """Between a dial that failed and the next one to the same host (swarm.net.peers)."""

@@ -34,6 +34,7 @@ WATCH: Final = 23
 RENEWED: Final = 24
 STALL: Final = 25
 TURN: Final = 26
+KEPT: Final = 27
 """Kinds of events: of the engine, and of rows in a trace."""
 
 EVENT_NAMES: Final = {
@@ -45,6 +46,7 @@ EVENT_NAMES: Final = {
     EXECUTOR: "executor",
     RESULT: "result",
     FETCHED: "fetched",
+    KEPT: "kept",
     REFUSED: "refused",
     EXIT: "exit",
     RECALL: "recall",
@@ -100,6 +102,8 @@ _FRAMES: Final = [
     (messages.JOB_RELEASE, "job_release"),
     (messages.REPORT_WANTED, "report_wanted"),
     (messages.OBJECT_GIVE, "object_give"),
+    (messages.OBJECT_KEEP, "object_keep"),
+    (messages.OBJECT_KEPT, "object_kept"),
     (messages.TASKS_BESIDE, "tasks_beside"),
     (messages.CLIENT_SUBMIT, "client_submit"),
     (messages.CLIENT_ACCEPTED, "client_accepted"),

@@ -116,6 +116,7 @@ class Workplace(Carrier):
         frame, stored = (spoilt(task), []) if host.is_spoilt else outcome(task, took_s, salt)
         for name, digest, size in stored:
             host.store[name] = (digest, size)
+            host.kept.pop(name, None)
         self._see_task(host, task, executor.begun_s, now, "done" if frame[0] == DONE else "failed")
         node.receive_executor_frames(number, [frame], local)
         if executor.queue:

@@ -34,27 +34,27 @@ from swarm.core.effects import (
     SendPacket,
 )
 from swarm.core.errors import DecodeError
-from swarm.core.ids import EVERYWHERE, NO_BALLOT, NO_NODE, Address, Ballot, JobId, NodeId, ObjectName
+from swarm.core.ids import EVERYWHERE, NO_BALLOT, NO_NODE, Address, Ballot, NodeId, ObjectName
 from swarm.core.rng import Rng
 from swarm.exec.frames import take_executor_frame
 from swarm.node_company import (
     TIMER_LEAVE,
     TIMER_REPORT,
-    NodeCompany,
 )
 from swarm.node_config import NodeConfig
 from swarm.node_exchange import Brought, tell_fetched
 from swarm.node_members import addresses_of
 from swarm.node_orders import obey
-from swarm.node_reports import Asked, give_back, inventory_body, leadership_news, report_rows
+from swarm.node_reporting import NodeReporting
+from swarm.node_reports import Asked, leadership_news
 from swarm.wire.codec import Body
 from swarm.wire.facts import Output
 from swarm.wire.messages import (
     CLIENT_HELLO,
     HELLO,
-    INVENTORY,
     JOB_ENDED,
     NEWS_FROM_LEADER,
+    OBJECT_KEPT,
     ORDERS,
     PUSH_PULL,
     RECORD_STORE,
@@ -71,11 +71,9 @@ from swarm.wire.messages import (
 )
 
 ROUNDS_MAX: Final = 10_000
-REPORT_PAUSE_S: Final = 0.003
-"""How long a node that has more work gathers reports: a chain then costs a message every few hops."""
 
 
-class Node(NodeCompany):
+class Node(NodeReporting):
     """A member of the mesh; see the module's text. All times are seconds of one clock that counts sleep."""
 
     def __init__(self, config: NodeConfig, restored: Sequence[tuple[str, bytes, bytes]], rng: Rng) -> None:
@@ -88,7 +86,6 @@ class Node(NodeCompany):
         """
         super().__init__(config, list(restored), rng)
         self._out: list[Effect] = []
-        self._reported_at = -REPORT_PAUSE_S
         self._inbox: list[tuple[int, list[object]]] = []
         self._led_ballot: Ballot = NO_BALLOT
         self._brought: Final = Brought()
@@ -185,10 +182,6 @@ class Node(NodeCompany):
             return
         self._deliver(peer, frame.kind, frame.body, frame.stamp.ballot)
 
-    def on_peer_connected(self, peer: NodeId, now: float) -> None:
-        """A stream to a peer is open."""
-        self._advance(now)
-
     def on_peer_lost(self, peer: NodeId, was_refused: bool, now: float) -> None:
         """A stream to a peer broke or could not be opened; `was_refused` proves that its process is gone."""
         self._advance(now)
@@ -284,6 +277,12 @@ class Node(NodeCompany):
         else:
             self._own.extend(self._brought.take(self.exec, name, output, self.election.leader(), now))
         self.gateway.on_object_put(name)
+
+    def on_object_kept(self, name: ObjectName, digest: bytes, now: float) -> None:
+        """A `KeepObject` ended well; a leader that is not the one who asked will ask for itself."""
+        self._advance(now)
+        if self.election.leader():
+            self._own.append(Message(self.election.leader(), OBJECT_KEPT, [[[*name, digest]]]))
 
     # Time
 
@@ -459,42 +458,3 @@ class Node(NodeCompany):
         self._own.extend(self._brought.follow(self.exec, change))
         self.records.on_leader(change.leader)
         self.gateway.on_leader(change.leader, now)
-
-    # Reports
-
-    def _report(self, leader: NodeId, request: int, known: dict[JobId, bytes]) -> None:
-        # What has not started goes back: where its inputs are to come from, another leader decided.
-        self._own.extend(give_back(self.exec, leader, self.election.ballot(), self._now))
-        self._tell(leader)  # What has ended is not in the inventory, and would be given out again.
-        self.records.offer(leader, known)
-        self._own.extend(self.records.take_effects())
-        # A leader that believed this node dead has forgotten who watches here, and waits for the inventory.
-        self.gateway.say_watches()
-        self._own.extend(self.gateway.take_effects())
-        self._own.append(Message(leader, INVENTORY, inventory_body(self.exec, request, self._now)))
-
-    def _send_reports(self) -> None:
-        """Tell the leader what happened here: at once, or with the next batch while there is more to do."""
-        leader = self.election.leader()
-        if not leader:
-            return
-        due = self._reported_at + REPORT_PAUSE_S
-        if self._now < due and len(self.exec.attempts) > 0:
-            if not self._timers.is_set(TIMER_REPORT, b""):
-                self._timers.set(TIMER_REPORT, b"", due)
-            return
-        if self.exec.may_report:
-            self._tell(leader)
-
-    def _tell(self, leader: NodeId) -> None:
-        self.exec.printed.follow(self.election.ballot())
-        reports = self.exec.take_reports()
-        if reports.is_empty():
-            return
-        self._reported_at = self._now
-        self._reported = self.election.stamp()
-        if leader != self._me:
-            for job, completion in reports.completions:
-                self.records.add_completion(job, completion)
-        for kind, rows in report_rows(self.exec, reports):
-            self._own.append(Message(leader, kind, [rows]))

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from swarm.core.effects import Effect, Message
+from swarm.core.effects import Effect, KeepObject, Message
 from swarm.core.ids import Ballot, JobId, NodeId, ObjectName
 from swarm.exec.core import ExecCore
 from swarm.node_exchange import Brought
 from swarm.node_reports import copy_rows
+from swarm.scheduler.inventory import Found, copies_untrusted
 from swarm.scheduler.records import JobRecords
 from swarm.wire.codec import Body
 from swarm.wire.messages import (
@@ -15,6 +16,8 @@ from swarm.wire.messages import (
     JOB_FORGET,
     OBJECT_COPIED,
     OBJECT_GIVE,
+    OBJECT_KEEP,
+    OBJECT_LOST,
     OBJECT_WANTED,
     QUARANTINED,
     RELEASE_OBJECTS,
@@ -66,6 +69,8 @@ def obey(
         return []
     if kind == OBJECT_WANTED:
         return _fetch(core, leader, wanted_objects_untrusted(body.take_list()), now)
+    if kind == OBJECT_KEEP:
+        return _keep(core, leader, copies_untrusted(core.node_id, body))
     attempts = attempts_untrusted(body.take_list())
     if kind == CANCEL_ATTEMPTS:
         core.cancel(attempts, now)
@@ -82,6 +87,21 @@ def _fetch(
 ) -> list[Effect]:
     here = [name for name, ref in wanted if core.fetch_object(name, ref, True, now)]
     return [Message(leader, OBJECT_COPIED, [copy_rows(core, here)])] if here else []
+
+
+def _keep(core: ExecCore, leader: NodeId, wanted: list[Found]) -> list[Effect]:
+    effects: list[Effect] = []
+    lost: list[object] = []
+    for row in wanted:
+        name = (row.job, row.task, row.output)
+        output = core.find_object(name)
+        if output is not None and output.digest == row.digest:
+            effects.append(KeepObject(name, row.digest))
+        else:
+            lost.append([*name, row.node])
+    if lost:
+        effects.append(Message(leader, OBJECT_LOST, [lost]))
+    return effects
 
 
 def _assign(

@@ -88,9 +88,6 @@ class ScriptedNode:
     def receive_message(self, peer: NodeId, payload: bytes, now: float) -> None:
         self.calls.append(("receive_message", peer, payload, now))
 
-    def on_peer_connected(self, peer: NodeId, now: float) -> None:
-        self.calls.append(("on_peer_connected", peer, now))
-
     def on_peer_lost(self, peer: NodeId, was_refused: bool, now: float) -> None:
         self.calls.append(("on_peer_lost", peer, was_refused, now))
 
@@ -124,6 +121,9 @@ class ScriptedNode:
     def on_object_put(self, name: ObjectName, digest: bytes, size: int, encoding: int, now: float) -> None:
         self.calls.append(("on_object_put", name, digest, size, encoding, now))
 
+    def on_object_kept(self, name: ObjectName, digest: bytes, now: float) -> None:
+        self.calls.append(("on_object_kept", name, digest, now))
+
     def set_addresses(self, addresses: list[Address], now: float) -> None:
         self.calls.append(("set_addresses", addresses, now))
 
@@ -154,6 +154,9 @@ class NotedWorld:
 
     def fetch_object(self, effect: FetchObject) -> None:
         self.done.append(("fetch", effect.name))
+
+    def keep_object(self, name: ObjectName, digest: bytes) -> None:
+        self.done.append(("keep", name, digest))
 
     def spill_object(self, name: ObjectName, data: bytes) -> None:
         self.done.append(("spill", name, data))

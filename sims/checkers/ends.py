@@ -1,4 +1,4 @@
-"""S6 of results: what a client is shown as done is on the disk of a keeper."""
+"""S6 of results: what a client is shown as done is on disks, those of keepers and, if large, of holders."""
 
 from __future__ import annotations
 
@@ -8,12 +8,16 @@ from sims.checkers.base import Checker, Truth
 from sims.checkers.frames import CLIENT_UPDATE, JOB_UPDATE, kind_of, read
 from sims.checkers.ways import Ways
 from sims.host import Host
-from swarm.core.effects import Effect, SendMessage, SendToClient
+from swarm.core.effects import Effect, ExecutorTask, SendMessage, SendToClient
+from swarm.core.ids import ObjectName
+from swarm.wire.messages import INLINE_SIZE_MAX
 
 WELL_S: Final = 5.0
 """For how long a keeper and the network must have been well for the keeper to be waited for."""
 LATE_S: Final = 0.5
 """What arrives so late is held up, and so is what was sent long ago."""
+PATIENCE_S: Final = 20.0
+"""For how long the end of a job waits at least for the holders of its large results."""
 
 
 class EndChecker(Checker):
@@ -95,3 +99,51 @@ class EndChecker(Checker):
     def _has(self, host: Host, table: str, prefix: bytes) -> bool:
         rows = host.disk.tables.get(table, {})
         return any([key.startswith(prefix) for key in rows])
+
+
+class LargeResultChecker(Checker):
+    """S6 when a client is shown that its job is done, each large result was synced by one of its holders.
+
+    Holders that do not answer are waited for as long as `PATIENCE_S`, by the clock of a leader: so nothing is
+    judged that long after the job's last task, nor when something was done to a host since then.
+
+    Attributes:
+        jobs: those that are judged: no sessions, and none that is cancelled.
+    """
+
+    def __init__(self, truth: Truth) -> None:
+        super().__init__(truth)
+        self.jobs: Final[dict[bytes, bool]] = {}
+        self._synced: dict[ObjectName, bool] = {}
+        self._shown: dict[bytes, dict[ObjectName, bool]] = {}
+        self._first_done_s: dict[tuple[bytes, int], float] = {}
+        self._complete_s: dict[bytes, float] = {}
+
+    def on_task(self, host: Host, task: ExecutorTask, begin_s: float, end_s: float, how: str) -> None:
+        if how == "done" and (task.job, task.task) not in self._first_done_s:
+            self._first_done_s[(task.job, task.task)] = self._complete_s[task.job] = end_s
+
+    def on_kept(self, host: Host, name: ObjectName, now: float) -> None:
+        self._synced[name] = True
+
+    def on_performed(self, host: Host, effect: Effect, now: float) -> None:
+        if not isinstance(effect, SendToClient) or kind_of(effect.payload) != CLIENT_UPDATE:
+            return
+        body = read(effect.payload).body
+        job: bytes = body[0]
+        if job not in self.jobs:
+            return
+        shown = self._shown.setdefault(job, {})
+        for row in body[4]:
+            for number, output in enumerate(row[5] if isinstance(row[5], list) else []):
+                if output[1] > INLINE_SIZE_MAX:
+                    shown[(job, row[0], number)] = True
+        if body[1] != "done":
+            return
+        del self.jobs[job]
+        since_s = now - self._complete_s.get(job, 0.0)
+        unsynced = [name[1] for name in shown if name not in self._synced]
+        is_steady = all([self.truth.is_steady(other.index, since_s) for other in self.cluster.hosts])
+        if unsynced and since_s < PATIENCE_S and is_steady:
+            text = f"job {job.hex()[:6]} is done before the results of tasks {unsynced} are on a disk"
+            self.fail("S6", f"{self.name(host)} shows that {text}")

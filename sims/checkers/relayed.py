@@ -39,6 +39,7 @@ class Unwrapping(Observer):
         self._performed = [one for one in checkers if _overrides(one, "on_performed")]
         self._synced = [one for one in checkers if _overrides(one, "on_synced")]
         self._copied = [one for one in checkers if _overrides(one, "on_copied")]
+        self._kept = [one for one in checkers if _overrides(one, "on_kept")]
         self._task = [one for one in checkers if _overrides(one, "on_task")]
 
     def on_boot(self, host: Host, now: float) -> None:
@@ -93,6 +94,11 @@ class Unwrapping(Observer):
         """See Observer."""
         for checker in self._copied:
             checker.on_copied(host, name, failed, is_here, now)
+
+    def on_kept(self, host: Host, name: ObjectName, now: float) -> None:
+        """See Observer."""
+        for checker in self._kept:
+            checker.on_kept(host, name, now)
 
     def on_task(self, host: Host, task: ExecutorTask, begin_s: float, end_s: float, how: str) -> None:
         """See Observer."""

@@ -22,6 +22,9 @@ RUMOURS_PER_IDENTITY: Final = 8
 suspected by several, refute, be dead and come back. Identities are the hosts and the disks replaced."""
 FREED_S: Final = 1.0
 """For how long what a host with a stuck disk had to say, all of it, may be on its way and be answered."""
+INPUTS_PER_HELD: Final = 4
+"""What a datagram makes that waited for a process which stood still: itself, and its answer, directly and
+over both hops of a relay."""
 TURNS_IN_A_MOMENT: Final = 20_000
 """Times that hosts act without the clock moving: a thousand tasks that end at once make some thousands."""
 
@@ -59,7 +62,11 @@ class TrafficChecker(Checker):
         passed_s = now - self._at
         if passed_s < WINDOW_S:
             return
-        rate = self._inputs / passed_s / len(self.cluster.hosts)
+        held = 0
+        for index, (_, end_s) in self.truth.stalls.items():
+            if self._at - FREED_S <= end_s <= now:
+                held += self.cluster.hosts[index].settings.socket_buffer_count
+        rate = (self._inputs - INPUTS_PER_HELD * held) / passed_s / len(self.cluster.hosts)
         is_burst = any([0 < host.disk_stuck_until >= self._at - FREED_S for host in self.cluster.hosts])
         told = self._told
         self._inputs, self._at, self._told = 0, now, {}

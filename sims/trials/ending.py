@@ -30,7 +30,7 @@ REACH_LIMIT_S: Final = 400.0
 """Long enough for what else is to be done, on a slow host that is alone."""
 CANCEL_LIMIT_S: Final = 1.0
 IDLE_BYTES_PER_NODE_S: Final = 8000.0
-STREAM_BREAKS_S: Final = 22.0
+STREAM_BREAKS_S: Final = 37.0
 """A stream to who lost its power is known to be broken by then, and what may be lost was asked for."""
 HELD_UP_S: Final = 1.0
 LOSSY_WINDOWS: Final = 2

@@ -7,7 +7,7 @@ from hashlib import blake2b
 from typing import Final
 
 from sims.checkers.base import Checker, Truth, Violation
-from sims.checkers.ends import EndChecker
+from sims.checkers.ends import EndChecker, LargeResultChecker
 from sims.checkers.execution import (
     AttemptChecker,
     CoreChecker,
@@ -89,6 +89,7 @@ class Trial:
         self.runs: Final = RunChecker(self.truth, self.records)
         self._repeats: Final = RepeatChecker(self.truth)
         self.objects: Final = ObjectChecker(self.truth, self.records)
+        self._large: Final = LargeResultChecker(self.truth)
         self.cores: Final = CoreChecker(self.truth)
         self.units: Final = UnitChecker(self.truth)
         fences = FenceChecker(self.truth)
@@ -105,6 +106,7 @@ class Trial:
             self.records,
             self.statuses,
             EndChecker(self.truth),
+            self._large,
             AttemptChecker(self.truth),
             self.runs,
             self._repeats,
@@ -206,6 +208,8 @@ class Trial:
             and not (plan.cancel_s or plan.suspend_s or plan.fails)
         ):
             self.runs.plain[client.job] = True
+        if not plan.is_session and not plan.cancel_s:
+            self._large.jobs[client.job] = True
         if plan.is_random:
             self.statuses.random_jobs[client.job] = True
         self.clients.append((plan, client))

@@ -51,8 +51,7 @@ class Packet(Effect):
 class Message(Effect):
     """Send a message to a node over a stream: in order and whole, or not at all when it breaks.
 
-    The node stamps it and hands it out as :class:`SendMessage`, or as its own input when `peer` is
-    the node itself.
+    The node stamps it and hands it out as :class:`SendMessage`, or takes it itself when it is `peer`.
     """
 
     __slots__ = ("body", "kind", "peer")
@@ -238,6 +237,23 @@ class FetchObject(Effect):
 
     def fields(self) -> tuple[object, ...]:
         return (self.name, self.digest, self.size, self.sources, self.kept_encoding)
+
+
+@final
+class KeepObject(Effect):
+    """Bring an object of the own store onto the disk, so that it is found again after a loss of power.
+
+    Answered by `on_object_kept` or `on_object_missing`; not when it is replaced meanwhile, or the disk fails.
+    """
+
+    __slots__ = ("digest", "name")
+
+    def __init__(self, name: ObjectName, digest: bytes) -> None:
+        self.name: Final = name
+        self.digest: Final = digest
+
+    def fields(self) -> tuple[object, ...]:
+        return (self.name, self.digest)
 
 
 @final

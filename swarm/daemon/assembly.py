@@ -304,7 +304,7 @@ class Assembly:
             self.settings.limits.free_bytes_min,
         )
         find = self.node.exec.find_object
-        self.results: ResultKeeper = ResultKeeper(store, self.kept, find, self.room, self.log)
+        self.results: ResultKeeper = ResultKeeper(store, self.kept, find, self.room, self.driver, self.log)
 
     def _spare_copies(self) -> list[tuple[ObjectName, int]]:
         alive = [member.node_id for member in self.node.gossip.members() if member.state == "alive"]

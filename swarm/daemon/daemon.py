@@ -134,9 +134,7 @@ class Daemon:
         parts = self._assembly
         driver, credentials = parts.driver, parts.keys.tls
         self.pool = parts.make_pool()
-        self.links = PeerLinks(
-            credentials, driver.receive_message, driver.on_peer_connected, driver.on_peer_lost
-        )
+        self.links = PeerLinks(credentials, driver.receive_message, driver.on_peer_lost)
         opened = parts.inputs.on_session_opened
         self.sessions = Sessions(opened, driver.receive_client, driver.on_client_closed)
         self.object_client = ObjectClient(credentials, parts.node.gossip.addresses_of)
@@ -197,7 +195,7 @@ class Daemon:
             driver=driver,
             owner=parts.owner,
             room=parts.room,
-            on_fetched=parts.results.look_soon,
+            results=parts.results,
             log=parts.log,
         )
 

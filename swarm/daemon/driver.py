@@ -27,6 +27,7 @@ from swarm.core.effects import (
     Erase,
     FetchObject,
     FreezeExecutors,
+    KeepObject,
     KillExecutor,
     LeaveFinished,
     Notify,
@@ -99,6 +100,7 @@ class Driver:
         self._has_input = False
         self._batch: list[Write] = []
         self._waiting: list[Effect] = []
+        self._kept: list[tuple[ObjectName, bytes]] = []
         self._blocked_at = 0.0
         self._is_blocked = False
         self._commit_wanted = trio.Event()
@@ -190,10 +192,6 @@ class Driver:
         """See `Node.receive_message`."""
         self._node.receive_message(peer, payload, self._input("receive_message", (peer, payload)))
 
-    def on_peer_connected(self, peer: NodeId) -> None:
-        """See `Node.on_peer_connected`."""
-        self._node.on_peer_connected(peer, self._input("on_peer_connected", (peer,)))
-
     def on_peer_lost(self, peer: NodeId, was_refused: bool) -> None:
         """See `Node.on_peer_lost`."""
         self._node.on_peer_lost(peer, was_refused, self._input("on_peer_lost", (peer, was_refused)))
@@ -240,6 +238,12 @@ class Driver:
         """See `Node.on_object_put`."""
         now = self._input("on_object_put", (name, digest, size, encoding))
         self._node.on_object_put(name, digest, size, encoding, now)
+
+    def on_object_kept(self, name: ObjectName, digest: bytes) -> None:
+        """See `Node.on_object_kept`; the node is told when all rows so far, the object's too, are on disk."""
+        self._kept.append((name, digest))
+        self._commit_wanted.set()
+        self._durable_wanted.set()
 
     def set_addresses(self, addresses: list[Address]) -> None:
         """See `Node.set_addresses`."""
@@ -358,6 +362,8 @@ class Driver:
                 world.send_hello(effect.payload)
             case FetchObject():
                 world.fetch_object(effect)
+            case KeepObject():
+                world.keep_object(effect.name, effect.digest)
             case SpillObject():
                 world.spill_object(effect.name, effect.data)
             case DropObject():
@@ -418,14 +424,18 @@ class Driver:
             else:
                 behind.append(effect)
         self._batch, self._waiting = [], []
+        kept, self._kept = self._kept, []
         self._commit_wanted = trio.Event()
         self._durable_wanted = trio.Event()
         try:
             is_durable = was_blocked or any(isinstance(row, Persist) and row.durable for row in writes)
-            await self._commit_patiently(writes, is_durable)
+            if writes:
+                await self._commit_patiently(writes, is_durable)
         except BaseException:
             self._batch = writes + self._batch
             raise
+        for name, digest in kept:
+            self._node.on_object_kept(name, digest, self._input("on_object_kept", (name, digest)))
         if not was_blocked:
             return
         queued, self._waiting = self._waiting, []

@@ -3,7 +3,8 @@
 An executor, or a copy from another node, leaves an object as a file in the store. While its job runs, a lost
 one is made again; when the job has ended, nobody makes it again. So whatever lies in the store for a moment
 is synced, then noted in the journal (`swarm.daemon.kept_objects`), and found again by the next start. What
-is released within that moment, as most intermediate results are, costs nothing.
+is released within that moment, as most intermediate results are, costs nothing. Results for which
+the end of a job waits (`swarm.scheduler.safekeeping`) are synced at once.
 
 Syncs go in steps with pauses: on a slow disk a long one would hold up the journal, and with it the node.
 """
@@ -14,14 +15,15 @@ import contextlib
 import mmap
 import os
 import stat
+import threading
 import time
 from collections.abc import Callable
 from pathlib import Path
-from typing import Final, TypeAlias, final
+from typing import Final, Protocol, TypeAlias, final
 
 import trio
 
-from swarm.core.ids import ObjectName, object_path, parse_object_path
+from swarm.core.ids import NodeId, ObjectName, object_path, parse_object_path
 from swarm.daemon.kept_objects import KeptObjects
 from swarm.daemon.logs import Log
 from swarm.daemon.store_room import StoreRoom
@@ -39,10 +41,20 @@ REST_SHARE: Final = 0.5
 LOOK_SHARE: Final = 20.0
 """Pause after a look at the store, as a multiple of the time that it took."""
 
+_OPENING: Final = threading.Lock()
+"""Two threads may sync one file, and each makes it writable for a moment."""
 _PID_DIGITS_MAX: Final = 9
 OUTPUT_DOTS: Final = 4
 
 TakeFrames: TypeAlias = Callable[[int, list[list[object]]], None]
+
+
+class Answers(Protocol):
+    """The inputs of `swarm.daemon.driver.Driver` that answer a `swarm.core.effects.KeepObject`."""
+
+    def on_object_kept(self, name: ObjectName, digest: bytes) -> None: ...
+
+    def on_object_missing(self, name: ObjectName, failed: list[NodeId]) -> None: ...
 
 
 @final
@@ -54,6 +66,7 @@ class ResultKeeper:
         kept: takes the notes.
         find: returns what the node knows of an object that is here.
         room: is asked to keep some free after each change.
+        answers: is told what became of an object that was to be kept at once.
         log: gets what goes wrong.
     """
 
@@ -63,13 +76,17 @@ class ResultKeeper:
         kept: KeptObjects,
         find: Callable[[ObjectName], Output | None],
         room: StoreRoom,
+        answers: Answers,
         log: Log,
     ) -> None:
         self._store = store
         self._kept = kept
         self._find = find
         self._room = room
+        self._answers = answers
         self._log = log
+        self._urgent: dict[ObjectName, bytes] = {}
+        self._has_urgent = trio.Event()
         self._changed = trio.Event()
         self._counts = {"results_kept": 0, "results_not_kept": 0}
 
@@ -80,6 +97,11 @@ class ResultKeeper:
     def look_soon(self) -> None:
         """Take that there may be new objects in the store."""
         self._changed.set()
+
+    def keep_soon(self, name: ObjectName, digest: bytes) -> None:
+        """Have an object kept before all that nobody waits for, and answer when it is."""
+        self._urgent[name] = digest
+        self._has_urgent.set()
 
     def watching(self, receive: TakeFrames) -> TakeFrames:
         """Return a function that passes on what executors say and then has the store looked at."""
@@ -92,7 +114,22 @@ class ResultKeeper:
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
         """Keep what comes into the store, until cancelled."""
-        task_status.started()
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(self._keep_urgent)
+            task_status.started()
+            await self._keep_fresh()
+
+    async def _keep_urgent(self) -> None:
+        while True:
+            await self._has_urgent.wait()
+            self._has_urgent = trio.Event()
+            while self._urgent:
+                name = next(iter(self._urgent))
+                digest = self._urgent.pop(name)
+                if await self._keep(name) == digest:
+                    self._answers.on_object_kept(name, digest)
+
+    async def _keep_fresh(self) -> None:
         while True:
             with trio.move_on_after(DRAFT_AGE_MAX_S):
                 await self._changed.wait()
@@ -132,26 +169,29 @@ class ResultKeeper:
                         found.append((about.st_mtime_ns, parse_object_path(entry.name)))
         return [name for _, name in sorted(found)]
 
-    async def _keep(self, name: ObjectName) -> None:
-        """Sync an object and note it, unless it goes or changes meanwhile."""
+    async def _keep(self, name: ObjectName) -> bytes:
+        """Sync an object and note it; return its digest, b"" when it fails, goes or changes meanwhile."""
         path = self._store / object_path(name)
         before = self._find(name)
         if before is None or before.data is not None:
-            return  # its executor has not said yet what it is, and wakes us when it does
+            return b""  # its executor has not said yet what it is, and wakes us when it does
         try:
             modified_ns = await trio.to_thread.run_sync(_sync_gently, path, abandon_on_cancel=True)
-            after = self._find(name)
-            if after is None or after.digest != before.digest:
-                self.look_soon()
-                return
         except FileNotFoundError:
-            return  # nobody needs it any more
+            if self._find(name) == before:  # else nobody needs it any more
+                self._answers.on_object_missing(name, [])
+            return b""
         except (OSError, ValueError) as error:
             self._counts["results_not_kept"] += 1
             self._log.event("result_not_kept", {"object": path.name, "error": str(error)})
-            return
-        self._kept.note_result(name, after.digest, after.size, after.encoding, modified_ns)
-        self._counts["results_kept"] += 1
+            return b""
+        if self._find(name) != before:
+            self.look_soon()
+            return b""
+        if not self._kept.is_noted(path.name, modified_ns):
+            self._kept.note_result(name, before.digest, before.size, before.encoding, modified_ns)
+            self._counts["results_kept"] += 1
+        return before.digest
 
 
 def _is_of_the_dead(name: str) -> bool:
@@ -170,7 +210,8 @@ def _is_of_the_dead(name: str) -> bool:
 
 def _sync_gently(path: Path) -> int:
     """Bring a file and its name onto the disk in steps; return when it was modified, in ns."""
-    descriptor = _open_writable(path)
+    with _OPENING:
+        descriptor = _open_writable(path)
     try:
         status = os.fstat(descriptor)
         for start in range(0, status.st_size, STEP_SIZE):

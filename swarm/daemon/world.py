@@ -6,7 +6,6 @@ The other way round, what happens in the world becomes inputs of the driver. Not
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Callable
 from pathlib import Path
 from typing import Final, Protocol, final
 
@@ -19,6 +18,7 @@ from swarm.daemon.api import LocalApi
 from swarm.daemon.driver import Driver
 from swarm.daemon.kept_objects import KeptObjects
 from swarm.daemon.logs import Log
+from swarm.daemon.result_keeper import ResultKeeper
 from swarm.daemon.store_room import StoreRoom
 from swarm.exec.process import ExecutorPool
 from swarm.net.drafts import has_place
@@ -52,7 +52,7 @@ class MeshWorld:
         sealer, udp, links, sessions, objects, pool, api: what effects are performed on.
         driver: gets the answers.
         room: makes room for copies.
-        on_fetched: is called when a copy has come into the store.
+        results: brings objects onto the disk, copies that have come among them.
         log: gets what goes wrong.
         owner: says when objects may be copied; None: always.
     """
@@ -72,7 +72,7 @@ class MeshWorld:
         api: LocalApi,
         driver: Driver,
         room: StoreRoom,
-        on_fetched: Callable[[], None],
+        results: ResultKeeper,
         log: Log,
         owner: Transfers | None = None,
     ) -> None:
@@ -89,7 +89,7 @@ class MeshWorld:
         self._driver = driver
         self._owner = owner
         self._room = room
-        self._on_fetched = on_fetched
+        self._results = results
         self._log = log
         self._fetches: trio.Nursery | None = None
         self._fetch_limit = trio.CapacityLimiter(FETCH_COUNT_MAX)
@@ -129,6 +129,10 @@ class MeshWorld:
         """Begin to copy an object into the store."""
         assert self._fetches is not None, "objects are fetched while the world runs"
         self._fetches.start_soon(self._fetch, effect)
+
+    def keep_object(self, name: ObjectName, digest: bytes) -> None:
+        """Begin to bring an object of the store onto the disk."""
+        self._results.keep_soon(name, digest)
 
     def spill_object(self, name: ObjectName, data: bytes) -> None:
         """Write a small object into the store; a store that is full says so in the log."""
@@ -193,7 +197,7 @@ class MeshWorld:
             else:
                 self._counts["objects_fetched"] += 1
                 self._driver.on_object_fetched(effect.name, effect.kept_encoding != NOT_KEPT)
-                self._on_fetched()
+                self._results.look_soon()
 
     def _refuse(self, effect: FetchObject, reason: str) -> None:
         """Say that this node, and no holder, is the reason why an object does not come."""

@@ -35,6 +35,10 @@ class World(Protocol):
         """Begin to copy an object; answered by `on_object_fetched` or `on_object_missing`."""
         ...
 
+    def keep_object(self, name: ObjectName, digest: bytes) -> None:
+        """Begin to bring an object onto the disk; see `swarm.core.effects.KeepObject`."""
+        ...
+
     def spill_object(self, name: ObjectName, data: bytes) -> None:
         """Write a small object into the own store at once."""
         ...

@@ -84,7 +84,7 @@ class ExecCore:
         """
         assert cpus >= 0, "a node has no less than no core"
         self._config: Final = config
-        self._node_id: Final = node_id
+        self.node_id: Final = node_id
         self._effects: Final[list[Effect]] = []
         self._timers: Final = Timers()
         self._runs: Final = Runs()
@@ -198,7 +198,7 @@ class ExecCore:
         is_here = self._table.want(name, run.order, ref)
         if not is_here and ref.digest is None and not self._runs.makes(name):
             self._counts.orphan += 1
-            self._table.report_lost(name, self._node_id)
+            self._table.report_lost(name, self.node_id)
         if self._table.settled or self._table.displaced:
             self._settle()
         return is_here
@@ -286,7 +286,7 @@ class ExecCore:
     ) -> None:
         """Report the end of a run that no executor holds any more, and keep its outputs."""
         assignment = run.assignment
-        completion = completion_of(run, self._node_id, duration_s, outputs, failure)
+        completion = completion_of(run, self.node_id, duration_s, outputs, failure)
         self._completions.append((assignment.job, completion))
         self._ended.remember(run.key(), completion)
         self._remove(run)

@@ -27,13 +27,10 @@ REFUSED_GRACE_S: Final = 1.0
 """What the other addresses still get after one refused: the process is probably gone."""
 ADDRESS_COUNT_MAX: Final = 16
 
-_KEEPALIVE: Final = (
-    ("TCP_KEEPIDLE", 15),
-    ("TCP_KEEPALIVE", 15),  # the same on macOS, where it would be two hours
-    ("TCP_KEEPINTVL", 5),
-    ("TCP_KEEPCNT", 3),
-    ("TCP_USER_TIMEOUT", 15_000),
-)
+IDLE_S: Final = 15
+"""After which the system asks whether the other end of an idle connection is there."""
+
+_ASKING: Final = (("TCP_KEEPINTVL", 5), ("TCP_KEEPCNT", 3), ("TCP_USER_TIMEOUT", 15_000))
 
 
 Contexts: TypeAlias = ssl.SSLContext | Sequence[ssl.SSLContext]
@@ -54,10 +51,11 @@ class DialError(ConnectFailed):
         self.is_other_key = is_other_key
 
 
-def keep_alive(stream: trio.SocketStream) -> None:
-    """Let the system notice within half a minute that the other host is gone."""
+def keep_alive(stream: trio.SocketStream, idle_s: int = IDLE_S) -> None:
+    """Let the system notice that the other host is gone: 15 s after sending, soon after `idle_s` of rest."""
     options = [(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)]
-    for name, value in _KEEPALIVE:
+    # The second name is that of macOS, where it would be two hours.
+    for name, value in (("TCP_KEEPIDLE", idle_s), ("TCP_KEEPALIVE", idle_s), *_ASKING):
         if hasattr(socket, name):
             options.append((socket.IPPROTO_TCP, getattr(socket, name), value))
     for level, option, value in options:

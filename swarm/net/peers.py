@@ -26,7 +26,7 @@ import trio
 
 from swarm.core.errors import RemoteProtocolError
 from swarm.core.ids import Address, NodeId
-from swarm.net.dial import DIAL_TIMEOUT_S, DialError, race_tls, upgrade_stream
+from swarm.net.dial import DIAL_TIMEOUT_S, DialError, keep_alive, race_tls, upgrade_stream
 from swarm.net.keys import ALPN_SWARM, Credentials
 from swarm.net.tls_ring import TlsRing, ring_of
 from swarm.net.websocket import (
@@ -50,6 +50,9 @@ ACCEPTED_COUNT_MAX: Final = 48
 first what it dialled itself."""
 FAILED_COUNT_MAX: Final = 1024
 """Peers whose last failed dial is remembered; when full, all are forgotten."""
+LINK_IDLE_S: Final = 30
+"""After which the system asks whether the other end of an idle link is there. Gossip knows that long before,
+and a node has many links: at half this time they are a tenth of all that a resting mesh of 20 sends."""
 GOODBYE_TIMEOUT_S: Final = 5.0
 REDIAL_GAP_S: Final = 0.1
 """Between a dial that failed and the next one to the same peer."""
@@ -133,8 +136,8 @@ class PeerLinks:
         self,
         credentials: Credentials | TlsRing,
         on_message: Callable[[NodeId, bytes], None],
-        on_connected: Callable[[NodeId], None],
         on_lost: Callable[[NodeId, bool], None],
+        on_connected: Callable[[NodeId], None] | None = None,
         on_batch_end: Callable[[], None] | None = None,
     ) -> None:
         """Prepare; nothing is sent before `run`.
@@ -142,9 +145,9 @@ class PeerLinks:
         Args:
             credentials: of this node.
             on_message: gets the sender and one payload.
-            on_connected: a first link to this peer is open.
             on_lost: see the head of this module; the bool is whether its host refused the dial or closed
                 the link without a goodbye, which proves that the process is gone.
+            on_connected: a first link to this peer is open.
             on_batch_end: called after the last `on_message` of one read.
         """
         self._ring: Final = ring_of(credentials)
@@ -261,11 +264,12 @@ class PeerLinks:
             state = None
         if state is None:
             state = self._peers[peer] = self._peers.get(peer) or _Peer()
+        keep_alive(websocket.transport, LINK_IDLE_S)
         link = _Link(websocket, was_dialled=was_dialled)
         state.boot = boot
         state.links.append(link)
         state.used_at = trio.current_time()
-        if len(state.links) == 1:
+        if len(state.links) == 1 and self._on_connected is not None:
             self._on_connected(peer)
             self._end_batch()
         self._close_unused()

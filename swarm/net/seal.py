@@ -28,7 +28,7 @@ from typing import Final
 from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import ChaCha20Poly1305
 from cryptography.hazmat.primitives.hashes import SHA256
-from cryptography.hazmat.primitives.kdf.hkdf import HKDFExpand
+from cryptography.hazmat.primitives.hmac import HMAC
 
 from swarm.core.errors import RemoteProtocolError
 from swarm.core.ids import Address, NodeId
@@ -55,10 +55,11 @@ SENDER_COUNT_MAX: Final = 4096
 
 _COUNTER_SIZE: Final = 6
 _WINDOW_MASK: Final = (1 << WINDOW_SIZE) - 1
-_SENDER_AT: Final = TAG_SIZE + 2
+SENDER_AT: Final = TAG_SIZE + 2
 _COUNTER_AT: Final = HEADER_SIZE - _COUNTER_SIZE
 _NONCE_START: Final = bytes(12 - _COUNTER_SIZE)
 _LABEL: Final = b"swarm 1 datagram key"
+_FIRST_BLOCK: Final = b"\x01"
 
 REASONS: Final = ("short", "tag", "version", "key", "own", "seal", "replay", "old")
 
@@ -69,6 +70,7 @@ class BadSeal(RemoteProtocolError):
     Attributes:
         reason: one of `REASONS`. "own" is one that this node sent itself and heard back; "old" a genuine and
             fresh one under a returning key.
+        source: where it came from.
         fingerprint: of the key, when the reason is "old".
         sender: first half of the sender's node id, when the reason is "old".
     """
@@ -77,29 +79,38 @@ class BadSeal(RemoteProtocolError):
         self, reason: str, source: Address, *, fingerprint: bytes = b"", sender: bytes = b""
     ) -> None:
         """Say why a datagram from `source` was refused."""
-        super().__init__(f"datagram from {source[0]} port {source[1]} refused: {reason}")
         self.reason = reason
+        self.source = source
         self.fingerprint = fingerprint
         self.sender = sender
+
+    def __str__(self) -> str:
+        """Return the message, which is not made before somebody wants it: floods are refused unread."""
+        return f"datagram from {self.source[0]} port {self.source[1]} refused: {self.reason}"
 
 
 class _Key:
     """One key of the mesh, as the sealer uses it."""
 
-    __slots__ = ("cipher", "fingerprint", "gossip_key", "header", "is_open", "tag")
+    __slots__ = ("cipher", "expander", "fingerprint", "header", "is_open", "tag")
 
     def __init__(self, keys: MeshKeys, own: bytes) -> None:
         self.fingerprint = keys.fingerprint
         self.tag = keys.tag
-        self.gossip_key = keys.gossip_key
+        self.expander = HMAC(keys.gossip_key, SHA256())
         self.header = keys.tag + bytes([VERSION, KEY_ID]) + own
         self.cipher = self.cipher_of(own)
         self.is_open = True
 
     def cipher_of(self, sender_and_boot: bytes) -> ChaCha20Poly1305:
-        """Return the cipher of one sender's boot."""
-        key = HKDFExpand(SHA256(), 32, _LABEL + sender_and_boot).derive(self.gossip_key)
-        return ChaCha20Poly1305(key)
+        """Return the cipher of one sender's boot.
+
+        HKDF-Expand to one block is one HMAC (RFC 5869 §2.3); with its key prepared that takes a third of the
+        time, which every forged datagram costs.
+        """
+        block = self.expander.copy()
+        block.update(_LABEL + sender_and_boot + _FIRST_BLOCK)
+        return ChaCha20Poly1305(block.finalize())
 
 
 class _Sender:
@@ -107,13 +118,13 @@ class _Sender:
 
     __slots__ = ("cipher", "floor", "looked_at", "next_floor", "seen", "top")
 
-    def __init__(self, cipher: ChaCha20Poly1305) -> None:
+    def __init__(self, cipher: ChaCha20Poly1305, now: float) -> None:
         self.cipher = cipher
         self.top = -1
         self.seen = 0  # bit i: counter top - i was seen
         self.floor = -1  # the top of LATE_S to 2 * LATE_S ago: nothing up to it is taken
         self.next_floor = -1
-        self.looked_at = 0.0
+        self.looked_at = now
 
     def is_fresh(self, counter: int, now: float) -> bool:
         """Return whether `counter` is new, not older than the window and not late."""
@@ -206,7 +217,7 @@ class Sealer:
             raise self._refuse("version", source)
         if datagram[TAG_SIZE + 1] != KEY_ID:
             raise self._refuse("key", source)
-        own_part = datagram[_SENDER_AT:_COUNTER_AT]
+        own_part = datagram[SENDER_AT:_COUNTER_AT]
         if own_part == self._own:
             raise self._refuse("own", source)
         reason = ""
@@ -227,32 +238,29 @@ class Sealer:
         """Return the payload of a fresh datagram that was sealed with `key`, or why it is none."""
         name = key.fingerprint + own_part
         sender = self._senders.get(name)
-        is_new = sender is None
-        if sender is None:
-            sender = _Sender(key.cipher_of(own_part))
         header = datagram[:HEADER_SIZE]
         counter_bytes = header[_COUNTER_AT:]
-        counter = int.from_bytes(counter_bytes, "big")
-        if not sender.is_fresh(counter, self._clock()):
+        if sender is not None and not sender.is_fresh(int.from_bytes(counter_bytes, "big"), self._clock()):
             return "replay"
+        cipher = key.cipher_of(own_part) if sender is None else sender.cipher
         try:
-            payload = sender.cipher.decrypt(_NONCE_START + counter_bytes, datagram[HEADER_SIZE:], header)
+            payload = cipher.decrypt(_NONCE_START + counter_bytes, datagram[HEADER_SIZE:], header)
         except InvalidTag:
             return "seal"
         # Only now is anything remembered: bytes of outsiders leave no trace but a count.
-        sender.mark(counter)
-        if is_new:
-            self._senders[name] = sender
+        if sender is None:
+            sender = self._senders[name] = _Sender(cipher, self._clock())
             if len(self._senders) > SENDER_COUNT_MAX:
                 self._senders.popitem(last=False)
                 self._forgotten += 1
         else:
             self._senders.move_to_end(name)
+        sender.mark(int.from_bytes(counter_bytes, "big"))
         return payload
 
     def origin_of(self, datagram: bytes) -> tuple[bytes, bytes]:
         """Return the first half of the sender's id, and the key's name, of the datagram opened last."""
-        return datagram[_SENDER_AT : _SENDER_AT + SENDER_SIZE], self._opened_under
+        return datagram[SENDER_AT : SENDER_AT + SENDER_SIZE], self._opened_under
 
     def statistics(self) -> dict[str, int]:
         """Return counts since the start; ``refused_<reason>`` for each of `REASONS`."""

@@ -106,6 +106,11 @@ class WebSocket:
         self._failure: RemoteProtocolError | None = None
 
     @property
+    def transport(self) -> trio.SocketStream:
+        """The connection below TLS, for setting its options."""
+        return self._stream.transport_stream
+
+    @property
     def key_fingerprint(self) -> bytes:
         """Name of the key of the mesh under which the stream was opened."""
         return key_of(self._stream).fingerprint

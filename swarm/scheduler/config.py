@@ -21,6 +21,8 @@ class SchedulerConfig:
         recopy_bytes_s: how much a leader sends for that, bytes per second; a sixth of 100 Mbit Ethernet.
         result_copies: nodes that are to have each large result of an ended job, >= 1.
         result_copy_bytes_max: results that are larger are copied only when their holder leaves, bytes.
+        result_wait_s: how long the end of a job waits for those copies, >= 0; afterwards only for one on
+            disk. Time for some ten megabytes over Wi-Fi, and no more than people wait without asking why.
         end_confirm_s: how long an end waits for a keeper to have it on disk before it is told; one that
             takes longer is not waited for again until it answers.
         collect_s: how long a new leader waits for the inventories of the nodes it believes alive; over slow
@@ -68,6 +70,7 @@ class SchedulerConfig:
     recopy_bytes_s: float = 2e6
     result_copies: int = 2
     result_copy_bytes_max: int = 64 * 1024 * 1024
+    result_wait_s: float = 2.0
     end_confirm_s: float = 1.0
     collect_s: float = 2.0
     window_s: float = 0.1
@@ -130,6 +133,7 @@ class SchedulerConfig:
                 raise ConfigError(f"{name} must be at least 0.1, not {value}")
         for name in (
             "result_copy_bytes_max",
+            "result_wait_s",
             "default_duration_s",
             "retry_backoff_s",
             "ended_bytes_max",

@@ -62,6 +62,7 @@ from swarm.wire.messages import (
     INVENTORY,
     JOB_RELEASE,
     OBJECT_COPIED,
+    OBJECT_KEPT,
     OBJECT_LOST,
     REPORT_WANTED,
     REPORTS_LOST,
@@ -123,6 +124,7 @@ class Scheduler(LeaderParts):
         again_at = self.dispatcher.workers[node].ask(self._report_request, now)
         self.custody.distrust(node, now)
         self.results.distrust(node)
+        self.safekeeping.distrust(node)
         unended = [job.job for job in self.jobs.values() if not job.verdict]
         self._effects.extend(ask_for_ends(unended, [node], self._me))
         wanted: list[object] = [self._report_request, self._records.many_facts()]
@@ -138,6 +140,7 @@ class Scheduler(LeaderParts):
         self.pending.drop_node(node)
         self.quarantine.lose(node)
         self.results.distrust(node)
+        self.safekeeping.distrust(node)
         self.custody.lose(node, self.jobs, now)
         note_death(self.jobs, worker, self._me, now)
         self._touch(give_back_lost(self.jobs, worker))
@@ -243,6 +246,8 @@ class Scheduler(LeaderParts):
         elif kind == OBJECT_COPIED:
             self._note_found(copies_untrusted(sender, body))
             self.results.note_copies(now)
+        elif kind == OBJECT_KEPT:
+            self._touch(self.safekeeping.take_kept(copies_untrusted(sender, body), self.jobs, now))
         elif kind == OBJECT_LOST:
             self._take_losses(sender, body.take_list(), now)
         elif kind == TASKS_BESIDE and self.is_collecting:
@@ -375,26 +380,6 @@ class Scheduler(LeaderParts):
             self.custody.withhold(job, now)
         take_suspension(job, self._records, self.lost_clients.has_stopped(job.job))
 
-    def _settle_doubts(self, now: float, is_waiting: bool) -> None:
-        """Let tasks run again whose outputs nobody has, once everybody who might have them has reported.
-
-        What an earlier leader let run again runs on: only now is it known which attempts are of use.
-        """
-        if is_waiting and not self.dispatcher.has_all_reports():
-            return
-        doubtful = self._doubtful
-        self._doubtful = {}
-        self._timers.cancel(TIMER_DOUBT, b"")
-        for job_id, tasks in doubtful.items():
-            job = self.jobs[job_id]
-            if self._is_too_early(job):
-                self._doubtful[job_id] = tasks
-                self._timers.set(TIMER_DOUBT, b"", now + self._config.collect_s)
-                continue
-            for task in tasks:
-                job.revive_if_lost(task)
-            self._adopt(job_id)
-
     # Time
 
     def handle_deadline(self, now: float) -> None:
@@ -404,6 +389,7 @@ class Scheduler(LeaderParts):
         self.quarantine.handle_deadline(self.dispatcher.workers, now)
         if self.results.next_deadline() <= now:
             self.results.handle_deadline(self.jobs, self.dispatcher.workers, now)
+        self._touch(self.safekeeping.take_due(now))
         while True:
             due = self._timers.pop_due(now)
             if due is None:
@@ -432,6 +418,7 @@ class Scheduler(LeaderParts):
             self._effects.extend(tell_end(job_id, self._records, self.dispatcher, self._me))
         if job is not None:
             self.dispatcher.forget_job(job)
+            self.safekeeping.forget_job(job)
         self.pending.drop_job(job_id)
         self.custody.forget_job(job_id)
         self.results.forget_job(job_id)
@@ -488,7 +475,7 @@ class Scheduler(LeaderParts):
             if job is None:
                 continue
             self.dispatcher.cancel_stopped(job)
-            if not job.verdict and job.is_complete() and not self._is_in_doubt(job):
+            if self._may_end(job, now):
                 self.custody.spread(self.jobs, self.dispatcher.workers, now)
                 keepers = self.custody.new_keepers(job_id)
                 self._effects.extend(finish_job(job, self.dispatcher, self._records, self._me, keepers, now))

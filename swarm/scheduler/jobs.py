@@ -38,6 +38,7 @@ VERDICT_DONE: Final = "done"
 VERDICT_FAILED: Final = "failed"
 VERDICT_CANCELLED: Final = "cancelled"
 VERDICTS: Final = (VERDICT_DONE, VERDICT_FAILED, VERDICT_CANCELLED)
+SAFEKEEPING: Final = "its large results are being written to disk"
 
 
 @final
@@ -64,6 +65,7 @@ class Job:
         won: tasks that became DONE by a completion; the scheduler checks that their outputs can be had.
         stall: why some of it cannot be placed at present, "" when all can.
         verdict: "" while it runs; an ended job runs nothing again.
+        is_safekeeping: whether all its tasks are final, and its verdict waits for large results to be safe.
         is_reloaded: whether it had ended before this leader came.
         is_suspended: whether nothing of it is given out because somebody said so; `stall` says it.
     """
@@ -72,15 +74,14 @@ class Job:
         self.job: Final = job
         self.order: Final = order
         self.name, self.submitter = "", ""
-        self.is_session = False
+        self.is_session, self.fails_whole = False, True
         self.life = NO_LIFE
         self.caller: AttemptKey | None = None
-        self.fails_whole = True
         self.priority = 0
         self.tasks: list[Task] = []
         self.parts_added, self.parts_total = 0, 0
         self.parts_waiting: dict[int, JobPart] = {}
-        self.is_cancelled, self.has_brought = False, False
+        self.is_cancelled, self.has_brought, self.changed = False, False, True
         self.lacking: dict[int, int] = {}
         self.classes: dict[TaskOptions, int] = {}
         self.gathered: dict[TaskOptions, bool] = {}
@@ -91,7 +92,7 @@ class Job:
         self.attempts, self.duplicates, self.unsure = 0, 0, 0
         self.cpus_running = 0.0
         self.verdict, self.reason, self.stall = "", "", ""
-        self.is_reloaded, self.is_suspended, self.is_withheld = False, False, False
+        self.is_reloaded = self.is_suspended = self.is_withheld = self.is_safekeeping = False
         self.started_at: Final = now
         self.kept_bytes, self.ended_at = 0, 0.0
         self.offered: dict[NodeId, bool] = {}
@@ -103,7 +104,6 @@ class Job:
         self.early: dict[int, list[Completion]] = {}
         self.won: list[int] = []
         self._hopeful: list[int] = []
-        self.changed = True
 
     # Building
 
@@ -488,7 +488,7 @@ class Job:
 
     def told_reason(self) -> str:
         """Return what people are told: why it ended as it did, or why it cannot go on at present."""
-        return self.reason or ("" if self.verdict else self.stall)
+        return self.reason or ("" if self.verdict else SAFEKEEPING if self.is_safekeeping else self.stall)
 
     def has_all_parts(self) -> bool:
         """Return whether the job is closed and all its parts are here."""

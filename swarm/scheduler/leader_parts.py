@@ -23,6 +23,7 @@ from swarm.scheduler.records import JobRecords
 from swarm.scheduler.reports import take_lost
 from swarm.scheduler.reruns import is_caller_gone, may_run_again
 from swarm.scheduler.results import Results
+from swarm.scheduler.safekeeping import Safekeeping
 from swarm.scheduler.task_states import DONE, Task
 from swarm.scheduler.watches import Watches
 from swarm.wire.facts import Completion
@@ -62,6 +63,7 @@ class LeaderParts:
         self.pending = Pending()
         self.custody = Custody(config, node_id, records)
         self.results = Results(config)
+        self.safekeeping = Safekeeping(config)
         self.quarantine = Quarantine(config)
         self.lost_clients = LostClients()
         self._doubtful: dict[JobId, list[Task]] = {}
@@ -89,6 +91,7 @@ class LeaderParts:
         self.pending = Pending()
         self.custody = Custody(self._config, self._me, self._records)
         self.results = Results(self._config)
+        self.safekeeping = Safekeeping(self._config)
         self.quarantine = Quarantine(self._config)
         self.lost_clients = LostClients()
         self._doubtful = {}
@@ -208,6 +211,39 @@ class LeaderParts:
         is_unwatched = job.is_session and not self.watches.watchers(job.job)
         return is_unwatched or is_coming_back(job, self._records)
 
+    def _settle_doubts(self, now: float, is_waiting: bool) -> None:
+        """Let tasks run again whose outputs nobody has, once everybody who might have them has reported.
+
+        What an earlier leader let run again runs on: only now is it known which attempts are of use.
+        """
+        if is_waiting and not self.dispatcher.has_all_reports():
+            return
+        doubtful = self._doubtful
+        self._doubtful = {}
+        self._timers.cancel(TIMER_DOUBT, b"")
+        for job_id, tasks in doubtful.items():
+            job = self.jobs[job_id]
+            if self._is_too_early(job):
+                self._doubtful[job_id] = tasks
+                self._timers.set(TIMER_DOUBT, b"", now + self._config.collect_s)
+                continue
+            for task in tasks:
+                job.revive_if_lost(task)
+            self._adopt(job_id)
+
+    def _may_end(self, job: Job, now: float) -> bool:
+        """Return whether a job gets its verdict now: nothing is left to run, and its results are safe."""
+        if job.verdict or not job.is_complete() or self._is_in_doubt(job):
+            self.safekeeping.forget_job(job)
+            return False
+        was_waiting = job.is_safekeeping
+        if self.safekeeping.may_end(job, self.dispatcher.workers, now):
+            self.safekeeping.forget_job(job)
+            return True
+        if not was_waiting:
+            self.results.note_job(job, now, 0.0)
+        return False
+
     # What nodes were found to run, to hold and to lack
 
     def _take_losses(self, sender: NodeId, rows: list[object], now: float) -> None:
@@ -277,6 +313,9 @@ class LeaderParts:
         second = self.results.next_deadline()
         if second < first:
             first = second
+        second = self.safekeeping.next_deadline()
+        if second < first:
+            first = second
         second = self.quarantine.next_deadline()
         return second if second < first else first
 
@@ -284,7 +323,7 @@ class LeaderParts:
         """Return whether `take_effects` would return any."""
         has_orders = self.dispatcher.has_effects() or self.results.has_effects()
         has_news = self.watches.has_effects() or self.quarantine.has_effects()
-        return len(self._effects) > 0 or has_orders or has_news
+        return len(self._effects) > 0 or has_orders or has_news or self.safekeeping.has_effects()
 
     def take_effects(self) -> list[Effect]:
         """Return and clear the effects, oldest first: messages, orders, then what watchers are told."""
@@ -292,6 +331,7 @@ class LeaderParts:
         self._effects = []
         effects.extend(self.dispatcher.take_effects())
         effects.extend(self.results.take_effects())
+        effects.extend(self.safekeeping.take_effects())
         effects.extend(self.quarantine.take_effects())
         effects.extend(self.watches.take_effects())
         return effects

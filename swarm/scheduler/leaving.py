@@ -13,8 +13,8 @@ from swarm.wire.messages import KIND_DATA
 def only_on(leaving: object, jobs: dict[JobId, Job], workers: dict[NodeId, Worker]) -> dict[str, object]:
     """Return how many large results of ended jobs, and whole records of jobs, no node keeps but one.
 
-    What a running job made there is made again elsewhere, and does not count. ``is_known`` is False while
-    the node has not reported what it has: a leader that is new may not have heard of it.
+    What a job made there that still has tasks to run is made again elsewhere, and does not count.
+    ``is_known`` is False while the node has not reported what it has: a new leader may not have heard of it.
 
     Args:
         leaving: the id of the one that is to leave; of anything else, nothing is anywhere.
@@ -28,7 +28,7 @@ def only_on(leaving: object, jobs: dict[JobId, Job], workers: dict[NodeId, Worke
         own = job.records.get(node)
         if own is not None and not any([_has_as_much(job.records.get(other), own) for other in others]):
             records += 1
-        if not job.verdict or job.is_session:
+        if not (job.verdict or job.is_safekeeping) or job.is_session:
             continue
         for task in job.tasks:
             if task.state != DONE or not task.is_kept or task.is_released or task.spec.kind == KIND_DATA:

@@ -27,10 +27,19 @@ from swarm.scheduler.job_facts import (
     News,
 )
 from swarm.scheduler.keeping import Keeping
+from swarm.wire.batches import cut_rows
 from swarm.wire.codec import Body, pack, unpack_untrusted
 from swarm.wire.facts import Completion
 from swarm.wire.job_part import JobPart
-from swarm.wire.messages import INTENT_CANCEL, INTENT_CLOSE, INTENT_END, INTENT_SUSPEND, RECORD_OFFER
+from swarm.wire.messages import (
+    FACTS,
+    INTENT_CANCEL,
+    INTENT_CLOSE,
+    INTENT_END,
+    INTENT_SUSPEND,
+    JOB_INTENT,
+    RECORD_OFFER,
+)
 
 SUSPENSIONS_MAX: Final = 1_000_000
 """Nobody lets a job stand still and go on so often: what counts further comes from a faulty node."""
@@ -240,6 +249,23 @@ class RecordStore:
         if kept:
             parts = dict.fromkeys(kept, True)
             self._hear_holder(job, self._me, Holding(parts, len(record.facts), record.ended))
+
+    def send_facts(self, node: NodeId, job: JobId, completions: list[Completion]) -> None:
+        """Send completions to a keeper of the job's record."""
+        for batch in cut_rows([completion.to_wire() for completion in completions]):
+            self._effects.append(Message(node, FACTS, [job, batch]))
+
+    def send_intents(self, node: NodeId, job: JobId) -> None:
+        """Send all intents known of a job to a keeper of its record."""
+        record = self._records[job]
+        for what, value in (
+            (INTENT_CLOSE, record.parts_total),
+            (INTENT_CANCEL, 1 if record.is_cancelled else 0),
+            (INTENT_END, record.ended),
+            (INTENT_SUSPEND, record.suspensions),
+        ):
+            if value:
+                self._effects.append(Message(node, JOB_INTENT, [job, what, value]))
 
     def many_facts(self) -> list[object]:
         """Return of which jobs there are many completions here, and their digest, for REPORT_WANTED."""

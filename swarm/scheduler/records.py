@@ -41,7 +41,6 @@ from swarm.scheduler.job_facts import (
 )
 from swarm.scheduler.keeping import Promise, fetch_time_s
 from swarm.scheduler.record_store import TIMER_OFFER, TIMER_TOMB, RecordStore
-from swarm.wire.batches import cut_rows
 from swarm.wire.codec import Body, pack
 from swarm.wire.facts import Completion, Output, completion_untrusted
 from swarm.wire.job_part import JobPart, job_part_untrusted
@@ -79,6 +78,7 @@ class JobRecords(RecordStore):
         super().__init__(config, node_id)
         self._heard: dict[NodeId, Heard] = {}
         self._fresh: dict[JobId, list[Completion]] = {}
+        self._astray: dict[JobId, list[Completion]] = {}
         self.acceptances = Acceptances(config, node_id)
         self._giving_up = GivingUp(config.replicas)
 
@@ -95,6 +95,7 @@ class JobRecords(RecordStore):
         self._leader = leader
         self._heard = {}
         self._fresh = {}
+        self._pass_on_astray()
         if leader == self._me:
             # Those of before are told with all others: a failure that was heard twice would count twice.
             self._news = [item for item in self._news if item.kind != NEWS_COMPLETION]
@@ -175,23 +176,6 @@ class JobRecords(RecordStore):
         if is_new and self._leader == self._me:
             self._fresh.setdefault(job, []).append(completion)
         return is_new
-
-    def send_facts(self, node: NodeId, job: JobId, completions: list[Completion]) -> None:
-        """Send completions to a keeper of the job's record."""
-        for batch in cut_rows([completion.to_wire() for completion in completions]):
-            self._effects.append(Message(node, FACTS, [job, batch]))
-
-    def send_intents(self, node: NodeId, job: JobId) -> None:
-        """Send all intents known of a job to a keeper of its record."""
-        record = self._records[job]
-        for what, value in (
-            (INTENT_CLOSE, record.parts_total),
-            (INTENT_CANCEL, 1 if record.is_cancelled else 0),
-            (INTENT_END, record.ended),
-            (INTENT_SUSPEND, record.suspensions),
-        ):
-            if value:
-                self._effects.append(Message(node, JOB_INTENT, [job, what, value]))
 
     def has_fresh(self) -> bool:
         """Return whether :meth:`take_fresh` would return any."""
@@ -357,6 +341,18 @@ class JobRecords(RecordStore):
             heard[(completion.task, completion.attempt, completion.node)] = True
             if self.add_completion(job, completion):
                 self._news.append(News(NEWS_COMPLETION, job, 0, None, completion))
+                if self._leader not in (sender, self._me) and self._records[job].is_kept:
+                    self._astray.setdefault(job, []).append(completion)
+        self._pass_on_astray()
+
+    def _pass_on_astray(self) -> None:
+        """Tell the leader what an earlier one sent here, or what was meant for this node when it led."""
+        if not self._leader:
+            return
+        astray, self._astray = self._astray, {}
+        for job, completions in astray.items():
+            if job in self._records and self._leader != self._me:
+                self.send_facts(self._leader, job, completions)
 
     def _on_intent(self, sender: NodeId, job: JobId, what: int, value: int) -> None:
         is_new = self._merge_intent(job, what, value, True)

@@ -142,7 +142,7 @@ def take_lost(
     back, to be given out anew: after a pause when that has happened to them before. What runs already has
     its inputs and goes on. A holder that is there may be one that only opens connections itself: what is
     made anew is made elsewhere, if it fits elsewhere. What a client brought is never made anew, nor is
-    anything of a job that has ended: there only the holder's own word counts.
+    anything of a job that has ended; there, and where it is about to, only the holder's own word counts.
 
     Raises:
         DecodeError: a row is malformed; those before it have been taken.
@@ -160,7 +160,7 @@ def take_lost(
         if holder != sender and holder in dispatcher.workers:
             task.avoid(holder)
             dispatcher.note_cut(sender, holder, now)
-        is_remade = not job.verdict and task.spec.kind != KIND_DATA
+        is_remade = not job.verdict and not job.is_safekeeping and task.spec.kind != KIND_DATA
         if (is_remade or holder == sender) and task.drop_node(holder):
             job.revive_if_lost(task)
         for number in task.dependents:

@@ -1,9 +1,10 @@
 """Second copies of large outputs: of results of ended jobs, and of what a client wants on several nodes.
 
 Small results ride in completions and are where the record is. A larger one is where its task ran, and when
-that node goes while the job still runs, it is made anew (lineage). Once the job has ended, nobody does that:
-the leader has another node fetch it, on another machine where there is one, until `result_copies` nodes have
-it. Results beyond `result_copy_bytes_max` are left where they are, unless all who have them are to leave.
+that node goes while the job still runs, it is made anew (lineage). Once the job has ended, nobody does that.
+So from when it is about to end (`swarm.scheduler.safekeeping`) the leader has another node fetch the result,
+on another machine where there is one, until `result_copies` nodes have it.
+Results beyond `result_copy_bytes_max` are left where they are, unless all who have them are to leave.
 Nodes drop copies when their stores are full; those on whom the leader counts are told to keep theirs.
 
 Outputs of tasks with the option `replicas` get that many holders as soon as they are there, of any size, and
@@ -65,13 +66,13 @@ class Results:
         self._effects: list[Effect] = []
         self.counts: Final[dict[str, int]] = {"results_asked": 0}
 
-    def note_job(self, job: Job, now: float) -> None:
-        """Take that a job has ended, or that holders of its results came or went."""
+    def note_job(self, job: Job, now: float, pause_s: float = LOOK_S) -> None:
+        """Take that a job ends, or that holders of its results came or went; look within `pause_s`."""
         if job.job in self._without_large:
             return
-        if (job.verdict and not job.is_session) or _has_replicas(job):
+        if job.is_safekeeping or (job.verdict and not job.is_session) or _has_replicas(job):
             self._dirty[job.job] = True
-            self._look_by(now + LOOK_S)
+            self._look_by(now + pause_s)
 
     def note_done(self, job: Job, task: Task, now: float) -> None:
         """Take that outputs are there."""
@@ -148,31 +149,18 @@ class Results:
         if when < self._timers.next_deadline():
             self._timers.set(_TIMER_LOOK, b"", when)
 
-    def _copies_wanted(self, job: Job, task: Task) -> int:
-        """Return how many nodes are to have a task's outputs, 0 when it does not matter."""
-        if task.is_released or not task.holders or not _is_large(task):
-            return 0
-        replicas = task.spec.options.replicas
-        if not job.verdict:
-            return replicas if replicas > 1 else 0
-        if job.is_session or not task.is_kept:
-            return 0
-        if replicas == 1 and _size_of(task) > self._config.result_copy_bytes_max:
-            return 1
-        return max(replicas, self._config.result_copies)
-
     def _tell_holders(
         self, job: Job, task: Task, workers: dict[NodeId, Worker], orders: dict[NodeId, list[object]]
     ) -> None:
         """Add to the orders that as many holders as are wanted keep a result; who made it does so anyway."""
         told = self._told.setdefault(job.job, {}).setdefault(task.index, [])
-        for node in _staying(task, workers)[: self._copies_wanted(job, task)]:
+        for node in _staying(task, workers)[: copies_wanted(job, task, self._config)]:
             if node != task.ran_on and node not in told:
                 told.append(node)
                 orders.setdefault(node, []).extend(_rows(job.job, task))
 
     def _lacks_copies(self, job: Job, task: Task, workers: dict[NodeId, Worker]) -> bool:
-        return len(_staying(task, workers)) < self._copies_wanted(job, task)
+        return len(_staying(task, workers)) < copies_wanted(job, task, self._config)
 
     def _scan(self, jobs: dict[JobId, Job], workers: dict[NodeId, Worker], now: float) -> None:
         """Queue the results of noted jobs of which there are too few copies, as far as one look may."""
@@ -187,7 +175,7 @@ class Results:
             room -= len(job.tasks)
             has_large = False
             for task in job.tasks:
-                if not _is_large(task):
+                if not is_large(task):
                     continue
                 has_large = True
                 self._tell_holders(job, task, workers, orders)
@@ -205,7 +193,7 @@ class Results:
             node, until_s = self._fetching[key]
             job = jobs.get(key[0])
             task = None if job is None else job.tasks[key[1]]
-            if job is None or task is None or not self._copies_wanted(job, task):
+            if job is None or task is None or not copies_wanted(job, task, self._config):
                 del self._fetching[key]
             elif node in task.holders:
                 del self._fetching[key]
@@ -246,7 +234,7 @@ class Results:
         target = _choose(key[0], task, _staying(task, workers), barred, workers)
         if target is None:
             return min([refusals[node][0] for node in barred if node in workers], default=math.inf)
-        self._fetching[key] = (target, now + FETCH_S + _size_of(task) / SLOWEST_BYTES_S)
+        self._fetching[key] = (target, now + FETCH_S + size_of(task) / SLOWEST_BYTES_S)
         self.counts["results_asked"] += 1
         self._told.setdefault(key[0], {}).setdefault(key[1], []).append(target)
         self._effects.append(Message(target, OBJECT_WANTED, [_rows(key[0], task)]))
@@ -259,6 +247,20 @@ class Results:
         _, before_s = refusals.get(node, (0.0, 0.0))
         pause_s = min(max(2 * before_s, REFUSED_FIRST_S), REFUSED_MAX_S)
         refusals[node] = (now + pause_s, pause_s)
+
+
+def copies_wanted(job: Job, task: Task, config: SchedulerConfig) -> int:
+    """Return how many nodes are to have a task's outputs, 0 when it does not matter."""
+    if task.is_released or not task.holders or not is_large(task):
+        return 0
+    replicas = task.spec.options.replicas
+    if not job.verdict and not job.is_safekeeping:
+        return replicas if replicas > 1 else 0
+    if job.is_session or not task.is_kept:
+        return 0
+    if replicas == 1 and size_of(task) > config.result_copy_bytes_max:
+        return 1
+    return max(replicas, config.result_copies)
 
 
 def _rows(job: JobId, task: Task) -> list[object]:
@@ -279,7 +281,7 @@ def _has_replicas(job: Job) -> bool:
     return False
 
 
-def _is_large(task: Task) -> bool:
+def is_large(task: Task) -> bool:
     """Return whether a task has outputs of which copies may be wanted: not those that ride in completions."""
     may_be_wanted = task.is_kept or task.spec.options.replicas > 1
     return may_be_wanted and task.state == DONE and task.spec.kind != KIND_DATA and not task.has_data()
@@ -290,7 +292,8 @@ def _staying(task: Task, workers: dict[NodeId, Worker]) -> list[NodeId]:
     return [node for node in task.holders if node in workers and not workers[node].is_draining]
 
 
-def _size_of(task: Task) -> int:
+def size_of(task: Task) -> int:
+    """Return the bytes of all outputs of a task."""
     size = 0
     for output in task.outputs or []:
         size += output.size

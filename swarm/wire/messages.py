@@ -153,6 +153,9 @@ relay now because another way failed"""
 TASKS_BESIDE: Final = 105
 """[list of [job, task, attempt]]: these wait for other tasks, and take no core for the rest of their lives"""
 
+OBJECT_KEPT: Final = 107
+"""[list of [job, task, output, digest]]: these are on my disk, as OBJECT_KEEP asked"""
+
 # Who takes which kinds: orders are fenced, the rest is facts and news
 
 REPORTS_TO_LEADER: Final = (
@@ -162,6 +165,7 @@ REPORTS_TO_LEADER: Final = (
     TASK_OUTPUT,
     OBJECT_LOST,
     OBJECT_COPIED,
+    OBJECT_KEPT,
     WATCH,
     ASK,
     JOB_RELEASE,
@@ -190,6 +194,10 @@ OBJECT_WANTED: Final = 103
 QUARANTINED: Final = 104
 """[reason: str] an order: say that this is why you run nothing; "" when you may again"""
 
+OBJECT_KEEP: Final = 106
+"""[list of [job, task, output, digest]] an order: bring these results onto your disk and say so
+(OBJECT_KEPT), or that you do not have them (OBJECT_LOST)"""
+
 SPARING: Final = (RECORD_SPARE, RECORD_CHECK, RECORD_CHECKED)
 
 ORDERS: Final = (
@@ -200,6 +208,7 @@ ORDERS: Final = (
     RETRACT,
     REPORT_WANTED,
     OBJECT_WANTED,
+    OBJECT_KEEP,
     QUARANTINED,
 )
 

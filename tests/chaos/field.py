@@ -23,6 +23,8 @@ from tests.mesh_processes import Node, agreed_leader, new_invitation, wait_for
 from tests.netns.lab import Lab, NamespaceHost
 
 DISK_BYTES: Final = 96 * 1024 * 1024
+DISK_BYTES_PER_S: Final = 400_000
+"""More for each second of a run: results stay for an hour, and a store takes half of its disk at most."""
 MOVED_FIRST: Final = 100
 """Addresses to which nodes move end with this number and those above it."""
 START_ATTEMPTS: Final = 40
@@ -33,9 +35,9 @@ WHOLE_WITHIN_S: Final = 90.0
 class Disk:
     """A small file system of its own for one node."""
 
-    def __init__(self, folder: Path) -> None:
+    def __init__(self, folder: Path, size: int = DISK_BYTES) -> None:
         self._folder = folder
-        options = f"size={DISK_BYTES},mode=700"
+        options = f"size={size},mode=700"
         subprocess.run(["mount", "-t", "tmpfs", "-o", options, "chaos", str(folder)], check=True, timeout=20)
 
     def fill(self) -> None:
@@ -65,6 +67,7 @@ class Field:
     Args:
         count: of nodes.
         folder: for control files, which outlive the disks.
+        seconds: for how long jobs will come; the disks have room for their results.
 
     Attributes:
         nodes: in order; those that are down are among them.
@@ -73,7 +76,7 @@ class Field:
         starts_s: (node, failures before, seconds) of every node that was started again.
     """
 
-    def __init__(self, count: int, folder: Path, *options: str) -> None:
+    def __init__(self, count: int, folder: Path, *options: str, seconds: float = 0.0) -> None:
         self._lab = Lab()
         self._disks: list[Disk] = []
         self._controls: list[Control] = []
@@ -91,7 +94,7 @@ class Field:
         try:
             for number in range(count):
                 host = self._lab.host()
-                self._disks.append(Disk(host.folder))
+                self._disks.append(Disk(host.folder, DISK_BYTES + int(seconds * DISK_BYTES_PER_S)))
                 self._controls.append(Control(folder / f"control{number}"))
                 self.nodes.append(host.node(f"n{number}", "--cores", "2", *options))
         except BaseException:  # nobody else could take it apart

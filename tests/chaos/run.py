@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from swarm.core.errors import SwarmError
+from swarm.exec.room import store_size
 from tests.chaos.field import Field
 from tests.chaos.history import Fault, History, check, read_begins, read_lines
 from tests.chaos.plan import KINDS, Action, draw_plan
@@ -99,7 +100,7 @@ class Run:
         folder = self._folder
         began = ended = calm_at = time.monotonic()
         whole_s = 0.0
-        with contextlib.closing(Field(NODE_COUNT, folder)) as field:
+        with contextlib.closing(Field(NODE_COUNT, folder, seconds=self._seconds)) as field:
             self._say(f"{NODE_COUNT} nodes agree after {field.start():.1f} s")
             clients = self._clients(field)
             began = time.monotonic()
@@ -110,6 +111,8 @@ class Run:
                 calm_at = time.monotonic()
                 (folder / "calm").touch()
                 self._wait(clients)
+                sizes = [f"{store_size(node.home.store) / 1e6:.0f}" for node in field.nodes]
+                self._say(f"the stores hold {', '.join(sizes)} MB")
             finally:
                 self._keep_logs(field)
                 for client in clients:

@@ -38,7 +38,7 @@ def test_results_are_there_after_every_node_was_killed_at_once(host: Host) -> No
     (first,) = (host.folder / "first").iterdir()
     assert first.stat().st_size == SIZE
     (row,) = nodes[0].ask("jobs")
-    wait_for(lambda: all(results_on_disk(node) for node in nodes), 60.0, "the result on both disks")
+    assert any(results_on_disk(node) for node in nodes), "it is on a disk before the job is done"
     for node in nodes:
         node.kill()
     for node in nodes:

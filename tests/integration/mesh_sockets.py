@@ -74,8 +74,8 @@ class Station:
         self.links = PeerLinks(
             self.credentials,
             lambda peer, payload: self.messages.append((peer, payload)),
-            self.connected.append,
             lambda peer, was_refused: self.lost.append((peer, was_refused)),
+            self.connected.append,
         )
         self.sessions = Sessions(
             lambda session, role, identity: self.sessions_opened.append((session, role, identity)),

@@ -442,9 +442,8 @@ async def _batch_end(path: Path) -> None:
         links = PeerLinks(
             a.keys.node_credentials(key),
             on_message,
-            lambda _: None,
             lambda *_: None,
-            lambda: seen.append("|"),
+            on_batch_end=lambda: seen.append("|"),
         )
         async with trio.open_nursery() as nursery:
             await nursery.start(links.run)

@@ -10,7 +10,7 @@ import pytest
 import trio
 
 from swarm.core.effects import Persist
-from swarm.core.ids import JOB_ID_SIZE, ObjectName, object_path
+from swarm.core.ids import JOB_ID_SIZE, NodeId, ObjectName, object_path
 from swarm.daemon import result_keeper
 from swarm.daemon.kept_objects import KeptObjects
 from swarm.daemon.logs import Log
@@ -74,6 +74,19 @@ def move_away(store: Path) -> None:
     store.rename(store.with_name("away"))
 
 
+class Answers:
+    """Stands for the driver."""
+
+    def __init__(self) -> None:
+        self.told: list[tuple[str, ObjectName]] = []
+
+    def on_object_kept(self, name: ObjectName, digest: bytes) -> None:
+        self.told.append(("kept", name))
+
+    def on_object_missing(self, name: ObjectName, failed: list[NodeId]) -> None:
+        self.told.append(("missing", name))
+
+
 async def _kept(store: Path, keeper: ResultKeeper, log: Path) -> None:
     async with trio.open_nursery() as nursery:
         await nursery.start(keeper.run)
@@ -105,11 +118,43 @@ def test_only_objects_are_kept(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) 
     room = StoreRoom(store, 10**9, list, lambda *_: None)
     output = Output(digest_of(SECRET), len(SECRET), 0, None)
     log = tmp_path / "log"
-    trio.run(_kept, store, ResultKeeper(store, kept, lambda _: output, room, Log(log)), log)
+    trio.run(_kept, store, ResultKeeper(store, kept, lambda _: output, room, Answers(), Log(log)), log)
     assert [write.key for write in written if isinstance(write, Persist)] == [f"{FILE}/".encode()]
     away = store.with_name("away")
     assert (away / mine.name).exists()
     assert not (away / left.name).exists(), "its executor was killed while it wrote"
+
+
+def test_what_a_job_waits_for_is_kept_at_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(result_keeper, "SETTLE_S", 1e9)
+    gone, other = (NAME[0], 4, 0), (NAME[0], 5, 0)
+    for name in (NAME, other):
+        (tmp_path / object_path(name)).write_bytes(SECRET)
+    written: list[Write] = []
+    answers, output = Answers(), Output(digest_of(SECRET), len(SECRET), 0, None)
+    room = StoreRoom(tmp_path, 10**9, list, lambda *_: None)
+    keeper = ResultKeeper(
+        tmp_path,
+        KeptObjects(tmp_path, written.append),
+        lambda _: output,
+        room,
+        answers,
+        Log(tmp_path / "log"),
+    )
+
+    async def ask() -> None:
+        async with trio.open_nursery() as nursery:
+            await nursery.start(keeper.run)
+            for count in (2, 4):
+                keeper.keep_soon(other, digest_of(b"an earlier result"))
+                keeper.keep_soon(gone, output.digest)
+                keeper.keep_soon(NAME, output.digest)
+                await until(lambda count=count: len(answers.told) == count)
+            nursery.cancel_scope.cancel()
+
+    trio.run(ask)
+    assert answers.told == [("missing", gone), ("kept", NAME)] * 2
+    assert len(written) == 2, "a row is written once"
 
 
 def test_only_outputs_that_nobody_ends_are_taken_for_unfinished() -> None:

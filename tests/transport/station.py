@@ -105,7 +105,7 @@ class Station:
             on_hello=inputs.on_hello,
         )
         self.links = PeerLinks(
-            credentials, reporter.receive_message, reporter.on_peer_connected, reporter.on_peer_lost
+            credentials, reporter.receive_message, reporter.on_peer_lost, reporter.on_peer_connected
         )
         sessions = Sessions(nothing, nothing, nothing)
         served = ObjectServer(store, inputs.on_object_put, STORE_BYTES_MAX, dict)

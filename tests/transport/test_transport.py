@@ -340,7 +340,7 @@ def test_a_short_cut_delays_messages(make: Make) -> None:
 
 @on_networks
 def test_a_long_cut_and_a_loss_of_power_break_streams_in_time(make: Make) -> None:
-    """What waits for an answer breaks after about 15 s; what is idle is asked then, and breaks 5 s later.
+    """What waits for an answer breaks after about 15 s; what is idle is asked after 30, and breaks 5 s later.
 
     An end that does not know yet and goes on is reset, which does not prove that the other process is gone.
     """
@@ -366,7 +366,7 @@ def test_a_long_cut_and_a_loss_of_power_break_streams_in_time(make: Make) -> Non
     lost = [heard.at for station in told for heard in net.heard[station] if heard.what == "lost"]
     assert min(lost) - opened > 13.0, "nobody gives up early"
     assert 13.0 < lost[0] - began < 16.0 + net.late_s
-    assert max(lost) - began < 23.0 + net.late_s
+    assert max(lost) - began < 38.0 + net.late_s
     assert len(net.of(1, "message", 0)) == len(net.of(6, "message", 7)) == 1, "what was stuck is lost"
     net.mend(0, 1)
     net.send_messages(0, 1, ["later"], 100)

@@ -26,6 +26,8 @@ from swarm.wire.messages import (
     INVENTORY,
     JOB_ENDED,
     JOB_UPDATE,
+    OBJECT_KEEP,
+    OBJECT_KEPT,
     OBJECT_LOST,
     RECORD_STORE,
     RELEASE_OBJECTS,
@@ -306,3 +308,16 @@ def new_leader(env: SchedulerEnv) -> None:
     env.lead()
     env.join(ME, is_reporting=False)
     env.join(ONE, is_reporting=False)
+
+
+def keep(env: SchedulerEnv, node: NodeId | None = None) -> None:
+    """Let a node, or all, say that they have on disk what they were told to keep."""
+    for one in NODES if node is None else [node]:
+        for body in env.take(OBJECT_KEEP, one):
+            env.receive(one, OBJECT_KEPT, body)
+
+
+def let_end(env: SchedulerEnv) -> None:
+    """Let complete jobs end with their large results on the disks of those who made them alone."""
+    keep(env)
+    env.wait(CONFIG.result_wait_s)

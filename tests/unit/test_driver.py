@@ -12,6 +12,7 @@ from swarm.core.effects import (
     Erase,
     FetchObject,
     FreezeExecutors,
+    KeepObject,
     KillExecutor,
     LeaderChanged,
     Notify,
@@ -55,6 +56,7 @@ def test_every_effect_is_performed_in_order(tmp_path: Path) -> None:
             SendMessage(PEER, [HERE], b"m"),
             SendToClient(3, b"c"),
             FetchObject(NAME, b"d" * 16, 5, []),
+            KeepObject(NAME, b"d" * 16),
             SpillObject(NAME, b"small"),
             DropObject(NAME),
             SpawnExecutor(2),
@@ -71,6 +73,7 @@ def test_every_effect_is_performed_in_order(tmp_path: Path) -> None:
             ("message", PEER, b"m"),
             ("client", 3, b"c"),
             ("fetch", NAME),
+            ("keep", NAME, b"d" * 16),
             ("spill", NAME, b"small"),
             ("drop", NAME),
             ("spawn", 2),
@@ -98,7 +101,6 @@ def test_inputs_reach_the_node_with_the_time(tmp_path: Path) -> None:
         driver.start([HERE])
         driver.receive_packet(b"p", HERE)
         driver.receive_message(PEER, b"m")
-        driver.on_peer_connected(PEER)
         driver.on_peer_lost(PEER, True)
         driver.on_packet_refused(HERE)
         driver.on_client_opened(1, "node")
@@ -114,17 +116,17 @@ def test_inputs_reach_the_node_with_the_time(tmp_path: Path) -> None:
         driver.hold_back(DRAINING, GOES_ON)
         driver.leave()
         now = bench.clock.now()
-        assert [call[-1] for call in bench.node.calls] == [now] * 18
+        assert [call[-1] for call in bench.node.calls] == [now] * 17
         assert [call[0] for call in bench.node.calls][:4] == [
             "start",
             "receive_packet",
             "receive_message",
-            "on_peer_connected",
+            "on_peer_lost",
         ]
         assert ("on_object_put", NAME, b"d", 3, 1, now) in bench.node.calls
         await driver.left.wait()
         assert sent(bench) == [b"bye"]
-        assert driver.statistics()["inputs"] == 18
+        assert driver.statistics()["inputs"] == 17
 
     play(tmp_path, scenario)
 
@@ -194,6 +196,22 @@ def test_effects_behind_a_durable_row_wait_for_it(tmp_path: Path) -> None:
         await settle()
         assert sent(bench) == [b"1", b"2", b"3"]
         assert bench.journal.commits == [([row(b"a", True)], True)]
+
+    play(tmp_path, scenario)
+
+
+def test_an_object_counts_as_kept_when_its_row_is_on_disk(tmp_path: Path) -> None:
+    async def scenario(bench: Bench) -> None:
+        gate = bench.journal.gate = trio.Event()
+        bench.driver.persist(row(b"object", True))
+        await settle()
+        bench.driver.on_object_kept(NAME, b"d")
+        await settle()
+        assert bench.node.calls == []
+        gate.set()
+        await settle()
+        assert [call[:3] for call in bench.node.calls] == [("on_object_kept", NAME, b"d")]
+        assert bench.journal.commits == [([row(b"object", True)], True)]
 
     play(tmp_path, scenario)
 

@@ -18,6 +18,7 @@ from swarm.wire.messages import (
     JOB_ENDED,
     JOB_INTENT,
     JOB_RELEASE,
+    OBJECT_WANTED,
     RECORD_OFFER,
     REPORT_WANTED,
     WATCH,
@@ -33,7 +34,7 @@ from tests.unit.scheduler_builder import (
     part,
     task,
 )
-from tests.unit.scheduler_env import NODES, SchedulerEnv, new_leader
+from tests.unit.scheduler_env import NODES, SchedulerEnv, let_end, new_leader
 
 # A job from start to end
 
@@ -188,7 +189,9 @@ def test_an_ended_job_runs_nothing_again() -> None:
     env.submit(bag(1))
     (given,) = env.take_given(1)
     env.done(given, is_large=True)
+    let_end(env)
     env.take(JOB_ENDED)
+    env.take(OBJECT_WANTED)
     assert env.job().verdict == "done"
     env.lose(given.node)
     env.take_given(0)
@@ -203,6 +206,7 @@ def test_a_job_that_ended_under_an_earlier_leader_stays_ended() -> None:
     env.submit(bag(2))
     given = env.take_given(2)
     env.done(*given, is_large=True)
+    let_end(env)
     assert env.job().verdict == "done"
     new_leader(env)
     env.report(ME)

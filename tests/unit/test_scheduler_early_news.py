@@ -6,7 +6,7 @@ from swarm.scheduler.jobs import VERDICT_DONE, VERDICTS
 from swarm.wire.facts import Completion
 from swarm.wire.messages import FACTS, INVENTORY, OBJECT_LOST, RECORD_GIVE, RECORD_OFFER, REPORT_WANTED
 from tests.unit.scheduler_builder import JOB, ME, ONE, TWO, bag, chain, digest_for, output_of, part, task
-from tests.unit.scheduler_env import NODES, SchedulerEnv
+from tests.unit.scheduler_env import NODES, SchedulerEnv, let_end
 
 
 def collecting(env: SchedulerEnv) -> None:
@@ -67,6 +67,7 @@ def test_a_job_that_has_ended_does_not_run_again_for_a_copy_that_failed() -> Non
     env.submit(bag(1))
     (given,) = env.take_given(1)
     env.done(given, is_large=True)
+    let_end(env)
     assert env.job().verdict == "done"
     other = ME if given.node == ONE else ONE
     collecting(env)

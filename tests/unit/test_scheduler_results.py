@@ -39,7 +39,7 @@ from swarm.wire.messages import (
 )
 from swarm.wire.orders import InputRef, wanted_objects_untrusted
 from tests.unit.scheduler_builder import JOB, LARGE, ME, ONE, OTHER_JOB, TWO, bag, chain
-from tests.unit.scheduler_env import CONFIG, NODES, SchedulerEnv
+from tests.unit.scheduler_env import CONFIG, NODES, SchedulerEnv, keep, let_end
 
 
 def wanted(env: SchedulerEnv) -> list[tuple[NodeId, int]]:
@@ -66,7 +66,8 @@ def ended(
     env.submit(bag(1, session=session))
     (given,) = env.take_given(1)
     env.done(given, is_large=is_large)
-    env.wait(LOOK_S + 0.1)
+    let_end(env)
+    assert session or env.job().verdict == "done"
     return env, given.node
 
 
@@ -338,6 +339,7 @@ def with_copies_under_way(tasks: int = WANTED_MAX) -> tuple[SchedulerEnv, list[t
     env = SchedulerEnv(1, cores=50.0)
     env.submit(bag(tasks))
     env.done(*env.take_given(tasks), is_large=True)
+    keep(env)
     env.join(ONE)
     env.join(TWO)
     env.wait(LOOK_S + 0.1)

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import pytest
 from cryptography.hazmat.primitives.ciphers.aead import ChaCha20Poly1305
+from cryptography.hazmat.primitives.hashes import SHA256
+from cryptography.hazmat.primitives.kdf.hkdf import HKDFExpand
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -73,7 +75,7 @@ def test_the_window_slides() -> None:
 
 @given(st.lists(st.integers(0, 3000), max_size=200))
 def test_the_window_agrees_with_a_set(order: list[int]) -> None:
-    window = seal._Sender(ChaCha20Poly1305(bytes(32)))
+    window = seal._Sender(ChaCha20Poly1305(bytes(32)), 0.0)
     seen: list[int] = []
     for counter in order:
         naive = counter not in seen and counter > max(seen, default=-1) - seal.WINDOW_SIZE
@@ -202,6 +204,16 @@ def test_two_keys_with_one_tag_are_both_tried(monkeypatch: pytest.MonkeyPatch, i
     assert (caught.value.reason, caught.value.fingerprint) == ("old", KEYS.fingerprint)
     b.use_keys([newer], [])
     assert _refusal(b, a.seal(b"7")) == "seal"
+
+
+def test_the_key_of_a_boot_is_hkdf_of_the_gossip_key() -> None:
+    """As docs/WIRE.md has it, by the library's own HKDF."""
+    a, _ = _pair()
+    datagram = a.seal(b"hello")
+    header = datagram[: seal.HEADER_SIZE]
+    key = HKDFExpand(SHA256(), 32, b"swarm 1 datagram key" + header[6:18]).derive(KEYS.gossip_key)
+    nonce = bytes(6) + header[18:]
+    assert ChaCha20Poly1305(key).decrypt(nonce, datagram[seal.HEADER_SIZE :], header) == b"hello"
 
 
 def test_what_comes_under_a_returning_key_is_a_hint_and_nothing_else() -> None:

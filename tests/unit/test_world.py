@@ -55,6 +55,9 @@ class Answers:
         self.told.append(("missing", name, failed))
         self.ended.set()
 
+    def look_soon(self) -> None:
+        return
+
     def event(self, *_: object) -> None:
         return
 
@@ -159,7 +162,7 @@ def world_of(answers: Answers, store: Path = Path("store")) -> MeshWorld:
         api=anything,
         driver=anything,
         room=anything,
-        on_fetched=lambda: None,
+        results=anything,
         log=anything,
         owner=anything,
     )

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 
 from swarm.net.invitation import new_secret
 from swarm.net.keys import MeshKeys
-from swarm.net.seal import OVERHEAD_BYTES, BadSeal, Sealer
+from swarm.net.seal import OVERHEAD_BYTES, SENDER_AT, BadSeal, Sealer
 
 _SOURCE = ("10.93.0.9", 7117)
 _PAYLOAD = bytes(60)
@@ -21,14 +21,14 @@ def refusal_costs() -> dict[str, float | None]:
     """Return {metric: figure}: microseconds to refuse what is not of the mesh, and what is heard again.
 
     The cheap ways out come first, so three strangers are tried: noise, a datagram of another mesh, and one
-    that knows the tag of ours but not its key.
+    that knows the tag of ours but not its key, and names another sender each time.
     """
     keys, others = MeshKeys(new_secret()), MeshKeys(new_secret())
     receiver = Sealer(keys, os.urandom(16))
     friend, stranger = Sealer(keys, os.urandom(16)), Sealer(others, os.urandom(16))
     heard = friend.seal(_PAYLOAD)
     receiver.open_untrusted(heard, _SOURCE)
-    forged = [keys.tag + datagram[len(keys.tag) :] for datagram in _many(stranger)]
+    forged = [heard[:SENDER_AT] + os.urandom(len(heard) - SENDER_AT) for _ in range(_BATCH)]
     return {
         "overhead_bytes": float(OVERHEAD_BYTES),
         "refuse_noise_us": _cost_us(receiver, [os.urandom(len(heard)) for _ in range(_BATCH)]),
