@@ -13,6 +13,7 @@ import sys
 import time
 from hashlib import blake2b
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any, Final, cast
 
 import trio
@@ -125,7 +126,7 @@ class Station:
             api=nothing,
             driver=driver,
             room=room,
-            on_fetched=lambda: None,
+            results=cast(Any, SimpleNamespace(look_soon=lambda: None)),
             log=driver,
         )
         inputs.attach(driver, nothing)
