@@ -36,9 +36,9 @@ HURRY_S: Final = 60.0
 """A way that is never quiet is left so long after the direct one may be tried again."""
 TRIES_MAX: Final = 4
 """Relays tried for one peer, before the direct way is tried again."""
-REMEMBERED_S: Final = 50.0
+REMEMBERED_S: Final = 65.0
 """How long a relay that is lost may have lost what it was given. It may have waited for 15 s for its own
-stream to the peer to break when its host died, which a quiet stream notices half a minute later."""
+stream to the peer to break when its host died, which a quiet stream notices up to 45 s later."""
 USED_MAX: Final = 4096
 """Pairs of relay and target of which that is remembered; when full of recent ones, all are forgotten."""
 FORWARDS_MAX: Final = 4096

@@ -57,6 +57,7 @@ class JobPlan:
         brought_bytes: size of an object that the client brings, and every task without another input needs;
             0 for none.
         pins: names of hosts; task n runs only on the n-th of them, and all others where they like.
+        prints: whether tasks have a second output, a small one that nobody needs.
     """
 
     at_s: float
@@ -80,6 +81,7 @@ class JobPlan:
     is_session: bool = False
     brought_bytes: int = 0
     pins: tuple[str, ...] = ()
+    prints: bool = False
 
 
 @dataclass(frozen=True, kw_only=True)

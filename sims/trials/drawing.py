@@ -364,7 +364,7 @@ def _network(rng: Rng) -> NetworkConfig:
 
 def _job(rng: Rng, count: int, faults_s: float) -> JobPlan:
     cancel_s = round(rng.uniform(0.1, 10.0), 3) if rng.unit() < 0.12 else 0.0
-    return JobPlan(
+    plan = JobPlan(
         at_s=round(rng.uniform(BEGIN_S - 2.0, 0.8 * faults_s), 3),
         host=rng.below(count),
         shape=rng.choose(list(SHAPES)),
@@ -376,6 +376,7 @@ def _job(rng: Rng, count: int, faults_s: float) -> JobPlan:
         fails=rng.unit() < 0.1,
         is_random=rng.unit() < 0.2,
     )
+    return replace(plan, prints=plan.size_bytes == LARGE_BYTES and plan.retries == 1)
 
 
 def _owners(seed: int, rng: Rng) -> Case:

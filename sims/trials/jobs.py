@@ -13,6 +13,8 @@ from swarm.wire.facts import Output
 from swarm.wire.job_part import JobPart, TaskOptions, TaskSpec, data_payload
 from swarm.wire.messages import ENCODING_RAW, INLINE_SIZE_MAX, KIND_DATA
 
+PRINTED_BYTES: Final = 10
+
 
 def parts_of(plan: JobPlan) -> list[JobPart]:
     """Return the parts of a planned job; every task's output is a result, or needed in a later part."""
@@ -38,7 +40,7 @@ def parts_of(plan: JobPlan) -> list[JobPart]:
             simulated_task(
                 name,
                 plan.task_s,
-                [plan.size_bytes],
+                [plan.size_bytes, PRINTED_BYTES] if plan.prints else [plan.size_bytes],
                 inputs,
                 is_kept,
                 pinned[number] if number < len(pinned) else options,

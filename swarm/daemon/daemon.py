@@ -333,7 +333,7 @@ class Daemon:
 
     async def _start(self, nursery: trio.Nursery, outer: trio.Nursery) -> None:
         parts = self._assembly
-        for part in (parts.udp, self.links, self.server, self.world):
+        for part in (parts.udp, self.links, self.server, self.world, parts.results):
             await nursery.start(functools.partial(_run_part, part))
         await outer.start(functools.partial(_run_part, self.api))
         await self._listen_for_meshes()
@@ -341,7 +341,7 @@ class Daemon:
         parts.inputs.attach(parts.driver, parts.kept, parts.keys, self.admission)
         await nursery.start(self._drive)
         parts.driver.start(seeds)
-        for service in (self.services, self.seeker, parts.keeper, parts.results):
+        for service in (self.services, self.seeker, parts.keeper):
             await nursery.start(functools.partial(_run_part, service))
         for name, digest, size, encoding in parts.restored_objects:
             parts.driver.on_object_put(name, digest, size, encoding)

@@ -23,7 +23,7 @@ from typing import Final, Protocol, TypeAlias, final
 
 import trio
 
-from swarm.core.ids import NodeId, ObjectName, object_path, parse_object_path
+from swarm.core.ids import JobId, NodeId, ObjectName, object_path, parse_object_path
 from swarm.daemon.kept_objects import KeptObjects
 from swarm.daemon.logs import Log
 from swarm.daemon.store_room import StoreRoom
@@ -85,8 +85,8 @@ class ResultKeeper:
         self._room = room
         self._answers = answers
         self._log = log
-        self._urgent: dict[ObjectName, bytes] = {}
-        self._has_urgent = trio.Event()
+        self._urgent: dict[JobId, dict[ObjectName, bytes]] = {}
+        self._nursery: trio.Nursery | None = None
         self._changed = trio.Event()
         self._counts = {"results_kept": 0, "results_not_kept": 0}
 
@@ -99,9 +99,11 @@ class ResultKeeper:
         self._changed.set()
 
     def keep_soon(self, name: ObjectName, digest: bytes) -> None:
-        """Have an object kept before all that nobody waits for, and answer when it is."""
-        self._urgent[name] = digest
-        self._has_urgent.set()
+        """Have an object kept at once, and answer when it is; no job waits for the files of another."""
+        assert self._nursery is not None, "objects are kept while the keeper runs"
+        if name[0] not in self._urgent:
+            self._nursery.start_soon(self._keep_urgent, name[0])
+        self._urgent.setdefault(name[0], {})[name] = digest
 
     def watching(self, receive: TakeFrames) -> TakeFrames:
         """Return a function that passes on what executors say and then has the store looked at."""
@@ -115,19 +117,18 @@ class ResultKeeper:
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
         """Keep what comes into the store, until cancelled."""
         async with trio.open_nursery() as nursery:
-            nursery.start_soon(self._keep_urgent)
+            self._nursery = nursery
             task_status.started()
             await self._keep_fresh()
 
-    async def _keep_urgent(self) -> None:
-        while True:
-            await self._has_urgent.wait()
-            self._has_urgent = trio.Event()
-            while self._urgent:
-                name = next(iter(self._urgent))
-                digest = self._urgent.pop(name)
-                if await self._keep(name) == digest:
-                    self._answers.on_object_kept(name, digest)
+    async def _keep_urgent(self, job: JobId) -> None:
+        waiting = self._urgent[job]
+        while waiting:
+            name = next(iter(waiting))
+            digest = waiting.pop(name)
+            if await self._keep(name) == digest:
+                self._answers.on_object_kept(name, digest)
+        del self._urgent[job]
 
     async def _keep_fresh(self) -> None:
         while True:
@@ -176,7 +177,7 @@ class ResultKeeper:
         if before is None or before.data is not None:
             return b""  # its executor has not said yet what it is, and wakes us when it does
         try:
-            modified_ns = await trio.to_thread.run_sync(_sync_gently, path, abandon_on_cancel=True)
+            modified_ns = await trio.to_thread.run_sync(self._sync_once, path, abandon_on_cancel=True)
         except FileNotFoundError:
             if self._find(name) == before:  # else nobody needs it any more
                 self._answers.on_object_missing(name, [])
@@ -192,6 +193,11 @@ class ResultKeeper:
             self._kept.note_result(name, before.digest, before.size, before.encoding, modified_ns)
             self._counts["results_kept"] += 1
         return before.digest
+
+    def _sync_once(self, path: Path) -> int:
+        """Sync a file unless it is noted as it is; return when it was modified, in ns. Blocks."""
+        modified_ns = path.lstat().st_mtime_ns
+        return modified_ns if self._kept.is_noted(path.name, modified_ns) else _sync_gently(path)
 
 
 def _is_of_the_dead(name: str) -> bool:

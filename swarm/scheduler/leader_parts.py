@@ -237,12 +237,12 @@ class LeaderParts:
             self.safekeeping.forget_job(job)
             return False
         was_waiting = job.is_safekeeping
-        if self.safekeeping.may_end(job, self.dispatcher.workers, now):
+        may_end = self.safekeeping.may_end(job, self.dispatcher.workers, now)
+        if may_end or not job.is_complete():
             self.safekeeping.forget_job(job)
-            return True
-        if not was_waiting:
+        elif not was_waiting:
             self.results.note_job(job, now, 0.0)
-        return False
+        return may_end
 
     # What nodes were found to run, to hold and to lack
 
@@ -255,6 +255,7 @@ class LeaderParts:
         for job, task in take_lost(self.jobs, self.dispatcher, sender, rows, now):
             self._touched[job.job] = True
             self.results.note_lost(job, task, sender, now)
+            self.safekeeping.note_lost(job.job, task, sender)
 
     def _take_early_losses(self, now: float) -> None:
         losses, self._losses = self._losses, []

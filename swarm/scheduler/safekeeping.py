@@ -7,8 +7,9 @@ to bring them onto their disks (OBJECT_KEEP) and say so (OBJECT_KEPT), while `sw
 second copies made.
 
 A result is *safe* when as many nodes have said so as are to have it. After `result_wait_s` one is enough, and
-the other copies follow the end. A job of whose results nothing more is heard for long ends as it is: their
-holders are there, or they would be made again, and nothing better can be done.
+the other copies follow the end. When nothing more is heard for long, what holders have that are out of
+reach counts as lost, whatever gossip says of them. If all are there and only their disks fail, the job ends
+as it is, and the log says so.
 
 Source: the write-ahead rule (Gray and Reuter, "Transaction Processing", §10.3.7), with the verdict as commit.
 """
@@ -33,7 +34,7 @@ from swarm.wire.messages import OBJECT_KEEP
 SLOWEST_DISK_BYTES_S: Final = 1_000_000
 """A holder is given `FETCH_S`, and the time to write the largest result at this rate: a worn SD card's."""
 LOOKED_AT_ONCE: Final = 500
-"""For so many results that are not safe, `SOON_S` lie between two looks: each look sees them all."""
+"""For each so many results of a job, `SOON_S` lie between two looks: each look sees them all."""
 
 _TIMER_LOOK: Final = 1
 
@@ -43,18 +44,18 @@ class _Wait:
     """What one job waits for.
 
     Attributes:
-        unsafe: its tasks whose results are not safe yet.
+        tasks: those that have large results.
         asked: node -> task -> outputs that it was told to keep and has not confirmed.
         copies_until: from when on one holder is enough.
         patience_s, heard_at: how long it waits after the last confirmation, and when that was.
         looks_from: no look is taken before.
     """
 
-    def __init__(self, unsafe: list[Task], copies_until: float, now: float) -> None:
-        self.unsafe = unsafe
+    def __init__(self, tasks: list[Task], copies_until: float, now: float) -> None:
+        self.tasks: Final = tasks
         self.asked: Final[dict[NodeId, dict[int, list[int]]]] = {}
         self.copies_until: Final = copies_until
-        self.patience_s: Final = FETCH_S + max([size_of(task) for task in unsafe]) // SLOWEST_DISK_BYTES_S
+        self.patience_s: Final = FETCH_S + max([size_of(task) for task in tasks]) // SLOWEST_DISK_BYTES_S
         self.heard_at = now
         self.looks_from = now
 
@@ -72,29 +73,29 @@ class Safekeeping:
     def may_end(self, job: Job, workers: dict[NodeId, Worker], now: float) -> bool:
         """Return whether a complete job may get its verdict; else order what is missing.
 
-        The results of a session were for its client alone, and those of a cancelled job are not made again.
+        The results of a session were for its client alone; those of a job that was cancelled or has failed as
+        a whole are not made again. The job may have something to make again afterwards.
         """
-        if job.is_session or job.is_cancelled:
+        if job.is_session or job.is_cancelled or (job.fails_whole and job.failed > 0):
             return True
         wait = self._waits.get(job.job)
         if wait is None:
-            unsafe = [task for task in job.tasks if task.is_kept and is_large(task)]
-            if not unsafe:
+            tasks = [task for task in job.tasks if task.is_kept and is_large(task)]
+            if not tasks:
                 return True
-            wait = _Wait(unsafe, now + self._config.result_wait_s, now)
+            wait = _Wait(tasks, now + self._config.result_wait_s, now)
             self._waits[job.job] = wait
             job.is_safekeeping = True
         if now < wait.looks_from:
             self._timers.set(_TIMER_LOOK, job.job, wait.looks_from)
             return False
-        self._look(job, wait, workers, now)
-        if not wait.unsafe:
+        is_asking = self._ask_holders(job, wait, workers)
+        unsafe = self._unsafe(job, wait, workers, now)
+        if not unsafe:
             return True
-        if now >= wait.heard_at + wait.patience_s:
-            told: dict[str, object] = {"job": short(job.job), "results": len(wait.unsafe)}
-            self._effects.append(Notify("results_not_safe", told))
-            return True
-        wait.looks_from = now + SOON_S * (len(wait.unsafe) // LOOKED_AT_ONCE)
+        if now >= wait.heard_at + wait.patience_s and not is_asking:
+            return self._give_up(job, unsafe, workers)
+        wait.looks_from = now + SOON_S * (len(wait.tasks) // LOOKED_AT_ONCE)
         self._timers.set(_TIMER_LOOK, job.job, wait.copies_until if now < wait.copies_until else now + LOOK_S)
         return False
 
@@ -115,8 +116,14 @@ class Safekeeping:
                 touched.append(row.job)
         return touched
 
+    def note_lost(self, job: JobId, task: int, node: NodeId) -> None:
+        """Take that a node does not have the result of a task: should it get it, it is asked again."""
+        wait = self._waits.get(job)
+        if wait is not None:
+            wait.asked.get(node, {}).pop(task, None)
+
     def distrust(self, node: NodeId) -> None:
-        """Take that what a node was told may be lost, or that it has begun anew: it is asked again."""
+        """Take that what a node was told may be lost, or what it has confirmed: it is asked again."""
         for wait in self._waits.values():
             wait.asked.pop(node, None)
 
@@ -149,25 +156,46 @@ class Safekeeping:
         self._effects = []
         return effects
 
-    def _look(self, job: Job, wait: _Wait, workers: dict[NodeId, Worker], now: float) -> None:
-        """Ask the holders that were not asked yet, and strike the results that are safe."""
-        takers = len([one for one in workers.values() if not one.is_draining and not one.copies_nothing])
+    def _ask_holders(self, job: Job, wait: _Wait, workers: dict[NodeId, Worker]) -> bool:
+        """Ask the holders that were not asked yet; return whether there were any."""
         orders: dict[NodeId, list[object]] = {}
-        unsafe: list[Task] = []
-        for task in wait.unsafe:
-            keepers = 0
+        for task in wait.tasks:
             for node in task.holders:
-                unconfirmed = wait.asked.get(node, {}).get(task.index)
-                if unconfirmed is not None:
-                    keepers += 0 if unconfirmed else 1
-                elif node in workers and workers[node].has_reported:
-                    orders.setdefault(node, []).extend(_ask(job.job, task, wait.asked.setdefault(node, {})))
-            wanted = min(copies_wanted(job, task, self._config), takers) if now < wait.copies_until else 1
-            if task.holders and keepers < max(wanted, 1):
-                unsafe.append(task)
-        wait.unsafe = unsafe
+                asked = wait.asked.setdefault(node, {})
+                if task.index not in asked and _is_in_reach(node, workers):
+                    orders.setdefault(node, []).extend(_ask(job.job, task, asked))
         for node, rows in orders.items():
             self._effects.extend([Message(node, OBJECT_KEEP, [batch]) for batch in cut_rows(rows)])
+        return len(orders) > 0
+
+    def _unsafe(self, job: Job, wait: _Wait, workers: dict[NodeId, Worker], now: float) -> list[Task]:
+        """Return the tasks whose results too few of their holders have confirmed."""
+        takers = len([one for one in workers.values() if not one.is_draining and not one.copies_nothing])
+        unsafe: list[Task] = []
+        for task in wait.tasks:
+            confirmed = [node for node in task.holders if wait.asked[node].get(task.index) == []]
+            wanted = min(copies_wanted(job, task, self._config), takers) if now < wait.copies_until else 1
+            if task.holders and len(confirmed) < max(wanted, 1):
+                unsafe.append(task)
+        return unsafe
+
+    def _give_up(self, job: Job, unsafe: list[Task], workers: dict[NodeId, Worker]) -> bool:
+        """Have results made again whose holders are all out of reach; return whether the job ends instead."""
+        for task in unsafe:
+            if not any([_is_in_reach(node, workers) for node in task.holders]):
+                for node in list(task.holders):
+                    task.drop_node(node)
+                job.revive_if_lost(task)
+        if not job.is_complete():
+            return False
+        told: dict[str, object] = {"job": short(job.job), "results": len(unsafe)}
+        self._effects.append(Notify("results_not_safe", told))
+        return True
+
+
+def _is_in_reach(node: NodeId, workers: dict[NodeId, Worker]) -> bool:
+    """Return whether a node has answered since the stream to it last broke."""
+    return node in workers and workers[node].has_reported
 
 
 def _ask(job: JobId, task: Task, asked: dict[int, list[int]]) -> list[object]:

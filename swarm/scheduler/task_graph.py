@@ -63,7 +63,7 @@ def give_up_outputs(task: Task) -> list[NodeId]:
     if task.state != DONE or not task.is_released or task.outputs is None:
         return []
     holders = list(task.holders)
-    holders.extend(task.copies)
+    holders.extend([node for node in task.copies if node not in task.holders])
     if task.avoided is not None:
         # They were believed to have lost the outputs, and may have them.
         holders.extend([node for node in task.avoided if node not in holders])

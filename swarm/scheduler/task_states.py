@@ -49,9 +49,9 @@ class Task:
         running: attempt -> node, for the attempts believed to be under way.
         ahead: whether the one running attempt was given out before its inputs were done.
         outputs: the winner's outputs, None unless DONE.
-        holders: nodes that have all outputs, oldest first (a dict used as an ordered set).
-        copies: the outputs that other nodes were given or fetched, one by one; with all of them a node is
-            a holder.
+        holders: nodes that have all outputs, oldest first (a dict used as an ordered set). Where some are
+            large only those count: the small ones are in the completion, and on no disk by themselves.
+        copies: the outputs that nodes were given or fetched, one by one, as far as `holders` does not tell.
         inputs_digest: of the winner.
         deaths: executors that this task has killed.
         node_faults: attempts that failed because of their nodes.
@@ -113,19 +113,26 @@ class Task:
         return self.state >= DONE
 
     def note_copy(self, node: NodeId, output: int) -> None:
-        """Take that a node has a copy of one output; with the last one it becomes a holder."""
-        if self.outputs is None or node in self.holders:
+        """Take that a node has a copy of one output; with the last one that counts it becomes a holder."""
+        if self.outputs is None or self.is_at(node, output):
             return
         have = self.copies.setdefault(node, {})
         have[output] = True
-        if len(have) >= len(self.outputs):
-            del self.copies[node]
+        if node in self.holders:
+            return
+        is_small = self.has_data()
+        counting = [number for number, made in enumerate(self.outputs) if is_small or made.data is None]
+        if all([number in have for number in counting]):
             self.holders[node] = True
+            if len(have) == len(counting):
+                del self.copies[node]
 
     def is_at(self, node: NodeId, output: int) -> bool:
         """Return whether a node has one of the outputs."""
         if node in self.holders:
-            return True
+            outputs = self.outputs
+            if outputs is None or output >= len(outputs) or outputs[output].data is None or self.has_data():
+                return True
         have = self.copies.get(node)
         return have is not None and output in have
 

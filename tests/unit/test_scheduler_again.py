@@ -10,7 +10,7 @@ from swarm.wire.codec import Body
 from swarm.wire.job_part import JobPart, TaskSpec, data_output_untrusted, job_part_untrusted
 from swarm.wire.messages import ANSWER, ASSIGN, INTENT_CANCEL, KIND_DATA, KIND_PROGRAM
 from tests.unit.scheduler_builder import JOB, OTHER_JOB, bag, data, part, task
-from tests.unit.scheduler_env import Given, SchedulerEnv, keep
+from tests.unit.scheduler_env import Given, SchedulerEnv
 
 DIAMOND = part(task(), task(0), task(0), task(1, 2, kept=True))
 
@@ -29,7 +29,6 @@ def failed_at(index: int, job_part: JobPart = DIAMOND, *, is_large: bool = False
             env.done(given[number], text=f"of {number}", is_large=is_large)
             done.append(number)
     env.fail(given[index])
-    keep(env)
     assert env.job().verdict == "failed"
     return env
 

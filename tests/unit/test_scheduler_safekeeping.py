@@ -15,9 +15,16 @@ from swarm.scheduler.records import JobRecords
 from swarm.scheduler.results import FETCH_S, LOOK_S, SOON_S
 from swarm.scheduler.safekeeping import LOOKED_AT_ONCE
 from swarm.wire.codec import Body
-from swarm.wire.facts import Output, digest_of
-from swarm.wire.messages import OBJECT_COPIED, OBJECT_KEEP, OBJECT_KEPT, OBJECT_LOST, OBJECT_WANTED
-from tests.unit.scheduler_builder import JOB, LARGE, ME, ONE, bag
+from swarm.wire.facts import Completion, Output, digest_of
+from swarm.wire.messages import (
+    COMPLETIONS,
+    OBJECT_COPIED,
+    OBJECT_KEEP,
+    OBJECT_KEPT,
+    OBJECT_LOST,
+    OBJECT_WANTED,
+)
+from tests.unit.scheduler_builder import JOB, LARGE, ME, ONE, TWO, bag, output_of, part, task
 from tests.unit.scheduler_env import CONFIG, SchedulerEnv, keep, new_leader
 
 
@@ -100,6 +107,62 @@ def test_who_never_answers_holds_up_no_job_for_ever() -> None:
     assert "results_not_safe" in env.notices
 
 
+def test_what_a_holder_out_of_reach_has_is_made_again_before_gossip_gives_it_up() -> None:
+    env = SchedulerEnv(2)
+    env.submit(bag(2))
+    given = env.take_given(2)
+    env.done(*given, is_large=True)
+    keep(env, ME)
+    env.core.on_link_lost(ONE, env.now)
+    env.wait(FETCH_S + LOOK_S)
+    (again,) = env.take_given(1, ME)
+    assert [one.order.task for one in given if one.node == ONE] == [again.order.task]
+    assert (env.job().verdict, env.job().is_safekeeping) == ("", False)
+
+
+def test_a_result_is_unsafe_again_when_who_confirmed_it_is_lost() -> None:
+    env = SchedulerEnv(3)
+    env.submit(bag(3))
+    tasks = {one.node: one for one in env.take_given(3)}
+    env.done(*tasks.values(), is_large=True)
+    keep(env, ONE)
+    keep(env, TWO)
+    env.wait(CONFIG.result_wait_s + LOOK_S)
+    index = tasks[ONE].order.task
+    env.receive(TWO, OBJECT_COPIED, [[[JOB, index, 0, env.made[JOB, index, 0]]]])
+    env.lose(ONE)
+    keep(env, ME)
+    assert not env.job().verdict
+    keep(env, TWO)
+    assert env.job().verdict == "done"
+
+
+def test_small_outputs_beside_a_large_one_need_no_copy_and_ride_along() -> None:
+    env = SchedulerEnv(2)
+    env.submit(part(task(kept=True, outputs=2)))
+    (given,) = env.take_given(1)
+    small, large = output_of("printed"), output_of("file", True)
+    done = Completion(0, 1, given.node, b"", 0.01, [small, large], None)
+    env.receive(given.node, COMPLETIONS, [[[JOB, done.to_wire()]]])
+    other = ME if given.node == ONE else ONE
+    env.receive(other, OBJECT_COPIED, [[[JOB, 0, 1, large.digest]]])
+    keep(env)
+    assert (env.job().verdict, env.now) == ("done", 0.0)
+    assert list(env.task(0).holders) == [given.node, other]
+    assert (env.task(0).is_at(other, 0), env.task(0).is_at(other, 1)) == (False, True)
+    env.task(0).note_copy(other, 0)
+    assert env.task(0).is_at(other, 0)
+
+
+def test_a_job_that_fails_as_a_whole_says_so_at_once() -> None:
+    env = SchedulerEnv(2)
+    env.submit(bag(2))
+    first, second = env.take_given(2)
+    env.done(first, is_large=True)
+    env.fail(second)
+    assert env.job().verdict == "failed"
+
+
 def test_only_what_was_asked_for_counts() -> None:
     env, maker, _ = waiting(1)
     digest = env.made[JOB, 0, 0]
@@ -143,8 +206,8 @@ def test_very_many_results_are_not_seen_through_at_every_answer() -> None:
 
 def test_a_node_keeps_what_it_has_and_says_what_it_has_not() -> None:
     core, digest = ExecCore(ExecConfig(), ME, 1.0, 0), digest_of(b"x")
-    for task in (0, 1):
-        core.put_object((JOB, task, 0), Output(digest, LARGE, 0, None), 0.0)
+    for index in (0, 1):
+        core.put_object((JOB, index, 0), Output(digest, LARGE, 0, None), 0.0)
     order: list[object] = [[JOB, 0, 0, digest], [JOB, 1, 0, digest_of(b"other")], [JOB, 2, 0, digest]]
     answers = obey(core, JobRecords(CONFIG, ME), Brought(), ONE, (1, ONE), OBJECT_KEEP, Body([order]), 0.0)
     lost = Message(ONE, OBJECT_LOST, [[[JOB, 1, 0, ME], [JOB, 2, 0, ME]]])
