@@ -96,7 +96,7 @@ def make_options(
     """Return checked options; equal arguments give the same object.
 
     Args:
-        cpus: cores that the task occupies, >= 0, fractions allowed.
+        cpus: cores that the task may use, >= 0; a part of one slows it down, and occupies a whole one.
         memory: what it may use, as :func:`size_bytes` reads it; 0 for no limit of its own.
         retries: further attempts after an error of its own, 0 to 1000.
         timeout_s: how long one attempt may run, seconds, 0 for ever.

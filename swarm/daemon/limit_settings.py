@@ -7,11 +7,11 @@ from typing import Final
 
 from swarm.core.errors import ConfigError
 from swarm.exec import sandbox
-from swarm.exec.limits import ISOLATED, LEVELS, OPEN_FILES_DEFAULT, PROCESSES_DEFAULT, Limits
+from swarm.exec.limits import ISOLATED, LEVELS, OPEN_FILES_DEFAULT, OUTPUT_DEFAULT, PROCESSES_DEFAULT, Limits
 
 _COUNTS: Final = {"processes": (1, PROCESSES_DEFAULT), "open_files": (64, OPEN_FILES_DEFAULT)}
 """The smallest value that makes sense, and the default one."""
-_SIZES: Final = ("file_size", "disk", "disk_free")
+_SIZES: Final = ("file_size", "disk", "disk_free", "output")
 _COUNT_MAX: Final = 10_000_000
 
 
@@ -54,7 +54,7 @@ def limits_of(
             known = ", ".join([name.replace("_", "-") for name in (*_COUNTS, *_SIZES, "bubblewrap")])
             raise ConfigError(f"{where} sets {key!r}, which is unknown; known are {known}")
     counts = {key: _count(key, values, where) for key in _COUNTS}
-    sizes = {"file_size": 0, "disk": disk_bytes, "disk_free": 0}
+    sizes = {"file_size": 0, "disk": disk_bytes, "disk_free": 0, "output": OUTPUT_DEFAULT}
     for key in _SIZES:
         if key in values:
             sizes[key] = read_size(str(values[key]), f"{key.replace('_', '-')} of {where}")
@@ -67,6 +67,7 @@ def limits_of(
         memory_bytes=memory_bytes,
         bubblewrap=bubblewrap and chosen == ISOLATED,
         free_bytes_min=sizes["disk_free"],
+        output_bytes=sizes["output"],
     )
 
 

@@ -18,6 +18,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
+from swarm.exec.core_share import CPUS_MIN
 from swarm.exec.limits import MIB, Limits, size_text
 from swarm.exec.usage import descends_from
 
@@ -28,7 +29,6 @@ CONTROLLERS: Final = ("memory", "pids", "cpu")
 _ANSWER_S: Final = 20.0
 """For systemd to tell about a unit."""
 _PERIOD_US: Final = 100_000
-_CPUS_MIN: Final = 0.05
 _SLACK: Final = 16 * MIB
 """Bytes for what the kernel keeps for a task, which it counts as the task's."""
 _PROCESSES_FACTOR: Final = 4
@@ -157,7 +157,7 @@ class ExecutorGroup:
             _write(self.place / "memory.max", str(top) if top else "max")
             self._memory_bytes = memory_bytes
         if cpus != self._cpus:
-            quota = str(int(max(cpus, _CPUS_MIN) * _PERIOD_US)) if cpus else "max"
+            quota = str(int(max(cpus, CPUS_MIN) * _PERIOD_US)) if cpus else "max"
             _write(self.place / "cpu.max", f"{quota} {_PERIOD_US}")
             self._cpus = cpus
 

@@ -8,7 +8,7 @@ group is adopted and killed as well where the system allows it.
 
 When the socket closes, the node has ended, in whatever way: every executor and everything it started is
 killed, and the server ends. One that has had no executor for a while begins anew, as the small program that
-waits for an order (`swarm.exec.process`): what it had loaded would stay in memory for nothing.
+waits for an order (`swarm.exec.server_process`): what it had loaded would stay in memory for nothing.
 
 Frames as in `swarm.exec.server_frames`.
 """
@@ -34,7 +34,7 @@ from swarm.exec.limits import VARIABLE, Fence, Limits
 from swarm.exec.own_executors import keep_commands
 from swarm.exec.programs import keep_node_home
 from swarm.exec.runner import run_executor
-from swarm.exec.server_frames import DESCRIPTOR_COUNT, ENDED, FREEZE, KILL, SPAWN, THROTTLE
+from swarm.exec.server_frames import DESCRIPTOR_COUNT, ENDED, FREEZE, HOLD, KILL, SPAWN, THROTTLE
 from swarm.exec.this_task import keep_guest_home
 from swarm.exec.usage import is_ending
 from swarm.wire.executor_frames import ExecutorFrameReader, pack_executor_frame
@@ -132,6 +132,10 @@ class ForkServer:
             self._freezer.freeze(frame[1])
         elif frame[0] == THROTTLE:
             self._freezer.limit(frame[1])
+        elif frame[0] == HOLD:
+            for pid, generation in self._executors.items():
+                if generation == frame[1]:
+                    self._freezer.hold(pid, frame[2])
 
     def _spawn(self, executor: int, generation: int, store: str, home: str, group: str) -> None:
         descriptors = [self._descriptors.popleft() for _ in range(DESCRIPTOR_COUNT)]

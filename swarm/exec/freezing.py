@@ -8,6 +8,9 @@ the groups stand still.
 A share of the processor is kept by letting everything run and stand in turns of `PERIOD_S` together. What one
 turn had too much, the next ones have less, so that the share is right over seconds however late this process
 is woken.
+
+One executor can be held besides, when its task has had the part of a core that it asked for
+(`swarm.exec.core_share`). It runs when neither of the two reasons to stand holds.
 """
 
 from __future__ import annotations
@@ -34,7 +37,8 @@ class Freezer:
     Args:
         executors: gives the process ids of the executors, each the leader of its group.
         clock: monotonic seconds.
-        send: sends a signal to the executors of these process ids, and to everything they started.
+        send: sends a signal to the executors of these process ids, and to everything below this process.
+        send_one: sends a signal to one executor, and to everything it started.
     """
 
     def __init__(
@@ -42,10 +46,13 @@ class Freezer:
         executors: Callable[[], Iterable[int]],
         clock: Callable[[], float] = time.monotonic,
         send: Callable[[Iterable[int], signal.Signals], None] | None = None,
+        send_one: Callable[[int, signal.Signals], None] | None = None,
     ) -> None:
         self._executors = executors
         self._clock = clock
         self._send = send or signal_trees
+        self._send_one = send_one or _signal_tree
+        self._held: set[int] = set()
         self._is_frozen = False
         self._is_resting = False
         self._stopped: set[int] | None = None
@@ -63,6 +70,16 @@ class Freezer:
         """Let everything stand still, or go on."""
         self._is_frozen = is_frozen
         self._apply()
+
+    def hold(self, executor: int, is_held: bool) -> None:
+        """Let the executor of this process id stand still, or go on as far as all others may."""
+        if is_held:
+            self._held.add(executor)
+            self._send_one(executor, signal.SIGSTOP)
+        else:
+            self._held.discard(executor)
+            if self._stopped is None:
+                self._send_one(executor, signal.SIGCONT)
 
     def limit(self, share: float) -> None:
         """Let everything run for this share of the time, above 0 to 1."""
@@ -105,6 +122,7 @@ class Freezer:
     def _apply(self) -> None:
         """Stop who runs and should not, be it new since the last time, or let all go on."""
         executors = set(self._executors())
+        self._held &= executors
         if self._is_frozen or self._is_resting:
             if self._stopped is None or not executors <= self._stopped:
                 self._stopped = executors
@@ -114,6 +132,12 @@ class Freezer:
         elif self._stopped is not None:
             self._stopped = None
             self._send(executors, signal.SIGCONT)
+            for executor in self._held:
+                self._send_one(executor, signal.SIGSTOP)
+
+
+def _signal_tree(executor: int, number: signal.Signals) -> None:
+    signal_trees([executor], number, executor)
 
 
 def signal_trees(groups: Iterable[int], number: signal.Signals, root: int = 0) -> None:

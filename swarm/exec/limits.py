@@ -3,7 +3,8 @@
 The owner of a node chooses a level (`sandbox`) and bounds for every task; a task may ask for memory, disk and
 cores of its own. Three parts hold them: the kernel, told here by the executor (open files, size of a file,
 memory of Python tasks); the watchdog in the node (`swarm.exec.watchdog`), which sees whole process trees; and
-control groups where the node may make them (`swarm.exec.cgroups`). See docs/LIMITS.md.
+control groups where the node may make them (`swarm.exec.cgroups`). What a task prints is counted where it
+passes (`swarm.exec.outbox`, `swarm.exec.link`). See docs/LIMITS.md.
 """
 
 from __future__ import annotations
@@ -30,6 +31,7 @@ VARIABLE: Final = "SWARM_EXECUTOR_LIMITS"
 
 PROCESSES_DEFAULT: Final = 1024
 OPEN_FILES_DEFAULT: Final = 4096
+OUTPUT_DEFAULT: Final = 250_000_000
 MIB: Final = 1024 * 1024
 _LIFTED: Final = "[Errno 27]"
 _LIFTED_STATUSES: Final = ("SIGXFSZ", str(128 + signal.SIGXFSZ))
@@ -51,6 +53,7 @@ class Limits(NamedTuple):
         shown: a folder that they may read all the same, "" for none.
         bubblewrap: isolated tasks have shared memory of their own, too.
         free_bytes_min: what tasks and objects have to leave free on the disk.
+        output_bytes: what a task may print at once, and a sixteenth of it more each minute; 0 for no bound.
     """
 
     sandbox: str = LIMITED
@@ -63,6 +66,11 @@ class Limits(NamedTuple):
     shown: str = ""
     bubblewrap: bool = False
     free_bytes_min: int = 0
+    output_bytes: int = OUTPUT_DEFAULT
+
+    def held_output_bytes(self) -> int:
+        """Return `output_bytes` where the sandbox holds limits, else 0."""
+        return 0 if self.sandbox == NONE else self.output_bytes
 
     def inside(self, private: Path, shown: Path) -> Limits:
         """Return the same limits for a node with this home, of which isolated tasks see `shown` only."""
@@ -96,6 +104,12 @@ def memory_offence(asked_bytes: int, had_bytes: int) -> str:
 def disk_offence(most_bytes: int, had_bytes: int) -> str:
     """Return the error of a task that had more in its scratch folder than it may."""
     return f"the task wrote more than its disk of {size_text(most_bytes)} (it had {size_text(had_bytes)})"
+
+
+def output_offence(most_bytes: int) -> str:
+    """Return the error of a task that printed more than it may."""
+    cure = "let it write so much into a file that is its result"
+    return f"the task printed more than {size_text(most_bytes)}, the limit of this node: {cure}"
 
 
 # In an executor

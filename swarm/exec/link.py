@@ -9,6 +9,7 @@ import contextlib
 import os
 import select
 import socket
+import time
 from collections import deque
 from collections.abc import Callable
 from pathlib import Path
@@ -20,7 +21,7 @@ from swarm.core.effects import ExecutorTask, InputValue
 from swarm.core.errors import DecodeError
 from swarm.core.ids import object_path, short
 from swarm.exec.cgroups import ExecutorGroup
-from swarm.exec.outbox import OutboxPage, create_page
+from swarm.exec.outbox import FloodGauge, OutboxPage, create_page
 from swarm.exec.permits import PermitPipe
 from swarm.exec.recent import RecentFunctions
 from swarm.exec.watchdog import Asked
@@ -59,15 +60,19 @@ class ExecutorLink:
         generation: tells this process from earlier ones of the same number.
         home: its scratch folder.
         deliver: takes the frames that the executor sent, in order.
+        output_bytes: see `Limits.output_bytes`; counted here is what passes by Python's streams.
 
     Attributes:
         group: its control group, None where there are none.
         environment: of the tasks that it was given.
         offence: handle of the task for which it is killed, why, seconds it ran, and whose fault that is (one
             of the ERROR_ kinds).
+        held: handle of the task for which it stands still (`swarm.exec.core_share`), 0 for none.
     """
 
-    def __init__(self, executor: int, generation: int, home: Path, deliver: Deliver) -> None:
+    def __init__(
+        self, executor: int, generation: int, home: Path, deliver: Deliver, output_bytes: int = 0
+    ) -> None:
         self.executor = executor
         self.generation = generation
         self.home = home
@@ -75,7 +80,10 @@ class ExecutorLink:
         self.kill_reason = ""
         self.is_open = True
         self.scope = trio.CancelScope()
+        self.held = 0
         self._deliver = deliver
+        self._gauge = FloodGauge(output_bytes)
+        self._flooded = 0
         with contextlib.ExitStack() as opened:  # closes everything again when descriptors run out
             ours, theirs = socket.socketpair()
             opened.callback(ours.close)
@@ -132,6 +140,10 @@ class ExecutorLink:
         while len(self._asked) > 1 and self._asked[1][0] <= handle:
             self._asked.popleft()
         return handle, self._asked[0][1], self._page.before_bytes(), self._page.since()
+
+    def flooded(self) -> int:
+        """Return the handle of the task that has printed more than it may, 0 for none."""
+        return self._flooded or self._page.flooded()
 
     # Sending
 
@@ -219,7 +231,7 @@ class ExecutorLink:
     # Receiving
 
     async def read(self) -> None:
-        """Deliver frames until the executor closes its channel.
+        """Deliver frames until the executor closes its channel, or has printed too much.
 
         Raises:
             DecodeError: what it sent are no frames.
@@ -229,11 +241,14 @@ class ExecutorLink:
             size = RECEIVE_SIZE
             while size >= RECEIVE_SIZE // 4 and self.is_open:
                 size = self._receive()
-            if size == 0:
+            if size == 0 or self._flooded:
                 return
 
     async def read_output(self, stream: int) -> None:
-        """Deliver what the executor's code wrote to descriptor `stream` (1 or 2) past Python's streams."""
+        """Deliver what the executor's code wrote to descriptor `stream` (1 or 2) past Python's streams.
+
+        Returns at the end of the pipe, and when that was too much: then the task waits for its end.
+        """
         while self.is_open:
             await trio.lowlevel.wait_readable(self._pipes[stream - 1])
             if not self._receive_output(stream):
@@ -315,7 +330,7 @@ class ExecutorLink:
 
     def _receive_output(self, stream: int) -> bool:
         for _ in range(_READS_MAX):
-            if not self.is_open:
+            if not self.is_open or self._flooded:
                 return False
             handle = self._page.handle()
             try:
@@ -324,6 +339,8 @@ class ExecutorLink:
                 return True
             if not data:
                 return False
+            if self._gauge.is_over(handle, len(data), time.monotonic()) and handle == self.running()[0]:
+                self._flooded = handle
             if handle:
                 self._hand_over([[OUTPUT, handle, stream, data]])
             else:
@@ -336,6 +353,8 @@ class ExecutorLink:
             if kind in (DONE, FAILED):
                 self._open_count -= 1
                 self._ended = frame[1]
+                if frame[1] == self._flooded:  # its very last bytes were too many: nobody else shall pay
+                    self._flooded = 0
                 if frame[1] == self._tail_of:
                     self._tail = b""
             elif kind == OUTPUT:

@@ -7,8 +7,9 @@ task that is blamed is the one that was really running.
 
 The page: u64 `base` (bytes of the stream before the region), u64 `length` (bytes in the region), u64
 `handle` (the run in progress, 0 for none), u64 `before` (bytes of memory that the executor had before it;
-exact for runs that asked for memory), u64 `since` (when it began, ns since 1970), then the region. The node
-knows how much of the stream it has received; the rest is ``region[received - base : length]``.
+exact for runs that asked for memory), u64 `since` (when it began, ns since 1970), u64 `flooded` (the run for
+whose printing the executor ended, 0 for none), then the region. The node knows how much of the stream it has
+received; the rest is ``region[received - base : length]``.
 """
 
 from __future__ import annotations
@@ -37,12 +38,13 @@ if TYPE_CHECKING:
 
 REGION_SIZE: Final = 128 * 1024
 PAGE_SIZE: Final = REGION_SIZE + 4096
-_HEADER: Final = 40
+_HEADER: Final = 48
 _BASE: Final = 0
 _LENGTH: Final = 1
 _HANDLE: Final = 2
 _BEFORE: Final = 3
 _SINCE: Final = 4
+_FLOODED: Final = 5
 UNCOUNTED: Final = 2**62
 """As `before` and `since`: what a run takes now is not its own, for its environment is being made."""
 
@@ -87,7 +89,11 @@ class OutboxPage:
 
     def since(self) -> float:
         """Return when the run in progress began, in seconds since 1970; files older than that are not its."""
-        return int.from_bytes(self._page[32:_HEADER], "little") / 1e9
+        return int.from_bytes(self._page[32:40], "little") / 1e9
+
+    def flooded(self) -> int:
+        """Return the handle of the run that printed more than it may, 0 for none."""
+        return int.from_bytes(self._page[40:_HEADER], "little")
 
     def rest(self, received: int) -> bytes:
         """Return what the executor had gathered behind the first `received` bytes of its stream."""
@@ -100,6 +106,25 @@ class OutboxPage:
     def close(self) -> None:
         """Unmap the page."""
         self._page.close()
+
+
+class FloodGauge:
+    """Tells when a run has printed more than it may.
+
+    Args:
+        bytes_max: see `Limits.output_bytes`.
+    """
+
+    def __init__(self, bytes_max: int) -> None:
+        self._bytes_max = bytes_max
+        self._handle = 0
+        self._room = TextRoom(bytes_max, time.monotonic())
+
+    def is_over(self, handle: int, size: int, now: float) -> bool:
+        """Take that a run prints so many bytes; return whether that is too much."""
+        if handle != self._handle:
+            self._handle, self._room = handle, TextRoom(self._bytes_max, now)
+        return self._bytes_max > 0 and self._room.take(size, now) < size
 
 
 class Pushed(Protocol):
@@ -115,12 +140,17 @@ class Outbox:
     Args:
         channel: to the node, blocking.
         descriptor: of the page; closed here.
-        on_broken: called, in any thread, when the node is gone and nobody is left to tell.
+        end: ends this executor; called, in any thread, when the node is gone and nobody is left to tell, and
+            when a run prints too much: no task can catch that, and the page tells the node why.
+        output_bytes: see `Limits.output_bytes`.
     """
 
-    def __init__(self, channel: socket.socket, descriptor: int, on_broken: Callable[[], None]) -> None:
+    def __init__(
+        self, channel: socket.socket, descriptor: int, end: Callable[[], None], output_bytes: int = 0
+    ) -> None:
         self._channel = channel
-        self._on_broken = on_broken
+        self._end = end
+        self._gauge = FloodGauge(output_bytes)
         page = memoryview(mmap.mmap(descriptor, PAGE_SIZE))
         os.close(descriptor)
         self._header = page[:_HEADER].cast("Q")
@@ -156,6 +186,9 @@ class Outbox:
         The node has half of this room, so it hears of every flood and says that something was left out.
         """
         now, room = time.monotonic(), self._room
+        if self._gauge.is_over(self.handle, len(data), now):
+            self._header[_FLOODED] = self.handle
+            self._end()
         if room is None:
             room = self._room = TextRoom(2 * PRINTED_SIZE_MAX, now)
         if room.take(len(data), now) == len(data):
@@ -256,7 +289,7 @@ class Outbox:
         try:
             self._channel.sendall(data)
         except OSError:
-            self._on_broken()
+            self._end()
 
     def _flush_when_due(self) -> None:
         while True:

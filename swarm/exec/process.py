@@ -16,12 +16,10 @@ fork server left that were killed at once goes when the next node of the same ho
 from __future__ import annotations
 
 import contextlib
-import hashlib
 import os
 import signal
 import socket
 import subprocess
-import sys
 from collections import deque
 from collections.abc import Callable
 from pathlib import Path
@@ -33,12 +31,12 @@ from swarm.core.effects import ExecutorTask
 from swarm.core.errors import DecodeError
 from swarm.exec.cgroups import ExecutorGroups, find_groups
 from swarm.exec.killing import kill_marked, reason_of_end
-from swarm.exec.limits import ISOLATED, NONE, Limits
+from swarm.exec.limits import NONE, Limits, output_offence
 from swarm.exec.limits import VARIABLE as LIMITS_VARIABLE
 from swarm.exec.link import ExecutorLink
 from swarm.exec.removing import remove_folder
-from swarm.exec.sandbox import bubblewrap, environment_of
-from swarm.exec.server_frames import ENDED, FREEZE, KILL, SPAWN, THROTTLE
+from swarm.exec.server_frames import ENDED, FREEZE, HOLD, KILL, SPAWN, THROTTLE
+from swarm.exec.server_process import MARK_VARIABLE, mark_of, start_server, wait_or_kill
 from swarm.exec.watchdog import Watchdog
 from swarm.wire.executor_frames import LEFT, READY, STOPPED, ExecutorFrameReader, pack_executor_frame
 from swarm.wire.facts import Failure
@@ -47,28 +45,7 @@ from swarm.wire.messages import ERROR_NODE, ERROR_TASK
 RESTART_DELAY_S: Final = 0.5
 """Between the death of a fork server and the start of the next."""
 
-MARK_VARIABLE: Final = "SWARM_TASKS_OF"
-"""Tells of every process that tasks start which home's node it belongs to."""
-
 _SERVER_LOST: Final = "the fork server of this node was killed, and with it all tasks that ran here"
-_FAREWELL_S: Final = 8.0
-_ROOT: Final = str(Path(__file__).resolve().parents[2])
-_PROGRAM: Final = """
-import os, select, signal, sys
-for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
-    signal.signal(number, signal.SIG_IGN)
-order = select.poll()
-order.register(int(sys.argv[2]), select.POLLIN)
-if order.poll()[0][1] & select.POLLHUP:
-    sys.exit()
-root = sys.argv[1]
-if root not in sys.path:
-    sys.path.insert(0, root)
-    os.environ["PYTHONPATH"] = os.pathsep.join([root, *filter(None, [os.environ.get("PYTHONPATH")])])
-from swarm.exec.forkserver import main
-main(int(sys.argv[2]))
-"""
-"""The fork server waits for its first order, or its end, before it loads anything: idle nodes stay small."""
 
 OnReady = Callable[[int, int], None]
 OnExit = Callable[[int, str, str], None]
@@ -107,7 +84,7 @@ class ExecutorPool:
         self._on_exit = on_exit
         self._on_frame = on_frame
         self._links: dict[int, ExecutorLink] = {}
-        self._watchdog = Watchdog(limits, self._scratch, self._links.values, self._stop_task)
+        self._watchdog = Watchdog(limits, self._scratch, self._links.values, self._stop_task, self._hold_task)
         self._generation = 0
         self._orders: deque[tuple[bytes, list[int]]] = deque()
         self._order_given = trio.Event()
@@ -138,7 +115,9 @@ class ExecutorPool:
         self._generation += 1
         home = self._scratch / f"{executor}-{self._generation}"
         try:
-            link = ExecutorLink(executor, self._generation, home, self._deliver)
+            link = ExecutorLink(
+                executor, self._generation, home, self._deliver, self._limits.held_output_bytes()
+            )
         except OSError as error:  # out of descriptors
             reason = f"could not be started: {error}"
             self._nursery.start_soon(self._tell_exit_soon, executor, reason)
@@ -271,21 +250,7 @@ class ExecutorPool:
             await self._finished.wait()
 
     def _start_server(self) -> socket.socket:
-        wrapper = bubblewrap() if self._limits.bubblewrap else []
-        inherited = environment_of(os.environ) if self._limits.sandbox == ISOLATED else os.environ
-        ours, theirs = socket.socketpair()
-        ours.setblocking(False)
-        with theirs, contextlib.ExitStack() as opened:
-            opened.callback(ours.close)
-            self._server = subprocess.Popen(
-                [*wrapper, sys.executable, "-P", "-c", _PROGRAM, _ROOT, str(theirs.fileno())],
-                stdin=subprocess.DEVNULL,
-                stdout=subprocess.DEVNULL,
-                pass_fds=(theirs.fileno(),),
-                env={**inherited, **self._environment},
-                start_new_session=True,
-            )
-            opened.pop_all()
+        self._server, ours = start_server(self._limits, self._environment)
         self._counts["servers"] += 1
         if self._share < 1.0:
             self._order([THROTTLE, self._share], [])
@@ -367,7 +332,7 @@ class ExecutorPool:
         server = self._server
         if server is None:
             return
-        await trio.to_thread.run_sync(_wait_or_kill, server)
+        await trio.to_thread.run_sync(wait_or_kill, server)
         self._server = None
 
     # Executors
@@ -376,8 +341,8 @@ class ExecutorPool:
         with link.scope:
             async with trio.open_nursery() as nursery:
                 nursery.start_soon(_until_closed, link.write)
-                nursery.start_soon(_until_closed, link.read_output, 1)
-                nursery.start_soon(_until_closed, link.read_output, 2)
+                nursery.start_soon(self._hear_output, link, 1)
+                nursery.start_soon(self._hear_output, link, 2)
                 try:
                     await _until_closed(link.read)
                 except DecodeError as error:
@@ -387,9 +352,16 @@ class ExecutorPool:
                     if link.is_open:  # it ended, or its code closed the channel and it cannot be used
                         self._order([KILL, link.generation], [])
 
+    async def _hear_output(self, link: ExecutorLink, stream: int) -> None:
+        await _until_closed(link.read_output, stream)
+        if link.is_open and link.flooded():
+            self._order([KILL, link.generation], [])
+
     def _deliver(self, link: ExecutorLink, frames: list[list[object]]) -> None:
         if self._links.get(link.executor) is not link:
             return
+        if link.held:
+            self._hold_task(link.executor, link.held)  # its task may have ended meanwhile
         if frames[0][0] == READY:
             pid = frames[0][1]
             assert isinstance(pid, int), "READY names a process"
@@ -419,12 +391,26 @@ class ExecutorPool:
             self._counts["over_limits"] += 1
             self.kill_nowait(executor, reason)
 
+    def _hold_task(self, executor: int, handle: int) -> None:
+        """Let an executor stand still if it runs the task `handle`, else let it go on."""
+        link = self._links.get(executor)
+        if link is None:
+            return
+        held = handle if handle == link.running()[0] else 0
+        if held != link.held:
+            link.held = held
+            self._order([HOLD, link.generation, held != 0], [])
+
     def _end(self, link: ExecutorLink, reason: str) -> None:
         """Tell of the end of an executor, and of the task for which it was killed, if there is one."""
         if link.group is not None:
             why, handle = link.group.offence(), link.running()[0]
             if why and handle:
                 link.offence = (handle, why, 0.0, ERROR_TASK)
+        if link.flooded() and link.flooded() == link.running()[0]:
+            reason = output_offence(self._limits.output_bytes)
+            link.offence = (link.flooded(), reason, 0.0, ERROR_TASK)
+            self._counts["over_limits"] += 1
         try:
             link.finish()
         except DecodeError:
@@ -460,11 +446,6 @@ class ExecutorPool:
                 place.unlink(missing_ok=True)
 
 
-def mark_of(scratch: Path) -> str:
-    """Return the value of `MARK_VARIABLE` of a node; it tells programs nothing about where the node lives."""
-    return hashlib.blake2b(os.fsencode(scratch.absolute()), digest_size=16).hexdigest()
-
-
 async def _until_closed(work: Callable[..., Any], *args: object) -> None:
     with contextlib.suppress(trio.ClosedResourceError):
         await work(*args)
@@ -478,11 +459,3 @@ def _remove_places(link: ExecutorLink) -> None:
     if link.group is not None:
         link.group.remove()
     remove_folder(link.home)
-
-
-def _wait_or_kill(server: subprocess.Popen[bytes]) -> None:
-    try:
-        server.wait(_FAREWELL_S)
-    except subprocess.TimeoutExpired:
-        server.kill()
-        server.wait()

@@ -89,7 +89,7 @@ class Runner:
         self._permits = Permits(permits)
         self._reader = ExecutorFrameReader()
         self._frames: deque[list[Any]] = deque()
-        self._outbox = Outbox(channel, page, lambda: os._exit(0))
+        self._outbox = Outbox(channel, page, lambda: os._exit(0), fence.limits.held_output_bytes())
         self._store = store
         self._home = home
         self._fence = fence

@@ -14,6 +14,8 @@ FREEZE: Final = 4
 """[whether all executors stand still] to the server"""
 THROTTLE: Final = 5
 """[share of the time for which executors may run, above 0 to 1] to the server"""
+HOLD: Final = 6
+"""[generation, whether this one executor stands still] to the server"""
 
 DESCRIPTOR_COUNT: Final = 5
 """With a SPAWN: channel, standard output, standard error, shared page, permits."""

@@ -1,9 +1,9 @@
 """The watchdog of a node: looks at the process trees of running tasks, and stops those that take too much.
 
 It lives in the node, where no task can hold it up, and looks from a worker thread: four times a second while
-tasks run, ten times while one of them asked for memory or disk of its own, never while none does, and less
-often when looking takes long (at most a twentieth of a core). What it judges by is plain data, so the rules
-are tested without processes.
+tasks run, ten times while one of them asked for memory, disk or a part of a core, never while none runs, and
+less often when looking takes long (at most a twentieth of a core). What it judges by is plain data, so the
+rules are tested without processes.
 
 Each task has its own bounds. Three more hold for all together: the memory that the owner gives to the mesh,
 the share of the machine's memory that his rules leave to tasks at present, and a rest of memory and disk that
@@ -14,7 +14,6 @@ counts for these three and is no task's fault: such an executor goes, and its ta
 
 from __future__ import annotations
 
-import math
 import os
 import shutil
 import time
@@ -26,13 +25,14 @@ from typing import Final, NamedTuple, Protocol
 import trio
 
 from swarm.exec import usage
+from swarm.exec.core_share import CoreShare, is_fraction
 from swarm.exec.limits import MIB, NONE, Limits, disk_offence, memory_offence, size_text
 from swarm.exec.outbox import UNCOUNTED
 from swarm.wire.messages import ERROR_NODE, ERROR_TASK
 
 INTERVAL_S: Final = 0.25
 INTERVAL_OWN_S: Final = 0.1
-"""Between two looks while a task runs that asked for memory or disk of its own."""
+"""Between two looks while a task runs that asked for memory, disk or a part of a core."""
 INTERVAL_FROZEN_S: Final = 2.0
 """While tasks stand still: they take nothing more, but the machine may need what they have."""
 _SHARE_MAX: Final = 20
@@ -46,9 +46,6 @@ OFFENCE_MIN: Final = 64 * MIB
 """Nobody goes for the sake of others who has less than this above what he asked for."""
 LEFT_MIN: Final = 32 * MIB
 """No executor goes for less memory than this that tasks have left: a fresh one has some, too."""
-_CPU_SPAN_S: Final = 1.0
-CPU_TOLERANCE: Final = 0.25
-"""Cores above what it asked for that a task may use, on average, without being held to some."""
 
 
 class Asked(NamedTuple):
@@ -57,6 +54,10 @@ class Asked(NamedTuple):
     memory_bytes: int
     cpus: float
     disk_bytes: int
+
+    def is_own(self) -> bool:
+        """Return whether the task has bounds of its own that need frequent looks."""
+        return bool(self.memory_bytes or self.disk_bytes) or is_fraction(self.cpus)
 
 
 class Watched(Protocol):
@@ -238,20 +239,19 @@ def _with_memory(use: Use, target: _Target, memory_bytes: int) -> Use:
     return use._replace(memory_bytes=memory_bytes - left_bytes, left_bytes=left_bytes)
 
 
-class _Run:
+class _Run(NamedTuple):
     """One task while it is watched."""
 
-    def __init__(self, handle: int, now: float) -> None:
-        self.handle = handle
-        self.seen = now
-        self.cpu_at = 0.0
-        self.cpu_s = 0.0
-        self.is_held = False
+    handle: int
+    seen: float
+    cores: CoreShare
 
 
 Stop = Callable[[int, int, str, float, int], None]
 """Takes executor, handle of its task (0: whichever it has, or none), reason, seconds for which the task was
 seen, and whose fault it is."""
+Hold = Callable[[int, int], None]
+"""Takes an executor, and the handle of its task if that has to stand still until the next look, else 0."""
 
 
 class Watchdog:
@@ -262,18 +262,25 @@ class Watchdog:
         scratch: folder of all scratch folders.
         executors: gives the executors that there are now.
         stop: is told whom to stop.
+        hold: is told after each look who stands still, and who does not.
 
     Attributes:
         is_frozen: whether all tasks stand still: then it looks seldom.
     """
 
     def __init__(
-        self, limits: Limits, scratch: Path, executors: Callable[[], Iterable[Watched]], stop: Stop
+        self,
+        limits: Limits,
+        scratch: Path,
+        executors: Callable[[], Iterable[Watched]],
+        stop: Stop,
+        hold: Hold,
     ) -> None:
         self._limits: Final = limits
         self._scratch: Final = scratch
         self._executors: Final = executors
         self._stop: Final = stop
+        self._hold: Final = hold
         self._runs: dict[int, _Run] = {}
         self._wanted = trio.Event()
         self._memory_bytes_max = 0
@@ -306,7 +313,7 @@ class Watchdog:
                 self.is_asleep = True
                 await self._wanted.wait()
             targets = self._targets()
-            has_own = any([target.asked.memory_bytes or target.asked.disk_bytes for target in targets])
+            has_own = any([target.asked.is_own() for target in targets])
             interval_s = INTERVAL_OWN_S if has_own else INTERVAL_S
             await trio.sleep(max(INTERVAL_FROZEN_S if self.is_frozen else interval_s, took_s * _SHARE_MAX))
             targets = self._targets()
@@ -319,6 +326,8 @@ class Watchdog:
         verdicts, fault, is_left = await trio.to_thread.run_sync(self._look, targets, abandon_on_cancel=True)
         self.look_count += bool(self._runs)
         for target in targets:
+            is_held = target.handle != 0 and self._runs[target.executor].cores.is_in_debt
+            self._hold(target.executor, target.handle if is_held else 0)
             if target.executor in verdicts:
                 seen_s = time.monotonic() - self._runs[target.executor].seen if target.handle else 0.0
                 handle = 0 if is_left else target.handle  # tiny tasks are over before they can be stopped
@@ -337,9 +346,8 @@ class Watchdog:
                 continue
             run = self._runs.get(place.executor)
             if run is None or run.handle != handle:
-                was_held = run is not None and run.is_held
-                run = _Run(handle, now)
-                run.is_held = was_held
+                is_confined = run is not None and run.cores.is_confined
+                run = _Run(handle, now, CoreShare(asked.cpus, place.executor, is_confined))
             runs[place.executor] = run
             found.append(_Target(place.executor, place.pid, place.home, handle, asked, before_bytes, since))
         self._runs = runs
@@ -356,7 +364,8 @@ class Watchdog:
         ]
         if self._limits.sandbox != NONE:
             for target, pids in zip(targets, trees, strict=True):
-                self._hold_cores(target, pids)
+                if run := self._runs.get(target.executor):
+                    run.cores.look(target.pid, pids)
         found = self._judge(uses, rest)
         if not found[0]:
             return found
@@ -399,52 +408,6 @@ class Watchdog:
             + usage.nameless_bytes(target.home, pids, target.since),
             len(pids) - count,
         )
-
-    def _hold_cores(self, target: _Target, pids: list[int]) -> None:
-        """Keep a task that uses more cores than it asked for to as many as that; let the next one go free."""
-        run = self._runs.get(target.executor)
-        if run is None or not hasattr(os, "sched_setaffinity"):
-            return
-        cores = sorted(os.sched_getaffinity(0))
-        wanted = max(1, math.ceil(target.asked.cpus))
-        now = time.monotonic()
-        if run.cpu_at == 0.0:
-            run.cpu_at, run.cpu_s = now, usage.cpu_seconds(pids)
-            if run.is_held:  # the task before it was
-                run.is_held = False
-                confine(target.pid, pids, cores)
-        elif wanted >= len(cores):
-            return
-        elif now - run.cpu_at >= _CPU_SPAN_S:
-            used_s = usage.cpu_seconds(pids)
-            is_over = used_s - run.cpu_s > (wanted + CPU_TOLERANCE) * (now - run.cpu_at)
-            run.cpu_at, run.cpu_s = now, used_s
-            if is_over or run.is_held:
-                run.is_held = True
-                first = int(now) + target.executor * wanted  # others in turn: one may be busy with its owner
-                confine(target.pid, pids, [cores[(first + i) % len(cores)] for i in range(wanted)])
-
-
-def confine(executor: int, pids: list[int], cores: list[int]) -> None:
-    """Let every thread of an executor's processes run on these cores only.
-
-    A number may be somebody else's since it was looked up, or never have been an executor's. So all are
-    looked at again: who does not descend from the executor, and that from this very process, keeps its cores.
-
-    Args:
-        executor: process id of the executor.
-        pids: those of its processes.
-        cores: numbers of the cores.
-    """
-    if executor == os.getpid() or not usage.is_below(executor, os.getpid()):
-        return
-    for pid in pids:
-        if not usage.is_below(pid, executor):
-            continue
-        with suppress(OSError), os.scandir(f"/proc/{pid}/task") as threads:
-            for thread in threads:
-                with suppress(OSError, ValueError):
-                    os.sched_setaffinity(int(thread.name), cores)
 
 
 def rest_of(scratch: Path) -> Rest:

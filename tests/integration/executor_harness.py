@@ -27,6 +27,8 @@ from tests.mesh_processes import is_running
 
 JOB = b"0123456789"
 PATIENCE_S = 60.0
+KEPT_SIZE_MAX = 4_000_000
+"""Bytes of what a task prints on one stream after which no more is kept."""
 
 
 class Harness:
@@ -86,7 +88,8 @@ class Harness:
                     self.news.setdefault(handle, []).append((stream, data))
                     continue
                 streams = self.output.setdefault(handle, {1: b"", 2: b""})
-                streams[stream] += data
+                if len(streams[stream]) < KEPT_SIZE_MAX:
+                    streams[stream] += data
                 continue
             body, duration = rest
             assert isinstance(body, list)

@@ -16,7 +16,7 @@ import pytest
 import trio
 
 from swarm.exec import killing, runner
-from swarm.exec.process import MARK_VARIABLE, mark_of
+from swarm.exec.server_process import MARK_VARIABLE, mark_of
 from swarm.exec.usage import children_of
 from swarm.wire.executor_frames import DONE, OUTPUT, READY, pack_executor_frame
 from swarm.wire.facts import Failure

@@ -133,3 +133,22 @@ def test_who_is_frozen_stays_so_whatever_its_share_is() -> None:
     played.freezer.freeze(False)
     played.freezer.limit(1.0)
     assert played.play(10.0) == 1.0
+
+
+def test_who_is_held_runs_only_when_it_and_all_may() -> None:
+    last: dict[int, signal.Signals] = {}
+    freezer = Freezer(
+        lambda: [1, 2],
+        send=lambda pids, number: last.update(dict.fromkeys(pids, number)),
+        send_one=last.__setitem__,
+    )
+    freezer.hold(1, True)
+    assert last == {1: signal.SIGSTOP}
+    freezer.freeze(True)
+    freezer.freeze(False)
+    assert last == {1: signal.SIGSTOP, 2: signal.SIGCONT}
+    freezer.freeze(True)
+    freezer.hold(1, False)
+    assert last == {1: signal.SIGSTOP, 2: signal.SIGSTOP}
+    freezer.freeze(False)
+    assert last == {1: signal.SIGCONT, 2: signal.SIGCONT}

@@ -17,6 +17,7 @@ import trio
 
 from swarm.exec import watchdog
 from swarm.exec.cgroups import ExecutorGroups, find_groups
+from swarm.exec.core_share import CoreShare
 from swarm.exec.limits import Limits
 from swarm.wire.messages import ERROR_TASK
 from tests.integration.executor_harness import Harness, run_with_pool
@@ -35,7 +36,7 @@ def groups(monkeypatch: pytest.MonkeyPatch) -> ExecutorGroups:
     if found is None:
         pytest.skip("no control group here is ours to divide: see the top of this file")
     monkeypatch.setattr(watchdog, "judge", lambda _uses, _limits, _rest: {})
-    monkeypatch.setattr(watchdog, "confine", lambda _executor, _pids, _cores: None)
+    monkeypatch.setattr(CoreShare, "look", lambda _share, _executor, _pids: None)
     return found
 
 

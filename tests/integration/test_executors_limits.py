@@ -20,7 +20,7 @@ import pytest
 import trio
 
 from swarm.core.effects import ExecutorTask
-from swarm.exec import watchdog
+from swarm.exec import core_share
 from swarm.exec.archives import packed_files
 from swarm.exec.environments import Description
 from swarm.exec.limits import NONE, RESERVED, Limits
@@ -249,6 +249,46 @@ def test_a_result_larger_than_its_disk_is_the_tasks_fault(tmp_path: Path) -> Non
     run_with_pool(tmp_path, test, limits=LIMITS)
 
 
+FLOOD = "import sys\nfor _ in range(1000): sys.stdout.write('x' * 1_000_000)"
+FLOODED = "the task printed more than 250 MB, the limit of this node"
+
+
+def flood_by_descriptor() -> None:
+    for _ in range(1000):
+        os.write(2, bytes(1_000_000))
+
+
+FLOODS: dict[str, Callable[[Harness], ExecutorTask]] = {
+    "function": lambda h: h.call(exec, FLOOD, {}),
+    "descriptor": lambda h: h.call(flood_by_descriptor),
+    "program": lambda h: h.program(["head", "-c", "1000000000", "/dev/zero"], stdout=None),
+    "script": lambda h: h.script(FLOOD),
+}
+"""Each prints 1 GB, and would end well."""
+
+
+def test_prints_a_gigabyte(tmp_path: Path) -> None:
+    async def test(h: Harness) -> None:
+        for kind, make in FLOODS.items():
+            failure = await stopped(h, make(h))
+            assert failure.message.startswith("the task printed more than 2 MB, the limit of this node"), kind
+            assert h.exits[-1][1] == failure.message
+        assert await h.value(h.call(add, 1, 2), executor=1) == 3
+
+    run_with_pool(tmp_path, test, executors=2, limits=Limits(output_bytes=2_000_000))
+
+
+def test_each_task_may_print_anew_and_a_result_is_not_printed(tmp_path: Path) -> None:
+    async def test(h: Harness) -> None:
+        for _ in range(3):
+            await h.value(h.call(print, "x" * 60_000))
+            await h.value(h.call(os.write, 1, bytes(60_000)))
+        assert len(await h.value(h.program(["head", "-c", "1000000", "/dev/zero"]))) == 1_000_000
+        assert h.exits == []
+
+    run_with_pool(tmp_path, test, limits=Limits(output_bytes=100_000))
+
+
 def test_opens_files_without_end(tmp_path: Path) -> None:
     def collect() -> int:
         return len([os.open("/dev/null", os.O_RDONLY) for _ in range(500)])
@@ -290,7 +330,7 @@ def test_ignores_signals_and_closes_its_pipes(tmp_path: Path) -> None:
 @pytest.mark.skipif(not hasattr(os, "sched_getaffinity"), reason="the system keeps nobody to some cores")
 @pytest.mark.skipif(len(os.sched_getaffinity(0)) < 2, reason="needs two cores")
 def test_more_cores_than_asked_for(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(watchdog, "CPU_TOLERANCE", -0.99)  # on a busy machine nobody gets more than a core
+    monkeypatch.setattr(core_share, "CPU_TOLERANCE", -0.99)  # on a busy machine nobody gets more than a core
 
     source = f"""
 import os, time
@@ -316,12 +356,33 @@ print(len(os.sched_getaffinity(0)))
     run_with_pool(tmp_path, test, limits=LIMITS)
 
 
+BURN = """
+import os, subprocess, sys, time
+began = time.monotonic()
+burn = "import time\\nwhile time.process_time() < 1: pass"
+subprocess.run([sys.executable, "-c", burn], start_new_session=True)
+print(sum(os.times()[:4]) / (time.monotonic() - began))
+"""
+
+
+def test_a_part_of_a_core(tmp_path: Path) -> None:
+    """A busy machine only makes the share smaller."""
+
+    async def test(h: Harness) -> None:
+        assert float(await h.value(h.program(python(BURN), cpus=0.25))) < 0.5
+        assert await h.value(h.call(add, 1, 2)) == 3
+        assert h.exits == []
+
+    run_with_pool(tmp_path, test, limits=LIMITS)
+
+
 def test_without_a_sandbox_nothing_is_limited(tmp_path: Path) -> None:
     async def test(h: Harness) -> None:
         assert await h.value(h.call(lambda: len(bytes(4 * MEMORY)), memory_bytes=MEMORY)) == 4 * MEMORY
+        await h.value(h.call(print, "x" * 1000))
         assert h.pool.statistics()["looks"] == 0
 
-    run_with_pool(tmp_path, test, limits=Limits(sandbox=NONE))
+    run_with_pool(tmp_path, test, limits=Limits(sandbox=NONE, output_bytes=100))
 
 
 def test_it_sleeps_while_nothing_runs(tmp_path: Path) -> None:
@@ -364,7 +425,6 @@ def test_nothing_is_left_after_two_hundred_rounds(tmp_path: Path) -> None:
     hoard = f"import time; kept = b'x' * {4 * MEMORY}; time.sleep({LINGER_S})"
     deaf = f"import signal; signal.signal(signal.SIGTERM, signal.SIG_IGN); {hoard}"
     large: list[object] = ["head", "-c", str(2 * DISK), "/dev/zero"]
-    flood: list[object] = ["head -c 1000000000 /dev/zero; exit 3"]
     rounds: list[tuple[bool, str, Callable[[Harness], ExecutorTask]]] = [  # whether the executor ends; why
         (False, "wanted more than its memory of 30 MB", lambda h: h.call(grow, memory_bytes=MEMORY)),
         (True, "used more than its memory of 30 MB", lambda h: h.program(python(deaf), memory_bytes=MEMORY)),
@@ -372,7 +432,7 @@ def test_nothing_is_left_after_two_hundred_rounds(tmp_path: Path) -> None:
         (True, "wrote more than its disk of 8 MB", lambda h: h.call(fill, 1_000_000, 16, disk_bytes=DISK)),
         (False, "wrote a file of more than 8 MB", lambda h: h.program(large, disk_bytes=DISK)),
         (True, "killed by SIGSEGV", lambda h: h.call(crash)),
-        (False, "exited with 3", lambda h: h.program(flood, shell=True)),
+        *[(True, FLOODED, make) for make in FLOODS.values()],
         (True, "nothing is open any more|closed its connection", lambda h: h.call(shut)),  # which is first
     ]
 
@@ -385,6 +445,7 @@ def test_nothing_is_left_after_two_hundred_rounds(tmp_path: Path) -> None:
             h.pool.run_nowait(0, [task])
             await h.wait(lambda: task.handle in h.results or len(h.exits) > exits)  # noqa: B023 - waited for here
             result = h.results.get(task.handle)
+            h.output.clear()
             assert not isinstance(result, list), f"round {number} went well"
             assert result is None or result.kind == ERROR_TASK, result
             assert re.search(reason, h.exits[-1][1] if result is None else result.message), f"round {number}"

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 import trio
 
-from swarm.exec import process
+from swarm.exec import server_process
 from tests.integration.executor_harness import PATIENCE_S, Harness, harness, run_with_pool
 from tests.integration.mesh_sockets import until
 
@@ -21,9 +21,9 @@ PROBE = 'import os; print(os.environ["SWARM_HOME"], end="")'
 @pytest.fixture(autouse=True)
 def hasty(monkeypatch: pytest.MonkeyPatch) -> None:
     """Have fork servers begin anew after a moment without executors."""
-    assert MAIN in process._PROGRAM
+    assert MAIN in server_process._PROGRAM
     haste = "import swarm.exec.forkserver\nswarm.exec.forkserver.REST_S = 0.2"
-    monkeypatch.setattr(process, "_PROGRAM", process._PROGRAM.replace(MAIN, f"{haste}\n{MAIN}"))
+    monkeypatch.setattr(server_process, "_PROGRAM", server_process._PROGRAM.replace(MAIN, f"{haste}\n{MAIN}"))
 
 
 def is_loaded(pid: int) -> bool:

@@ -281,9 +281,10 @@ def test_limits_come_from_their_table(tmp_path: Path) -> None:
     plain = load(tmp_path).limits
     assert (plain.sandbox, plain.processes, plain.open_files) == ("limits", 1024, 4096)
     assert plain.file_bytes == 0 < plain.disk_bytes
-    table = '[limits]\nprocesses = 50\nopen-files = 100\nfile-size = "1M"\ndisk = "2M"'
+    assert plain.output_bytes == 250 * 10**6
+    table = '[limits]\nprocesses = 50\nopen-files = 100\nfile-size = "1M"\ndisk = "2M"\noutput = "3M"'
     chosen = load(tmp_path, environment={"SWARM_SANDBOX": "none"}, toml=f"memory = '1G'\n{table}").limits
-    assert chosen == Limits("none", 50, 100, 10**6, 2 * 10**6, 10**9)
+    assert chosen == Limits("none", 50, 100, 10**6, 2 * 10**6, 10**9, output_bytes=3 * 10**6)
 
 
 @pytest.mark.parametrize(

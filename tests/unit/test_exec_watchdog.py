@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import subprocess
 from pathlib import Path
 
 import pytest
@@ -18,7 +17,6 @@ from swarm.exec.watchdog import (
     Rest,
     Use,
     Watchdog,
-    confine,
     judge,
     judge_blameless,
     judge_left,
@@ -162,7 +160,7 @@ def test_a_task_that_begins_late_is_watched(tmp_path: Path, monkeypatch: pytest.
 
     async def main() -> None:
         async with trio.open_nursery() as nursery:
-            nursery.start_soon(Watchdog(Limits(), tmp_path, lambda: [place], stop).run)
+            nursery.start_soon(Watchdog(Limits(), tmp_path, lambda: [place], stop, lambda *_: None).run)
             await trio.sleep(0.1)  # some looks, which find no task that has begun
             assert stopped == []
             place.handle = 7
@@ -190,7 +188,7 @@ def test_the_owners_share_is_watched_without_any_limits(tmp_path: Path) -> None:
                 reasons.append(reason)
                 nursery.cancel_scope.cancel()
 
-            watcher = Watchdog(Limits(sandbox="none"), tmp_path, lambda: [place], stop)
+            watcher = Watchdog(Limits(sandbox="none"), tmp_path, lambda: [place], stop, lambda *_: None)
             nursery.start_soon(watcher.run)
             await trio.testing.wait_all_tasks_blocked()
             assert watcher.is_asleep, "there is nothing that a task could break"
@@ -199,24 +197,3 @@ def test_the_owners_share_is_watched_without_any_limits(tmp_path: Path) -> None:
 
     trio.run(main)
     assert "the rules of this node's owner allow" in reasons[0]
-
-
-@pytest.mark.skipif(not HAS_PROC, reason="the watchdog reads /proc")
-def test_nobody_but_tasks_is_kept_to_some_cores(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Wrong numbers of processes came from a task once, and a whole machine was kept to one core."""
-    held: list[int] = []
-    monkeypatch.setattr(os, "sched_setaffinity", lambda pid, _cores: held.append(pid), raising=False)
-    with (
-        subprocess.Popen(["sh", "-c", "read line"], stdin=subprocess.PIPE) as executor,
-        subprocess.Popen(["sh", "-c", "read line"], stdin=subprocess.PIPE) as bystander,
-    ):
-        others = [0, -1, 1, os.getpid(), os.getppid(), bystander.pid]
-        for wrong in (0, -1, 1, os.getpid(), os.getppid()):
-            confine(wrong, [*others, executor.pid], [0])
-        assert held == []
-        confine(executor.pid, [*others, executor.pid], [0])
-        assert held == [executor.pid]
-        for process in (executor, bystander):
-            process.communicate(b"\n")
-    confine(executor.pid, [executor.pid], [0])
-    assert held == [executor.pid], "its number is free for others now"
