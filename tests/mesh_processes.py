@@ -142,6 +142,10 @@ class Host:
         self.nodes.append(made)
         return made
 
+    def homes(self) -> list[Home]:
+        """Return the homes of its nodes."""
+        return [node.home for node in self.nodes]
+
     def spawn(
         self, *words: str, environment: Mapping[str, str] | None = None, takes_input: bool = False
     ) -> subprocess.Popen[str]:

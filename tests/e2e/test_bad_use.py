@@ -15,6 +15,7 @@ import swarm
 from swarm.client.mesh import Mesh
 from swarm.core.errors import GraphError, SerializationError, SwarmError, TaskError
 from swarm.net.invitation import new_secret
+from tests.leaks import without_leaks
 from tests.mesh_processes import Host, finished, finished_well, new_invitation, wait_for
 
 WRONG_USAGE = 2
@@ -69,11 +70,8 @@ def check_line(found: int, out: str, err: str, code: int, parts: Sequence[str]) 
 
 @pytest.fixture(scope="module")
 def place() -> Iterator[Place]:
-    host = Host()
-    try:
+    with without_leaks(Host()) as host:
         yield Place(host)
-    finally:
-        host.close()
 
 
 @pytest.fixture(scope="module")

@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.leaks import without_leaks
 from tests.mesh_processes import Host, Node, finished, finished_json, finished_well, is_running, wait_for
 
 INTERRUPTED = 130
@@ -48,11 +49,8 @@ class Place:
 
 @pytest.fixture(scope="module")
 def place() -> Iterator[Place]:
-    host = Host()
-    try:
+    with without_leaks(Host()) as host:
         yield Place(host)
-    finally:
-        host.close()
 
 
 @pytest.mark.parametrize("extra", [[], ["--json"]])

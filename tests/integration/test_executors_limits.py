@@ -457,6 +457,7 @@ def test_nothing_is_left_after_two_hundred_rounds(tmp_path: Path) -> None:
             if number == len(rounds):
                 before = descriptors()
         assert process_tree(h.pool.server_pid()) == [h.pool.server_pid(), h.ready[1], h.ready[0]]
+        await until(lambda: len(list(h.scratch.iterdir())) == 2)  # a thread removes that of the last round
         assert descriptors() <= before + 2
         assert [place for place in h.scratch.rglob("*") if place.is_file()] == []
 

@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
-import contextlib
 from collections.abc import Iterator
 
 import pytest
 
+from tests.leaks import without_leaks
 from tests.netns.lab import Lab
 
 
 @pytest.fixture
 def lab() -> Iterator[Lab]:
-    """Give a network without hosts; it is taken apart in the end."""
-    with contextlib.closing(Lab()) as made:
+    """Give a network without hosts; in the end its nodes have left nothing, and it is taken apart."""
+    with without_leaks(Lab()) as made:
         yield made

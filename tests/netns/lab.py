@@ -17,6 +17,7 @@ from pathlib import Path
 
 import pytest
 
+from swarm.daemon.home import Home
 from tests.mesh_processes import Host, Node, agreed_leader, wait_for
 
 _numbers = itertools.count()
@@ -231,6 +232,10 @@ class Lab:
         except BaseException:  # nobody else could take it apart
             self.close()
             raise
+
+    def homes(self) -> list[Home]:
+        """Return the homes of the nodes of all hosts."""
+        return [home for host in self.hosts for home in host.homes()]
 
     def host(self, python: str = sys.executable, root: str = "") -> NamespaceHost:
         """Return a new namespace on the bridge, with an IPv4 and an IPv6 link-local address.

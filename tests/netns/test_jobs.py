@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 import json
 import sys
 import time
@@ -12,6 +11,7 @@ from typing import Any
 import pytest
 
 from swarm.net.invitation import new_secret
+from tests.leaks import without_leaks
 from tests.mesh_processes import (
     COMMAND_TIMEOUT_S,
     EXAMPLES,
@@ -92,7 +92,7 @@ class Mesh:
 
 @pytest.fixture
 def mesh() -> Iterator[Mesh]:
-    with contextlib.closing(Lab()) as lab:
+    with without_leaks(Lab()) as lab:
         yield Mesh(lab)
 
 

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import contextlib
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
 import pytest
 
+from tests.leaks import without_leaks
 from tests.mesh_processes import Node, agreed_leader, finished, finished_json, wait_for
 from tests.netns.lab import Lab, needs_lab
 
@@ -68,7 +68,7 @@ class StrictLab:
 
 @pytest.fixture
 def strict() -> Iterator[StrictLab]:
-    with contextlib.closing(Lab()) as lab:
+    with without_leaks(Lab()) as lab:
         yield StrictLab(lab)
 
 

@@ -6,7 +6,6 @@ Nodes of this machine's own architecture are compiled where a C compiler is, the
 
 from __future__ import annotations
 
-import contextlib
 import json
 import os
 import time
@@ -18,6 +17,7 @@ from typing import Any
 import pytest
 
 from swarm.net.invitation import new_secret
+from tests.leaks import without_leaks
 from tests.mesh_processes import (
     Node,
     agreed_leader,
@@ -193,7 +193,7 @@ class Mixed:
 
 @pytest.fixture(scope="module")
 def mesh() -> Iterator[Mixed]:
-    with contextlib.closing(Lab()) as lab:
+    with without_leaks(Lab()) as lab:
         yield Mixed(lab)
 
 
