@@ -1,8 +1,8 @@
 """What the machine can do at most: bytes from one process to another over plain TCP, and over one TLS stream.
 
 Both ends use blocking sockets and do nothing else with the bytes: no file, no digest, no other connection.
-`python -m tests.bench.transfer.raw HOST PORT` gives them over TLS to a taker on another host, under the
-invitation in `SWARM_MESH`.
+`python -m tests.bench.transfer.raw HOST PORT` gives them to a taker on another host: over TLS, under the
+invitation in `SWARM_MESH`, and over plain TCP on the port after that one.
 """
 
 from __future__ import annotations
@@ -12,6 +12,7 @@ import os
 import socket
 import ssl
 import sys
+import threading
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -99,6 +100,10 @@ def _give(listener: socket.socket, credentials: Credentials | None) -> None:
 
 
 if __name__ == "__main__":
-    with socket.create_server((sys.argv[1], int(sys.argv[2]))) as open_port:
+    with (
+        socket.create_server((sys.argv[1], int(sys.argv[2]))) as tls_port,
+        socket.create_server((sys.argv[1], int(sys.argv[2]) + 1)) as plain_port,
+    ):
         print("listening", flush=True)
-        _give(open_port, invited())
+        threading.Thread(target=_give, args=(plain_port, None), daemon=True).start()
+        _give(tls_port, invited())

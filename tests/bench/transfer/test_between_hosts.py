@@ -1,14 +1,15 @@
-"""How fast 100 MB get from a node to a node on another host, beside one TLS stream and dask.distributed.
+"""How fast 100 MB get from a node to a node on another host, beside TCP, TLS, dask.distributed and Ray.
 
 Hosts are network namespaces, so two cores serve both ends. The rounds of all are interleaved, and only ratios
 are asserted. Once the links are as fast as the machine, once they carry 1 Gbit/s, which is what people have.
-dask.distributed sends plain bytes, so on fast links it leaves every TLS connection behind.
+The other two send plain bytes, so on fast links they can leave every TLS connection behind.
 """
 
 from __future__ import annotations
 
 import contextlib
 import importlib.util
+import json
 import statistics
 import sys
 
@@ -24,6 +25,8 @@ from tests.netns.lab import Lab, NamespaceHost, needs_lab, start_together
 SIZE = 100_000_000
 RAW_PORT = 7300
 DASK_PORT = 8786
+RAY_PORT = 6379
+RAY_VARIABLES = {"RAY_AUTH_MODE": "disabled", "RAY_USAGE_STATS_ENABLED": "0", "PYTHONUNBUFFERED": "1"}
 
 pytestmark = [pytest.mark.bench, needs_lab("tc")]
 
@@ -38,6 +41,29 @@ def start_dask(hosts: list[NamespaceHost], environment: dict[str, str]) -> str:
     for host in hosts:
         command = [sys.executable, "-m", "distributed.cli.dask_worker", f"tcp://{where}", "--no-dashboard"]
         host.spawn(*command, "--nthreads", "1", "--host", host.address, environment=environment)
+    return where
+
+
+def start_ray(hosts: list[NamespaceHost], environment: dict[str, str]) -> str:
+    """Start a node on each host, the head on the first; return where that is, "" when not installed."""
+    if importlib.util.find_spec("ray") is None:
+        return ""
+    where = f"{hosts[0].address}:{RAY_PORT}"
+    head = [
+        "--head",
+        "--port",
+        str(RAY_PORT),
+        "--include-dashboard",
+        "false",
+        "--temp-dir",
+        str(hosts[0].folder),
+    ]
+    for host, place, role in zip(hosts, PLACES, [head, ["--address", where]], strict=True):
+        command = [sys.executable, "-m", "ray.scripts.scripts", "start", "--block", "--num-cpus", "1", *role]
+        command += ["--node-ip-address", host.address, "--resources", json.dumps({place: 1})]
+        started = host.spawn(*command, "--object-store-memory", "500000000", environment=environment)
+        assert started.stdout is not None
+        assert any("will now block forever" in line for line in started.stdout), "Ray did not start"
     return where
 
 
@@ -58,14 +84,15 @@ def test_an_array_moves_between_hosts(
             lab.limit(link)
         invitation = new_invitation("between", [node.address for node in nodes], secret)
         environment = {"SWARM_MESH": invitation, "PYTHONPATH": ":".join(sys.path), "PYTHONWARNINGS": "ignore"}
+        environment.update(RAY_VARIABLES)
         raw = lab.hosts[1].address, str(RAW_PORT)
         command = [sys.executable, "-m", "tests.bench.transfer.raw", *raw]
         giver = lab.hosts[1].spawn(*command, environment=environment)
         assert giver.stdout is not None
         assert giver.stdout.readline()
-        dask = start_dask(lab.hosts, environment)
+        dask, ray = start_dask(lab.hosts, environment), start_ray(lab.hosts, environment)
         command = [sys.executable, "-m", "tests.bench.transfer.between", ":".join(map(str, nodes[0].address))]
-        words = [*command, ":".join(raw), dask, str(SIZE), str(rounds)]
+        words = [*command, ":".join(raw), dask, ray, str(SIZE), str(rounds)]
         found = finished_json(lab.hosts[0].spawn(*words, environment=environment), 600.0)
     rates = {name: SIZE / 1e6 / statistics.median(seconds) for name, seconds in found.items()}
     tls = rates["one TLS stream"]
