@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
 import signal
 import subprocess
@@ -12,7 +13,17 @@ from pathlib import Path
 import pytest
 
 from tests.leaks import without_leaks
-from tests.mesh_processes import Host, Node, finished, finished_json, finished_well, is_running, wait_for
+from tests.mesh_processes import (
+    HAS_PROC,
+    Host,
+    Node,
+    descendants,
+    finished,
+    finished_json,
+    finished_well,
+    is_running,
+    wait_for,
+)
 
 INTERRUPTED = 130
 
@@ -128,20 +139,32 @@ def test_names_of_failed_nodes(place: Place) -> None:
     assert [row["node"] for row in json.loads(out)["tasks_detail"]] == ["node"]
 
 
+def sleepers_of(node: Node) -> list[int]:
+    """Return the processes of a node's tasks that run `sleep 600`."""
+    found = []
+    for pid in descendants(node.pid):
+        with contextlib.suppress(OSError):
+            found += [pid] if Path(f"/proc/{pid}/cmdline").read_bytes() == b"sleep\x00600\x00" else []
+    return found
+
+
+@pytest.mark.skipif(not HAS_PROC, reason="its program is looked for in /proc")
 @pytest.mark.parametrize(
-    "words", [["submit", "--command", "--", "sleep", "60"], ["run", "--all", "--", "sleep", "60"]]
+    "words", [["submit", "--command", "--", "sleep", "600"], ["run", "--all", "--", "sleep", "600"]]
 )
 def test_an_interrupt_cancels_what_it_waits_for(place: Place, words: list[str]) -> None:
     known = {row["job"] for row in place.node.ask("jobs")}
     waiting = place.start(*words)
     job = wait_for(lambda: [row["job"] for row in place.node.ask("jobs") if row["job"] not in known])[0]
     wait_for(lambda: place.node.ask("job", {"job": job})["tasks"]["running"] == 1, what="a running task")
+    (program,) = wait_for(lambda: sleepers_of(place.node), what="its program")
     waiting.send_signal(signal.SIGINT)
     code, out, err = finished(waiting)
     assert (code, out) == (INTERRUPTED, "")
     assert "Traceback" not in err
     assert err.endswith("swarm: interrupted\n")
     assert wait_for(lambda: place.node.ask("job", {"job": job})["state"] == "cancelled")
+    wait_for(lambda: not is_running(program), what="the end of its program")
 
 
 def test_an_interrupt_while_looking(place: Place) -> None:

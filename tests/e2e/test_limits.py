@@ -73,6 +73,18 @@ def test_printing_without_end_fills_neither_memory_nor_disk(host: Host) -> None:
     assert proportional_bytes(node.pid) - before < 4 * bound
     size = sum([path.stat().st_size for path in node.home.root.rglob("*") if path.is_file()])
     assert size < 2 * bound
+    code, _, err = finished(
+        host.swarm("submit", "--command", *home, "--", "head", "-c", "1000000000", "/dev/zero")
+    )
+    assert code == 1
+    assert "the task printed more than 250 MB, the limit of this node" in err
+    with swarm.connect(home=node.home.root) as mesh:
+        flood = mesh.submit(exec, "for _ in range(1000): print('x' * 1_000_000)", {})
+        behind = mesh.map(abs, range(20))
+        with pytest.raises(swarm.TaskError, match="the task printed more than 250 MB"):
+            flood.result(60)
+        assert mesh.info(flood)["attempts"] == 1
+        assert mesh.gather(behind) == list(range(20))
 
 
 @pytest.mark.soak  # a fault of the node is tried again for half a minute

@@ -6,7 +6,15 @@ import json
 import subprocess
 from pathlib import Path
 
-from tests.mesh_processes import Host, agreed_leader, finished, finished_json, finished_well, wait_for
+from tests.mesh_processes import (
+    Host,
+    agreed_leader,
+    finished,
+    finished_json,
+    finished_well,
+    is_running,
+    wait_for,
+)
 
 TICK = "echo tick 1 >&2; while [ ! -e {} ]; do sleep 0.1; done"
 
@@ -35,6 +43,44 @@ def test_logs_of_tasks_that_move_to_another_node(host: Host) -> None:
     code, out, err = finished(follower)
     assert (code, out, err) == (0, "", "tick 1\n" * 6)
     assert len(ticks()) == 6, "four before the death of a node, and two after it"
+
+
+SERVICE = """
+import os, time
+import swarm
+
+@swarm.remote
+def watch():
+    print("watching in", os.getpid())
+    while True:
+        time.sleep(0.1)
+
+with swarm.connect() as mesh:
+    mesh.submit(watch()).result()
+"""
+
+
+def test_a_task_without_an_end_moves_when_its_node_leaves_and_runs_until_cancelled(host: Host) -> None:
+    pair = [host.node(name, "--no-multicast", "--listen", "127.0.0.1", "--cores", "1") for name in "ab"]
+    pair[1].join(pair[0].join("--new")["invitation"])
+    wait_for(lambda: agreed_leader(pair), 60.0, "two nodes that agree")
+    nodes = {node.ready["id"]: node for node in pair}
+    invitation = pair[0].ask("invite")["invitation"]
+    host.spawn(host.python, "-c", SERVICE, environment={"SWARM_MESH": invitation})
+    job = wait_for(lambda: pair[0].ask("jobs"), what="its job")[0]["job"]
+
+    def said_on(names: list[str]) -> list[tuple[str, int]]:
+        rows = finished_json(host.swarm("logs", job, "--json", "--home", str(nodes[names[0]].home.root)))
+        lines = [(row["node"], row["data"].split()) for row in rows if row["node"] in names]
+        return [(name, int(words[2])) for name, words in lines]
+
+    ((first, pid),) = wait_for(lambda: said_on(list(nodes)), what="its first line")
+    finished_well(host.swarm("leave", "--timeout", "0", "--home", str(nodes.pop(first).home.root)))
+    assert not is_running(pid)
+    ((second, pid),) = wait_for(lambda: said_on(list(nodes)), what="its line on the other node")
+    assert is_running(pid)
+    nodes[second].ask("cancel", {"job": job})
+    wait_for(lambda: not is_running(pid), what="its end")
 
 
 PROGRAM = """

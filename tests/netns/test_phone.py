@@ -16,6 +16,7 @@ import pytest
 
 from swarm.exec.android import CHILD_COUNT_MAX
 from swarm.net.invitation import new_secret
+from tests.leaks import assert_no_leaks
 from tests.mesh_processes import (
     Node,
     agreed_leader,
@@ -151,6 +152,7 @@ def two_children(node: Node) -> list[int]:
 def company(lab: Lab, lacks: list[str]) -> Iterator[Company]:
     with contextlib.closing(PhoneHost(lab, lacks)) as place:
         yield Company(lab, place)
+        assert_no_leaks(lab.homes())
 
 
 def test_a_phone_that_lacks_everything_computes(lab: Lab, capsys: pytest.CaptureFixture[str]) -> None:

@@ -192,6 +192,21 @@ def test_the_place_of_the_inputs_counts() -> None:
     assert choose(build, 1, [worker(ME), busy]) == ME
 
 
+def test_a_large_object_that_all_have_draws_no_task() -> None:
+    build = known(JobBuilder(part(task(), task(), task(0, 1, kept=True))))
+    build.finish(0, node=ONE, is_large=True)
+    build.finish(1, node=TWO, is_large=True)
+    build.task(0).holders.update({ME: True, TWO: True})
+    assert choose(build, 2, [worker(ME), worker(ONE), worker(TWO)]) == TWO
+
+
+def test_a_task_never_goes_to_a_node_with_less_memory_than_it_asks_for() -> None:
+    build = known(JobBuilder(bag(1, options=TaskOptions(memory_bytes=512 * 10**6))))
+    small, large = worker(ME, memory=256 * 10**6, speed=10), worker(ONE, memory=10**9)
+    assert choose(build, 0, [small, large]) == ONE
+    assert choose(build, 0, [small]) == b""
+
+
 def test_nobody_has_room_or_fits() -> None:
     build = JobBuilder(bag(1, options=TaskOptions(tags=("gpu",))))
     draining = worker(ONE, tags=["gpu"], draining=True)
