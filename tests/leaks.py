@@ -16,8 +16,9 @@ mesh that has no leader to ask. A node that has nothing costs no question and no
 from __future__ import annotations
 
 import contextlib
+import functools
 import os
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 from typing import Any, Protocol, TypeVar
 
@@ -118,6 +119,7 @@ def _store_leaks(home: Home, files: list[Path], status: dict[str, Any]) -> list[
     states = {row["job"]: row["state"] for row in _ask(home, "jobs")}
     is_whole = status["members"]["alive"] == sum(status["members"].values())
     found: list[Path] = []
+    of_job = functools.cache(lambda op, job: _ask(home, op, job=job))
     for path in [path for path in files if not path.name.startswith(DRAFT_PREFIX)]:
         try:
             name = parse_object_path(path.name)
@@ -127,17 +129,17 @@ def _store_leaks(home: Home, files: list[Path], status: dict[str, Any]) -> list[
         state = states.get(short(name[0]))
         if state is None:
             found += [path] if is_whole else []  # else its record may be with those who are away
-        elif state in VERDICTS and not _is_kept(home, name, status["node"]):
+        elif state in VERDICTS and not _is_kept(home, name, status["node"], of_job):
             found.append(path)
     return found
 
 
-def _is_kept(home: Home, name: ObjectName, node: str) -> bool:
+def _is_kept(home: Home, name: ObjectName, node: str, of_job: Callable[[str, str], Any]) -> bool:
     """Return whether an object of an ended job is one of its results, or was brought and is to stay here."""
     job, task, output = short(name[0]), name[1], name[2]
-    if (task, output) in [(row["task"], row["output"]) for row in _ask(home, "results", job=job)["results"]]:
+    if (task, output) in [(row["task"], row["output"]) for row in of_job("results", job)["results"]]:
         return True
-    if task in [row["task"] for row in _ask(home, "job", job=job)["tasks_detail"]]:
+    if task in [row["task"] for row in of_job("job", job)["tasks_detail"]]:
         return False  # a task made it; what was brought is not listed there
     try:
         holders = _ask(home, "locate", job=job, task=task, output=output)["holders"]
