@@ -63,7 +63,8 @@ def main() -> None:
     with contextlib.ExitStack() as stack:
         for copy in copies:
             stack.callback(copy.close)
-        movers = [Digest(), SwarmMover(stack.enter_context(swarm.connect(node))), *others(stack, dask, head)]
+        movers: list[Mover] = [Digest(), SwarmMover(stack.enter_context(swarm.connect(node)))]
+        movers += others(stack, dask, head)
         for number in range(int(rounds)):
             for copy in copies:
                 found.setdefault(copy.name, []).append(copy.copy_s(int(size)))
