@@ -71,6 +71,7 @@ class ByValuePickler(cloudpickle.Pickler):
         super().__init__(file, protocol=protocol)
         self.is_pinned = False
         self._own_folder = own_folder
+        self._file_names: dict[str, str] = {}
 
     def reducer_override(self, item: object) -> Any:
         """Return how to take something apart; NotImplemented leaves it to pickle."""
@@ -110,7 +111,9 @@ class ByValuePickler(cloudpickle.Pickler):
         if _HAS_SLICES:
             code = _with_constants(code, _slice_to_list)
         data = marshal.dumps(code, _MARSHAL_VERSION)
-        return load_code, (BYTECODE, data, code.co_filename, code.co_name, piece and tuple(piece))
+        # Pickle writes once what is one object, and this name is `__file__` itself unless there was a .pyc.
+        file_name = self._file_names.setdefault(code.co_filename, "".join(list(code.co_filename)))
+        return load_code, (BYTECODE, data, file_name, code.co_name, piece and tuple(piece))
 
     def _with_short_file(self, code: CodeType) -> CodeType:
         constants = tuple(

@@ -98,7 +98,9 @@ def test_tuples_with_names_and_enumerations() -> None:
 SCRIPT = f"""
 import sys
 sys.path.insert(0, {ROOT!r})
+sys.dont_write_bytecode = False  # the second run finds the modules compiled
 import first
+sys.dont_write_bytecode = True
 from swarm.exec.serialize import dump_function
 
 def f(x): return first.up(x)
