@@ -9,7 +9,7 @@ Interfaces are looked at again every 5 s (2 s while there is only loopback), whe
 asked; no error is permanent. The groups are left and joined again every 100 s: that makes the host report
 them, as switches that snoop want to be told every few minutes where no router asks (RFC 4541).
 Of each hello it is told by which way it came, so that a way that is dead can be noticed.
- Where the system tells of ICMP "port unreachable" (Linux's error queue),
+Where the system tells of ICMP "port unreachable" (Linux's error queue),
 `on_refused` is called: proof that nobody listens there.
 """
 
@@ -46,6 +46,9 @@ REJOIN_INTERVAL_S: Final = 100.0
 LONELY_INTERVAL_S: Final = 2.0
 """Between looks while there is no interface but loopback, as on a board that starts before its Wi-Fi."""
 REFRESH_GAP_S: Final = 1.0
+IPV4_AHEAD_S: Final = 0.02
+"""Hellos by IPv6 are read so much later. Of the copies of a hello the first counts, and its sender is asked
+and then probed where that came from: by chance, each pair of nodes would try both ways and keep the dearer."""
 BATCH_COUNT_MAX: Final = 64
 """Datagrams read from a socket before other tasks get a turn."""
 TARGET_COUNT_MAX: Final = 4096
@@ -248,6 +251,8 @@ class UdpEndpoint:
         take = self._receive_hellos if is_discovery and self._on_hello is not None else self._receive_batch
         while True:
             await trio.lowlevel.wait_readable(sock)
+            if is_discovery and sock.family == socket.AF_INET6:
+                await trio.sleep(IPV4_AHEAD_S)
             if take(sock) and self._on_batch_end is not None:
                 self._on_batch_end()
             await trio.lowlevel.cancel_shielded_checkpoint()

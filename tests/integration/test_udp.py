@@ -41,6 +41,7 @@ class End:
         self.packets: list[tuple[bytes, Address]] = []
         self.refused: list[Address] = []
         self.batches = 0
+        self.discovery_port = port
         self.sockets = open_sockets(0)
         self.udp = UdpEndpoint(
             self.sockets,
@@ -125,6 +126,21 @@ async def _hello() -> None:
 
 def test_several_nodes_of_one_host_hear_each_other_on_loopback() -> None:
     trio.run(_hello)
+
+
+async def _both_families() -> None:
+    async with ends(1) as (end,):
+        for number in range(20):
+            for host in ("::1", "127.0.0.1"):
+                end.udp.send_nowait((host, end.discovery_port), b"%d" % number)
+            await until(lambda number=number: len(end.packets) == 2 * number + 2)
+        assert [source[0] for _, source in end.packets] == ["127.0.0.1", "::1"] * 20
+
+
+def test_of_the_copies_of_a_hello_that_by_ipv4_is_taken_first() -> None:
+    if not _has_ipv6():
+        pytest.skip("this host has no IPv6")
+    trio.run(_both_families)
 
 
 async def _no_multicast() -> None:
