@@ -435,7 +435,8 @@ class JobRecords(RecordStore):
         job = promise.job
         for sender, request in promise.askers:
             self._effects.append(Message(sender, RECORD_STORED, [request, job, promise.number, ok]))
-        if ok and job in self._records:
+        # Also where a fetch has failed: a client may have brought the part here meanwhile, with its objects.
+        if job in self._records and (ok or promise.number in self._records[job].kept):
             self._offer_part(job, now)
 
     def _on_stored(self, sender: NodeId, body: Body, now: float) -> None:
