@@ -145,6 +145,8 @@ class RunChecker(Checker):
                     worker, leader, for_s
                 ):
                     self._unheard[key] = True
+            if self.truth.downs and self.cluster.network.topology.is_nat[worker.index]:
+                self._unheard[key] = True  # translated-worker in `sims.trials.ending.EXCUSES`
 
     def _leaders(self, key: tuple[bytes, int]) -> list[Host]:
         """Return who gave out a task, or may have, and is there."""

@@ -49,6 +49,8 @@ EXCUSES: Final = {
     "may win until they meet (see StatusChecker); the crash of processes excuses nothing",
     "late-copies": "a copy that is reported while its task is made anew elsewhere stays until its job "
     "expires, so stores are judged where at most one process crashed",
+    "translated-worker": "a new leader cannot dial a node behind an address translator, which may open a "
+    "stream only after the leader has stopped waiting for reports; what runs there may then run twice",
     "group-loss": "a lone survivor of many takes long to believe that all others are gone",
     "voters-lost": "a strict mesh does not go on once a majority of its voters has lost what it promised; "
     "then only safety is judged",
