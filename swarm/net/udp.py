@@ -48,7 +48,7 @@ LONELY_INTERVAL_S: Final = 2.0
 REFRESH_GAP_S: Final = 1.0
 IPV4_AHEAD_S: Final = 0.02
 """Hellos by IPv6 are read so much later. Of the copies of a hello the first counts, and its sender is asked
-and then probed where that came from: by chance, each pair of nodes would try both ways and keep the dearer."""
+and then probed where that came from: by chance, each pair would try both ways and keep the dearer."""
 BATCH_COUNT_MAX: Final = 64
 """Datagrams read from a socket before other tasks get a turn."""
 TARGET_COUNT_MAX: Final = 4096

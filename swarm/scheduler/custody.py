@@ -263,6 +263,9 @@ class Custody:
                     continue
                 if node == self._me or (worker is not None and worker.has_reported):
                     told[node] = True
+                    heard = self._records.heard(node, job.job)
+                    if job.records[node].fact_count < len(heard):
+                        heard.clear()  # it was no keeper yet at the job's end, and forgot what it had told
                     self._catch_up(job.job, node, now)
         for node, worker in workers.items():
             if worker.has_reported:

@@ -252,7 +252,9 @@ def test_a_keeper_that_is_known_late_gets_what_it_missed() -> None:
     assert tasks_told(env, TWO) == [0]
 
 
-def test_after_a_break_a_keeper_gets_what_it_does_not_name() -> None:
+@pytest.mark.parametrize(("fact_count", "sent"), [(1, [1]), (0, [0, 1])])
+def test_after_a_break_a_keeper_gets_what_it_does_not_name(fact_count: int, sent: list[int]) -> None:
+    """And what it did name, when it says that it has fewer than that: it has forgotten them since."""
     env = leader(4, ONE, TWO, tasks=3)
     given = env.take_given(3)
     env.done(given[0])
@@ -265,11 +267,11 @@ def test_after_a_break_a_keeper_gets_what_it_does_not_name() -> None:
     assert tasks_told(env, ONE) == [1]
     assert tasks_told(env, TWO) == [], "who knows what of the first arrived"
     (body,) = env.take(REPORT_WANTED, TWO)
-    offer(env, TWO, [0])
+    env.receive(TWO, RECORD_OFFER, [[[JOB, [0], 1, False, 0, [], fact_count]]])
     env.receive(TWO, FACTS, [JOB, [env.completion_of(given[0]).to_wire()]])
     env.receive(TWO, INVENTORY, [body[0], [], []])
     env.wait(0.2)
-    assert tasks_told(env, TWO) == [1]
+    assert tasks_told(env, TWO) == sent
 
 
 def test_what_a_report_brings_is_news_for_the_others() -> None:
