@@ -171,7 +171,7 @@ planted: $(VENV)/.swarm  ## plant known bugs in copies of the sources and see wh
 model: $(VENV)/.swarm  ## search all states of the model of elections and keeping, hold the simulator against it
 	env -u PYTHONPATH $(BIN)/python -P -m sims.model
 
-endure: $(VENV)/.dev $(VENV)/.swarm  ## tests that take minutes each (as root)
+endure: $(VENV)/.dev $(VENV)/.swarm  ## tests that take minutes each, and one of two hours (as root)
 	$(call run_tests,1,$(BIN),tests -m soak)
 
 chaos: $(VENV)/.dev $(VENV)/.swarm  ## CHAOS_SECONDS of faults on seven real nodes, told by CHAOS_SEED (as root)

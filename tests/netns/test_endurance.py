@@ -1,4 +1,4 @@
-"""Troubles as long as they are in real life: two halves apart for minutes, a phone asleep for ten."""
+"""Troubles as long as in real life: halves apart for minutes, a phone asleep, multicast dead for hours."""
 
 from __future__ import annotations
 
@@ -25,6 +25,8 @@ APART_S = 120.0
 BAD_S = 600.0
 SETTLED_S = 20.0
 ASLEEP_S = 600.0
+SNOOPED_AFTER_S = 300.0
+WATCHED_S = 7200.0
 HEALED_WITHIN_S = 5.0
 LOST_WITHIN_S = 20.0
 QUIET_S = 15.0
@@ -81,19 +83,21 @@ def test_a_link_that_stays_bad_changes_no_leader_in_ten_minutes(
 
 
 @needs_lab("nft")
+@pytest.mark.timeout(WATCHED_S + 600)
 def test_multicast_that_died_early_costs_no_member_and_keeps_nobody_out(
     lab: Lab, record_property: Any
 ) -> None:
-    """A switch that snoops and hears no querier stops forwarding groups, often within minutes."""
+    """A switch that snoops and hears no querier stops forwarding groups, often within minutes (US-10)."""
     snooped = ("multicast", "ipv6")
     nodes = lab.nodes(("a", "b", "c", "d"))
     invitation = new_invitation()
     start_together(nodes, invitation)
+    time.sleep(SNOOPED_AFTER_S)  # as long as the test is about
     for host in lab.hosts:
         host.block(*snooped)
     wait_for(lambda: all(notices(node) == ["multicast_not_heard"] for node in nodes), NOTICED_WITHIN_S)
     before = agreed_leader(nodes)
-    time.sleep(BAD_S)  # nothing may happen meanwhile
+    time.sleep(WATCHED_S - SNOOPED_AFTER_S)  # nothing may happen meanwhile
     assert before
     assert agreed_leader(nodes) == before
     assert deaths(nodes) == [0] * 4
