@@ -123,7 +123,7 @@ class SimulatedClient:
         self.attached = attached
         self._session = -1
         self._epoch = -1
-        self._wish = ""
+        self._wish, self._wished_for = "", -1
         self._wished_at = 0.0
 
     def attach(self, index: int) -> None:
@@ -146,7 +146,7 @@ class SimulatedClient:
             self._send(CLIENT_RELEASE, [self.job, self._released, self._said])
         self._send(CLIENT_WATCH, [2, self.job, True])
         if self._wish:
-            self.ask_for(self._wish)
+            self.ask_for(self._wish, self._wished_for)
 
     def poll(self) -> None:
         """Read what came; attach to the next running node when the own one is down."""
@@ -163,7 +163,7 @@ class SimulatedClient:
             self._go_on()
         is_due = self._cluster.engine.now >= self._wished_at + CONTINUE_AGAIN_S
         if self._wish == "continue" and is_due and not self.is_final():
-            self.ask_for(self._wish)
+            self.ask_for(self._wish, self._wished_for)
 
     def wait_final(self, limit_s: float, step_s: float = 0.05) -> bool:
         """Run the cluster until the job has ended; return whether it did within the limit."""
@@ -175,12 +175,16 @@ class SimulatedClient:
             self._cluster.run_until(self._cluster.engine.now + step_s)
         return self.is_final()
 
-    def ask_for(self, wish: str) -> None:
-        """Ask for the job to "cancel", "suspend" or "continue", now and after every change of the node."""
-        self._wish, self._wished_at = wish, self._cluster.engine.now
+    def ask_for(self, wish: str, task: int = -1) -> None:
+        """Ask to "cancel", "suspend" or "continue", now and after every change of the node.
+
+        That is for one task, or with -1 for the job.
+        """
+        self._wish, self._wished_for, self._wished_at = wish, task, self._cluster.engine.now
         if self._session >= 0 and self._is_attached():
-            request = CANCEL_REQUEST if wish == "cancel" else OTHER_REQUEST
-            self._send(CLIENT_CALL, [request, wish, {"job": self.job}])
+            request = CANCEL_REQUEST if wish == "cancel" and task < 0 else OTHER_REQUEST
+            args: dict[str, object] = {"job": self.job} if task < 0 else {"job": self.job, "task": task}
+            self._send(CLIENT_CALL, [request, wish, args])
 
     def release(self, tasks: list[int]) -> None:
         """Say that results are not wanted any more, and say it again to every other node."""

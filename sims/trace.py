@@ -104,6 +104,8 @@ _FRAMES: Final = [
     (messages.OBJECT_GIVE, "object_give"),
     (messages.OBJECT_KEEP, "object_keep"),
     (messages.OBJECT_KEPT, "object_kept"),
+    (messages.RECORD_COMPARE, "record_compare"),
+    (messages.TASK_INTENTS, "task_intents"),
     (messages.TASKS_BESIDE, "tasks_beside"),
     (messages.CLIENT_SUBMIT, "client_submit"),
     (messages.CLIENT_ACCEPTED, "client_accepted"),

@@ -53,6 +53,7 @@ from swarm.wire.messages import (
     CLIENT_HELLO,
     HELLO,
     JOB_ENDED,
+    MORE_FACTS,
     NEWS_FROM_LEADER,
     OBJECT_KEPT,
     ORDERS,
@@ -415,7 +416,7 @@ class Node(NodeReporting):
         now = self._now
         if kind == PUSH_PULL:
             self.gossip.receive_message(sender, kind, body, now)
-        elif RECORD_STORE <= kind <= JOB_ENDED or kind in SPARING:
+        elif RECORD_STORE <= kind <= JOB_ENDED or kind in SPARING or kind in MORE_FACTS:
             self.records.receive_message(sender, kind, body, now)
         elif kind in REPORTS_TO_LEADER:
             self.tell_scheduler_news(now)

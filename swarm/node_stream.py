@@ -20,6 +20,9 @@ from swarm.wire.messages import PUSH_PULL
 SILENCE_S: Final = 2.0
 """How long a leader may be silent at least. A node waits up to twice as long, by the first byte of its id:
 the followers of a large mesh must not all dial a leader at once that is busy dialling them."""
+HURRY: Final = 4.0
+"""By so much less a node waits that had to speak first to the last leader: a new one collects reports for two
+seconds only, and then gives out again what runs here."""
 SILENCE_MAX_S: Final = 64.0
 """Pauses between streams that break before the leader has said anything double up to this."""
 
@@ -41,6 +44,8 @@ class LeaderStream:
         self._leader: NodeId = NO_NODE
         self._heard: NodeId = NO_NODE
         self._heard_at = 0.0
+        self._has_spoken = False
+        self._was_not_dialled = False
 
     def follow(self, leader: NodeId, now: float) -> None:
         """Take who leads: `NO_NODE` for nobody, this node itself perhaps."""
@@ -50,13 +55,17 @@ class LeaderStream:
         if self._heard == leader and self._heard_at == now:
             # The leader's question is often what tells of it.
             is_needed = False
-        self.opens_at = now + self._wait_s if is_needed else math.inf
+            self._was_not_dialled = False
+        self._has_spoken = False
+        wait_s = self._wait_s / HURRY if self._was_not_dialled else self._wait_s
+        self.opens_at = now + wait_s if is_needed else math.inf
 
     def on_message(self, peer: NodeId, now: float) -> None:
         """A message came by stream: from the leader it shows that there is one."""
         self._heard = peer
         self._heard_at = now
         if peer == self._leader:
+            self._was_not_dialled = self._has_spoken
             self.opens_at = math.inf
             self._wait_s = self._first_wait_s
 
@@ -69,4 +78,5 @@ class LeaderStream:
     def open(self) -> Message:
         """Return what to say to the leader: a probe over the stream, which it answers."""
         self.opens_at = math.inf
+        self._has_spoken = True
         return Message(self._leader, PUSH_PULL, [0, False, []])

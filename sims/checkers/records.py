@@ -236,6 +236,7 @@ class StatusChecker(Checker):
         self._shown: dict[bytes, str] = {}
         self._first_shown: dict[bytes, float] = {}
         self.random_jobs: dict[bytes, bool] = {}
+        self.with_cancelled_task: dict[bytes, bool] = {}
         self._results: dict[tuple[bytes, int], list[bytes]] = {}
         self._told: dict[tuple[Ballot, bytes, int], list[bytes]] = {}
         self._held_up: dict[tuple[int, int, bytes], bool] = {}
@@ -269,7 +270,8 @@ class StatusChecker(Checker):
             return
         is_forgotten = self._count_away(job) >= COPIES
         # A cancel on the other side of a cut may win there (verdict-alone), or when all who know better went.
-        is_excused = state == "cancelled" and (is_forgotten or not is_calm)
+        is_cancel = state == "cancelled" or (state == "failed" and job in self.with_cancelled_task)
+        is_excused = is_cancel and (is_forgotten or not is_calm)
         if before == "done" and state in FINAL and not is_excused:
             self.fail("S9", f"job {job.hex()[:6]} was done, now {self.name(host)} shows it as {state}")
         is_excused = is_forgotten or (state not in FINAL and self._is_premature(host, job))

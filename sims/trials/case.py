@@ -44,6 +44,7 @@ class JobPlan:
         cancel_s: seconds after the submission at which it is cancelled, 0 for never.
         suspend_s: likewise for when it is made to stand still, 0 for never.
         standing_s: after how many seconds of that it may go on.
+        only: the task that is cancelled or suspended so, -1 for the whole job.
         retries: of each task.
         fails: whether one task fails.
         is_random: whether every run of a task makes other outputs.
@@ -69,6 +70,7 @@ class JobPlan:
     cancel_s: float = 0.0
     suspend_s: float = 0.0
     standing_s: float = 0.0
+    only: int = -1
     retries: int = 0
     fails: bool = False
     is_random: bool = False

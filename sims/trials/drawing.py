@@ -10,7 +10,7 @@ from sims.network import NetworkConfig
 from sims.settings import HostSpec
 from sims.trials.case import Case, Event, JobPlan
 from sims.trials.faults import FAULTS, FAULTS_OF_OWNERS, FAULTS_OF_STRICT, Draw
-from sims.trials.jobs import SHAPES
+from sims.trials.jobs import SHAPES, task_count
 from swarm.core.errors import ConfigError
 from swarm.core.rng import Rng
 
@@ -30,6 +30,7 @@ def draw(seed: int, profile: str) -> Case:
     case = _equipped(case, Rng(f"{profile}:{seed}:equipped"))
     if profile in SUSPENDING:
         case = _suspending(case, Rng(f"{profile}:{seed}:suspending"))
+        case = _singling_out(case, Rng(f"{profile}:{seed}:singling"))
     if profile in RELAYED:
         case = _relayed(case, Rng(f"{profile}:{seed}:relayed"))
     return _talking(case, Rng(f"{profile}:{seed}:talking"))
@@ -60,6 +61,16 @@ def _suspending(case: Case, rng: Rng) -> Case:
         suspend_s, standing_s = round(rng.uniform(0.05, 5.0), 3), round(rng.uniform(2.0, 20.0), 3)
         is_chosen = rng.unit() < 0.25 and not plan.cancel_s
         jobs.append(replace(plan, suspend_s=suspend_s, standing_s=standing_s) if is_chosen else plan)
+    return replace(case, jobs=tuple(jobs))
+
+
+def _singling_out(case: Case, rng: Rng) -> Case:
+    """Let some who cancel or suspend mean one task only."""
+    jobs: list[JobPlan] = []
+    for plan in case.jobs:
+        only = int(rng.unit() * task_count(plan))
+        is_chosen = rng.unit() < 0.4 and (plan.cancel_s or plan.suspend_s)
+        jobs.append(replace(plan, only=only) if is_chosen else plan)
     return replace(case, jobs=tuple(jobs))
 
 

@@ -50,7 +50,8 @@ EXCUSES: Final = {
     "late-copies": "a copy that is reported while its task is made anew elsewhere stays until its job "
     "expires, so stores are judged where at most one process crashed",
     "translated-worker": "a new leader cannot dial a node behind an address translator, which may open a "
-    "stream only after the leader has stopped waiting for reports; what runs there may then run twice",
+    "stream only after the leader has stopped waiting for reports, unless it has learned from an earlier one "
+    "that it cannot be dialled; what runs there may then run twice",
     "group-loss": "a lone survivor of many takes long to believe that all others are gone",
     "voters-lost": "a strict mesh does not go on once a majority of its voters has lost what it promised; "
     "then only safety is judged",
@@ -242,8 +243,7 @@ def _judge_answers(trial: Trial) -> None:
         if plan.fails:
             allowed = ["failed"]
         if plan.cancel_s:
-            allowed.append("cancelled")
-        if plan.cancel_s:
+            allowed.append("cancelled" if plan.only < 0 else "failed")
             _judge_cancel(trial, client)
         if client.state not in allowed:
             _fail(trial, "P4", f"job {client.job.hex()[:6]} ended as {client.state}: {client.reason}")

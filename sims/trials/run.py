@@ -212,6 +212,8 @@ class Trial:
             self._large.jobs[client.job] = True
         if plan.is_random:
             self.statuses.random_jobs[client.job] = True
+        if plan.cancel_s and plan.only >= 0:
+            self.statuses.with_cancelled_task[client.job] = True
         self.clients.append((plan, client))
         client.poll()
         return client
@@ -219,7 +221,7 @@ class Trial:
     def _ask_for(self, wish: str, plan: JobPlan) -> None:
         for other, client in self.clients:
             if other is plan:
-                client.ask_for(wish)
+                client.ask_for(wish, plan.only)
 
 
 def run_case(case: Case) -> Verdict:

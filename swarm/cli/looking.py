@@ -353,12 +353,17 @@ def _described(row: dict[str, Any]) -> dict[str, object]:
 
 @click.command("cancel")
 @click.argument("identity", metavar="ID")
+@click.argument("task", type=click.IntRange(min=0), required=False)
 @mesh_options
 @json_option
-def cancel_command(identity: str, home: Path | None, mesh: str, as_json: bool) -> None:
-    """Cancel a job: running tasks are killed, no others start."""
-    value = ask("cancel", {"job": identity}, home, mesh)
+def cancel_command(identity: str, task: int | None, home: Path | None, mesh: str, as_json: bool) -> None:
+    """Cancel a job: running tasks are killed, no others start.
+
+    With a TASK, as `swarm job ID` numbers them, that one is killed and fails, without retries. So do the
+    tasks that need it; the others go on where the job has `"on_error": "continue"`, or is a script's.
+    """
+    value = ask("cancel", {"job": identity, "task": task}, home, mesh)
     if as_json:
         print_json(value)
     else:
-        click.echo(f"job {value.get('job', identity) if isinstance(value, dict) else identity} is cancelled")
+        click.echo(f"{'' if task is None else f'task {task} of '}job {value.get('job')} is cancelled")

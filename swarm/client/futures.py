@@ -32,7 +32,13 @@ from swarm.core.errors import (
 from swarm.exec.serialize import Reference, load_exception, load_value
 from swarm.exec.telling import step_aside
 from swarm.wire.facts import Failure, Output
-from swarm.wire.messages import ERROR_DEPENDENCY, ERROR_EXECUTOR_DIED, ERROR_NODE, ERROR_TIMEOUT
+from swarm.wire.messages import (
+    ERROR_CANCELLED,
+    ERROR_DEPENDENCY,
+    ERROR_EXECUTOR_DIED,
+    ERROR_NODE,
+    ERROR_TIMEOUT,
+)
 
 if TYPE_CHECKING:
     from swarm.client.job import ClientJob
@@ -352,6 +358,8 @@ def error_of(failure: Failure, name: str, node: str) -> TaskError:
     message = f"{failure.type_name}: {failure.message}" if failure.type_name else failure.message
     text = f"task {name!r} failed{where}: {message}"
     error: TaskFailed
+    if failure.kind == ERROR_CANCELLED:
+        return TaskCancelled(f"task {name!r} was cancelled")
     if failure.kind == ERROR_DEPENDENCY:
         if "cancel" in failure.message:
             return TaskCancelled(f"task {name!r} was not run: {failure.message}")

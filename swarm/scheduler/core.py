@@ -7,7 +7,8 @@ forgets everything. Facts that arrive while it collects are held back and taken 
 the outcome does not depend on their order.
 
 Timers: the end of the collection; reports asked again, each time later; retries whose back-off is over;
-ended jobs that expire; sessions whose client is gone. Invariants J1 to J5 are those of `jobs`, and
+ended jobs that expire, or whose records are compared; sessions whose client is gone. Invariants J1 to J5
+are those of `jobs`, and
 
 K1 Only a leader has jobs, workers or watches.
 K2 An attempt counted at a worker runs in its job on that node, and the other way round.
@@ -29,6 +30,7 @@ from swarm.scheduler.job_facts import NEWS_COMPLETION, NEWS_FORGET, NEWS_HOLDER,
 from swarm.scheduler.jobs import Job
 from swarm.scheduler.leader_parts import (
     TIMER_COLLECT,
+    TIMER_COMPARE,
     TIMER_DELAYED,
     TIMER_DOUBT,
     TIMER_EXPIRE,
@@ -39,7 +41,7 @@ from swarm.scheduler.leader_parts import (
 from swarm.scheduler.leaving import only_on
 from swarm.scheduler.node_deaths import note_death
 from swarm.scheduler.outcomes import take_failure, take_success
-from swarm.scheduler.questions import answer_question, find_job
+from swarm.scheduler.questions import CODE_FAILED, answer_question
 from swarm.scheduler.reports import (
     completions_untrusted,
     drop_released,
@@ -51,14 +53,14 @@ from swarm.scheduler.reports import (
     take_release,
     take_retracted,
 )
-from swarm.scheduler.suspending import SUSPENDING_OPS, mode_asked, suspend, take_suspension
+from swarm.scheduler.suspending import SUSPENDING_OPS, take_suspension
+from swarm.scheduler.task_intents import heed_task_intents, is_cancelled
 from swarm.wire.codec import Body
 from swarm.wire.facts import Completion
 from swarm.wire.messages import (
     ANSWER,
     ASK,
     COMPLETIONS,
-    INTENT_CANCEL,
     INVENTORY,
     JOB_RELEASE,
     OBJECT_COPIED,
@@ -203,7 +205,10 @@ class Scheduler(LeaderParts):
         else:  # an earlier leader gave that node the same number: what it has now is of no use
             self.dispatcher.cancel(job, task.index, completion.attempt, completion.node)
         job.note_attempt(task, completion.attempt)
-        if completion.failure is None:
+        if is_cancelled(job, task, self._records):
+            job.stop(task, completion.attempt, completion.node)
+            job.take_back(task)
+        elif completion.failure is None:
             was_unsure = task.is_unsure
             self.quarantine.on_success(job_id, task, completion.node, self.dispatcher, now)
             doubtful = take_success(job, task, completion, self.dispatcher, is_live)
@@ -289,11 +294,11 @@ class Scheduler(LeaderParts):
             if len(self._questions) < QUESTIONS_MAX:
                 self._questions.append((sender, [request, op, args]))
             return
-        found = find_job(self.jobs, args.get("job")) if op == "cancel" or op in SUSPENDING_OPS else ""
-        if isinstance(found, Job) and op == "cancel":
-            self._records.intend(found.job, INTENT_CANCEL, 0, now)
-        elif isinstance(found, Job):
-            suspend(self.jobs, found, mode_asked(op, args), self._records, now)
+        refusal = self._take_wish(op, args, now) if op == "cancel" or op in SUSPENDING_OPS else ""
+        if refusal:
+            told: dict[str, object] = {"code": CODE_FAILED, "message": refusal}
+            self._effects.append(Message(sender, ANSWER, [request, False, told]))
+            return
         if op == "only_on":
             alone = only_on(args.get("node"), self.jobs, self.dispatcher.workers)
             self._effects.append(Message(sender, ANSWER, [request, True, alone]))
@@ -376,6 +381,7 @@ class Scheduler(LeaderParts):
 
     def _take_orders(self, job: Job, now: float) -> None:
         """Take that a job was cancelled or suspended, or ended under an earlier leader."""
+        heed_task_intents(job, self._records, self.dispatcher)
         if take_end(job, self._records):
             self.custody.withhold(job, now)
         take_suspension(job, self._records, self.lost_clients.has_stopped(job.job))
@@ -409,6 +415,8 @@ class Scheduler(LeaderParts):
                 self._end_orphan(subject, now)
             elif kind == TIMER_DOUBT:
                 self._settle_doubts(now, False)
+            elif kind == TIMER_COMPARE:
+                self._compare_records(now)
 
     def _forget(self, job_id: JobId) -> None:
         job = self.jobs.pop(job_id, None)
@@ -483,5 +491,7 @@ class Scheduler(LeaderParts):
             if job.verdict and not self._timers.is_set(TIMER_EXPIRE, job_id):
                 self._let_expire(job, now)
                 self.results.note_job(job, now)
+            if job.verdict:
+                self._want_comparison(job_id, now)
             self.dispatcher.release_idle(job)
         self._make_room(now)

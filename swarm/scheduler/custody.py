@@ -385,6 +385,10 @@ class Custody:
         """Return who is asked to keep a record at present, or what it lacks of it."""
         return [node for copied, node in self._copyings if copied == job]
 
+    def is_at_rest(self, job: Job) -> bool:
+        """Return whether all keepers of a job were sent all that they are known to lack."""
+        return len(self._told.get(job.job, {})) >= len(job.records) and not self._is_copied(job.job)
+
     def _is_copied(self, job: JobId) -> bool:
         return any([copied == job for copied, _ in self._copyings])
 

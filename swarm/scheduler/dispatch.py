@@ -144,7 +144,7 @@ class Dispatcher:
                 stall = self._why_nothing_fits(job.tasks[job.ready[klass][0][1]])
             else:
                 placed += self._place_class(job, klass, workers, TURN - placed, now)
-        self._note_stall(job, stall or why_lacking(job) or self._why_spared(job, now))
+        self._note_stall(job, stall or why_lacking(job) or self._why_spared(job, now) or _why_suspended(job))
         return placed >= TURN
 
     def _place_class(self, job: Job, klass: int, workers: list[Worker], most: int, now: float) -> int:
@@ -155,6 +155,8 @@ class Dispatcher:
             task = job.pop_ready(klass)
             if task is None:
                 break
+            if job.suspended_tasks and task.index in job.suspended_tasks:
+                continue  # it is pushed back when it may go on
             if task.not_before > now:
                 if task.node_deaths:
                     self._spared[job.job] = task
@@ -431,6 +433,14 @@ def _is_freed(job: Job, task: Task, workers: list[Worker], now: float) -> bool:
             source.drop_node(holder)
         job.revive_if_lost(source)
     return task.state != READY
+
+
+def _why_suspended(job: Job) -> str:
+    """Return that a task could run and is suspended, "" when none is."""
+    for index in job.suspended_tasks:
+        if job.tasks[index].state == READY:
+            return f"task {index} is suspended: `swarm continue {short(job.job)[:8]} {index}` lets it go on"
+    return ""
 
 
 def _turn_order(job: Job) -> tuple[int, float, int]:

@@ -10,7 +10,7 @@ from swarm.scheduler.jobs import VERDICT_CANCELLED, VERDICT_DONE, VERDICT_FAILED
 from swarm.scheduler.ranking import Estimates
 from swarm.scheduler.records import JobRecords
 from swarm.wire.job_part import job_part_untrusted
-from swarm.wire.messages import INTENT_CANCEL, INTENT_CLOSE, INTENT_END, INTENT_SUSPEND
+from swarm.wire.messages import INTENT_CANCEL, INTENT_CLOSE, INTENT_END, INTENT_SUSPEND, INTENT_TASKS
 
 
 def take_part(job: Job, record: JobRecord, item: News, estimates: Estimates) -> bool:
@@ -60,6 +60,8 @@ def take_intent(
         records.spread_intent(job.job, INTENT_END, record.ended, holders)
     elif what == INTENT_SUSPEND:
         records.spread_intent(job.job, INTENT_SUSPEND, record.suspensions, holders)
+    elif what == INTENT_TASKS:
+        records.send_task_intents(holders, job.job)
 
 
 def take_end(job: Job, records: JobRecords) -> bool:

@@ -7,7 +7,7 @@ from typing import Final, final
 
 from swarm.core.ids import JobId, NodeId
 from swarm.scheduler.failure_details import FailureDetails
-from swarm.wire.codec import Body, unpack_untrusted
+from swarm.wire.codec import Body, pack, unpack_untrusted
 from swarm.wire.facts import Completion, completion_untrusted
 from swarm.wire.job_part import JobPart
 
@@ -38,6 +38,7 @@ class JobRecord:
         is_cancelled: whether anybody cancelled it.
         ended: how the job ended, as the value of INTENT_END; 0 while it has not.
         suspensions: the highest value of INTENT_SUSPEND; `swarm.scheduler.suspending` reads it.
+        task_intents: task -> the same for that task alone.
         facts: (task, attempt, node) -> completion.
         kept: parts that this node has on its disk with all objects they refer to, or is writing there.
         is_kept: whether it keeps the record: it has parts on disk, and then facts and intents too.
@@ -51,6 +52,7 @@ class JobRecord:
         self.is_cancelled = False
         self.ended = 0
         self.suspensions = 0
+        self.task_intents: dict[int, int] = {}
         self.facts: dict[tuple[int, int, NodeId], Completion] = {}
         self._details: Final = FailureDetails()
         self._digest: tuple[int, bytes] = (-1, b"")  # of so many completions
@@ -102,17 +104,45 @@ class JobRecord:
                 body.take_int(),
             )
             self.suspensions = body.take_index() if body.has_more() else 0
+            self.task_intents = task_intents_untrusted(body) if body.has_more() else {}
         elif table == TABLE_FACTS:
             self.add_fact(completion_untrusted(Body([unpack_untrusted(value)]).take_list()))
 
     def has_intents(self) -> bool:
-        """Return whether anybody closed, ended or suspended the job."""
-        return self.parts_total > 0 or self.is_cancelled or self.ended > 0 or self.suspensions > 0
+        """Return whether anybody closed, ended or suspended the job, or a task of it."""
+        is_steered = self.is_cancelled or self.suspensions > 0 or len(self.task_intents) > 0
+        return self.parts_total > 0 or self.ended > 0 or is_steered
 
     def intents(self) -> list[object]:
-        """Return what is persisted of them: [parts_total, is_cancelled, ended, suspensions (if any)]."""
+        """Return what is persisted of them: [parts_total, is_cancelled, ended, suspensions, those of tasks].
+
+        The last two are left out while there are none.
+        """
         row: list[object] = [self.parts_total, self.is_cancelled, self.ended]
+        if self.task_intents:
+            return [*row, self.suspensions, self.flat_task_intents()]
         return [*row, self.suspensions] if self.suspensions else row
+
+    def flat_task_intents(self) -> list[int]:
+        """Return task, value, task, value ..., by task."""
+        flat: list[int] = []
+        for task in sorted(self.task_intents):
+            flat.extend([task, self.task_intents[task]])
+        return flat
+
+    def digest_of_history(self) -> bytes:
+        """Return a digest of all but the parts: which completions and which intents are here."""
+        return blake2b(self.digest_of_facts() + pack(self.intents()), digest_size=16).digest()
+
+
+def task_intents_untrusted(body: Body) -> dict[int, int]:
+    """Return the values by task that a body has next, as a flat list; raises DecodeError."""
+    flat = body.take_body()
+    found: dict[int, int] = {}
+    while flat.has_more():
+        task = flat.take_index()
+        found[task] = max(flat.take_index(), found.get(task, 0))
+    return found
 
 
 @final

@@ -4,7 +4,7 @@ Everything here is recomputed from parts and completions by whoever leads; nothi
 states and their changes are drawn in `task_states`. Invariants, checked by `invariants.py`:
 
 J1 A task's `waiting_count` is the number of its producers that are not DONE.
-J2 READY means `waiting_count` is 0; a READY task is in its heap.
+J2 READY means `waiting_count` is 0; a READY task is in its heap, unless it is suspended.
 J3 `consumers_left` is the number of a task's dependents that are not final.
 J4 A DONE task has outputs, unless released; a success counts only while its inputs' digests equal the
    winners' (promise P3; `outdated` sees to that when a winner is replaced).
@@ -68,6 +68,7 @@ class Job:
         is_safekeeping: whether all its tasks are final, and its verdict waits for large results to be safe.
         is_reloaded: whether it had ended before this leader came.
         is_suspended: whether nothing of it is given out because somebody said so; `stall` says it.
+        suspended_tasks: the same for single tasks; those that are READY may be in no heap meanwhile.
     """
 
     def __init__(self, job: JobId, order: int, now: float) -> None:
@@ -77,7 +78,6 @@ class Job:
         self.is_session, self.fails_whole = False, True
         self.life = NO_LIFE
         self.caller: AttemptKey | None = None
-        self.priority = 0
         self.tasks: list[Task] = []
         self.parts_added, self.parts_total = 0, 0
         self.parts_waiting: dict[int, JobPart] = {}
@@ -86,9 +86,9 @@ class Job:
         self.classes: dict[TaskOptions, int] = {}
         self.gathered: dict[TaskOptions, bool] = {}
         self.ready: list[list[tuple[float, int]]] = []
-        self.ready_count = 0
-        self.done, self.failed, self.cancelled = 0, 0, 0
-        self.running, self.data = 0, 0
+        self.priority, self.ready_count = 0, 0
+        self.suspended_tasks: dict[int, bool] = {}
+        self.done, self.failed, self.cancelled, self.running, self.data = 0, 0, 0, 0, 0
         self.attempts, self.duplicates, self.unsure = 0, 0, 0
         self.cpus_running = 0.0
         self.verdict, self.reason, self.stall = "", "", ""

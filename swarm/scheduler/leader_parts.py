@@ -19,11 +19,14 @@ from swarm.scheduler.jobs import Job
 from swarm.scheduler.lost_clients import LostClients
 from swarm.scheduler.pending import Pending
 from swarm.scheduler.quarantine import Quarantine
+from swarm.scheduler.questions import find_job, why_no_task
 from swarm.scheduler.records import JobRecords
 from swarm.scheduler.reports import take_lost
 from swarm.scheduler.reruns import is_caller_gone, may_run_again
 from swarm.scheduler.results import Results
 from swarm.scheduler.safekeeping import Safekeeping
+from swarm.scheduler.suspending import mode_asked, suspend
+from swarm.scheduler.task_intents import heed_task_intents, intend_for_task
 from swarm.scheduler.task_states import DONE, Task
 from swarm.scheduler.watches import Watches
 from swarm.wire.facts import Completion
@@ -35,6 +38,9 @@ TIMER_DELAYED: Final = 3
 TIMER_EXPIRE: Final = 4
 TIMER_ORPHAN: Final = 5
 TIMER_DOUBT: Final = 6
+TIMER_COMPARE: Final = 7
+COMPARE_S: Final = 10.0
+"""So often the records of ended jobs of which there was news are compared with those of their keepers."""
 LOSSES_MAX: Final = 10_000
 """So many messages about lost objects are kept while a new leader collects."""
 
@@ -70,6 +76,7 @@ class LeaderParts:
         self._questions: list[tuple[NodeId, list[object]]] = []
         self._losses: list[tuple[NodeId, list[object]]] = []
         self._touched: dict[JobId, bool] = {}
+        self._uncompared: dict[JobId, bool] = {}
         self._has_ended = False
         self._timers = Timers()
         self._effects: list[Effect] = []
@@ -98,6 +105,7 @@ class LeaderParts:
         self._questions = []
         self._losses = []
         self._touched = {}
+        self._uncompared = {}
         self._has_ended = False
         self._timers = Timers()
 
@@ -124,6 +132,47 @@ class LeaderParts:
     def _touch(self, jobs: list[JobId]) -> None:
         for job_id in jobs:
             self._touched[job_id] = True
+
+    def _take_wish(self, op: str, args: dict[str, object], now: float) -> str:
+        """Cancel a job or one task of it, suspend it, or let it go on; return why a task cannot be so."""
+        job, index = find_job(self.jobs, args.get("job")), args.get("task")
+        if not isinstance(job, Job):
+            return ""  # the answer says why
+        if index is None and op == "cancel":
+            self._records.intend(job.job, INTENT_CANCEL, 0, now)
+        elif index is None:
+            suspend(self.jobs, job, mode_asked(op, args), self._records, now)
+        elif not isinstance(index, int) or why_no_task(job, index):
+            return why_no_task(job, index)
+        else:
+            refusal = intend_for_task(job, job.tasks[index], op, args, self._records)
+            heed_task_intents(job, self._records, self.dispatcher)
+            self._touched[job.job] = True
+            return refusal
+        return ""
+
+    def _want_comparison(self, job_id: JobId, now: float) -> None:
+        self._uncompared[job_id] = True
+        if not self._timers.is_set(TIMER_COMPARE, b""):
+            self._timers.set(TIMER_COMPARE, b"", now + COMPARE_S)
+
+    def _compare_records(self, now: float) -> None:
+        """Have the keepers of ended jobs see that they have what is here, whatever went astray before."""
+        self.custody.spread(self.jobs, self.dispatcher.workers, now)
+        uncompared, self._uncompared = self._uncompared, {}
+        kept: dict[NodeId, list[JobId]] = {}
+        for job_id in uncompared:
+            job = self.jobs.get(job_id)
+            if job is None or self._records.record(job_id) is None:
+                continue
+            if not self.custody.is_at_rest(job):
+                self._want_comparison(job_id, now)
+                continue
+            for node in job.records:
+                if node != self._me:
+                    kept.setdefault(node, []).append(job_id)
+        for node, jobs in kept.items():
+            self._records.compare(node, jobs)
 
     def _watch_orphan(self, job_id: JobId, now: float, is_found: bool = False) -> None:
         """Cancel a job in a while that nobody watches, if only its client can bring it to an end.

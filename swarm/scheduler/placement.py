@@ -267,7 +267,8 @@ def choose_ahead(job: Job, task: Task, worker: Worker, config: SchedulerConfig) 
     best: Task | None = None
     for index in task.dependents:
         dependent = job.tasks[index]
-        if dependent.state == WAITING and (best is None or dependent.rank > best.rank):
+        is_better = dependent.state == WAITING and (best is None or dependent.rank > best.rank)
+        if is_better and index not in job.suspended_tasks:
             best = dependent
     # What waits for more tasks than are running waits for one that is not being made anywhere; to look at all
     # inputs for that, each time that one of them is given out, would take minutes when there are 100,000.

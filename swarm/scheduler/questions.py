@@ -82,6 +82,13 @@ def find_job(jobs: dict[JobId, Job], wanted: object) -> Job | str:
     return f"{wanted!r} is the beginning of {len(matches)} jobs; give more of it"
 
 
+def why_no_task(job: Job, task: object) -> str:
+    """Return that a job has no task of that number, "" when it has."""
+    if isinstance(task, int) and 0 <= task < len(job.tasks):
+        return ""
+    return f"job {short(job.job)} has no task {task!r}; see `swarm job {short(job.job)}`"
+
+
 def _forgotten(jobs: dict[JobId, Job], records: JobRecords, wanted: object) -> str:
     """Return what is to be said of a job that ended and was forgotten, "" of any other."""
     found = [wanted] if isinstance(wanted, bytes) else []
@@ -97,10 +104,8 @@ def _tell_tasks(
     job: Job, watches: Watches, names: dict[NodeId, str], op: str, task: object, now: float
 ) -> tuple[bool, object]:
     """Answer "job" and "logs", of one task when it is given."""
-    if task is not None and not (isinstance(task, int) and 0 <= task < len(job.tasks)):
-        name = short(job.job)
-        message = f"job {name} has no task {task!r}; see `swarm job {name}`"
-        return (False, {"code": CODE_FAILED, "message": message})
+    if task is not None and why_no_task(job, task):
+        return (False, {"code": CODE_FAILED, "message": why_no_task(job, task)})
     if op == "logs":
         return (True, _logs(watches, job, task))
     return (True, details_of(job, now, names, watches, task))

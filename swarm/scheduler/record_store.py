@@ -25,6 +25,7 @@ from swarm.scheduler.job_facts import (
     Holding,
     JobRecord,
     News,
+    task_intents_untrusted,
 )
 from swarm.scheduler.keeping import Keeping
 from swarm.wire.batches import cut_rows
@@ -37,12 +38,18 @@ from swarm.wire.messages import (
     INTENT_CLOSE,
     INTENT_END,
     INTENT_SUSPEND,
+    INTENT_TASKS,
     JOB_INTENT,
+    RECORD_COMPARE,
+    RECORD_GIVE,
     RECORD_OFFER,
+    TASK_INTENTS,
 )
 
 SUSPENSIONS_MAX: Final = 1_000_000
 """Nobody lets a job stand still and go on so often: what counts further comes from a faulty node."""
+TASK_INTENTS_MAX: Final = 10_000
+"""Of so many tasks of a job a record has intents; leaders take a tenth of that, so several can be merged."""
 
 OFFERED_AT_ONCE_MAX: Final = 1000
 OFFER_PAUSE_S: Final = 1.0
@@ -85,6 +92,7 @@ class RecordStore:
             "jobs_refused": 0,
             "late": 0,
             "given_up": 0,
+            "differing": 0,
         }
 
     # Views
@@ -218,6 +226,21 @@ class RecordStore:
         self._news.append(News(NEWS_INTENT, job, what, None, None))
         return True
 
+    def intend_for_tasks(self, job: JobId, values: dict[int, int]) -> bool:
+        """Record that single tasks are suspended, go on or are cancelled; return whether any of it is new."""
+        if job in self._tombs:
+            return False
+        record = self._open(job)
+        known, is_new = record.task_intents, False
+        for task, value in values.items():
+            has_room = task in known or len(known) < TASK_INTENTS_MAX
+            if has_room and known.get(task, 0) < value <= SUSPENSIONS_MAX:
+                known[task], is_new = value, True
+        if is_new:
+            self._effects.append(Persist(TABLE_INTENTS, job, pack(record.intents()), True))
+            self._news.append(News(NEWS_INTENT, job, INTENT_TASKS, None, None))
+        return is_new
+
     def _merge_fact(self, job: JobId, completion: Completion) -> bool:
         if job in self._tombs:
             self.counts["late"] += 1
@@ -266,6 +289,53 @@ class RecordStore:
         ):
             if value:
                 self._effects.append(Message(node, JOB_INTENT, [job, what, value]))
+        self.send_task_intents([node], job)
+
+    def send_task_intents(self, nodes: list[NodeId], job: JobId) -> None:
+        """Send what is intended for single tasks of a job, if anything, to the others among `nodes`."""
+        record = self._records[job]
+        for node in nodes if record.task_intents else []:
+            if node != self._me:
+                self._effects.append(Message(node, TASK_INTENTS, [job, record.flat_task_intents()]))
+
+    def compare(self, node: NodeId, jobs: list[JobId]) -> None:
+        """Have another node see whether it knows the same of jobs that are known here."""
+        rows: list[object] = [[job, self._records[job].digest_of_history()] for job in jobs]
+        for batch in cut_rows(rows):
+            self._effects.append(Message(node, RECORD_COMPARE, [batch]))
+
+    def _on_want(self, sender: NodeId, body: Body) -> None:
+        for row in body.take_list():
+            entry = Body([row]).take_body()
+            job = entry.take_id(JOB_ID_SIZE)
+            record = self._records.get(job)
+            for number in entry.take_list():
+                if record is not None and isinstance(number, int) and number in record.parts:
+                    fields: list[object] = [job, number, record.parts_total, record.parts[number]]
+                    self._effects.append(Message(sender, RECORD_GIVE, fields))
+
+    def _on_compare(self, sender: NodeId, rows: list[object]) -> None:
+        """Anti-entropy, push and pull (Demers et al. 1987, section 1.3); only the leader begins it."""
+        differing: list[JobId] = []
+        for row in rows if self._leader in (sender, self._me) else []:
+            entry = Body([row]).take_body()
+            job = entry.take_id(JOB_ID_SIZE)
+            record = self._records.get(job)
+            if record is not None and record.digest_of_history() != entry.take_bytes():
+                self.counts["differing"] += 1
+                differing.append(job)
+                self.send_facts(sender, job, list(record.facts.values()))
+                self.send_intents(sender, job)
+        if self._leader != self._me:
+            self.compare(sender, differing)
+
+    def _on_more_facts(self, sender: NodeId, kind: int, body: Body) -> None:
+        if kind == RECORD_COMPARE:
+            self._on_compare(sender, body.take_list())
+            return
+        job = body.take_id(JOB_ID_SIZE)
+        if self.intend_for_tasks(job, task_intents_untrusted(body)) and sender != self._leader != self._me:
+            self._offer(job)  # it comes from a leader of before
 
     def many_facts(self) -> list[object]:
         """Return of which jobs there are many completions here, and their digest, for REPORT_WANTED."""
@@ -290,6 +360,7 @@ class RecordStore:
             self._hear_own(job)
         elif self._leader:
             self._effects.append(Message(self._leader, RECORD_OFFER, [[self._offer_row(job)]]))
+            self.send_task_intents([self._leader], job)
         else:
             self._untold[job] = True
 

@@ -53,6 +53,7 @@ from swarm.wire.messages import (
     JOB_ENDED,
     JOB_FORGET,
     JOB_INTENT,
+    MORE_FACTS,
     RECORD_CHECK,
     RECORD_CHECKED,
     RECORD_GIVE,
@@ -115,6 +116,7 @@ class JobRecords(RecordStore):
             self._effects.append(Message(leader, RECORD_OFFER, [rows]))
         for job in sorted(self._records):
             record = self._records[job]
+            self.send_task_intents([leader], job)
             if known and job in known and record.digest_of_facts() == known[job]:
                 self._effects.append(Message(leader, FACTS, [job, [], known[job]]))
             else:
@@ -217,7 +219,7 @@ class JobRecords(RecordStore):
         return self._heard.pop(node, {})
 
     def receive_message(self, sender: NodeId, kind: int, body: list[object], now: float) -> None:
-        """Take a message of kinds 50 to 58, or about spare copies; a malformed one is counted and dropped."""
+        """Take a message about job records; a malformed one is counted and dropped."""
         try:
             self._receive(sender, kind, Body(body), now)
         except DecodeError:
@@ -328,6 +330,8 @@ class JobRecords(RecordStore):
             self._on_ended(sender, body.take_list())
         elif kind in SPARING:
             self._on_spare(sender, kind, body.take_id(JOB_ID_SIZE), body, now)
+        elif kind in MORE_FACTS:
+            self._on_more_facts(sender, kind, body)
 
     def _on_facts(self, sender: NodeId, job: JobId, body: Body) -> None:
         rows, record = body.take_list(), self._records.get(job)
@@ -475,16 +479,6 @@ class JobRecords(RecordStore):
             self._hear_holder(job, sender, holding)
         if wanted:
             self._effects.append(Message(sender, RECORD_WANT, [wanted]))
-
-    def _on_want(self, sender: NodeId, body: Body) -> None:
-        for row in body.take_list():
-            entry = Body([row]).take_body()
-            job = entry.take_id(JOB_ID_SIZE)
-            record = self._records.get(job)
-            for number in entry.take_list():
-                if record is not None and isinstance(number, int) and number in record.parts:
-                    fields: list[object] = [job, number, record.parts_total, record.parts[number]]
-                    self._effects.append(Message(sender, RECORD_GIVE, fields))
 
     def _on_give(self, job: JobId, number: int, parts_total: int, blob: bytes) -> None:
         held = self._records.get(job)

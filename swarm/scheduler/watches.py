@@ -283,7 +283,7 @@ def details_of(
         row: dict[str, object] = {
             "task": task.index,
             "name": task.spec.name,
-            "state": STATE_NAMES[task.state],
+            "state": _shown_task_state(job, task),
             "attempts": task.attempts,
             "node": names.get(node, ""),
             "duration_s": round(task.duration_s, 6),
@@ -301,6 +301,11 @@ def details_of(
     details["tasks_detail"] = rows
     details["records"] = [names.get(node, short(node)) for node in job.records]
     return details
+
+
+def _shown_task_state(job: Job, task: Task) -> str:
+    is_held = task.index in job.suspended_tasks and not task.is_final() and not task.running
+    return "suspended" if is_held else STATE_NAMES[task.state]
 
 
 def _progress_of(told: bytes) -> tuple[float, str]:

@@ -185,6 +185,15 @@ it?"""
 RECORD_CHECKED: Final = 102
 """[job, ok: bool]"""
 
+# Streams between nodes: more facts (never fenced)
+
+RECORD_COMPARE: Final = 108
+"""[list of [job, digest of completions and intents]] between the leader and a keeper of ended jobs: who has
+others sends all of its own, and a keeper then its digest"""
+TASK_INTENTS: Final = 109
+"""[job, flat list: task, value, task, value ...]: as INTENT_SUSPEND, for single tasks; the highest value
+there is, 1,000,000, cancels one"""
+
 # Streams between nodes: more orders
 
 OBJECT_WANTED: Final = 103
@@ -199,6 +208,7 @@ OBJECT_KEEP: Final = 106
 (OBJECT_KEPT), or that you do not have them (OBJECT_LOST)"""
 
 SPARING: Final = (RECORD_SPARE, RECORD_CHECK, RECORD_CHECKED)
+MORE_FACTS: Final = (RECORD_COMPARE, TASK_INTENTS)
 
 ORDERS: Final = (
     ASSIGN,
@@ -247,6 +257,8 @@ INTENT_END: Final = 3
 INTENT_SUSPEND: Final = 4
 """the highest value counts: divided by 3 it leaves 0 when the job goes on, 1 when it stands still, 2 when it
 begins nothing more"""
+INTENT_TASKS: Final = 5
+"""never on the wire: the news of TASK_INTENTS"""
 
 # Task kinds
 
@@ -286,6 +298,8 @@ ERROR_FUNCTION: Final = 5
 """the function or its arguments cannot be loaded where it ran"""
 ERROR_NODE: Final = 6
 """the node could not do its part (its disk is full, an object has gone): the task runs elsewhere"""
+ERROR_CANCELLED: Final = 7
+"""somebody cancelled this one task"""
 
 INLINE_SIZE_MAX: Final = 65536
 """bytes of an object that still ride inside messages"""

@@ -116,6 +116,33 @@ def test_a_suspended_job_stands_still_over_a_restart_while_others_go_on(host: Ho
     assert (code, "has ended (done)" in err) == (1, True), err
 
 
+def test_single_tasks_are_suspended_and_cancelled_while_the_others_go_on(host: Host) -> None:
+    node = host.node("mine", *ALONE)
+    node.join("--new")
+    sign = node.home.root / "end"
+    waiting = ["sh", "-c", f"until test -e {sign}; do sleep 0.2; done"]
+    tasks = [{"id": name, "command": waiting} for name in ("held", "doomed", "other")]
+    (host.folder / "flow.json").write_text(json.dumps({"on_error": "continue", "tasks": tasks}))
+    words = ["submit", "flow.json", "--detach", "--json", "--home", str(node.home.root)]
+    job = finished_json(host.swarm(*words))["job"]
+
+    def column(key: str) -> dict[str, object]:
+        return {row["name"]: row[key] for row in node.ask("job", {"job": job})["tasks_detail"]}
+
+    held, doomed = str(column("task")["held"]), str(column("task")["doomed"])
+    assert command(host, node, "suspend", job, held).startswith(f"task {held} is suspended")
+    assert command(host, node, "cancel", job, doomed).strip() == f"task {doomed} of job {job} is cancelled"
+    command(host, node, "stop")
+    node.join()
+    sign.touch()
+    wanted = {"held": "suspended", "doomed": "failed", "other": "done"}
+    wait_for(lambda: column("state") == wanted, 60.0, "the end of the third task")
+    assert column("error")["doomed"] == "it was cancelled"
+    command(host, node, "continue", job, held)
+    wait_for(lambda: node.ask("job", {"job": job})["state"] == "failed", 60.0, "the end of the job")
+    assert column("state")["held"] == "done"
+
+
 def test_an_input_that_may_not_be_copied_is_waited_for_and_not_made_again(host: Host) -> None:
     first, second = host.node("one", *ALONE), host.node("two", *ALONE)
     second.join(first.join("--new")["invitation"])

@@ -135,6 +135,8 @@ VALID: dict[int, list[Any]] = {
     messages.JOB_INTENT: [JOB, messages.INTENT_CLOSE, 2],
     messages.JOB_FORGET: [[[b"other-job.", "done"]]],
     messages.JOB_ENDED: [[JOB]],
+    messages.RECORD_COMPARE: [[[JOB, b"d" * 16]]],
+    messages.TASK_INTENTS: [JOB, [0, 1, 1, 1_000_000]],
     messages.INVENTORY: [2, [[JOB, 1, 1]], [[JOB, 0, 0, b"d" * 16]]],
     messages.ASSIGN: [[ORDER]],
     messages.CANCEL_ATTEMPTS: [[[JOB, 1, 1]]],

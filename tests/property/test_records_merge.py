@@ -24,6 +24,7 @@ from swarm.wire.messages import (
     RECORD_OFFER,
     RECORD_STORE,
     RECORD_WANT,
+    TASK_INTENTS,
 )
 from tests.unit.scheduler_builder import JOB, ME, ONE, OTHER_JOB, TWO, bag, failed, output_of
 
@@ -45,7 +46,10 @@ def completions(draw: st.DrawFn) -> Completion:
 def facts(draw: st.DrawFn) -> tuple[int, list[object]]:
     """A message that carries a fact."""
     job = draw(Jobs)
-    kind = draw(st.sampled_from([FACTS, JOB_INTENT, RECORD_STORE, RECORD_GIVE]))
+    kind = draw(st.sampled_from([FACTS, JOB_INTENT, RECORD_STORE, RECORD_GIVE, TASK_INTENTS]))
+    if kind == TASK_INTENTS:
+        pairs = draw(st.lists(st.tuples(st.integers(0, 2), st.integers(0, 4)), max_size=3))
+        return (kind, [job, [number for pair in pairs for number in pair]])
     if kind == FACTS:
         return (
             kind,
@@ -89,6 +93,7 @@ def state_of(core: JobRecords) -> dict[bytes, Any]:
             record.is_cancelled,
             record.ended,
             record.suspensions,
+            dict(sorted(record.task_intents.items())),
             dict(sorted(record.facts.items())),
         )
         if any(facts):
@@ -152,13 +157,14 @@ def test_facts_only_grow(batch: list[Any], fact: tuple[int, list[object]]) -> No
     before = state_of(core)
     core.receive_message(TWO, *fact, 0.0)
     after = state_of(core)
-    for job, (parts, total, is_cancelled, ended, suspensions, known) in before.items():
+    for job, (parts, total, is_cancelled, ended, suspensions, of_tasks, known) in before.items():
         assert parts.items() <= after[job][0].items()
         assert total <= after[job][1]
         assert is_cancelled <= after[job][2]
         assert bool(ended) <= bool(after[job][3])
         assert suspensions <= after[job][4]
-        assert known.items() <= after[job][5].items()
+        assert all(value <= after[job][5][task] for task, value in of_tasks.items())
+        assert known.items() <= after[job][6].items()
 
 
 @given(Batches, Batches)

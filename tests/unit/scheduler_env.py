@@ -26,6 +26,7 @@ from swarm.wire.messages import (
     INVENTORY,
     JOB_ENDED,
     JOB_UPDATE,
+    MORE_FACTS,
     OBJECT_KEEP,
     OBJECT_KEPT,
     OBJECT_LOST,
@@ -179,7 +180,7 @@ class SchedulerEnv:
 
     def receive(self, sender: NodeId, kind: int, body: list[object]) -> None:
         """Let a message come, to the records or to the scheduler."""
-        if RECORD_STORE <= kind <= JOB_ENDED:
+        if RECORD_STORE <= kind <= JOB_ENDED or kind in MORE_FACTS:
             self.records.receive_message(sender, kind, body, self.now)
         else:
             self.core.receive_message(sender, kind, body, self.now)

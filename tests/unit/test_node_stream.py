@@ -34,6 +34,17 @@ def test_followers_do_not_all_speak_at_once() -> None:
     assert early.opens_at < late.opens_at
 
 
+def test_who_had_to_speak_first_does_not_wait_as_long_for_the_next_leader() -> None:
+    stream = followed(10.0)
+    stream.open()
+    stream.on_message(ONE, 14.0)
+    stream.follow(TWO, 20.0)
+    assert stream.opens_at <= 21.0
+    stream.on_message(TWO, 20.1)
+    stream.follow(ONE, 30.0)
+    assert stream.opens_at >= 30.0 + SILENCE_S, "it can be dialled after all"
+
+
 def test_a_leader_that_speaks_is_not_spoken_to() -> None:
     stream = followed()
     stream.on_message(TWO, 11.0)
