@@ -54,7 +54,7 @@ from swarm.scheduler.reports import (
     take_retracted,
 )
 from swarm.scheduler.suspending import SUSPENDING_OPS, take_suspension
-from swarm.scheduler.task_intents import heed_task_intents, is_cancelled
+from swarm.scheduler.task_intents import heed_task_intents, is_overruled
 from swarm.wire.codec import Body
 from swarm.wire.facts import Completion
 from swarm.wire.messages import (
@@ -205,7 +205,7 @@ class Scheduler(LeaderParts):
         else:  # an earlier leader gave that node the same number: what it has now is of no use
             self.dispatcher.cancel(job, task.index, completion.attempt, completion.node)
         job.note_attempt(task, completion.attempt)
-        if is_cancelled(job, task, self._records):
+        if is_overruled(job, task, self._records):
             job.stop(task, completion.attempt, completion.node)
             job.take_back(task)
         elif completion.failure is None:

@@ -119,7 +119,7 @@ class Dispatcher:
     def place(self, jobs: list[Job], now: float) -> None:
         """Give out what can be given out now."""
         active = [job for job in jobs if job.ready_count > 0 and not (job.verdict or job.is_suspended)]
-        priority = max([job.priority for job in active], default=0)
+        priority = max([job.priority for job in active if job.ready_count > _count_held(job)], default=0)
         self._reservations.set_aside(self.workers, self._config.reserve_s, now)
         while active:
             active.sort(key=_turn_order)
@@ -433,6 +433,13 @@ def _is_freed(job: Job, task: Task, workers: list[Worker], now: float) -> bool:
             source.drop_node(holder)
         job.revive_if_lost(source)
     return task.state != READY
+
+
+def _count_held(job: Job) -> int:
+    """Return how many tasks could run and are suspended."""
+    if not job.suspended_tasks:
+        return 0
+    return len([index for index in job.suspended_tasks if job.tasks[index].state == READY])
 
 
 def _why_suspended(job: Job) -> str:

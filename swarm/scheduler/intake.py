@@ -87,6 +87,8 @@ def take_end(job: Job, records: JobRecords) -> bool:
         return False
     if verdict == VERDICT_FAILED and not job.failed:
         return False
+    if verdict == VERDICT_DONE and job.failed and not job.is_session:
+        return False  # it is done on the other side of a cut; here it lacks results
     if verdict == VERDICT_DONE and not _has_all_results(job):
         return False
     job.verdict = verdict

@@ -316,18 +316,22 @@ class RecordStore:
 
     def _on_compare(self, sender: NodeId, rows: list[object]) -> None:
         """Anti-entropy, push and pull (Demers et al. 1987, section 1.3); only the leader begins it."""
-        differing: list[JobId] = []
+        differing: dict[JobId, bool] = {}
         for row in rows if self._leader in (sender, self._me) else []:
             entry = Body([row]).take_body()
             job = entry.take_id(JOB_ID_SIZE)
             record = self._records.get(job)
-            if record is not None and record.digest_of_history() != entry.take_bytes():
+            if (
+                record is not None
+                and job not in differing
+                and record.digest_of_history() != entry.take_bytes()
+            ):
                 self.counts["differing"] += 1
-                differing.append(job)
+                differing[job] = True
                 self.send_facts(sender, job, list(record.facts.values()))
                 self.send_intents(sender, job)
         if self._leader != self._me:
-            self.compare(sender, differing)
+            self.compare(sender, list(differing))
 
     def _on_more_facts(self, sender: NodeId, kind: int, body: Body) -> None:
         if kind == RECORD_COMPARE:

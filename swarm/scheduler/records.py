@@ -116,11 +116,11 @@ class JobRecords(RecordStore):
             self._effects.append(Message(leader, RECORD_OFFER, [rows]))
         for job in sorted(self._records):
             record = self._records[job]
-            self.send_task_intents([leader], job)
             if known and job in known and record.digest_of_facts() == known[job]:
                 self._effects.append(Message(leader, FACTS, [job, [], known[job]]))
             else:
                 self.send_facts(leader, job, list(record.facts.values()))
+            self.send_task_intents([leader], job)
 
     def accept(
         self, token: int, job: JobId, number: int, parts_total: int, blob: bytes, part: JobPart, now: float

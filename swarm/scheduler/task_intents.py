@@ -2,9 +2,11 @@
 
 Those are facts of the job, one value for each task, read as that of a whole job is (`suspending`). The
 highest value there is says that the task is cancelled, so nothing undoes that. A cancelled task has failed,
-whatever retries it had left: what needs it fails too, and so does a job that ends at its first failure. A
-success that crossed the cancel does not count, or the next leader would take back what this one has told;
-unless the whole job was done by it, on the other side of a cut.
+whatever retries it had left: what needs it fails too, and so does a job that ends at its first failure.
+
+A success that crossed the cancel outranks it for every leader that knows of both, as it outranks any failure
+(P3): some leader may have told it. Only once the job has ended as failed the cancel counts, or the next
+leader would take that end back.
 """
 
 from __future__ import annotations
@@ -14,7 +16,7 @@ from typing import Final
 from swarm.core.ids import short
 from swarm.scheduler.dispatch import Dispatcher
 from swarm.scheduler.job_facts import JobRecord
-from swarm.scheduler.jobs import VERDICT_DONE, VERDICTS, Job
+from swarm.scheduler.jobs import VERDICT_DONE, VERDICT_FAILED, VERDICTS, Job
 from swarm.scheduler.record_store import SUSPENSIONS_MAX, TASK_INTENTS_MAX
 from swarm.scheduler.records import JobRecords
 from swarm.scheduler.suspending import GOES_ON, MODE_COUNT, STANDS_STILL, mode_asked, next_value
@@ -41,7 +43,7 @@ def intend_for_task(job: Job, task: Task, op: str, args: dict[str, object], reco
     name = f"task {task.index} of job {short(job.job)}"
     if before == IS_CANCELLED:
         return "" if op == "cancel" else f"{name} was cancelled; `swarm retry` runs it when its job has ended"
-    # A task that is done may have to run again, and is not to stand still then.
+    # One that was suspended as it ended would stand still if it had to run again: `continue` is for that too.
     if job.verdict or (task.is_final() and op != "continue"):
         return f"{name} has ended ({STATE_NAMES[task.state] if task.is_final() else job.verdict})"
     if op == "cancel" and task.lost is not None:
@@ -61,35 +63,38 @@ def heed_task_intents(job: Job, records: JobRecords, dispatcher: Dispatcher) -> 
     record = records.record(job.job)
     if record is None or not record.task_intents:
         return
-    for index in sorted(record.task_intents):
+    # Then a success has crossed each cancel, and may be on its way here. A session is done with failures too.
+    is_done = _has_ended_as(record, VERDICT_DONE) and not job.is_session
+    for index, value in record.task_intents.items():
         if index >= len(job.tasks):
-            break
-        task, value = job.tasks[index], record.task_intents[index]
-        mode = GOES_ON if value == IS_CANCELLED or _is_done(job, record) else value % MODE_COUNT
-        _set_suspended(job, task, mode != GOES_ON)
-        if is_cancelled(job, task, records):
+            continue
+        task = job.tasks[index]
+        mode = GOES_ON if value == IS_CANCELLED or is_done else value % MODE_COUNT
+        is_news = (mode != GOES_ON) != (index in job.suspended_tasks)
+        if is_news:
+            _set_suspended(job, task, mode != GOES_ON)
+        if task.is_final() or is_done:
+            continue
+        if value == IS_CANCELLED:
             job.fail(task, Failure(ERROR_CANCELLED, "", "it was cancelled", "", b""))
-        elif mode == STANDS_STILL and not task.is_final():
+        elif mode == STANDS_STILL and (is_news or task.running):
             job.take_back(task)
             dispatcher.recall_ahead(job, task)
 
 
-def is_cancelled(job: Job, task: Task, records: JobRecords) -> bool:
-    """Return whether a task has not ended and is to fail for a cancel, whatever its attempts bring."""
+def is_overruled(job: Job, task: Task, records: JobRecords) -> bool:
+    """Return whether what attempts of a task bring does not count: its job has failed with it cancelled."""
     record = records.record(job.job)
     if record is None or not record.task_intents or task.is_final():
         return False
-    return record.task_intents.get(task.index) == IS_CANCELLED and not _is_done(job, record)
+    return record.task_intents.get(task.index) == IS_CANCELLED and _has_ended_as(record, VERDICT_FAILED)
 
 
-def _is_done(job: Job, record: JobRecord) -> bool:
-    """Return whether all tasks of a job have succeeded somewhere; a session is done with failures too."""
-    return record.ended == VERDICTS.index(VERDICT_DONE) + 1 and not job.is_session
+def _has_ended_as(record: JobRecord, verdict: str) -> bool:
+    return record.ended == VERDICTS.index(verdict) + 1
 
 
 def _set_suspended(job: Job, task: Task, is_suspended: bool) -> None:
-    if is_suspended == (task.index in job.suspended_tasks):
-        return
     job.changed = True
     if is_suspended:
         job.suspended_tasks[task.index] = True

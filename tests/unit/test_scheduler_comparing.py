@@ -62,6 +62,14 @@ def test_equally_many_completions_that_are_others_are_found_and_exchanged() -> N
     assert pair.talk(SECONDS) == []
 
 
+def test_a_job_that_is_named_many_times_is_sent_once() -> None:
+    pair = Pair()
+    pair.keeper.add_completion(JOB, success(0))
+    pair.keeper.take_effects()
+    pair.keeper.receive_message(ME, RECORD_COMPARE, [[[JOB, b""]] * 100], 0.0)
+    assert [one.kind for one in pair.keeper.take_effects() if isinstance(one, Message)].count(FACTS) == 1
+
+
 def test_nobody_but_the_leader_gets_an_answer() -> None:
     pair = Pair()
     pair.keeper.receive_message(TWO, RECORD_COMPARE, [[[JOB, bytes(16)]]], 0.0)

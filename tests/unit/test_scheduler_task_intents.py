@@ -7,9 +7,11 @@ import pytest
 from swarm.core.ids import short
 from swarm.scheduler.record_store import TASK_INTENTS_MAX
 from swarm.scheduler.task_intents import IS_CANCELLED, TASKS_MAX
+from swarm.wire.facts import Completion
 from swarm.wire.job_part import TaskOptions
 from swarm.wire.messages import (
     ANSWER,
+    COMPLETIONS,
     ERROR_CANCELLED,
     INTENT_END,
     JOB_INTENT,
@@ -17,7 +19,7 @@ from swarm.wire.messages import (
     TASK_INTENTS,
 )
 from tests.unit.records_env import RecordsEnv
-from tests.unit.scheduler_builder import JOB, ME, ONE, TWO, bag, chain, part, task
+from tests.unit.scheduler_builder import JOB, ME, ONE, OTHER_JOB, TWO, bag, chain, part, task
 from tests.unit.scheduler_env import SchedulerEnv, new_leader
 
 
@@ -96,6 +98,24 @@ def test_a_task_stays_suspended_when_its_job_goes_on_and_the_other_way_round() -
     assert [given.order.task for given in env.take_given(1)] == [1]
 
 
+def test_a_suspended_task_of_an_urgent_job_takes_no_reservation_from_others() -> None:
+    env = SchedulerEnv(1, cores=2.0)
+    env.submit(bag(1, priority=5))
+    env.take_given(1)
+    ask(env, "suspend", 0)
+    env.submit(bag(100, name="narrow"), job=b"narrow".ljust(len(JOB)))
+    running = env.take_given()
+    env.submit(bag(1, name="wide", options=TaskOptions(cpus=2.0)), job=OTHER_JOB)
+    for _ in range(10):
+        env.wait(1.0)
+        given = running.pop(0)
+        made = env.completion_of(given)
+        slow = Completion(made.task, made.attempt, made.node, made.inputs_digest, 2.0, made.outputs, None)
+        env.receive(given.node, COMPLETIONS, [[[given.order.job, slow.to_wire()]]])
+        running.extend(env.take_given())
+    assert env.task(0, OTHER_JOB).attempts == 1
+
+
 def test_the_next_leader_stops_a_suspended_task_that_it_finds() -> None:
     env = SchedulerEnv(2)
     env.submit(bag(1))
@@ -125,7 +145,7 @@ def test_a_cancelled_task_fails_without_retries_and_with_it_only_what_needs_it()
     assert (env.job().verdict, "it was cancelled" in env.job().reason) == ("failed", True)
 
 
-def test_a_success_that_crossed_the_cancel_does_not_count_for_the_next_leader() -> None:
+def test_a_success_that_crossed_the_cancel_does_not_take_back_the_end_of_the_job() -> None:
     env = SchedulerEnv(2)
     env.submit(bag(1))
     (given,) = env.take_given(1)
@@ -133,6 +153,25 @@ def test_a_success_that_crossed_the_cancel_does_not_count_for_the_next_leader() 
     env.done(given)
     lead_anew(env)
     assert (env.job().verdict, env.states()) == ("failed", ["failed"])
+
+
+def test_a_result_that_was_told_stays_although_a_leader_of_before_had_cancelled_the_task() -> None:
+    env = SchedulerEnv(2)
+    env.submit(chain(2))
+    env.done(*env.take_given(1))
+    env.receive(ONE, TASK_INTENTS, [JOB, [0, IS_CANCELLED]])
+    lead_anew(env)
+    assert env.states() == ["done", "running"]
+
+
+def test_a_job_is_not_told_as_done_by_a_leader_that_lacks_a_result() -> None:
+    env = SchedulerEnv(2)
+    env.submit(part(task(kept=True), task(kept=True), on_error="continue"))
+    given = env.take_given(2)
+    ask(env, "cancel", 0)
+    env.receive(ONE, JOB_INTENT, [JOB, INTENT_END, 1])
+    env.done(*given)
+    assert (env.job().verdict, env.states()) == ("failed", ["failed", "done"])
 
 
 def test_a_job_that_was_done_on_the_other_side_of_a_cut_is_done() -> None:
