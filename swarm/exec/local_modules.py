@@ -1,10 +1,13 @@
 """Which loaded modules are the user's own: not installed, so that other machines do not have them.
 
 What such a module defines travels by value, like what a script defines itself (``__main__``).
+Installed is what really lies in a folder of this Python, in the ``site-packages`` of any other, or in a
+folder that a ``.pth`` file names and that pip has filled. Editable installs are none of these.
 """
 
 from __future__ import annotations
 
+import contextlib
 import os
 import site
 import sys
@@ -19,6 +22,7 @@ _MOVED: Final = (b"pathlib._local",) if sys.version_info >= (3, 13) else ()
 """Modules of the library that other versions do not have: what plain pickle names in them goes by value."""
 _EVERYWHERE: Final = ("cloudpickle", "msgpack")
 """What every node has, wherever it lies: pickles name functions of these."""
+_PACKAGE_FOLDERS: Final = frozenset(["site-packages", "dist-packages"])
 
 
 @final
@@ -54,7 +58,7 @@ class LocalModules:
             if name in self._looked_at:
                 continue
             self._looked_at.add(name)
-            if _is_own_file(name, module) and not os.path.realpath(_file_of(module)).startswith(folders):
+            if _is_own_file(name, module) and not _is_installed(_file_of(module), folders):
                 import cloudpickle
 
                 cloudpickle.register_pickle_by_value(module)
@@ -77,8 +81,26 @@ def _file_of(module: ModuleType) -> str:
     return path if isinstance(path, str) else ""
 
 
+def _is_installed(file: str, folders: tuple[str, ...]) -> bool:
+    path = os.path.realpath(file)
+    return path.startswith(folders) or not _PACKAGE_FOLDERS.isdisjoint(Path(path).parts)
+
+
 def _installed_folders() -> tuple[str, ...]:
     folders = {sysconfig.get_path(name) for name in ("stdlib", "platstdlib", "purelib", "platlib")}
-    folders.update(site.getsitepackages())
-    folders.update((site.getusersitepackages(), str(Path(__file__).parents[1])))
+    for packages in (*site.getsitepackages(), site.getusersitepackages()):
+        folders.update((packages, *_filled_folders_named_in(Path(packages))))
+    folders.add(str(Path(__file__).parents[1]))
     return tuple(sorted([os.path.realpath(folder) + os.sep for folder in folders]))
+
+
+def _filled_folders_named_in(packages: Path) -> list[str]:
+    """Return the folders with installed distributions that the ``.pth`` files of a folder name."""
+    found: list[str] = []
+    for file in packages.glob("*.pth"):
+        with contextlib.suppress(OSError, ValueError):
+            for line in os.fsdecode(file.read_bytes()).splitlines():
+                folder = packages / line.rstrip()
+                if os.path.isdir(folder) and any(folder.glob("*.dist-info")):  # noqa: PTH112 - it never raises
+                    found.append(str(folder))
+    return found
