@@ -22,7 +22,7 @@ from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from swarm.core.errors import RemoteProtocolError
 from swarm.core.ids import NODE_ID_SIZE, parse_short, short
-from swarm.net.identity import node_id_of
+from swarm.net.identity import node_id_of, public_bytes
 
 ROLE_NODE: Final = "node"
 ROLE_CLIENT: Final = "client"
@@ -112,7 +112,7 @@ def identity_in_untrusted(certificate: bytes) -> tuple[str, bytes]:
         identity = parse_short(text, NODE_ID_SIZE)
     except ValueError as error:
         raise RemoteProtocolError(f"a certificate names {uris[0]!r}: {error}") from None
-    if identity != node_id_of(public_key.public_bytes_raw()):
+    if identity != node_id_of(public_bytes(public_key)):
         raise RemoteProtocolError(f"a certificate names {uris[0]!r}, which is not the hash of its key")
     return role, identity
 
@@ -132,7 +132,7 @@ def _leaf(
     authority_key: Ed25519PublicKey, public_key: Ed25519PublicKey, role: str
 ) -> x509.CertificateBuilder:
     assert role in ROLES, f"no such role: {role}"
-    identity = node_id_of(public_key.public_bytes_raw())
+    identity = node_id_of(public_bytes(public_key))
     usages = [ExtendedKeyUsageOID.CLIENT_AUTH]
     if role == ROLE_NODE:
         usages.append(ExtendedKeyUsageOID.SERVER_AUTH)

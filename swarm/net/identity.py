@@ -12,7 +12,8 @@ from hashlib import blake2b
 from pathlib import Path
 from typing import Final
 
-from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey, Ed25519PublicKey
+from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
 from swarm.core.errors import StorageError
 from swarm.core.ids import NODE_ID_SIZE, NodeId
@@ -20,6 +21,11 @@ from swarm.net.new_files import name_new_file
 
 KEY_FILE: Final = "node.key"
 SEED_SIZE: Final = 32
+
+
+def public_bytes(key: Ed25519PublicKey) -> bytes:
+    """Return the 32 raw bytes of a key, also where cryptography is too old for `public_bytes_raw`."""
+    return key.public_bytes(Encoding.Raw, PublicFormat.Raw)
 
 
 def node_id_of(public_key: bytes) -> NodeId:
@@ -31,14 +37,16 @@ class NodeKey:
     """The private key of a node or a client, and the id that follows from it.
 
     Attributes:
+        seed: its 32 private bytes.
         private_key: the Ed25519 key.
         node_id: hash of its public half.
     """
 
     def __init__(self, seed: bytes) -> None:
         """Take the 32 private bytes of the key."""
+        self.seed: Final = seed
         self.private_key: Final = Ed25519PrivateKey.from_private_bytes(seed)
-        self.node_id: Final = node_id_of(self.private_key.public_key().public_bytes_raw())
+        self.node_id: Final = node_id_of(public_bytes(self.private_key.public_key()))
 
     @classmethod
     def generate(cls) -> NodeKey:

@@ -22,7 +22,7 @@ from swarm.core.quorums import AVAILABLE, QUORUMS
 from swarm.core.records import Record
 from swarm.net import certificates
 from swarm.net.certificates import ROLE_CLIENT, SIGNATURE_SIZE
-from swarm.net.identity import SEED_SIZE, NodeKey
+from swarm.net.identity import SEED_SIZE, NodeKey, public_bytes
 from swarm.net.keys import SECRET_SIZE, Credentials
 from swarm.wire.codec import Body, pack, unpack_untrusted
 
@@ -110,7 +110,7 @@ class Invitation(Record):
         fields = [
             self.credentials.key_seed,
             certificates.signature_of(self.credentials.certificate),
-            authority_key.public_bytes_raw(),
+            public_bytes(authority_key),
             certificates.signature_of(self.credentials.authority),
             self.mesh,
             addresses,
@@ -166,7 +166,7 @@ def _take_credentials(body: Body) -> Credentials:
     authority = certificates.rebuild_authority(authority_key, body.take_id(SIGNATURE_SIZE))
     public_key = key.private_key.public_key()
     leaf = certificates.rebuild_leaf(authority_key, public_key, ROLE_CLIENT, leaf_signature)
-    return Credentials(ROLE_CLIENT, key.node_id, authority, leaf, key.private_key.private_bytes_raw())
+    return Credentials(ROLE_CLIENT, key.node_id, authority, leaf, key.seed)
 
 
 def _check(prefix: str, payload: bytes) -> bytes:

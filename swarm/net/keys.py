@@ -26,7 +26,7 @@ from swarm.core.ids import short
 from swarm.core.records import Record
 from swarm.net import certificates
 from swarm.net.certificates import ROLE_CLIENT, ROLE_NODE
-from swarm.net.identity import NodeKey
+from swarm.net.identity import NodeKey, public_bytes
 
 __all__ = [
     "ALPN_HTTP",
@@ -100,7 +100,7 @@ class Credentials(Record):
     @property
     def fingerprint(self) -> bytes:
         """Name of the key of the mesh that these credentials belong to; holders of either role know it."""
-        return _fingerprint(certificates.public_key_of(self.authority).public_bytes_raw())
+        return _fingerprint(public_bytes(certificates.public_key_of(self.authority)))
 
     def server_context(self) -> KeyContext:
         """Return a context that accepts both protocols, from holders of a certificate of this mesh only."""
@@ -185,7 +185,7 @@ class MeshKeys:
             key.node_id,
             certificates.make_authority(authority_key),
             certificates.make_leaf(authority_key, key.private_key.public_key(), role),
-            key.private_key.private_bytes_raw(),
+            key.seed,
         )
 
 
@@ -198,7 +198,7 @@ def derive(secret: bytes, purpose: str) -> bytes:
 def fingerprint_of(secret: bytes) -> bytes:
     """Return the 8 bytes that name a secret: a hash of the public key of its authority."""
     authority_key = Ed25519PrivateKey.from_private_bytes(derive(secret, "authority"))
-    return _fingerprint(authority_key.public_key().public_bytes_raw())
+    return _fingerprint(public_bytes(authority_key.public_key()))
 
 
 def _fingerprint(authority_public_key: bytes) -> bytes:

@@ -45,7 +45,7 @@ from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 from swarm.core.errors import ConfigError, DecodeError, RemoteProtocolError
 from swarm.core.ids import NodeId
 from swarm.core.records import Record
-from swarm.net.identity import NodeKey, node_id_of
+from swarm.net.identity import NodeKey, node_id_of, public_bytes
 from swarm.wire.codec import Body, pack, unpack_untrusted
 
 CODE_DIGITS: Final = 8
@@ -252,7 +252,7 @@ class Channel:
     def identify(self, key: NodeKey) -> list[object]:
         """Return the fields that prove to the other side who this side is: public key and signature."""
         signature = key.private_key.sign(self._pledge(self._is_member))
-        return [key.private_key.public_key().public_bytes_raw(), signature]
+        return [public_bytes(key.private_key.public_key()), signature]
 
     def take_identity_untrusted(self, body: Body) -> NodeId:
         """Return the id of the node at the other side, from the fields that it has identified itself with.
