@@ -42,19 +42,24 @@ class Board:
 
     Attributes:
         name: Debian's word for its architecture.
+        machine: what `uname -m` says there.
         suite, python: the release of Debian, and its Python.
         platforms: whose wheels with machine code can be used; none where the index has too few.
         emulator: the program that runs its programs.
         magic, mask: the head of its programs (Documentation/admin-guide/binfmt-misc.rst).
+        processor: the emulator's name for it, "" for its newest. Every program has to inherit it in the
+            variable QEMU_CPU, for the kernel gives an emulator no options.
     """
 
     name: str
+    machine: str
     suite: str
     python: str
     platforms: tuple[str, ...]
     emulator: str
     magic: str
     mask: str
+    processor: str = ""
 
     @property
     def handler(self) -> str:
@@ -72,8 +77,9 @@ def _head(bits: int, machine: int) -> tuple[str, str]:
 BOARDS = {
     board.name: board
     for board in (
-        Board("arm64", "bookworm", "3.11", AARCH64, "qemu-aarch64-static", *_head(64, 183)),
-        Board("armhf", "trixie", "3.13", (), "qemu-arm-static", *_head(32, 40)),
+        Board("arm64", "aarch64", "bookworm", "3.11", AARCH64, "qemu-aarch64-static", *_head(64, 183)),
+        Board("armhf", "armv7l", "trixie", "3.13", (), "qemu-arm-static", *_head(32, 40)),
+        Board("armel", "armv6l", "bookworm", "3.11", (), "qemu-arm-static", *_head(32, 40), "arm1176"),
     )
 }
 
@@ -168,13 +174,14 @@ class Userland:
 
     def run(self, *command: str) -> str:
         """Run a command inside and return what it printed."""
+        chosen = {"QEMU_CPU": self.board.processor} if self.board.processor else {}
         return subprocess.run(
             ["chroot", str(self.root), *command],
             check=True,
             timeout=STEP_TIMEOUT_S,
             stdout=subprocess.PIPE,
             text=True,
-            env={"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "LANG": "C.UTF-8", "HOME": "/root"},
+            env={"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "LANG": "C.UTF-8", "HOME": "/root", **chosen},
         ).stdout
 
     def _step(self, name: str, made_of: str, make: Callable[[], None]) -> None:

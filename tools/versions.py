@@ -85,7 +85,8 @@ def make_userland(board: userland.Board, work: Path, wheels: Path) -> dict[str, 
     """Make the userland of a board, or bring it up to date, and return its environment."""
     made = userland.Userland(board, work / board.name)
     made.make(wheels)
-    return {"name": board.name, "python": userland.PYTHON, "root": str(made.root)}
+    facts = {"machine": board.machine, "processor": board.processor}
+    return {"name": board.name, "python": userland.PYTHON, "root": str(made.root), **facts}
 
 
 def arguments() -> argparse.Namespace:

@@ -1,13 +1,14 @@
-"""One mesh of every Python at hand and of an arm64 userland: they meet, compute together and agree.
+"""One mesh of every Python at hand and of userlands of boards: they meet, compute together and agree.
 
 `make versions` makes the environments and names their list in SWARM_ENVIRONMENTS; without it all is skipped.
-Nodes of this machine's own architecture are compiled where a C compiler is, the userland's is pure Python.
+Nodes of this machine's own architecture are compiled where a C compiler is, those of boards are pure Python.
 """
 
 from __future__ import annotations
 
 import json
 import os
+import signal
 import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -46,6 +47,20 @@ from swarm.version import is_compiled
 python = "%d.%d" % sys.version_info[:2]
 print(json.dumps([platform.python_version(), python, platform.machine(), is_compiled()]))
 """
+
+# Runs one instruction of ARM, which is given as a number, on the argument 1.
+INSTRUCTION = """
+import ctypes, mmap, resource, struct, sys
+resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
+page = mmap.mmap(-1, mmap.PAGESIZE, prot=mmap.PROT_READ | mmap.PROT_WRITE | mmap.PROT_EXEC)
+page.write(struct.pack("<II", int(sys.argv[1]), 0xE12FFF1E))  # bx lr
+address = ctypes.addressof(ctypes.c_char.from_buffer(page))
+print(ctypes.CFUNCTYPE(ctypes.c_uint, ctypes.c_uint)(address)(1))
+"""
+OF_ARMV6 = 0xE6BF0F30
+"""rev r0, r0"""
+OF_ARMV7 = 0xE300002A
+"""movw r0, #42"""
 
 # A module beside the program, which no node has.
 HELPER = """
@@ -131,6 +146,14 @@ def environments() -> tuple[list[dict[str, str]], list[str]]:
     return value["environments"], value["left_out"]
 
 
+def host_of(lab: Lab, row: dict[str, str]) -> NamespaceHost:
+    """Return a new host whose programs run in an environment, and on its processor."""
+    host = lab.host(row["python"], row["root"])
+    if row.get("processor"):
+        host.prefix[:0] = ["env", f"QEMU_CPU={row['processor']}"]
+    return host
+
+
 def why_no_versions() -> str:
     made, left_out = environments()
     return why_not() or ("" if len(made) > 1 else "; ".join(left_out or ["PYTHONS names one Python only"]))
@@ -158,7 +181,7 @@ class Mixed:
         self.figures: dict[str, list[float]] = {}
         secret = new_secret()
         for row in environments()[0]:
-            host = lab.host(row["python"], row["root"])
+            host = host_of(lab, row)
             self.facts[row["name"]] = finished_json(host.spawn(host.python, "-P", "-c", FACTS))
             self._join(host.node(row["name"], "--cores", "1"), new_invitation("mixed", secret=secret))
         self.invitation = new_invitation("mixed", [self.nodes[0].address], secret)
@@ -195,6 +218,22 @@ class Mixed:
 def mesh() -> Iterator[Mixed]:
     with without_leaks(Lab()) as lab:
         yield Mixed(lab)
+
+
+@pytest.mark.parametrize(
+    "row", [pytest.param(row, id=row["name"]) for row in environments()[0] if row["root"]]
+)
+def test_a_board_is_the_machine_it_stands_for_and_has_no_compiler(lab: Lab, row: dict[str, str]) -> None:
+    host = host_of(lab, row)
+    assert finished_json(host.spawn(host.python, "-P", "-c", FACTS))[2:] == [row["machine"], False]
+    programs = {path.name for path in Path(row["root"], "usr/bin").iterdir()}
+    assert "python3" in programs
+    assert not programs & {"cc", "gcc", "clang", "rustc", "as", "ld"}
+    if row["machine"] == "armv6l":
+        assert finished_json(host.spawn(host.python, "-c", INSTRUCTION, str(OF_ARMV6))) == 1 << 24
+        newer = host.spawn(host.python, "-c", INSTRUCTION, str(OF_ARMV7))
+        newer.communicate(timeout=READY_WITHIN_S)
+        assert newer.returncode == -signal.SIGILL
 
 
 def test_they_meet_and_every_one_tells_every_python_and_machine(
@@ -250,7 +289,7 @@ def test_a_node_of_each_leaves_and_the_others_go_on(mesh: Mixed) -> None:
 
 def test_simulated_meshes_are_equal_on_all_of_them(lab: Lab) -> None:
     """Compiled or not, on whatever Python and machine: the cores do the same to the last byte."""
-    hosts = {row["name"]: lab.host(row["python"], row["root"]) for row in environments()[0]}
+    hosts = {row["name"]: host_of(lab, row) for row in environments()[0]}
 
     def digests(host: NamespaceHost) -> dict[str, str]:
         process = host.spawn(host.python, "-P", "-m", "sims.parity", "--seeds", "1")
