@@ -45,7 +45,7 @@ def test_packages_elsewhere(
     else:
         lines.append(str(place))
     (packages / "more.pth").write_text("\n".join(lines))
-    command = [tmp_path / "v/bin/python", "-P", "-c", ASK]
+    command = [str(tmp_path / "v/bin/python"), "-P", "-c", ASK]
     dumped = subprocess.run(command, check=True, stdout=subprocess.PIPE).stdout
     assert b"answer" in dumped
     assert (BODY.encode() not in dumped) == is_installed
