@@ -17,6 +17,7 @@ from swarm.daemon.config_file import parse_size
         ("2 GB", 2 * 10**9),
         ("2Gi", 2 * 2**30),
         ("2 GiB", 2 * 2**30),
+        ("100 MiB", 104_857_600),
         ("1.5m", 1_500_000),
         ("10 kib", 10_240),
         ("1T", 10**12),
