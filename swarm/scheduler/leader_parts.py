@@ -22,7 +22,7 @@ from swarm.scheduler.quarantine import Quarantine
 from swarm.scheduler.questions import find_job, why_no_task
 from swarm.scheduler.records import JobRecords
 from swarm.scheduler.reports import take_lost
-from swarm.scheduler.reruns import is_caller_gone, may_run_again
+from swarm.scheduler.reruns import is_caller_gone, is_script_cancelled, may_run_again
 from swarm.scheduler.results import Results
 from swarm.scheduler.safekeeping import Safekeeping
 from swarm.scheduler.suspending import mode_asked, suspend
@@ -231,8 +231,13 @@ class LeaderParts:
         self._end_unwanted(job_id, now)
 
     def _end_uncalled(self, job: Job, now: float) -> None:
-        """Cancel a job that a function submitted whose run is over."""
-        if job.caller is None or job.verdict or job.is_cancelled or not self.dispatcher.has_all_reports():
+        """Cancel a job that a function submitted whose run is over, or a script that was cancelled."""
+        if job.verdict or job.is_cancelled:
+            return
+        if job.life[0] and is_script_cancelled(self.jobs, job):
+            self._end_unwanted(job.job, now, True)
+            return
+        if job.caller is None or not self.dispatcher.has_all_reports():
             return
         if is_caller_gone(self.jobs, job.caller) and not self.pending.has(job.caller[0]):
             is_sure = self.jobs[job.caller[0]].tasks[job.caller[1]].state == DONE

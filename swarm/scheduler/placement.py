@@ -35,7 +35,8 @@ def choose_worker(
 
     Args:
         job, task: what to place.
-        workers: candidates in a fixed order; ties go to the shorter queue, then to the earlier one.
+        workers: candidates in a fixed order; ties go to the shorter queue, then to fewer cores, which leaves
+            large nodes to wide tasks, then to the earlier one.
         estimates: durations by task name.
         config: window and bandwidth.
         now: seconds.
@@ -108,7 +109,7 @@ def _earliest(
             continue
         finish = _start_delay_s(worker, options.cpus) + estimate_s / worker.next_speed(options.cpus)
         finish += missing_bytes(job, task, worker.node) / config.bandwidth_bytes_s
-        if best is None or finish < best_finish:
+        if best is None or finish < best_finish or (finish == best_finish and worker.cores < best.cores):
             best = worker
             best_finish = finish
     return best

@@ -56,6 +56,15 @@ def is_caller_gone(jobs: dict[JobId, Job], caller: AttemptKey) -> bool:
     return caller[2] not in job.tasks[caller[1]].running
 
 
+def is_script_cancelled(jobs: dict[JobId, Job], job: Job) -> bool:
+    """Return whether this is the session of a script that was cancelled."""
+    try:
+        script = jobs.get(parse_short(job.life[0], JOB_ID_SIZE))
+    except ValueError:
+        return False
+    return script is not None and script.is_cancelled
+
+
 def submitted(jobs: dict[JobId, Job], args: dict[str, object]) -> list[object]:
     """Return what a session of a script submitted in its earlier lives, the oldest first.
 

@@ -82,22 +82,11 @@ def test_a_big_input_counts_more_than_a_small_one_that_is_needed_twice(seed: str
     assert situation.run() == expected
 
 
-def cores_asked_and_found(seed: str) -> list[tuple[int, int]]:
-    """Return for tasks of one to six cores, on hosts of one to six, how many their hosts have."""
+def test_tasks_of_one_to_six_cores_go_to_the_hosts_of_their_size(seed: str) -> None:
     cores = [4, 1, 6, 3, 5, 2]
     situation = Situation(cores, seed)
-    asked = {situation.task(cpus=count): count for count in [2, 5, 1, 6, 3, 4]}
-    ran = situation.run()
-    return [(count, cores[ran[task]]) for task, count in asked.items()]
-
-
-def test_tasks_of_one_to_six_cores_go_to_hosts_that_have_as_many(seed: str) -> None:
-    assert all(asked <= found for asked, found in cores_asked_and_found(seed))
-
-
-@pytest.mark.xfail(reason="of equally good hosts the first is taken, not the smallest", raises=AssertionError)
-def test_tasks_of_one_to_six_cores_go_to_the_hosts_of_their_size(seed: str) -> None:
-    assert all(asked == found for asked, found in cores_asked_and_found(seed))
+    expected = {situation.task(cpus=count): cores.index(count) for count in [2, 5, 1, 6, 3, 4]}
+    assert situation.run() == expected
 
 
 def test_huge_objects_that_all_have_do_not_count(seed: str) -> None:
