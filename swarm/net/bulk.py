@@ -7,6 +7,9 @@ it meanwhile. Pieces are small enough to stay in a processor's cache on their wa
 whose other side is silent gives itself back, and trio waits in its place. A stream without such parts
 (a release of trio may call them otherwise) moves the same bytes by its own methods, slower.
 
+A taker is mostly faster than what comes. Woken for every packet, it would spend much of its time on falling
+asleep and waking up; so it lets bytes gather in the socket first.
+
 A thread stops, too, when the owner's limit (`swarm.net.rates`) lets nothing more pass for the moment. That is
 no silence of the other side. Nor is it one when that side has a limit of its own, and takes minutes to read
 what is in buffers of some megabytes, while nothing new fits into them.
@@ -31,12 +34,17 @@ from swarm.net.object_files import read_at
 from swarm.net.rates import Pace, RateLimit
 from swarm.net.websocket import TlsStream
 
-PIECE_SIZE: Final = 128 * 1024
+PIECE_SIZE: Final = 256 * 1024
 RAW_SIZE: Final = 128 * 1024
+"""Bytes taken from a socket at once; a connection that is kept holds a buffer of this size."""
+GATHER_SIZE: Final = 1024 * 1024
+GATHER_S: Final = 0.01
+"""A taker with nothing to do sleeps until `GATHER_SIZE` bytes are there, but no longer than this."""
 THREAD_COUNT_MAX: Final = 32
 PATIENCE_S: Final = 1.0
 """How long a thread waits for the other side before trio does."""
 
+_RECORD_SIZE: Final = 16 * 1024
 _PARTS: Final = ("_ssl_object", "_incoming", "_outgoing")
 _threads: Final = trio.CapacityLimiter(THREAD_COUNT_MAX)
 
@@ -422,11 +430,15 @@ class _Taker(_Mover):
 
     def _refill(self) -> bool:
         """Take what has come for the TLS object; return False when that is nothing for a while."""
+        has_gathered = False
         while True:
             try:
                 count = os.readv(self._socket.fileno(), [self._raw])
             except BlockingIOError:
-                if self._is_silent():
+                if not has_gathered:
+                    has_gathered = True
+                    self._gather()
+                elif self._is_silent():
                     return False
                 continue
             except OSError as error:
@@ -435,3 +447,17 @@ class _Taker(_Mover):
                 raise ConnectionLost("the connection to the node broke")
             self._incoming.write(self._raw[:count])
             return True
+
+    def _gather(self) -> None:
+        """Wait a moment for many bytes, but never for more than can come."""
+        sock = self._socket
+        with contextlib.suppress(OSError):  # not every system can; a broken connection shows when it is read
+            # Half of a socket's buffer may go to bookkeeping, and the TLS object may hold most of a record.
+            room = sock.getsockopt(trio.socket.SOL_SOCKET, trio.socket.SO_RCVBUF) // 4
+            size = min(GATHER_SIZE, room, self.left() - _RECORD_SIZE)
+            if size > 0:
+                sock.setsockopt(trio.socket.SOL_SOCKET, trio.socket.SO_RCVLOWAT, size)
+                try:
+                    self._poll.poll(1000 * GATHER_S)
+                finally:
+                    sock.setsockopt(trio.socket.SOL_SOCKET, trio.socket.SO_RCVLOWAT, 1)
