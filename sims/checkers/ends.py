@@ -77,7 +77,9 @@ class EndChecker(Checker):
         return found
 
     def _judge(self, host: Host, job: bytes, shown: dict[int, bool]) -> None:
-        teller = self._tellers.get(job, host)
+        # A leader tells its own clients without a message; the last one that was seen is of a leader before.
+        is_leader = host.node is not None and host.node.election.leader() == host.node_id
+        teller = host if is_leader else self._tellers.get(job, host)
         if not self.truth.is_steady(teller.index, WELL_S):
             return
         held_up = self._held_up.setdefault(job, self._held_up_from(teller, self.cluster.engine.now))

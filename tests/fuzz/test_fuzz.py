@@ -222,9 +222,9 @@ PRIVATE = {
 def test_every_function_for_untrusted_bytes_is_in_the_table() -> None:
     told = "".join([path.read_text(encoding="utf-8") for path in (TESTS / "fuzz").glob("*_targets.py")])
     known = set(re.findall(r"\w+", told))
-    # Reached through others: a node routes to the first seven, MarcoPolo's doors to the last two.
+    # Reached through others: a node routes to the first eight, MarcoPolo's doors to the last two.
     inner = {"decode_untrusted", "running_untrusted", "copies_untrusted", "copy_untrusted"}
-    inner |= {"completions_untrusted", "holding_untrusted", "add_untrusted"}
+    inner |= {"completions_untrusted", "holding_untrusted", "add_untrusted", "task_intents_untrusted"}
     inner |= {"uid_of_untrusted", "object_untrusted"}
     for path in (ROOT / "swarm").rglob("*.py"):
         for name in re.findall(r"def (\w+_untrusted)\(", path.read_text(encoding="utf-8")):
