@@ -365,5 +365,7 @@ def cancel_command(identity: str, task: int | None, home: Path | None, mesh: str
     value = ask("cancel", {"job": identity, "task": task}, home, mesh)
     if as_json:
         print_json(value)
+    elif task is None and value.get("state") in ("done", "failed"):
+        click.echo(f"job {value.get('job')} had ended ({value.get('state')}): there was nothing to cancel")
     else:
         click.echo(f"{'' if task is None else f'task {task} of '}job {value.get('job')} is cancelled")

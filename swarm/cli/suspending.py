@@ -24,12 +24,8 @@ def suspend_command(
     Its running tasks are stopped at once and begin anew later, which costs no retry. What it has done stays
     done. Other jobs go on. To let this computer rest instead, use `swarm pause`.
     """
-    _say(
-        ask("suspend", {"job": identity, "task": task, "finish": finish}, home, mesh),
-        task,
-        "is suspended",
-        as_json,
-    )
+    value = ask("suspend", {"job": identity, "task": task, "finish": finish}, home, mesh)
+    _say(value, task, "is suspended", as_json)
 
 
 @click.command("continue")
@@ -38,7 +34,7 @@ def suspend_command(
 @mesh_options
 @json_option
 def continue_command(identity: str, task: int | None, home: Path | None, mesh: str, as_json: bool) -> None:
-    """Let a suspended job go on, or one suspended TASK; what was suspended by itself goes on by itself."""
+    """Let a suspended job go on, or one suspended TASK; a task does not go on with its job."""
     _say(ask("continue", {"job": identity, "task": task}, home, mesh), task, "may go on", as_json)
 
 

@@ -97,7 +97,10 @@ def _installed_folders() -> tuple[str, ...]:
 def _filled_folders_named_in(packages: Path) -> list[str]:
     """Return the folders with installed distributions that the ``.pth`` files of a folder name."""
     found: list[str] = []
-    for file in packages.glob("*.pth"):
+    files: list[Path] = []
+    with contextlib.suppress(OSError):  # the folder may be in the home of another user
+        files = list(packages.glob("*.pth"))
+    for file in files:
         with contextlib.suppress(OSError, ValueError):
             for line in os.fsdecode(file.read_bytes()).splitlines():
                 folder = packages / line.rstrip()

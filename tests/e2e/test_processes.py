@@ -192,5 +192,5 @@ def test_an_interrupt_leaves_no_process_of_a_script_or_its_tasks(terminal: Termi
     assert all(is_running(pid) for pid in processes)
     waiting.send_signal(signal.SIGINT)
     assert finished(waiting)[0] == 130
-    # Well before a session ends because nobody watches it.
-    wait_for(lambda: not any(is_running(pid) for pid in processes), 30.0, "the end of script and tasks")
+    # With all patience, that is before a session ends because nobody watches it.
+    wait_for(lambda: not any(is_running(pid) for pid in processes), 15.0, "the end of script and tasks")

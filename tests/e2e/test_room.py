@@ -13,7 +13,7 @@ import pytest
 
 import swarm
 from tests.leaks import without_leaks
-from tests.mesh_processes import Host, agreed_leader, wait_for
+from tests.mesh_processes import PATIENCE, Host, agreed_leader, wait_for
 
 NODES = {"large": ("3", "2 GiB"), "middle": ("2", "1 GiB"), "small": ("2", "512 MiB"), "tiny": ("1", "256M")}
 """Cores and memory."""
@@ -133,7 +133,7 @@ def test_what_no_node_has_is_said_within_two_seconds(
     job = mesh.run_graph(graph)
     try:
         wait_for(lambda: words in str(mesh.call("job", {"job": job.id})["reason"]), what="the reason")
-        assert time.monotonic() - began < 2.0
+        assert time.monotonic() - began < 2.0 * PATIENCE
     finally:
         job.cancel()
 

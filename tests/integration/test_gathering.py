@@ -55,6 +55,25 @@ def test_nobody_waits_for_more_than_is_left(monkeypatch: pytest.MonkeyPatch, tai
     trio.run(main)
 
 
+def test_a_taker_that_waits_asks_to_be_woken_for_many_bytes(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(bulk, "GATHER_S", LONG_S)
+
+    async def give(giving: TlsStream, taking: TlsStream) -> None:
+        option = taking.transport_stream.getsockopt
+        with trio.fail_after(LONG_S / 2):
+            while option(socket.SOL_SOCKET, socket.SO_RCVLOWAT) == 1:  # noqa: ASYNC110 - a thread sets it
+                await trio.sleep(0.01)
+        await giving.send_all(DATA)
+
+    async def main() -> None:
+        giving, taking = await connected()
+        async with giving.transport_stream, taking.transport_stream, trio.open_nursery() as nursery:
+            nursery.start_soon(give, giving, taking)
+            assert await bulk.receive_bytes(taking, b"", len(DATA), LONG_S, NO_LIMIT) == DATA
+
+    trio.run(main)
+
+
 def test_a_trickle_is_no_silence_and_silence_is_noticed() -> None:
     """The trickle lasts longer than a stall may, and never fills what the taker would like to gather."""
     stall_s, drop_count = 1.0, 13

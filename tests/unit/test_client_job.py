@@ -25,12 +25,14 @@ from swarm.core.errors import (
     TaskFailed,
     TaskTimedOut,
 )
+from swarm.scheduler.task_graph import dependency_failure
 from swarm.wire.codec import unpack_untrusted
 from swarm.wire.facts import Completion, Output
 from swarm.wire.job_part import data_output_untrusted, job_part_untrusted
 from swarm.wire.messages import (
     ENCODING_PICKLE,
     ENCODING_RAW,
+    ERROR_CANCELLED,
     ERROR_DEPENDENCY,
     ERROR_TIMEOUT,
     INLINE_SIZE_MAX,
@@ -264,18 +266,22 @@ def test_failures_arrive_with_cause_and_traceback(job: ClientJob) -> None:
 
 
 def test_kinds_of_failures(job: ClientJob) -> None:
-    late, needy, orphan = call(job, max, 1, 2), call(job, max, 1, 3), call(job, max, 1, 4)
+    late, needy, doomed, orphan, last = [
+        call(job, function, 1, 2) for function in (max, min, pow, divmod, range)
+    ]
     take(job)
-    message = "not run: it needs x, which failed"
     tell(
         job,
-        failure(1, ERROR_TIMEOUT),
-        failure(2, ERROR_DEPENDENCY, message),
-        failure(3, ERROR_DEPENDENCY, "cancelled"),
+        failure(late.task, ERROR_TIMEOUT),
+        failure(needy.task, ERROR_DEPENDENCY, dependency_failure("max").message),
+        failure(doomed.task, ERROR_CANCELLED),
+        failure(orphan.task, ERROR_DEPENDENCY, dependency_failure("pow").message),
+        failure(last.task, ERROR_DEPENDENCY, dependency_failure("divmod").message),
     )
     assert isinstance(late.exception(), TaskTimedOut)
     assert isinstance(needy.exception(), TaskFailed)
-    assert orphan.cancelled()
+    assert str(needy.exception()).startswith("task 'min' was not run: it needs max, which failed")
+    assert [future.cancelled() for future in (needy, doomed, orphan, last)] == [False, True, True, True]
 
 
 def test_several_outputs(job: ClientJob) -> None:

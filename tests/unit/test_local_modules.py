@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import site
 import subprocess
 import sys
 import venv
@@ -10,6 +11,7 @@ from pathlib import Path
 import pytest
 
 import swarm
+from swarm.exec.local_modules import LocalModules
 
 ASK = """
 import sys
@@ -49,3 +51,11 @@ def test_packages_elsewhere(
     dumped = subprocess.run(command, check=True, stdout=subprocess.PIPE).stdout
     assert b"answer" in dumped
     assert (BODY.encode() not in dumped) == is_installed
+
+
+def test_a_folder_of_packages_that_cannot_be_looked_at_is_passed_over(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    """Root may read everything; a name that is too long fails alike for all."""
+    monkeypatch.setattr(site, "getusersitepackages", lambda: "/" + "x" * 300)
+    LocalModules().take_as_installed(Path("anywhere"))  # looks at all folders, and must not raise
