@@ -208,6 +208,9 @@ def test_jobs_and_a_job(answers: dict[str, Any], capsys: pytest.CaptureFixture[s
     assert run(["job", "jobid", "1"]) == 0
     assert capsys.readouterr().out.endswith("it noted nothing\n")
     assert run(["cancel", "jobid"]) == 0
+    assert capsys.readouterr().out == "job jobid had ended (failed): there was nothing to cancel\n"
+    answers["cancel"] = {**JOB, "state": "running"}
+    assert run(["cancel", "jobid"]) == 0
     assert capsys.readouterr().out == "job jobid is cancelled\n"
     for command in (["jobs"], ["job", "jobid"], ["cancel", "jobid"]):
         assert run([*command, "--json"]) == 0

@@ -266,18 +266,11 @@ def test_failures_arrive_with_cause_and_traceback(job: ClientJob) -> None:
 
 
 def test_kinds_of_failures(job: ClientJob) -> None:
-    late, needy, doomed, orphan, last = [
-        call(job, function, 1, 2) for function in (max, min, pow, divmod, range)
-    ]
+    late, needy, doomed, orphan, last = [call(job, one, 1, 2) for one in (max, min, pow, divmod, range)]
     take(job)
-    tell(
-        job,
-        failure(late.task, ERROR_TIMEOUT),
-        failure(needy.task, ERROR_DEPENDENCY, dependency_failure("max").message),
-        failure(doomed.task, ERROR_CANCELLED),
-        failure(orphan.task, ERROR_DEPENDENCY, dependency_failure("pow").message),
-        failure(last.task, ERROR_DEPENDENCY, dependency_failure("divmod").message),
-    )
+    tell(job, failure(late.task, ERROR_TIMEOUT), failure(doomed.task, ERROR_CANCELLED))
+    for future, needed in ((needy, "max"), (orphan, "pow"), (last, "divmod")):
+        tell(job, failure(future.task, ERROR_DEPENDENCY, dependency_failure(needed).message))
     assert isinstance(late.exception(), TaskTimedOut)
     assert isinstance(needy.exception(), TaskFailed)
     assert str(needy.exception()).startswith("task 'min' was not run: it needs max, which failed")

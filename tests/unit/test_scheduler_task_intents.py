@@ -23,9 +23,9 @@ from tests.unit.scheduler_builder import JOB, ME, ONE, OTHER_JOB, TWO, bag, chai
 from tests.unit.scheduler_env import SchedulerEnv, new_leader
 
 
-def ask(env: SchedulerEnv, op: str, index: object, **more: object) -> str:
+def ask(env: SchedulerEnv, op: str, index: object, finish: bool = False) -> str:
     """Why not, "" when it was done."""
-    env.ask(op, job=JOB, task=index, **more)
+    env.ask(op, job=JOB, task=index, finish=finish)
     ((_, ok, value),) = env.take(ANSWER)
     assert isinstance(value, dict)
     return "" if ok else str(value["message"])
