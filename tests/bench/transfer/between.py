@@ -16,7 +16,7 @@ import time
 import swarm
 from swarm.wire.facts import digest_of
 from tests.bench.transfer.engines import DaskMover, Mover, RayMover, SwarmMover
-from tests.bench.transfer.raw import RawCopy, invited
+from tests.bench.transfer.raw import WAYS, RawCopy, invited
 
 
 class Digest:
@@ -55,10 +55,7 @@ def main() -> None:
     """Measure and print."""
     node, raw, dask, head, size, rounds = sys.argv[1:]
     host, _, port = raw.rpartition(":")
-    copies = [
-        RawCopy("plain TCP", None, int(port) + 1, host),
-        RawCopy("one TLS stream", invited(), int(port), host),
-    ]
+    copies = [RawCopy(way, invited(), int(port) + number, host) for number, way in enumerate(WAYS)]
     found: dict[str, list[float]] = {}
     with contextlib.ExitStack() as stack:
         for copy in copies:

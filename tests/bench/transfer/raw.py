@@ -1,8 +1,8 @@
-"""What the machine can do at most: bytes from one process to another over plain TCP, and over one TLS stream.
+"""What the machine can do at most: bytes from one process to another, and nothing else done with them.
 
-Both ends use blocking sockets and do nothing else with the bytes: no file, no digest, no other connection.
-`python -m tests.bench.transfer.raw HOST PORT` gives them to a taker on another host: over TLS, under the
-invitation in `SWARM_MESH`, and over plain TCP on the port after that one.
+There is no file, no digest and no other connection. Three ways: plain TCP and TLS on blocking sockets, and a
+TLS stream of trio, which is what a daemon has. `python -m tests.bench.transfer.raw HOST PORT` gives bytes to a
+taker on another host, one way on each port from that one on, under the invitation in `SWARM_MESH`.
 """
 
 from __future__ import annotations
@@ -18,28 +18,37 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Final
 
+import trio
+
 from swarm.net.identity import NodeKey
 from swarm.net.invitation import Invitation, new_secret
 from swarm.net.keys import ALPN_HTTP, Credentials, MeshKeys
 
 PIECE_SIZE: Final = 1024 * 1024
+PLAIN: Final = "plain TCP"
+BLOCKING_TLS: Final = "TLS, blocking"
+TRIO_TLS: Final = "TLS of trio"
+WAYS: Final = (PLAIN, BLOCKING_TLS, TRIO_TLS)
 
 
 class RawCopy:
-    """Takes bytes from a process that gives as many as it is asked for."""
+    """Takes bytes in one of the `WAYS`, its `name`, from a process that gives as many as it is asked for."""
 
-    def __init__(
-        self, name: str, credentials: Credentials | None, port: int, host: str = "127.0.0.1"
-    ) -> None:
+    def __init__(self, name: str, credentials: Credentials, port: int, host: str = "127.0.0.1") -> None:
         self.name = name
-        plain = socket.create_connection((host, port))
-        self._sock: socket.socket = plain
-        if credentials is not None:
-            context = credentials.client_context(ALPN_HTTP)
-            self._sock = context.wrap_socket(plain, server_hostname=context.server_name)
+        self._sock = socket.create_connection((host, port))
+        self._stream: trio.abc.Stream | None = None
+        context = credentials.client_context(ALPN_HTTP)
+        if name == BLOCKING_TLS:
+            self._sock = context.wrap_socket(self._sock, server_hostname=context.server_name)
+        elif name == TRIO_TLS:
+            self._stream = trio.SSLStream(_stream_of(self._sock), context, server_hostname=context.server_name)
+            trio.run(self._stream.do_handshake)
 
     def copy_s(self, size: int) -> float:
         """Return the seconds for `size` bytes."""
+        if self._stream is not None:
+            return trio.run(_copy_by_trio_s, self._stream, size)
         space = memoryview(bytearray(PIECE_SIZE))
         began_s = time.perf_counter()
         self._sock.sendall(size.to_bytes(8, "big"))
@@ -61,19 +70,18 @@ def invited() -> Credentials:
 
 @contextmanager
 def raw_copies() -> Iterator[list[RawCopy]]:
-    """Give a copy over TCP and one over TLS, each from a process of its own."""
-    keys = MeshKeys(new_secret())
-    credentials = [None, keys.node_credentials(NodeKey.generate())]
+    """Give a copy for each of the `WAYS`, each from a process of its own."""
+    own = MeshKeys(new_secret()).node_credentials(NodeKey.generate())
     spawn = multiprocessing.get_context("spawn")
     copies: list[RawCopy] = []
     givers = []
     try:
-        for name, own in zip(("plain TCP", "one TLS stream"), credentials, strict=True):
+        for way in WAYS:
             listener = socket.create_server(("127.0.0.1", 0))
-            giver = spawn.Process(target=_give, args=(listener, own), daemon=True)
+            giver = spawn.Process(target=_give, args=(listener, way, own), daemon=True)
             giver.start()
             givers.append(giver)
-            copies.append(RawCopy(name, own, listener.getsockname()[1]))
+            copies.append(RawCopy(way, own, listener.getsockname()[1]))
             listener.close()
         yield copies
     finally:
@@ -83,27 +91,49 @@ def raw_copies() -> Iterator[list[RawCopy]]:
             giver.join(10)
 
 
-def _give(listener: socket.socket, credentials: Credentials | None) -> None:
-    accepted, _ = listener.accept()
-    sock: socket.socket = accepted
-    if credentials is not None:
-        sock = credentials.server_context().wrap_socket(accepted, server_side=True)
+def _stream_of(sock: socket.socket) -> trio.SocketStream:
+    return trio.SocketStream(trio.socket.from_stdlib_socket(sock))
+
+
+async def _copy_by_trio_s(stream: trio.abc.Stream, size: int) -> float:
+    began_s = time.perf_counter()
+    await stream.send_all(size.to_bytes(8, "big"))
+    left = size
+    while left:
+        left -= len(await stream.receive_some(PIECE_SIZE))
+    return time.perf_counter() - began_s
+
+
+def _give(listener: socket.socket, way: str, credentials: Credentials) -> None:
+    sock, _ = listener.accept()
     data = memoryview(bytes(PIECE_SIZE))
     try:
+        if way == TRIO_TLS:
+            stream = trio.SSLStream(_stream_of(sock), credentials.server_context(), server_side=True)
+            trio.run(_give_by_trio, stream, data)
+            return
+        if way == BLOCKING_TLS:
+            sock = credentials.server_context().wrap_socket(sock, server_side=True)
         while wanted := sock.recv(8):
-            left = int.from_bytes(wanted, "big")
-            while left:
-                sock.sendall(data[: min(left, PIECE_SIZE)])
-                left -= min(left, PIECE_SIZE)
-    except (ssl.SSLError, OSError):
+            for size in _piece_sizes(wanted):
+                sock.sendall(data[:size])
+    except (ssl.SSLError, OSError, trio.BrokenResourceError):
         return  # the taker has all that it wanted
 
 
+async def _give_by_trio(stream: trio.abc.Stream, data: memoryview) -> None:
+    while wanted := await stream.receive_some(8):
+        for size in _piece_sizes(wanted):
+            await stream.send_all(data[:size])
+
+
+def _piece_sizes(wanted: bytes | bytearray) -> list[int]:
+    size = int.from_bytes(wanted, "big")
+    return [min(size - start, PIECE_SIZE) for start in range(0, size, PIECE_SIZE)]
+
+
 if __name__ == "__main__":
-    with (
-        socket.create_server((sys.argv[1], int(sys.argv[2]))) as tls_port,
-        socket.create_server((sys.argv[1], int(sys.argv[2]) + 1)) as plain_port,
-    ):
-        print("listening", flush=True)
-        threading.Thread(target=_give, args=(plain_port, None), daemon=True).start()
-        _give(tls_port, invited())
+    for number, way in enumerate(WAYS):
+        port = socket.create_server((sys.argv[1], int(sys.argv[2]) + number))
+        threading.Thread(target=_give, args=(port, way, invited())).start()
+    print("listening", flush=True)

@@ -19,10 +19,12 @@ pytest.importorskip("numpy", reason="arrays are moved, and numpy is not installe
 
 from swarm.net.invitation import new_secret
 from tests.bench.transfer.engines import PLACES
+from tests.bench.transfer.raw import BLOCKING_TLS, TRIO_TLS
 from tests.mesh_processes import finished_json, new_invitation
 from tests.netns.lab import Lab, NamespaceHost, needs_lab, start_together
 
 SIZE = 100_000_000
+PER_TRIO_MIN = 0.7
 RAW_PORT = 7300
 DASK_PORT = 8786
 RAY_PORT = 6379
@@ -69,12 +71,12 @@ def start_ray(hosts: list[NamespaceHost], environment: dict[str, str]) -> str:
 
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize(
-    ("link", "rounds", "per_tls_min", "per_dask_min"),
+    ("link", "rounds", "per_blocking_min", "per_dask_min"),
     [("", 9, 0.4, 0.2), ("1gbit", 5, 0.7, 0.75)],
     ids=["full speed", "1 Gbit/s"],
 )
 def test_an_array_moves_between_hosts(
-    link: str, rounds: int, per_tls_min: float, per_dask_min: float, capsys: pytest.CaptureFixture[str]
+    link: str, rounds: int, per_blocking_min: float, per_dask_min: float, capsys: pytest.CaptureFixture[str]
 ) -> None:
     secret = new_secret()
     with contextlib.closing(Lab()) as lab:
@@ -95,11 +97,12 @@ def test_an_array_moves_between_hosts(
         words = [*command, ":".join(raw), dask, ray, str(SIZE), str(rounds)]
         found = finished_json(lab.hosts[0].spawn(*words, environment=environment), 600.0)
     rates = {name: SIZE / 1e6 / statistics.median(seconds) for name, seconds in found.items()}
-    tls = rates["one TLS stream"]
-    lines = [f"{link or 'full speed':<20}{'MB/s':>7}{'most':>7}{'x TLS':>7}"]
+    lines = [f"{link or 'full speed':<20}{'MB/s':>7}{'most':>7}{'x trio':>8}{'x blocking':>12}"]
     for name, rate in rates.items():
-        lines.append(f"{name:<20}{rate:>7.0f}{SIZE / 1e6 / min(found[name]):>7.0f}{rate / tls:>7.2f}")
+        shares = f"{rate / rates[TRIO_TLS]:>8.2f}{rate / rates[BLOCKING_TLS]:>12.2f}"
+        lines.append(f"{name:<20}{rate:>7.0f}{SIZE / 1e6 / min(found[name]):>7.0f}{shares}")
     with capsys.disabled():
         print("\n" + "\n".join(lines))
-    assert rates["swarm"] > per_tls_min * tls
+    assert rates["swarm"] > PER_TRIO_MIN * rates[TRIO_TLS]
+    assert rates["swarm"] > per_blocking_min * rates[BLOCKING_TLS]
     assert rates["swarm"] > per_dask_min * rates.get("dask.distributed", 0.0)

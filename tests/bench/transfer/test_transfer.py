@@ -14,7 +14,7 @@ import pytest
 pytest.importorskip("numpy", reason="arrays are moved, and numpy is not installed")
 
 from tests.bench.transfer.engines import all_movers
-from tests.bench.transfer.raw import raw_copies
+from tests.bench.transfer.raw import BLOCKING_TLS, raw_copies
 
 SIZE = 100_000_000
 ROUNDS = 7
@@ -34,9 +34,10 @@ def test_an_array_moves_between_nodes(capsys: pytest.CaptureFixture[str]) -> Non
     medians = {name: statistics.median(found) for name, found in rates.items()}
     lines = [f"{'MB/s':<20}{'median':>9}{'least':>9}{'most':>9}{'x TLS':>9}"]
     for name, found in rates.items():
-        share = medians[name] / medians["one TLS stream"]
+        share = medians[name] / medians[BLOCKING_TLS]
         lines.append(f"{name:<20}{medians[name]:>9.0f}{min(found):>9.0f}{max(found):>9.0f}{share:>9.2f}")
     with capsys.disabled():
         print("\n" + "\n".join(lines))
     Path("transfer.json").write_text(json.dumps(rates, indent=1), encoding="utf-8")
-    assert medians["swarm"] > 0.2 * medians["one TLS stream"]
+    assert medians["swarm"] > 0.7 * medians[BLOCKING_TLS]
+    assert medians["swarm"] > 2 * medians.get("dask.distributed", 0.0)
