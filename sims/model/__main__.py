@@ -18,7 +18,7 @@ from sims.model.election import ElectionModel
 from sims.model.exploring import Explorable, Explored, S, explore
 from sims.model.keeping import KeepingModel
 from sims.model.leading import LeadingMistakes, check_leading
-from sims.model.merging import FACTS_MAX, check_merging
+from sims.model.merging import FACTS_MAX, check_merging, steering_facts, working_facts
 from sims.model.mistakes import PLANTED, find
 from sims.model.replay import Replayed, replay_case
 from sims.model.strict import StrictModel
@@ -133,16 +133,15 @@ def _lead() -> bool:
     return is_fine
 
 
-def _merge(facts: int) -> bool:
-    began = perf_counter()
-    merged = check_merging(facts)
-    found = merged.broken or "all laws hold"
-    seconds = perf_counter() - began
-    print(
-        f"merging, {facts} facts: {found}: {merged.orders} orders, {merged.pairs} pairs, {seconds:.1f} s",
-        flush=True,
-    )
-    return not merged.broken
+def _merge(count: int) -> bool:
+    is_fine = True
+    for what, facts in (("work", working_facts()), ("steering", steering_facts())):
+        began = perf_counter()
+        merged = check_merging(facts[:count])
+        extent = f"{merged.orders} orders, {merged.pairs} pairs, {perf_counter() - began:.1f} s"
+        print(f"merging, {count} facts of {what}: {merged.broken or 'all laws hold'}: {extent}", flush=True)
+        is_fine = is_fine and not merged.broken
+    return is_fine
 
 
 def _plant() -> bool:

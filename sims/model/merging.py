@@ -21,6 +21,8 @@ from swarm.core.effects import Erase, Message, Persist
 from swarm.core.ids import NodeId
 from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.records import JobRecords
+from swarm.scheduler.suspending import FINISHES, GOES_ON, STANDS_STILL, next_value
+from swarm.scheduler.task_intents import IS_CANCELLED
 from swarm.wire.facts import Completion, Failure, Output, digest_of
 from swarm.wire.job_part import JobPart, TaskOptions, TaskSpec
 from swarm.wire.messages import (
@@ -29,11 +31,13 @@ from swarm.wire.messages import (
     FACTS,
     INTENT_CANCEL,
     INTENT_END,
+    INTENT_SUSPEND,
     JOB_INTENT,
     KIND_PROGRAM,
     RECORD_GIVE,
     RECORD_STORE,
     RECORD_WANT,
+    TASK_INTENTS,
 )
 
 JOB: Final = b"job-000000"
@@ -56,8 +60,8 @@ class Merged(NamedTuple):
     broken: str
 
 
-def all_facts() -> list[tuple[int, list[object]]]:
-    """Return the facts as the messages that carry them, FACTS_MAX of them."""
+def working_facts() -> list[tuple[int, list[object]]]:
+    """Return FACTS_MAX facts of a job that runs and ends, as the messages that carry them."""
     part = JobPart(0, {}, [TaskSpec(KIND_PROGRAM, "t", -1, b"", [], 1, TaskOptions(), True)])
     later = JobPart(1, {}, [TaskSpec(KIND_PROGRAM, "u", -1, b"", [0, 0], 1, TaskOptions(), True)])
     one, other = _success(NODE_A, b"one answer"), _success(NODE_B, b"another answer")
@@ -74,9 +78,23 @@ def all_facts() -> list[tuple[int, list[object]]]:
     ]
 
 
-def check_merging(count: int) -> Merged:
-    """Try the laws with the first `count` facts, 1..FACTS_MAX."""
-    facts = all_facts()[:count]
+def steering_facts() -> list[tuple[int, list[object]]]:
+    """Return FACTS_MAX other facts: the job, and single tasks of it, are suspended, go on, are cancelled."""
+    return [
+        working_facts()[0],
+        (TASK_INTENTS, [JOB, [0, STANDS_STILL]]),
+        (TASK_INTENTS, [JOB, [0, next_value(STANDS_STILL, GOES_ON), 1, FINISHES]]),
+        (JOB_INTENT, [JOB, INTENT_SUSPEND, STANDS_STILL]),
+        (TASK_INTENTS, [JOB, [1, IS_CANCELLED]]),
+        (JOB_INTENT, [JOB, INTENT_SUSPEND, next_value(STANDS_STILL, GOES_ON)]),
+        (JOB_INTENT, [JOB, INTENT_END, 2]),
+        (FACTS, [JOB, [_success(NODE_A, b"one answer").to_wire()]]),
+    ]
+
+
+def check_merging(facts: list[tuple[int, list[object]]]) -> Merged:
+    """Try the laws with 1..FACTS_MAX facts, of which the first is the job's first part."""
+    count = len(facts)
     orders = 0
     whole = _known(_told(facts))
     for order in permutations(facts):
@@ -93,7 +111,7 @@ def check_merging(count: int) -> Merged:
                 return Merged(pairs, orders, f"M2: {left:b} and {right:b}")
             if not (_is_within(unions[left], merged) and _is_within(unions[right], merged)):
                 return Merged(pairs, orders, f"M3: {left:b} and {right:b}")
-    store: tuple[int, list[object]] = (RECORD_STORE, [1, JOB, 0, 0, all_facts()[0][1][3]])
+    store: tuple[int, list[object]] = (RECORD_STORE, [1, JOB, 0, 0, facts[0][1][3]])
     for subset in range(1 << count):
         records = _told([store, *_chosen(facts[1:], subset >> 1)])
         if _known(_restarted(records)) != _known(records):
@@ -128,6 +146,7 @@ def _known(records: JobRecords) -> tuple[object, ...]:
         record.is_cancelled,
         record.ended,
         record.suspensions,
+        dict(record.task_intents),
         sorted(record.facts.items(), key=_key_of),
     )
 
@@ -140,14 +159,15 @@ def _is_within(known: tuple[Any, ...], more: tuple[Any, ...]) -> bool:
     """Return whether nothing of what is known is missing in `more`."""
     if not known:
         return True
-    parts, total, is_cancelled, ended, suspensions, completions = known
+    parts, total, is_cancelled, ended, suspensions, task_intents, completions = known
     return (
         all([part in more[0] for part in parts])
         and total <= more[1]
         and is_cancelled <= more[2]
         and bool(ended) <= bool(more[3])
         and suspensions <= more[4]
-        and all([completion in more[5] for completion in completions])
+        and all([value <= more[5].get(task, 0) for task, value in task_intents.items()])
+        and all([completion in more[6] for completion in completions])
     )
 
 

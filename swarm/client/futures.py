@@ -13,7 +13,7 @@ from __future__ import annotations
 import threading
 import time
 import traceback
-from collections.abc import Callable, Container, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from queue import Empty, SimpleQueue
 from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar, cast
 
@@ -35,6 +35,7 @@ from swarm.wire.facts import Failure, Output
 from swarm.wire.messages import (
     ERROR_CANCELLED,
     ERROR_DEPENDENCY,
+    ERROR_DEPENDENCY_CANCELLED,
     ERROR_EXECUTOR_DIED,
     ERROR_NODE,
     ERROR_TIMEOUT,
@@ -346,14 +347,13 @@ def items_of(future: BaseFuture[Any], result: object) -> list[Any]:
     return result
 
 
-def error_of(failure: Failure, name: str, node: str, cancelled: Container[str] = ()) -> TaskError:
+def error_of(failure: Failure, name: str, node: str) -> TaskError:
     """Return the exception that a failure is raised as.
 
     Args:
         failure: what the mesh reported.
         name: of the task.
         node: name of the node that ran it.
-        cancelled: names of the job's tasks that were cancelled; the mesh says by name what a task lacked.
     """
     where = f" on {node}" if node else ""
     message = f"{failure.type_name}: {failure.message}" if failure.type_name else failure.message
@@ -361,9 +361,9 @@ def error_of(failure: Failure, name: str, node: str, cancelled: Container[str] =
     error: TaskFailed
     if failure.kind == ERROR_CANCELLED:
         return TaskCancelled(f"task {name!r} was cancelled")
-    if failure.kind == ERROR_DEPENDENCY:
+    if failure.kind in (ERROR_DEPENDENCY, ERROR_DEPENDENCY_CANCELLED):
         text = f"task {name!r} was not run: {failure.message.removeprefix('not run: ')}"
-        if failure.message.partition("it needs ")[2].rpartition(", which ")[0] in cancelled:
+        if failure.kind == ERROR_DEPENDENCY_CANCELLED:
             return TaskCancelled(text)
         error = TaskFailed(text, name, node, failure.traceback)
     elif failure.kind == ERROR_TIMEOUT:

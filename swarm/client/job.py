@@ -122,7 +122,6 @@ class ClientJob:
         self.error: SwarmError | None = None
         self._owner = owner
         self._is_ended = False
-        self._cancelled_names: set[str] = set()
         self._is_whole_coming = False
         self._printed: dict[tuple[int, int, int, bytes], Printed] = {}
         self._is_asking = False
@@ -287,10 +286,7 @@ class ClientJob:
         task, failure = completion.task, completion.failure
         if failure is None:
             raise DecodeError(f"the outputs of task {task} are no array")
-        name = self.task_name(task)
-        error = error_of(failure, name, self._owner.node_name(completion.node), self._cancelled_names)
-        if isinstance(error, TaskCancelled):
-            self._cancelled_names.add(name)
+        error = error_of(failure, self.task_name(task), self._owner.node_name(completion.node))
         if len(self.failures) < FAILURES_MAX:
             self.failures.setdefault(task, error)
         self.table.settle(task, [error], bool(self.builder.output_names(task)))

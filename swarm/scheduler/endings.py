@@ -13,6 +13,7 @@ from swarm.scheduler.records import JobRecords
 from swarm.scheduler.task_states import FAILED
 from swarm.wire.messages import (
     ERROR_DEPENDENCY,
+    ERROR_DEPENDENCY_CANCELLED,
     INTENT_END,
     JOB_ENDED,
     JOB_FORGET,
@@ -140,7 +141,9 @@ def why_failed(job: Job) -> str:
     """Return one line about the first task of a job that failed by itself."""
     for task in job.tasks:
         failure = task.failure
-        if task.state == FAILED and failure is not None and failure.kind != ERROR_DEPENDENCY:
+        if task.state != FAILED or failure is None:
+            continue
+        if failure.kind not in (ERROR_DEPENDENCY, ERROR_DEPENDENCY_CANCELLED):
             others = f" ({job.failed} tasks failed)" if job.failed > 1 else ""
             return f"task {task.spec.name} failed: {failure.message}{others}"
     return f"{job.failed} tasks failed"

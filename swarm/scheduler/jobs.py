@@ -170,7 +170,7 @@ class Job:
             self.done += 1
             self.data += 1
             return
-        broken = ""
+        broken: Task | None = None
         # Counted anew: a task of the same part may have revived a producer of this one already.
         task.waiting_count = 0
         for producer in producers_of(task):
@@ -178,12 +178,12 @@ class Job:
             if source.state != DONE:
                 task.waiting_count += 1
             if source.state in (FAILED, CANCELLED):
-                broken = source.spec.name
+                broken = source
         is_over = self.verdict != "" and not self.is_reloaded
         if self.is_cancelled or is_over or (self.fails_whole and self.failed > 0):
             self._end(task, CANCELLED, None)
             return
-        if broken:
+        if broken is not None:
             self._end(task, FAILED, dependency_failure(broken))
             return
         for source in [self.tasks[producer] for producer in producers_of(task)]:
@@ -293,7 +293,7 @@ class Job:
             for index in broken.dependents:
                 dependent = self.tasks[index]
                 if not dependent.is_final():
-                    self._end(dependent, FAILED, dependency_failure(task.spec.name))
+                    self._end(dependent, FAILED, dependency_failure(task))
                     stack.append(dependent)
 
     def cancel(self, reason: str) -> None:
@@ -404,7 +404,7 @@ class Job:
 
         What needs a task that has failed or was cancelled since cannot be computed again and fails.
         """
-        hopeless: list[tuple[Task, str]] = []
+        hopeless: list[tuple[Task, Task]] = []
         stack = [task]
         while stack:
             lost = stack.pop()
@@ -422,7 +422,7 @@ class Job:
                 if dependent.state == READY:
                     dependent.state = WAITING
                     self.ready_count -= 1
-            broken = ""
+            broken: Task | None = None
             for producer in producers_of(lost):
                 source = self.tasks[producer]
                 source.consumers_left += 1
@@ -430,13 +430,13 @@ class Job:
                 if source.state == DONE and not is_available(source):
                     stack.append(source)
                 elif source.state in (FAILED, CANCELLED):
-                    broken = source.spec.name
-            if broken:
+                    broken = source
+            if broken is not None:
                 hopeless.append((lost, broken))
             elif lost.waiting_count == 0:
                 self._make_ready(lost)
-        for lost, broken in hopeless:
-            self.fail(lost, dependency_failure(broken))
+        for lost, needed in hopeless:
+            self.fail(lost, dependency_failure(needed))
 
     def drop_holder(self, node: NodeId) -> None:
         """Take that a node has no objects of this job any more; revive what is needed and lost."""

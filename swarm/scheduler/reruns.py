@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Final, TypeAlias
 
 from swarm.core.ids import JOB_ID_SIZE, AttemptKey, JobId, parse_short, short
 from swarm.wire.job_part import digest_of_task
+from swarm.wire.messages import ERROR_CANCELLED
 
 if TYPE_CHECKING:
     from swarm.scheduler.jobs import Job
@@ -57,12 +58,16 @@ def is_caller_gone(jobs: dict[JobId, Job], caller: AttemptKey) -> bool:
 
 
 def is_script_cancelled(jobs: dict[JobId, Job], job: Job) -> bool:
-    """Return whether this is the session of a script that was cancelled."""
+    """Return whether this is the session of a script that was cancelled, be it by its job or by its task."""
     try:
         script = jobs.get(parse_short(job.life[0], JOB_ID_SIZE))
     except ValueError:
         return False
-    return script is not None and script.is_cancelled
+    if script is None or script.is_cancelled:
+        return script is not None
+    if job.caller is not None or not script.verdict or not script.failed:
+        return False  # functions are many in one job, and `is_caller_gone` tells of each
+    return any([task.failure is not None and task.failure.kind == ERROR_CANCELLED for task in script.tasks])
 
 
 def submitted(jobs: dict[JobId, Job], args: dict[str, object]) -> list[object]:

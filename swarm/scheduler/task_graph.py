@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from swarm.core.ids import NodeId
-from swarm.scheduler.task_states import DONE, Task
+from swarm.scheduler.task_states import CANCELLED, DONE, Task
 from swarm.wire.facts import Completion, Failure, Output, digest_of_inputs
 from swarm.wire.job_part import JobPart
-from swarm.wire.messages import ERROR_DEPENDENCY
+from swarm.wire.messages import ERROR_CANCELLED, ERROR_DEPENDENCY, ERROR_DEPENDENCY_CANCELLED
 
 
 def producers_of(task: Task) -> list[int]:
@@ -53,9 +53,13 @@ def is_available(task: Task) -> bool:
     return bool(task.holders) or task.has_data()
 
 
-def dependency_failure(name: str) -> Failure:
-    """Return the failure of a task that needs the failed task `name`."""
-    return Failure(ERROR_DEPENDENCY, "", f"not run: it needs {name}, which failed or was cancelled", "", b"")
+def dependency_failure(needed: Task) -> Failure:
+    """Return the failure of a task that needs one which has failed or was cancelled."""
+    cause = ERROR_DEPENDENCY if needed.failure is None else needed.failure.kind
+    kind, fate = ERROR_DEPENDENCY, "failed"
+    if needed.state == CANCELLED or cause in (ERROR_CANCELLED, ERROR_DEPENDENCY_CANCELLED):
+        kind, fate = ERROR_DEPENDENCY_CANCELLED, "was cancelled"
+    return Failure(kind, "", f"not run: it needs {needed.spec.name}, which {fate}", "", b"")
 
 
 def give_up_outputs(task: Task) -> list[NodeId]:

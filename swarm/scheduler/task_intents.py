@@ -42,7 +42,10 @@ def intend_for_task(job: Job, task: Task, op: str, args: dict[str, object], reco
     before = known.get(task.index, 0)
     name = f"task {task.index} of job {short(job.job)}"
     if before == IS_CANCELLED:
-        return "" if op == "cancel" else f"{name} was cancelled; `swarm retry` runs it when its job has ended"
+        advice = "`swarm retry` runs it when its job has ended"
+        if job.is_session:
+            advice = "the program that submitted it has to do so again"
+        return "" if op == "cancel" else f"{name} was cancelled; {advice}"
     # One that was suspended as it ended would stand still if it had to run again: `continue` is for that too.
     if job.verdict or (task.is_final() and op != "continue"):
         return f"{name} has ended ({STATE_NAMES[task.state] if task.is_final() else job.verdict})"

@@ -293,13 +293,15 @@ ERROR_EXECUTOR_DIED: Final = 2
 ERROR_RESULT: Final = 3
 """the result cannot be pickled, or has another number of outputs than declared"""
 ERROR_DEPENDENCY: Final = 4
-"""never run: something it needs failed or was cancelled"""
+"""never run: something it needs failed"""
 ERROR_FUNCTION: Final = 5
 """the function or its arguments cannot be loaded where it ran"""
 ERROR_NODE: Final = 6
 """the node could not do its part (its disk is full, an object has gone): the task runs elsewhere"""
 ERROR_CANCELLED: Final = 7
 """somebody cancelled this one task"""
+ERROR_DEPENDENCY_CANCELLED: Final = 8
+"""never run: something it needs was cancelled"""
 
 INLINE_SIZE_MAX: Final = 65536
 """bytes of an object that still ride inside messages"""

@@ -174,7 +174,7 @@ def stay(file):
 
 def task(file):
     stay(file)
-    time.sleep(600)
+    time.sleep(600)  # until it is killed
 
 stay(sys.argv[1])
 with swarm.connect() as mesh:

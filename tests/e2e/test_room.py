@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import os
 import time
 from collections.abc import Iterator
@@ -13,7 +14,7 @@ import pytest
 
 import swarm
 from tests.leaks import without_leaks
-from tests.mesh_processes import PATIENCE, Host, agreed_leader, wait_for
+from tests.mesh_processes import Host, agreed_leader, wait_for
 
 NODES = {"large": ("3", "2 GiB"), "middle": ("2", "1 GiB"), "small": ("2", "512 MiB"), "tiny": ("1", "256M")}
 """Cores and memory."""
@@ -35,7 +36,7 @@ def mesh() -> Iterator[swarm.Mesh]:
 def sleep(seconds: float) -> tuple[float, float]:
     """Return when it began and ended; all nodes have the same clock here."""
     began = time.monotonic()
-    time.sleep(seconds)
+    time.sleep(seconds)  # the work of the task
     return began, time.monotonic()
 
 
@@ -46,7 +47,7 @@ class Holder:
         def hold(name: str) -> None:
             Path(name).write_text(os.environ["SWARM_NODE"])
             while Path(name).exists():
-                time.sleep(0.01)
+                time.sleep(0.01)  # only the file tells a task that it may end
 
         self._file = file
         self._future = mesh.submit(hold, str(file), timeout_s=120, **options)
@@ -124,8 +125,9 @@ def test_no_task_lands_on_a_node_with_less_memory_than_it_asks_for(mesh: swarm.M
         ({"resources": {"gpu": 1}}, "0 gpu of the 1 asked for"),
     ],
 )
-def test_what_no_node_has_is_said_within_two_seconds(
-    mesh: swarm.Mesh, options: dict[str, Any], words: str
+@pytest.mark.parametrize("within_s", [math.inf, pytest.param(2.0, marks=pytest.mark.bench)])
+def test_what_no_node_has_is_said(
+    mesh: swarm.Mesh, options: dict[str, Any], words: str, within_s: float
 ) -> None:
     graph: networkx.DiGraph[str] = networkx.DiGraph()
     graph.add_node("wish", task=swarm.task(abs, 1, **options))
@@ -133,7 +135,7 @@ def test_what_no_node_has_is_said_within_two_seconds(
     job = mesh.run_graph(graph)
     try:
         wait_for(lambda: words in str(mesh.call("job", {"job": job.id})["reason"]), what="the reason")
-        assert time.monotonic() - began < 2.0 * PATIENCE
+        assert time.monotonic() - began < within_s
     finally:
         job.cancel()
 

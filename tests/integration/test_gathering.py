@@ -41,7 +41,7 @@ def test_nobody_waits_for_more_than_is_left(monkeypatch: pytest.MonkeyPatch, tai
 
     async def give(stream: TlsStream) -> None:
         await stream.send_all(DATA[:-tail_size])
-        await trio.sleep(0.02)
+        await trio.sleep(0.02)  # so that the taker has run dry, and gathers, when the tail comes
         await stream.send_all(DATA[-tail_size:])
 
     async def main() -> None:
@@ -81,7 +81,7 @@ def test_a_trickle_is_no_silence_and_silence_is_noticed() -> None:
 
     async def give(stream: TlsStream) -> None:
         for number in range(drop_count):
-            await trio.sleep(stall_s / 10)
+            await trio.sleep(stall_s / 10)  # the trickle
             await stream.send_all(b"drop")
             dropped.append(number)
 

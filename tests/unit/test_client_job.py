@@ -25,7 +25,6 @@ from swarm.core.errors import (
     TaskFailed,
     TaskTimedOut,
 )
-from swarm.scheduler.task_graph import dependency_failure
 from swarm.wire.codec import unpack_untrusted
 from swarm.wire.facts import Completion, Output
 from swarm.wire.job_part import data_output_untrusted, job_part_untrusted
@@ -34,6 +33,7 @@ from swarm.wire.messages import (
     ENCODING_RAW,
     ERROR_CANCELLED,
     ERROR_DEPENDENCY,
+    ERROR_DEPENDENCY_CANCELLED,
     ERROR_TIMEOUT,
     INLINE_SIZE_MAX,
     KIND_DATA,
@@ -266,15 +266,15 @@ def test_failures_arrive_with_cause_and_traceback(job: ClientJob) -> None:
 
 
 def test_kinds_of_failures(job: ClientJob) -> None:
-    late, needy, doomed, orphan, last = [call(job, one, 1, 2) for one in (max, min, pow, divmod, range)]
+    late, needy, doomed, orphan = [call(job, one, 1, 2) for one in (max, min, pow, divmod)]
     take(job)
     tell(job, failure(late.task, ERROR_TIMEOUT), failure(doomed.task, ERROR_CANCELLED))
-    for future, needed in ((needy, "max"), (orphan, "pow"), (last, "divmod")):
-        tell(job, failure(future.task, ERROR_DEPENDENCY, dependency_failure(needed).message))
+    tell(job, failure(needy.task, ERROR_DEPENDENCY, "not run: it needs max, which failed"))
+    tell(job, failure(orphan.task, ERROR_DEPENDENCY_CANCELLED))
     assert isinstance(late.exception(), TaskTimedOut)
     assert isinstance(needy.exception(), TaskFailed)
     assert str(needy.exception()).startswith("task 'min' was not run: it needs max, which failed")
-    assert [future.cancelled() for future in (needy, doomed, orphan, last)] == [False, True, True, True]
+    assert [future.cancelled() for future in (needy, doomed, orphan)] == [False, True, True]
 
 
 def test_several_outputs(job: ClientJob) -> None:

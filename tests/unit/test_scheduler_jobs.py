@@ -404,7 +404,7 @@ def test_a_session_goes_on_and_only_what_needs_the_failed_task_fails() -> None:
     failure = build.task(2).failure
     assert failure is not None
     assert failure.kind == ERROR_DEPENDENCY
-    assert failure.message == "not run: it needs bad, which failed or was cancelled"
+    assert failure.message == "not run: it needs bad, which failed"
     assert [completion.task for completion in build.job.updates] == [0, 1, 2]
 
 

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
+import pytest
+
 from swarm.core.ids import DIGEST_SIZE, short
 from swarm.scheduler.endings import ttl_of
 from swarm.scheduler.jobs import Job
@@ -73,6 +75,17 @@ def test_a_session_without_a_client_lives_as_long_as_its_script() -> None:
     assert may_run_again(env.core.jobs, env.job())
     env.job(OTHER_JOB).verdict = "done"
     env.wait(130.0)
+    assert env.job().verdict == "cancelled"
+
+
+@pytest.mark.parametrize("index", [None, 0], ids=["its job", "its task"])
+def test_what_a_script_submitted_ends_at_once_when_it_is_cancelled(index: int | None) -> None:
+    env = SchedulerEnv()
+    env.submit(bag(1), total=1, job=OTHER_JOB)
+    env.submit(bag(1, **META), total=0)
+    env.take_given(2)
+    env.ask("cancel", job=OTHER_JOB, task=index)
+    env.wait(1.0)
     assert env.job().verdict == "cancelled"
 
 

@@ -13,6 +13,8 @@ from swarm.wire.messages import (
     ANSWER,
     COMPLETIONS,
     ERROR_CANCELLED,
+    ERROR_DEPENDENCY,
+    ERROR_DEPENDENCY_CANCELLED,
     INTENT_END,
     JOB_INTENT,
     RECORD_OFFER,
@@ -143,6 +145,24 @@ def test_a_cancelled_task_fails_without_retries_and_with_it_only_what_needs_it()
     assert "was cancelled" in ask(env, "continue", 0)
     env.done(second)
     assert (env.job().verdict, "it was cancelled" in env.job().reason) == ("failed", True)
+
+
+def test_who_needs_a_cancelled_task_is_told_from_who_needs_a_failed_one_of_that_name() -> None:
+    env = SchedulerEnv(2)
+    twins = [task(name="twin", options=TaskOptions(retries=0)) for _ in range(2)]
+    env.submit(part(*twins, task(0), task(1), task(2), task(3), on_error="continue"))
+    _, second = sorted(env.take_given(2), key=lambda given: given.order.task)
+    ask(env, "cancel", 0)
+    env.fail(second)
+    failures = [env.task(index).failure for index in range(2, 6)]
+    assert [each.kind for each in failures if each] == [ERROR_DEPENDENCY_CANCELLED, ERROR_DEPENDENCY] * 2
+
+
+def test_a_cancelled_task_of_a_session_is_to_be_submitted_again() -> None:
+    env = SchedulerEnv(1)
+    env.submit(bag(1, session=True), total=0)
+    ask(env, "cancel", 0)
+    assert ask(env, "continue", 0).endswith("was cancelled; the program that submitted it has to do so again")
 
 
 def test_a_success_that_crossed_the_cancel_does_not_take_back_the_end_of_the_job() -> None:

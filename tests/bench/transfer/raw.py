@@ -1,8 +1,8 @@
 """What the machine can do at most: bytes from one process to another, and nothing else done with them.
 
 There is no file, no digest and no other connection. Three ways: plain TCP and TLS on blocking sockets, and a
-TLS stream of trio, which is what a daemon has. `python -m tests.bench.transfer.raw HOST PORT` gives bytes to a
-taker on another host, one way on each port from that one on, under the invitation in `SWARM_MESH`.
+TLS stream of trio, which is what a daemon has. `python -m tests.bench.transfer.raw HOST PORT` gives bytes to
+a taker on another host, one way on each port from that one on, under the invitation in `SWARM_MESH`.
 """
 
 from __future__ import annotations
@@ -42,7 +42,9 @@ class RawCopy:
         if name == BLOCKING_TLS:
             self._sock = context.wrap_socket(self._sock, server_hostname=context.server_name)
         elif name == TRIO_TLS:
-            self._stream = trio.SSLStream(_stream_of(self._sock), context, server_hostname=context.server_name)
+            self._stream = trio.SSLStream(
+                _stream_of(self._sock), context, server_hostname=context.server_name
+            )
             trio.run(self._stream.do_handshake)
 
     def copy_s(self, size: int) -> float:

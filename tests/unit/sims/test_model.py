@@ -11,7 +11,7 @@ from sims.model.election import NODES, ElectionModel
 from sims.model.exploring import explore
 from sims.model.keeping import KeepingModel
 from sims.model.leading import LeadingMistakes, check_leading
-from sims.model.merging import all_facts, check_merging
+from sims.model.merging import FACTS_MAX, check_merging, steering_facts, working_facts
 from sims.model.mistakes import PLANTED, Planted, find
 from sims.model.rules import FOLLOWER, GRANT, LEADER, Local, Mistakes, Rules
 from tests.unit.sims.model_states import reached
@@ -77,10 +77,9 @@ def test_a_leader_that_is_trusted_because_it_is_alive_can_leave_a_mesh_without()
 
 
 def test_merging_keeps_its_laws_in_every_order() -> None:
-    merged = check_merging(4)
-    assert not merged.broken
-    assert (merged.orders, merged.pairs) == (24, 256)
-    assert len(all_facts()) == 8
+    for facts in (working_facts(), steering_facts()):
+        assert check_merging(facts[:4]) == (256, 24, "")
+        assert len(facts) == FACTS_MAX
 
 
 def test_a_vote_waits_for_its_promise() -> None:
@@ -128,9 +127,10 @@ def model(*arguments: str) -> subprocess.CompletedProcess[str]:
 def test_the_command_prints_what_it_searched() -> None:
     done = model("election", "merging", "--counters", "1", "--facts", "2")
     assert done.returncode == 0, done.stderr
-    first, second = done.stdout.splitlines()
+    first, second, third = done.stdout.splitlines()
     assert first.startswith("election, 1 counters apart, 2 writes under way: all states: 26474 states")
-    assert second.startswith("merging, 2 facts: all laws hold: 2 orders, 16 pairs")
+    assert second.startswith("merging, 2 facts of work: all laws hold: 2 orders, 16 pairs")
+    assert third.startswith("merging, 2 facts of steering: all laws hold")
 
 
 def test_the_command_refuses_nonsense() -> None:
