@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import contextlib
+import os
 import signal
+import sys
 import tempfile
+import traceback
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, NamedTuple, Self
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, NoReturn, Self
 
 from swarm.core.errors import SerializationError
 from swarm.exec.failures import MESSAGE_SIZE_MAX, AttemptFailed, failure_of, missing_object, sendable
@@ -56,6 +59,7 @@ class PythonRunner:
         self._notes = notes
         self._functions: RecentFunctions[_Loaded | Failure | TaskInput] = RecentFunctions()
         self._classes = FunctionClasses()
+        self._pid = os.getpid()
 
     def run(
         self,
@@ -103,14 +107,19 @@ class PythonRunner:
         try:
             result = unfold(call(*args, **kwargs), name, self._tell_item if output_count == 1 else None)
             # What is made one by one may still need the files among the arguments.
-            return list(result) if output_count > 1 and isinstance(result, Iterator) else result
+            result = list(result) if output_count > 1 and isinstance(result, Iterator) else result
         except AttemptFailed:  # of a function of swarm itself, which knows whose fault it is
             raise
         except BaseException as error:  # SystemExit and KeyboardInterrupt of a task end the task only
+            if os.getpid() != self._pid:
+                _end_fork(error)
             with contextlib.suppress(Exception):  # an error of the task's own may take no notes
                 for line in self._notes:
                     error.add_note(line)
             raise AttemptFailed(failure_of(error)) from None
+        if os.getpid() != self._pid:
+            _end_fork(SystemExit())
+        return result
 
     def note_function(self, function: TaskInput) -> None:
         """Keep a function for tasks to come, whatever becomes of its own task."""
@@ -138,6 +147,22 @@ class PythonRunner:
             self._classes.keep()
             classes.put_back()
             self._classes = classes
+
+
+def _end_fork(error: BaseException) -> NoReturn:
+    """End a process that a task forked, as this error ends a script: else it would go on as the executor."""
+    code = 1
+    try:
+        if not isinstance(error, SystemExit):
+            traceback.print_exception(error)
+        elif error.code is None or isinstance(error.code, int):
+            code = (error.code or 0) & 0xFF
+        else:
+            sys.stderr.write(f"{error.code}\n")
+        sys.stdout.flush()
+        sys.stderr.flush()
+    finally:
+        os._exit(code)
 
 
 def _stop_alarm() -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import io
+import os
 import signal
 import sys
 from collections.abc import Callable
@@ -147,5 +148,32 @@ def test_an_alarm_ends_with_its_task(tmp_path: Path) -> None:
         await h.value(h.call(set_alarm))
         found = await h.value(h.call(lambda: (signal.alarm(0), signal.getsignal(signal.SIGALRM))))
         assert found == (0, signal.SIG_DFL)
+
+    run_with_pool(tmp_path, test)
+
+
+def test_a_fork_that_leaves_the_function_ends_and_speaks_not_for_the_task(tmp_path: Path) -> None:
+    def fork(end: Callable[[], object]) -> object:
+        Path("kept").touch()
+        pid = os.fork()
+        if pid == 0:
+            print("child", end="")
+            return end()
+        return os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]), Path("kept").exists()
+
+    ends: list[tuple[Callable[[], object], int, bytes]] = [
+        (lambda: "the child's", 0, b""),
+        (sys.exit, 0, b""),
+        (lambda: sys.exit(3), 3, b""),
+        (lambda: sys.exit("why"), 1, b"why\n"),
+        (lambda: 1 // 0, 1, b"by zero\n"),
+    ]
+
+    async def test(h: Harness) -> None:
+        for end, code, said in ends:
+            task = h.call(fork, end)
+            assert await h.value(task) == (code, True)
+            assert h.output[task.handle][1] == b"child"
+            assert h.output[task.handle].get(2, b"").endswith(said)
 
     run_with_pool(tmp_path, test)
