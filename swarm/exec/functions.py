@@ -60,6 +60,8 @@ class PythonRunner:
         self._functions: RecentFunctions[_Loaded | Failure | TaskInput] = RecentFunctions()
         self._classes = FunctionClasses()
         self._pid = os.getpid()
+        self._mask = os.umask(0o077)  # it is read by setting it
+        os.umask(self._mask)
 
     def run(
         self,
@@ -89,6 +91,7 @@ class PythonRunner:
                 result = self._result_of(call, args, kwargs, name, output_count)
             finally:
                 _stop_alarm()
+                os.umask(self._mask)
             del args, kwargs
             given.check_unchanged(name)
             if settle is not None:

@@ -177,3 +177,11 @@ def test_a_fork_that_leaves_the_function_ends_and_speaks_not_for_the_task(tmp_pa
             assert h.output[task.handle].get(2, b"").endswith(said)
 
     run_with_pool(tmp_path, test)
+
+
+def test_the_mask_for_new_files_ends_with_its_task(tmp_path: Path) -> None:
+    async def test(h: Harness) -> None:
+        first = await h.value(h.call(lambda: os.umask(0o777)))
+        assert await h.value(h.call(lambda: os.umask(0o777))) == first
+
+    run_with_pool(tmp_path, test)
