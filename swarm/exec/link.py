@@ -37,6 +37,7 @@ from swarm.wire.executor_frames import (
     ExecutorFrameReader,
     pack_executor_frame,
 )
+from swarm.wire.live import STREAM_ITEMS, STREAM_PROGRESS
 
 RECEIVE_SIZE: Final = 256 * 1024
 RAW_SIZE: Final = 65536
@@ -357,7 +358,7 @@ class ExecutorLink:
                     self._flooded = 0
                 if frame[1] == self._tail_of:
                     self._tail = b""
-            elif kind == OUTPUT:
+            elif kind == OUTPUT and frame[2] not in (STREAM_PROGRESS, STREAM_ITEMS):
                 self._remember(frame[1], frame[3])
         if frames:
             self._permits.push()

@@ -10,11 +10,13 @@ import stat
 import subprocess
 import sys
 import time
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 import trio
 
+import swarm
 from swarm.exec import killing, runner
 from swarm.exec.server_process import MARK_VARIABLE, mark_of
 from swarm.exec.usage import children_of
@@ -72,6 +74,24 @@ def test_exit_in_a_task(tmp_path: Path) -> None:
         h.pool.spawn_nowait(0)  # the same number again
         await h.wait(lambda: 0 in h.ready)
         assert await h.value(h.call(add, 1, 2)) == 3
+
+    run_with_pool(tmp_path, test)
+
+
+def test_progress_and_items_are_no_last_words(tmp_path: Path) -> None:
+    def make(gate: Path) -> Iterator[object]:
+        print("last words", flush=True)
+        swarm.progress(0.4, "on its way")
+        yield {"item": 1}
+        gate.read_bytes()  # waits until it is killed
+
+    async def test(h: Harness) -> None:
+        os.mkfifo(tmp_path / "gate")
+        task = h.call(make, tmp_path / "gate")
+        h.pool.run_nowait(0, [task])
+        await h.wait(lambda: len(h.news.get(task.handle, ())) == 2)
+        os.kill(h.ready[0], signal.SIGKILL)
+        assert (await next_exit(h))[2] == "last words\n"
 
     run_with_pool(tmp_path, test)
 
