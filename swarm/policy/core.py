@@ -170,11 +170,15 @@ class Policy:
         return self._rules
 
     def set_rules(self, rules: Rules) -> None:
-        """Go by other rules from now on; what held because of an old one is forgotten."""
+        """Go by other rules from now on; what held because of one that changes is forgotten."""
+        self._broken_at = {
+            rule: held
+            for rule, held in self._broken_at.items()
+            if getattr(rules, rule) == getattr(self._rules, rule)
+        }
         self._rules = rules
         self._hours = Hours(rules.hours)
         self._transfer_hours = Hours(rules.transfer_hours)
-        self._broken_at = {}
 
     def decide(self, situation: Situation, wish: Wish, now: float, transfer_wish: Wish = NO_WISH) -> Decision:
         """Return what holds now.

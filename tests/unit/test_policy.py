@@ -100,6 +100,15 @@ def test_what_the_owner_says_comes_before_the_rules() -> None:
     assert decide(EVERYTHING, Wish(mode=ALWAYS), **ALL_BROKEN).reason == "too hot"
 
 
+def test_a_hold_ends_when_its_own_rule_changes_and_not_with_another() -> None:
+    policy = Policy(Rules(temperature_max=80), 0.0)
+    assert policy.decide(situation(temperature=81.0), Wish(), 0.0).reason == "too hot"
+    policy.set_rules(Rules(temperature_max=80, cpu=50))
+    assert policy.decide(situation(temperature=79.0), Wish(), 5.0).reason == "too hot"
+    policy.set_rules(Rules(temperature_max=82, cpu=50))
+    assert policy.decide(situation(temperature=79.0), Wish(), 10.0).reason == ""
+
+
 def test_a_battery_about_its_limit_changes_nothing_within_the_hold() -> None:
     policy = Policy(Rules(charge_min=90), 0.0)
     hold_s = HOLDS_S["charge_min"]
