@@ -74,8 +74,9 @@ class Rules:
     start_delay_s: int = 0
 
     def program_names(self) -> list[str]:
-        """Return the names in `programs`, in small letters."""
-        return [name.strip().lower() for name in self.programs.split(",") if name.strip()]
+        """Return the names in `programs`, in small letters; of a path the last part, as a process has it."""
+        names = [name.rpartition("/")[2].strip().lower() for name in self.programs.split(",")]
+        return [name for name in names if name]
 
 
 PHONE: Final = Rules(

@@ -283,3 +283,7 @@ def test_a_wrong_rule_says_what_would_be_right(name: str, value: object, cure: s
 def test_every_rule_can_be_set_to_its_default() -> None:
     for name in NAMES:
         assert with_values(Rules(), {name: getattr(Rules(), name)}, "x") == Rules()
+
+
+def test_a_program_may_be_named_by_its_path() -> None:
+    assert Rules(programs="/usr/bin/Blender, steam,, /").program_names() == ["blender", "steam"]
