@@ -111,7 +111,7 @@ class MeshBase(ABC, Generic[F]):
         """
         if isinstance(function, (Task, Program)):
             if args or kwargs:
-                raise LocalProtocolError(f"{function!r} has its arguments already; submit it without any")
+                raise LocalProtocolError(_why_no_more(function, kwargs))
             return self.submit_task(function)
         outputs: tuple[str, ...] = ()
         name, options = "", make_options()
@@ -245,3 +245,11 @@ class MeshBase(ABC, Generic[F]):
     @abstractmethod
     def _add_job(self, job: ClientJob, with_output: bool) -> None:
         """Give a new job to the engine."""
+
+
+def _why_no_more(made: Task | Program, kwargs: dict[str, Any]) -> str:
+    """Return what to do in place of submitting a task or program with arguments or options."""
+    options = ", ".join([f"{key}=" for key in kwargs if key in OPTION_NAMES])
+    if options:
+        return f"{made!r} has its options already; give {options} to swarm.program, or whatever made it"
+    return f"{made!r} has its arguments already; submit it without any"
