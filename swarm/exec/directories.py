@@ -21,7 +21,7 @@ def pack_directory(folder: Path, target: Path) -> None:
     """Write everything in a folder into the new file `target`.
 
     Raises:
-        ValueError: it has something that is no file, folder or link.
+        ValueError: it has something that is no file, folder or link, or that may not be read.
         OSError: it cannot be read, or `target` not be written.
     """
     import tarfile  # half a megabyte that most processes never need
@@ -31,6 +31,8 @@ def pack_directory(folder: Path, target: Path) -> None:
             name = path.relative_to(folder).as_posix()
             if not (path.is_symlink() or path.is_file() or path.is_dir()):
                 raise ValueError(f"{name!r} is no file, folder or link")
+            if not path.is_symlink() and not os.access(path, os.R_OK | (os.X_OK if path.is_dir() else 0)):
+                raise ValueError(f"{name!r} may not be read")
             member = archive.gettarinfo(path, name)
             member.mtime = member.uid = member.gid = 0
             member.uname = member.gname = ""

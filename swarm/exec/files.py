@@ -8,9 +8,11 @@ programs read are copies too, and one that was written into fails the task.
 from __future__ import annotations
 
 import contextlib
+import errno
 import os
 import shutil
 import time
+from collections.abc import Iterator
 from pathlib import Path, PurePosixPath
 from typing import Final
 
@@ -29,6 +31,9 @@ from swarm.wire.messages import (
 _RUNNABLE: Final = (b"\x7fELF", b"\xcf\xfa\xed\xfe", b"\xca\xfe\xba\xbe")
 """First bytes of executable files besides ``#!``: ELF, and Mach-O of one or several machines."""
 
+_OF_PATHS: Final = (errno.EEXIST, errno.ENOTDIR, errno.EISDIR, errno.ENAMETOOLONG)
+"""Errors that a path in an empty folder has on every node."""
+
 _WRITE_BITS: Final = 0o222
 _BEFORE_NS: Final = 1_000_000_000
 
@@ -44,6 +49,18 @@ def inside(folder: Path, path: str) -> Path:
     if not path or pure.is_absolute() or ".." in pure.parts:
         raise wrong(f"the path {path!r} leads out of the task's folder")
     return folder / pure
+
+
+@contextlib.contextmanager
+def making(path: str) -> Iterator[None]:
+    """Fail the attempt, and blame no node, when the block finds that nothing can be at this path."""
+    try:
+        yield
+    except OSError as error:
+        if error.errno not in _OF_PATHS:
+            raise
+        cure = "give it a short name, and none that is both a file and a directory"
+        raise wrong(f"{path!r} cannot be made in the task's folder: {error.strerror}; {cure}") from None
 
 
 class InputFiles:
@@ -107,9 +124,10 @@ class InputFiles:
         if index not in range(len(self._inputs)):
             raise wrong(f"the program refers to input {index}, it has {len(self._inputs)}")
         given = self._inputs[index]
-        place.parent.mkdir(parents=True, exist_ok=True)
         try:
-            _write_input(index, given, place, is_writable)
+            with making(str(place.relative_to(self._folder))):
+                place.parent.mkdir(parents=True, exist_ok=True)
+                _write_input(index, given, place, is_writable)
         except (ValueError, TypeError) as error:
             raise wrong(f"input {index}: {error}") from None
         if place.is_symlink():

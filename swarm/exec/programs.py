@@ -30,7 +30,7 @@ from typing import IO, Any, Final
 
 from swarm.core.errors import DecodeError
 from swarm.exec.failures import AttemptFailed
-from swarm.exec.files import InputFiles, inside, keep_place, wrong
+from swarm.exec.files import InputFiles, inside, keep_place, making, wrong
 from swarm.exec.killing import kill_children
 from swarm.exec.removing import remove_folder
 from swarm.exec.starting import is_shortage, why_not_started
@@ -82,11 +82,14 @@ def run_program(
     if order.is_python:
         argv = [sys.executable, *argv[1:]]
     for path in order.outputs:
-        inside(folder, path).parent.mkdir(parents=True, exist_ok=True)
+        with making(path):
+            inside(folder, path).parent.mkdir(parents=True, exist_ok=True)
     stdin = None if order.stdin is None else files.place(order.stdin)
     stdout = None if order.stdout is None else folder.with_name(f"{folder.name}{_STDOUT_SUFFIX}")
     _link_beside(folder, order.outputs)
     label = f"program {order.label!r}"
+    if stdin is not None and stdin.is_dir():
+        raise wrong(f"the stdin of {label} is a directory; give it one file")
     environment = {**os.environ, **order.environment}
     try:
         _Run(label, argv, folder, environment, order.is_shell, stdin, stdout, stream).finish(settle)
@@ -254,7 +257,7 @@ def _collect(
     outputs: list[Output] = []
     for index in range(output_count):
         if index == order.stdout and stdout is not None:
-            outputs.append(writer.keep_file(index, ENCODING_RAW, stdout))
+            outputs.append(keep_place(stdout, index, label, "stdout", writer))
         elif index not in paths:
             outputs.append(writer.keep(index, ENCODING_RAW, b""))
         else:
@@ -366,7 +369,7 @@ class _Run:
 
     def _last_words(self) -> str:
         tail = self._tail[2] or self._tail[1]
-        if not tail and self._stdout is not None:
+        if not tail and self._stdout is not None and self._stdout.is_file():
             with self._stdout.open("rb") as file:
                 file.seek(max(0, self._stdout.stat().st_size - TAIL_SIZE_MAX))
                 tail = file.read()

@@ -100,8 +100,12 @@ class OutputWriter:
         It is packed into the store: in the folder of the task it would count as the task's, once again.
 
         Raises:
-            ValueError: something in the directory cannot travel.
+            ValueError: it, or something in the directory, cannot travel.
         """
+        try:
+            os.close(os.open(path, os.O_RDONLY | os.O_NONBLOCK))  # modes do not tell what a sandbox forbids
+        except PermissionError:
+            raise ValueError("it may not be read") from None
         if not path.is_dir():
             return self.keep_file(index, ENCODING_RAW, path)
         packed = self.temporary_path(index)

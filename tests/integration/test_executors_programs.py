@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import ctypes
 import os
 import shutil
 import signal
 import sys
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -166,6 +168,48 @@ def test_wrong_descriptions(tmp_path: Path) -> None:
         pickled, _, _ = dump_value([1])
         failure = await h.failure(h.program(["cat"], [inline(pickled, ENCODING_PICKLE)], stdin=0))
         assert failure.message == "input 0 is a list; a file holds bytes or text"
+
+    run_with_pool(tmp_path, test)
+
+
+def test_paths_that_cannot_be_are_no_fault_of_the_node(tmp_path: Path) -> None:
+    directory = inline(dump_value({"b": b""})[0], ENCODING_PICKLE)
+    knot = inline(dump_value({"b": b"", "b/c": b""})[0], ENCODING_PICKLE)
+    orders: list[tuple[dict[str, Any], str]] = [
+        ({"inputs": {"a": 0, "a/b": 0}}, "'a/b' cannot be made"),
+        ({"inputs": {"a/b": 0, "a": 0}}, "'a' cannot be made"),
+        ({"inputs": {"a": 0}, "outputs": {"a/b": 0}}, "'a/b' cannot be made"),
+        ({"inputs": {"a" * 300: 0}}, "cannot be made in the task's folder: File name too long"),
+        ({"inputs": {"a": 2}}, "'a' cannot be made"),
+        ({"stdin": 1}, "the stdin of program 'true' is a directory"),
+    ]
+
+    async def test(h: Harness) -> None:
+        for order, words in orders:
+            failure = await h.failure(h.program(["true"], [inline(b""), directory, knot], **order))
+            assert failure.kind == ERROR_TASK, failure.message
+            assert words in failure.message
+        for code, kind in ((0, ERROR_RESULT), (1, ERROR_TASK)):
+            failure = await h.failure(h.program(["sh", "-c", f"rm ../*.stdout; exit {code}"]))
+            assert failure.kind == kind, failure.message
+
+    run_with_pool(tmp_path, test)
+
+
+def heed_modes() -> None:
+    """Give up the capabilities with which root reads everything."""
+    if os.geteuid() == 0:
+        header = (ctypes.c_uint32 * 2)(0x20080522, 0)  # see capset(2)
+        assert ctypes.CDLL(None).capset(header, (ctypes.c_uint32 * 6)()) == 0
+
+
+def test_outputs_that_cannot_be_read_are_no_fault_of_the_node(tmp_path: Path) -> None:
+    async def test(h: Harness) -> None:
+        await h.value(h.call(heed_modes))
+        for command in (": > o; chmod 0 o", "mkdir o; : > o/f; chmod 0 o/f", "mkdir -p o/d/e; chmod 0 o/d"):
+            failure = await h.failure(h.program(["sh", "-c", command], outputs={"o": 0}))
+            assert failure.kind == ERROR_RESULT, failure.message
+            assert "may not be read" in failure.message
 
     run_with_pool(tmp_path, test)
 
