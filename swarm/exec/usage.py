@@ -199,22 +199,27 @@ def available_memory_bytes(proc: Path = PROC) -> int:
 
 
 def folder_bytes(folder: Path, since: float = 0.0) -> int:
-    """Return what the files below a folder take on disk, links not followed.
+    """Return what the files and folders below a folder take on disk, links not followed.
+
+    The folders right in it are not counted themselves: in a scratch folder they are not the task's doing.
 
     Args:
         folder: may have gone.
         since: leave out files that were last changed before this time (seconds since 1970).
     """
     size = 0
-    waiting = [os.fspath(folder)]
+    root = os.fspath(folder)
+    waiting = [root]
     while waiting:
-        with contextlib.suppress(OSError), os.scandir(waiting.pop()) as entries:
+        place = waiting.pop()
+        with contextlib.suppress(OSError), os.scandir(place) as entries:
             for entry in entries:
                 with contextlib.suppress(OSError):
                     about = entry.stat(follow_symlinks=False)
-                    if entry.is_dir(follow_symlinks=False):
+                    is_folder = entry.is_dir(follow_symlinks=False)
+                    if is_folder:
                         waiting.append(entry.path)
-                    elif about.st_ctime >= since:
+                    if about.st_ctime >= since and not (is_folder and place == root):
                         size += about.st_blocks * _BLOCK_SIZE
     return size
 

@@ -113,3 +113,8 @@ def test_files_of_a_folder(tmp_path: Path) -> None:
     assert 100_000 <= size < 200_000
     assert usage.folder_bytes(tmp_path, since=2.0**33) == 0
     assert usage.folder_bytes(tmp_path / "missing") == 0
+
+
+def test_folders_in_folders_count_too(tmp_path: Path) -> None:
+    (tmp_path / "work" / "empty").mkdir(parents=True)
+    assert usage.folder_bytes(tmp_path) == (tmp_path / "work" / "empty").stat().st_blocks * 512
