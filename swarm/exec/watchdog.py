@@ -2,8 +2,9 @@
 
 It lives in the node, where no task can hold it up, and looks from a worker thread: four times a second while
 tasks run, ten times while one of them asked for memory, disk or a part of a core, never while none runs, and
-less often when looking takes long (at most a twentieth of a core). What it judges by is plain data, so the
-rules are tested without processes.
+less often when looking takes long (at most a twentieth of a core). Counting files has a twentieth of its own:
+a task with very many does not hide what any takes of memory. What it judges by is plain data, so the rules
+are tested without processes.
 
 Each task has its own bounds. Three more hold for all together: the memory that the owner gives to the mesh,
 the share of the machine's memory that his rules leave to tasks at present, and a rest of memory and disk that
@@ -239,12 +240,21 @@ def _with_memory(use: Use, target: _Target, memory_bytes: int) -> Use:
     return use._replace(memory_bytes=memory_bytes - left_bytes, left_bytes=left_bytes)
 
 
+class _Files:
+    """What the files of one task took when they were last counted, and from when on that is due again."""
+
+    def __init__(self) -> None:
+        self.size_bytes = 0
+        self.due = 0.0
+
+
 class _Run(NamedTuple):
     """One task while it is watched."""
 
     handle: int
     seen: float
     cores: CoreShare
+    files: _Files
 
 
 Stop = Callable[[int, int, str, float, int], None]
@@ -284,6 +294,7 @@ class Watchdog:
         self._runs: dict[int, _Run] = {}
         self._wanted = trio.Event()
         self._memory_bytes_max = 0
+        self._counting_s = 0.0
         self.is_asleep = True
         self.is_frozen = False
         self.look_count = 0
@@ -318,9 +329,9 @@ class Watchdog:
             await trio.sleep(max(INTERVAL_FROZEN_S if self.is_frozen else interval_s, took_s * _SHARE_MAX))
             targets = self._targets()
             if targets:
-                start = time.perf_counter()
+                start, self._counting_s = time.perf_counter(), 0.0
                 await self._look_and_stop(targets)
-                took_s = time.perf_counter() - start
+                took_s = time.perf_counter() - start - self._counting_s
 
     async def _look_and_stop(self, targets: list[_Target]) -> None:
         verdicts, fault, is_left = await trio.to_thread.run_sync(self._look, targets, abandon_on_cancel=True)
@@ -347,7 +358,7 @@ class Watchdog:
             run = self._runs.get(place.executor)
             if run is None or run.handle != handle:
                 is_confined = run is not None and run.cores.is_confined
-                run = _Run(handle, now, CoreShare(asked.cpus, place.executor, is_confined))
+                run = _Run(handle, now, CoreShare(asked.cpus, place.executor, is_confined), _Files())
             runs[place.executor] = run
             found.append(_Target(place.executor, place.pid, place.home, handle, asked, before_bytes, since))
         self._runs = runs
@@ -404,10 +415,20 @@ class Watchdog:
             target.asked,
             0,
             count,
-            usage.folder_bytes(target.home, target.since)
-            + usage.nameless_bytes(target.home, pids, target.since),
+            self._disk_bytes(target, pids),
             len(pids) - count,
         )
+
+    def _disk_bytes(self, target: _Target, pids: list[int]) -> int:
+        """Return what the files of a task take: as they did lately, where counting them takes long."""
+        files, start = self._runs[target.executor].files, time.perf_counter()
+        if start >= files.due:
+            files.size_bytes = usage.folder_bytes(target.home, target.since)
+            files.size_bytes += usage.nameless_bytes(target.home, pids, target.since)
+            took_s = time.perf_counter() - start
+            files.due = start + took_s * _SHARE_MAX * len(self._runs)
+            self._counting_s += took_s
+        return files.size_bytes
 
 
 def rest_of(scratch: Path) -> Rest:

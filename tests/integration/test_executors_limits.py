@@ -20,7 +20,7 @@ import pytest
 import trio
 
 from swarm.core.effects import ExecutorTask
-from swarm.exec import core_share
+from swarm.exec import core_share, usage, watchdog
 from swarm.exec.archives import packed_files
 from swarm.exec.environments import Description
 from swarm.exec.limits import NONE, RESERVED, Limits
@@ -193,6 +193,24 @@ def test_fills_the_disk_with_many_files(tmp_path: Path) -> None:
         )
         failure = await stopped(h, h.program(program, disk_bytes=DISK))
         assert failure.message.startswith("the task wrote more than its disk of 8 MB (it had ")
+
+    run_with_pool(tmp_path, test, limits=LIMITS)
+
+
+def test_very_many_files_do_not_blind_the_watchdog(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    counts: list[Path] = []
+
+    def count_slowly(folder: Path, _since: float) -> int:
+        counts.append(folder)
+        time.sleep(watchdog.INTERVAL_OWN_S)  # as long as some ten thousand files take
+        return 0
+
+    monkeypatch.setattr(usage, "folder_bytes", count_slowly)
+
+    async def test(h: Harness) -> None:
+        h.pool.run_nowait(0, [h.call(time.sleep, LINGER_S, memory_bytes=MEMORY)])
+        await until(lambda: h.pool.statistics()["looks"] >= 4, PATIENCE_S)
+        assert len(counts) < 4, "memory and processes are looked at between two counts"
 
     run_with_pool(tmp_path, test, limits=LIMITS)
 
