@@ -252,6 +252,7 @@ class _Child:
             AttemptFailed: the method failed, or the own executor ended.
         """
         self._tail = {1: b"", 2: b""}
+        self._frames.clear()  # what came behind the last answer is none to this call
         if hasattr(resource, "prlimit"):  # what this task may write, not the one that it was started for
             with suppress(OSError):
                 resource.prlimit(
@@ -321,8 +322,8 @@ class _Child:
         return self._frames.popleft()
 
     def _has_answer(self, left: memoryview) -> bool:
-        """Return whether there is a frame. Progress told before a call was sent is of the one before."""
-        while left and self._frames and self._frames[0][0] == own_frames.PROGRESS:
+        """Return whether there is a frame. While a call is being sent, only answers count."""
+        while left and self._frames and self._frames[0][0] not in (own_frames.RESULT, own_frames.FAILED):
             self._frames.popleft()
         return len(self._frames) > 0
 

@@ -72,7 +72,10 @@ while head := from_swarm.read(4):
     elif method == b"sign":
         send(2, arguments[0] + b" %d" % os.getpid())
     elif method == b"late":
-        to_swarm.write(packed(2, b"d" + str(os.getpid()).encode()) + packed(4, b"1.0", b"done"))
+        to_swarm.write(packed(2, b"d" + str(os.getpid()).encode()) + packed(4, b"1.0", b"done") + packed(9))
+        to_swarm.flush()
+    elif method == b"twice":
+        to_swarm.write(2 * packed(2, *arguments))
         to_swarm.flush()
     elif method == b"garbage":
         to_swarm.write(b"\xff" * 100)
@@ -209,11 +212,13 @@ def test_what_goes_wrong(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Non
     run_with(monkeypatch, tmp_path, commands, test)
 
 
-def test_progress_behind_a_result_does_not_disturb(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_frames_behind_a_result_do_not_disturb(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     async def test(h: Harness) -> None:
         tasks = [call(h, "mine", "late", inputs=[]) for _ in range(3)]
         assert len({await h.value(task) for task in tasks}) == 1, "it is the same process"
         assert h.news == {}
+        for word in ("one", "two"):
+            assert await h.value(call(h, "mine", "twice", word, inputs=[])) == word.encode()
 
     run_with(monkeypatch, tmp_path, {"mine": [sys.executable, "-c", SCRIPT]}, test)
 
