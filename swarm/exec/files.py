@@ -101,6 +101,8 @@ class InputFiles:
         """Return where an input is, after putting it somewhere if nobody did."""
         if index not in self._places:
             place = self._folder / f"input-{index}"
+            while os.path.lexists(place):  # the task has called another input so
+                place = place.with_name(f"_{place.name}")
             self._put(index, place, False)
             self._places[index] = place
         return self._places[index]

@@ -92,6 +92,9 @@ def test_argv_items_name_inputs(tmp_path: Path) -> None:
             inputs={"deep/er/file": 0},
         )
         assert await h.value(task) == b"secondfirstsecond"
+        given = [inline(b"word"), inline(b"named")]
+        task = h.program(["cat", {"input": 0}, "input-0"], given, inputs={"input-0": 1})
+        assert await h.value(task) == b"wordnamed", "a name that is taken is not used again"
 
     run_with_pool(tmp_path, test)
 
