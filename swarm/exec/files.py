@@ -199,7 +199,7 @@ def keep_place(place: Path, index: int, label: str, path: str, writer: OutputWri
     Raises:
         AttemptFailed: there is nothing.
     """
-    if not place.is_file() and not place.is_dir():
+    if not os.path.isfile(place) and not os.path.isdir(place):  # noqa: PTH112, PTH113 - a Path may raise
         message = f"{label} ended well and did not make its output {path!r}"
         raise AttemptFailed(Failure(ERROR_RESULT, "", message, "", b""))
     try:

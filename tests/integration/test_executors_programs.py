@@ -192,6 +192,7 @@ def test_paths_that_cannot_be_are_no_fault_of_the_node(tmp_path: Path) -> None:
             failure = await h.failure(h.program(["true"], [inline(b""), directory, knot], **order))
             assert failure.kind == ERROR_TASK, failure.message
             assert words in failure.message
+        assert (await h.failure(h.program(["true"], outputs={"a" * 300: 0}))).kind == ERROR_RESULT
         for code, kind in ((0, ERROR_RESULT), (1, ERROR_TASK)):
             failure = await h.failure(h.program(["sh", "-c", f"rm ../*.stdout; exit {code}"]))
             assert failure.kind == kind, failure.message
