@@ -104,7 +104,11 @@ def submit_command(
                 opened.call("cancel", {"job": job.job}, CANCEL_TIMEOUT_S)
                 click.echo("swarm: the job is cancelled; --detach leaves a job behind", err=True)
             raise
-        results = _results(opened, job, kept, output) if job.state == "done" else {}
+        if job.state == "failed" and job.error is None and (as_json or output is not None):
+            kept = {key: future for key, future in kept.items() if future.done() and not future.failure()}
+        elif job.state != "done":
+            kept = {}
+        results = _results(opened, job, kept, output) if kept else {}
         return _report(job, results, time.monotonic() - started, as_json, submission.is_script)
 
 
@@ -230,7 +234,7 @@ def _report(job: ClientJob, results: dict[str, object], wall_s: float, as_json: 
     if as_json:
         shown = {} if is_script else to_json(results)
         print_json({**end_of(job), "wall_s": round(wall_s, 3), "results": shown})
-    elif not is_script and len(results) == 1:
+    elif job.state == "done" and not is_script and len(results) == 1:
         value = next(iter(results.values()))
         if not is_nothing(value):
             click.echo(text_of(value))

@@ -45,11 +45,13 @@ def test_a_workflow_goes_on_without_the_tasks_that_took_too_much(host: Host) -> 
         {"id": "one", "command": ["sh", "-c", "sleep 0.5; echo one"]},
         {"id": "two", "command": ["cat"], "stdin": "task:one"},
     ]
-    file = host.folder / "work.json"
+    file, saved = host.folder / "work.json", host.folder / "saved"
     file.write_text(json.dumps({"on_error": "continue", "tasks": tasks}))
-    code, out, err = finished(host.swarm("submit", str(file), "--json", *home))
+    code, out, err = finished(host.swarm("submit", str(file), "--json", "-o", str(saved), *home))
     assert code == 1, err
     told = json.loads(out.splitlines()[-1])
+    assert told["results"] == {"two": "one\n"}
+    assert [path.read_text() for path in saved.iterdir()] == ["one\n"]
     detail = finished_json(host.swarm("job", told["job"], "--json", *home))["tasks_detail"]
     rows: dict[str, dict[str, Any]] = {row["name"]: row for row in detail}
     assert {name: row["state"] for name, row in rows.items() if row["state"] == "done"} == {
