@@ -318,12 +318,17 @@ def fill_dataclass(kind: Any, state: tuple[Any, Any, dict[str, bool], list[Field
             continue
         if isinstance(kind.__dict__.get(name), MemberDescriptorType):
             slots[name] = kind.__dict__[name]
-        is_argument = sort == "_FIELD_INITVAR"
-        wanted[name] = dataclasses.InitVar[object] if is_argument else annotations.get(name, object)
+        annotation = annotations.get(name, object)
+        if sort == "_FIELD_INITVAR":
+            wanted[name] = dataclasses.InitVar[object]
+        else:  # the decorator would look a text up in the module of the class, which is not here
+            wanted[name] = object if isinstance(annotation, str) else annotation
         setattr(kind, name, dataclasses.field(**keywords))
     kind.__annotations__ = wanted
     dataclasses.dataclass(**parameters)(kind)
     kind.__annotations__ = annotations
+    for name in wanted:
+        kind.__dataclass_fields__[name].type = annotations.get(name, object)
     for name, descriptor in slots.items():
         setattr(kind, name, descriptor)
 

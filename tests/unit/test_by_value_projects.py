@@ -1,0 +1,56 @@
+"""What the modules of a user's project define works in a process that has none of them."""
+
+from __future__ import annotations
+
+import os
+import pickle
+import subprocess
+import sys
+from pathlib import Path
+from typing import Any
+
+ROOT = str(Path(__file__).resolve().parents[2])
+SEND = """
+import sys
+from swarm.exec.serialize import dump_function
+data, is_pinned = dump_function(f)
+assert not is_pinned
+sys.stdout.buffer.write(data)
+"""
+
+
+def sent(folder: Path, script: str, files: dict[str, str]) -> bytes:
+    """Return the bytes of the function `f` of a script, which has other files beside it."""
+    for name, text in {**files, "job.py": script + SEND}.items():
+        (folder / name).parent.mkdir(parents=True, exist_ok=True)
+        (folder / name).write_text(text)
+    environment = {**os.environ, "PYTHONPATH": ROOT}
+    command = [sys.executable, "job.py"]
+    return subprocess.run(command, cwd=folder, env=environment, check=True, stdout=subprocess.PIPE).stdout
+
+
+def answer_of(folder: Path, module: str) -> Any:
+    """Return what the function `f` of a module returns here."""
+    return pickle.loads(sent(folder, "from lab_model import f", {"lab_model.py": module}))()
+
+
+DATACLASSES = """
+from __future__ import annotations
+from dataclasses import KW_ONLY, InitVar, dataclass, fields
+from typing import ClassVar
+
+@dataclass
+class Sample:
+    size: int
+    unit: ClassVar[str] = "m"
+    _: KW_ONLY
+    scale: InitVar[int] = 1
+
+    def __post_init__(self, scale): self.size *= scale
+
+def f(): return repr(Sample(2, scale=3)), Sample.unit, [field.type for field in fields(Sample)]
+"""
+
+
+def test_dataclasses_whose_annotations_are_texts(tmp_path: Path) -> None:
+    assert answer_of(tmp_path, DATACLASSES) == ("Sample(size=6)", "m", ["int"])
