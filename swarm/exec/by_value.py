@@ -247,6 +247,8 @@ def _reduce_class(kind: type, reduced: tuple[Any, ...]) -> Any:
     members = {name: value for name, value in members.items() if not _is_made_with_class(name, value)}
     _is_own.setdefault(kind, True)
     reduced = (make, arguments, (members, more), *rest[:-1], fill_class)
+    if issubclass(kind, enum.Enum):
+        return _reduce_enum(kind, reduced)
     return _reduce_dataclass(kind, reduced) if "__dataclass_params__" in kind.__dict__ else reduced
 
 
@@ -266,6 +268,32 @@ def _is_made_with_class(name: str, value: object) -> bool:
         or isinstance(value, MemberDescriptorType)
         or (name in _OF_TYPING and isinstance(function, FunctionType) and function.__module__ == "typing")
     )
+
+
+# Enumerations
+
+
+def _reduce_enum(kind: type[enum.Enum], reduced: tuple[Any, ...]) -> Any:
+    """Return how to make an enumeration again: with all names of its members, and their attributes."""
+    make, arguments, (members, more), *_ = reduced
+    named = kind.__members__
+    values = {name: member.value for name, member in named.items()}
+    members = {name: value for name, value in members.items() if name not in named}
+    attributes = {
+        name: {key: value for key, value in vars(member).items() if not key[0] == key[-1] == "_"}
+        for name, member in named.items()
+    }
+    arguments = (*arguments[:3], values, *arguments[4:])
+    return make, arguments, ((members, more), attributes), None, None, fill_enum
+
+
+def fill_enum(kind: type[enum.Enum], state: tuple[Any, dict[str, dict[str, Any]]]) -> None:
+    """Give an enumeration what it had elsewhere, and its members what their ``__init__`` gave them."""
+    inside, attributes = state
+    fill_class(kind, inside)
+    if not _is_own[kind]:
+        for name, own in attributes.items():
+            vars(kind[name]).update(own)
 
 
 # Dataclasses

@@ -54,3 +54,30 @@ def f(): return repr(Sample(2, scale=3)), Sample.unit, [field.type for field in 
 
 def test_dataclasses_whose_annotations_are_texts(tmp_path: Path) -> None:
     assert answer_of(tmp_path, DATACLASSES) == ("Sample(size=6)", "m", ["int"])
+
+
+ENUMERATIONS = """
+import enum
+
+class Planet(enum.Enum):
+    EARTH = (6.0, 2.0)
+    MARS = (1.0, 4.0)
+    HOME = EARTH
+
+    def __init__(self, mass, radius): self.mass, self.radius = mass, radius
+
+Planet.EARTH.next = Planet.MARS
+
+class Right(enum.Flag):
+    NONE = 0
+    READ = 1
+    WRITE = 2
+    BOTH = 3
+
+def f():
+    return Planet["HOME"].mass, Planet.HOME.next.radius, len(Planet), Right(3).name, list(Right.__members__)
+"""
+
+
+def test_members_of_enumerations_keep_their_attributes_and_other_names(tmp_path: Path) -> None:
+    assert answer_of(tmp_path, ENUMERATIONS) == (6.0, 4.0, 2, "BOTH", ["NONE", "READ", "WRITE", "BOTH"])
