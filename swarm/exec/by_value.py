@@ -18,7 +18,9 @@ import io
 import marshal
 import os
 import pathlib
+import re
 import sys
+import threading
 import types
 import weakref
 from collections.abc import Callable
@@ -78,6 +80,8 @@ class ByValuePickler(cloudpickle.Pickler):
         reduce = _REDUCE.get(type(item))
         if reduce is not None:
             return reduce(self, item)
+        if id(item) in _MOVED:
+            return _MOVED[id(item)].__reduce__()
         if self._own_folder and isinstance(item, type):
             _name_class(item)
         reduced = super().reducer_override(item)
@@ -359,6 +363,32 @@ def fill_dataclass(kind: Any, state: tuple[Any, Any, dict[str, bool], list[Field
         kind.__dataclass_fields__[name].type = annotations.get(name, object)
     for name, descriptor in slots.items():
         setattr(kind, name, descriptor)
+
+
+# Names of the library
+
+
+class _Public:
+    """Stands in a pickle for what a module of the library has under a name, wherever it is loaded."""
+
+    def __init__(self, module: ModuleType, name: str) -> None:
+        self._place = (module, name)
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return getattr, self._place
+
+
+_MOVED: Final = {
+    id(getattr(module, name)): _Public(module, name)
+    for module, names in (
+        (pathlib, "Path PosixPath WindowsPath PurePath PurePosixPath PureWindowsPath"),
+        (os.path, "islink lexists"),
+        (re, "error"),
+        (threading, "Lock"),
+    )
+    for name in names.split()
+}
+"""What pickle would call by a name that only some versions have, such as ``pathlib._local.Path``, by `id`."""
 
 
 # What is taken apart in a way of its own

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import os
 import pickle
+import re
 import subprocess
 import sys
+import threading
 from pathlib import Path
 from typing import Any
 
@@ -81,3 +83,20 @@ def f():
 
 def test_members_of_enumerations_keep_their_attributes_and_other_names(tmp_path: Path) -> None:
     assert answer_of(tmp_path, ENUMERATIONS) == (6.0, 4.0, 2, "BOTH", ["NONE", "READ", "WRITE", "BOTH"])
+
+
+MOVED = """
+from os.path import islink
+from pathlib import Path
+from re import error
+from threading import Lock
+
+def f(path: Path | None = None): return Path, Lock, error, islink
+"""
+
+
+def test_what_the_library_has_moved_travels_by_the_name_that_all_versions_know(tmp_path: Path) -> None:
+    data = sent(tmp_path, MOVED, {})
+    assert pickle.loads(data)() == (Path, threading.Lock, re.error, os.path.islink)
+    for private in (b"pathlib._local", b"_thread", b"PatternError", b"genericpath"):
+        assert private not in data
