@@ -86,8 +86,10 @@ class ByValuePickler(cloudpickle.Pickler):
             _name_class(item)
         reduced = super().reducer_override(item)
         if isinstance(reduced, tuple):
-            if self._own_folder and isinstance(item, FunctionType):
-                self._shorten_file(reduced[1])
+            if isinstance(item, FunctionType) and len(reduced) > 2:
+                _leave_environ(reduced[2][1]["__globals__"])
+                if self._own_folder:
+                    self._shorten_file(reduced[1])
             elif isinstance(item, type) and len(reduced) > 2:
                 return _reduce_class(item, reduced)
         return reduced
@@ -217,6 +219,7 @@ def _reduce_module(reduced: Any) -> Any:
     if not found:
         return reduced
     state = {key: value for key, value in found[0].items() if key not in _MODULE_ONLY_HERE}
+    _leave_environ(state)
     return make_module, (name,), state, None, None, fill_module
 
 
@@ -389,6 +392,13 @@ _MOVED: Final = {
     for name in names.split()
 }
 """What pickle would call by a name that only some versions have, such as ``pathlib._local.Path``, by `id`."""
+
+
+def _leave_environ(variables: dict[str, Any]) -> None:
+    """Have global variables that are `os.environ` be that of the node: ours has secrets, no `env_vars`."""
+    for name, value in variables.items():
+        if value is os.environ:
+            variables[name] = _Public(os, "environ")
 
 
 # What is taken apart in a way of its own

@@ -100,3 +100,10 @@ def test_what_the_library_has_moved_travels_by_the_name_that_all_versions_know(t
     assert pickle.loads(data)() == (Path, threading.Lock, re.error, os.path.islink)
     for private in (b"pathlib._local", b"_thread", b"PatternError", b"genericpath"):
         assert private not in data
+
+
+def test_environ_is_that_of_the_node_also_when_it_was_imported_by_its_name(tmp_path: Path) -> None:
+    script = "import lab_model\nfrom os import environ\ndef f(): return environ, lab_model.environ"
+    own, of_module = pickle.loads(sent(tmp_path, script, {"lab_model.py": "from os import environ"}))()
+    assert own is os.environ
+    assert of_module is os.environ
