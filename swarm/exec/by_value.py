@@ -22,6 +22,7 @@ import re
 import sys
 import threading
 import types
+import typing
 import weakref
 from collections.abc import Callable
 from types import CodeType, FunctionType, MemberDescriptorType, ModuleType
@@ -410,11 +411,25 @@ def make_path(kind: str, path: str) -> pathlib.PurePath:
     return made
 
 
+def _unless_installed(reduce: Callable[[Any], Any]) -> Callable[[ByValuePickler, Any], Any]:
+    """Return what takes apart a thing that pickle would look for in its module, where others lack that."""
+
+    def reduce_own(_pickler: ByValuePickler, item: Any) -> Any:
+        found = tracking._lookup_module_and_qualname(item)  # noqa: SLF001 - as it decides for `TypeVar`
+        is_own = found is None or found[0].__name__ in cloudpickle.list_registry_pickle_by_value()
+        return reduce(item) if is_own else NotImplemented
+
+    return reduce_own
+
+
 _REDUCE: Final[dict[type, Callable[[ByValuePickler, Any], Any]]] = {
     CodeType: ByValuePickler.reduce_code,
     ModuleType: ByValuePickler.reduce_module,
     type(functools.lru_cache(len)): ByValuePickler.reduce_cached,
     ForwardRef: lambda _, text: (ForwardRef, (text.__forward_arg__,)),
+    typing.NewType: _unless_installed(lambda item: (typing.NewType, (item.__name__, item.__supertype__))),
+    typing.ParamSpec: _unless_installed(lambda item: (typing.ParamSpec, (item.__name__,))),
+    typing.TypeVarTuple: _unless_installed(lambda item: (typing.TypeVarTuple, (item.__name__,))),
     weakref.WeakKeyDictionary: lambda _, table: (weakref.WeakKeyDictionary, (dict(table),)),
     functools.cached_property: lambda _, item: (
         functools.cached_property,
@@ -426,3 +441,5 @@ _REDUCE: Final[dict[type, Callable[[ByValuePickler, Any], Any]]] = {
         for kind in (pathlib.PurePosixPath, pathlib.PosixPath, pathlib.PureWindowsPath, pathlib.WindowsPath)
     },
 }
+if sys.version_info >= (3, 12):  # older ones have no such aliases, so they arrive as annotations in quotes do
+    _REDUCE[typing.TypeAliasType] = _unless_installed(lambda item: (ForwardRef, (item.__name__,)))

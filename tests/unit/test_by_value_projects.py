@@ -11,6 +11,8 @@ import threading
 from pathlib import Path
 from typing import Any
 
+import pytest
+
 ROOT = str(Path(__file__).resolve().parents[2])
 SEND = """
 import sys
@@ -107,3 +109,25 @@ def test_environ_is_that_of_the_node_also_when_it_was_imported_by_its_name(tmp_p
     own, of_module = pickle.loads(sent(tmp_path, script, {"lab_model.py": "from os import environ"}))()
     assert own is os.environ
     assert of_module is os.environ
+
+
+TYPES = """
+from typing import Callable, NewType, ParamSpec, TypeVarTuple
+
+Metres = NewType("Metres", float)
+P = ParamSpec("P")
+Shape = TypeVarTuple("Shape")
+
+def wrap(call: Callable[P, tuple[*Shape]], *args: P.args, **kwargs: P.kwargs): return call(*args, **kwargs)
+def f(): return wrap(Metres, 2.0), Metres.__name__, Metres.__supertype__
+"""
+
+
+def test_new_types_and_variables_of_typing(tmp_path: Path) -> None:
+    assert answer_of(tmp_path, TYPES) == (2.0, "Metres", float)
+
+
+@pytest.mark.skipif(sys.version_info < (3, 12), reason="the statement `type` came with Python 3.12")
+def test_aliases_arrive_as_their_names(tmp_path: Path) -> None:
+    module = "type Tree[T] = list[Tree[T] | T]\ndef f(a: Tree | None = None, b: Tree[int] = ()): return 1"
+    assert answer_of(tmp_path, module) == 1
