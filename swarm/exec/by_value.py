@@ -220,6 +220,8 @@ def _reduce_module(reduced: Any) -> Any:
     if not found:
         return reduced
     state = {key: value for key, value in found[0].items() if key not in _MODULE_ONLY_HERE}
+    if "__path__" in state:  # of a package without a file it is an object of the import system
+        state["__path__"] = list(state["__path__"])
     _leave_environ(state)
     return make_module, (name,), state, None, None, fill_module
 

@@ -13,6 +13,7 @@ import site
 import sys
 import sysconfig
 import threading
+from importlib.machinery import NamespaceLoader
 from pathlib import Path
 from types import ModuleType
 from typing import Final, final
@@ -58,7 +59,8 @@ class LocalModules:
             if name in self._looked_at:
                 continue
             self._looked_at.add(name)
-            if _is_own_file(name, module) and not _is_installed(_file_of(module), folders):
+            places = _places_of(name, module)
+            if places and not any([_is_installed(place, folders) for place in places]):
                 import cloudpickle
 
                 cloudpickle.register_pickle_by_value(module)
@@ -67,18 +69,17 @@ class LocalModules:
         self._names = names
 
 
-def _is_own_file(name: str, module: object) -> bool:
-    """Return whether this is a module by its own name, made from a file of Python."""
+def _places_of(name: str, module: object) -> list[str]:
+    """Return the Python file of a module by its own name; of a package without one, its folders."""
     if name.startswith("__") or not isinstance(module, ModuleType) or module.__dict__.get("__name__") != name:
-        return False
+        return []
     if name.partition(".")[0] in _EVERYWHERE:
-        return False
-    return _file_of(module).endswith(_SUFFIXES)
-
-
-def _file_of(module: ModuleType) -> str:
+        return []
+    if isinstance(module.__dict__.get("__loader__"), NamespaceLoader):
+        with contextlib.suppress(KeyError):  # the package around it was unloaded
+            return list(module.__dict__.get("__path__", ()))
     path = module.__dict__.get("__file__")  # getattr would wake modules that load themselves late
-    return path if isinstance(path, str) else ""
+    return [path] if isinstance(path, str) and path.endswith(_SUFFIXES) else []
 
 
 def _is_installed(file: str, folders: tuple[str, ...]) -> bool:

@@ -131,3 +131,9 @@ def test_new_types_and_variables_of_typing(tmp_path: Path) -> None:
 def test_aliases_arrive_as_their_names(tmp_path: Path) -> None:
     module = "type Tree[T] = list[Tree[T] | T]\ndef f(a: Tree | None = None, b: Tree[int] = ()): return 1"
     assert answer_of(tmp_path, module) == 1
+
+
+def test_folders_without_an_init_file_are_packages_of_the_project_too(tmp_path: Path) -> None:
+    script = "import lab_tools.deep.more\ndef f(): return lab_tools.deep.more.seven()"
+    data = sent(tmp_path, script, {"lab_tools/deep/more.py": "def seven(): return 7"})
+    assert pickle.loads(data)() == 7
