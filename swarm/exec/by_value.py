@@ -32,6 +32,7 @@ import cloudpickle
 from cloudpickle import cloudpickle as tracking
 
 from swarm.core.errors import SerializationError
+from swarm.exec.buffers import Buffers
 from swarm.exec.function_classes import note_class
 from swarm.exec.sources import Piece, compiled, note_piece, piece_of
 
@@ -65,13 +66,14 @@ class ByValuePickler(cloudpickle.Pickler):
         file: takes the bytes.
         protocol: of pickle.
         own_folder: is left out of the names of files.
+        buffers: takes large buffers; without it they are inside the pickle.
 
     Attributes:
         is_pinned: something had no source, so that only this minor version of Python can load the bytes.
     """
 
-    def __init__(self, file: io.BytesIO, protocol: int, own_folder: str) -> None:
-        super().__init__(file, protocol=protocol)
+    def __init__(self, file: io.BytesIO, protocol: int, own_folder: str, buffers: Buffers | None) -> None:
+        super().__init__(file, protocol=protocol, buffer_callback=None if buffers is None else buffers.take)
         self.is_pinned = False
         self._own_folder = own_folder
         self._file_names: dict[str, str] = {}

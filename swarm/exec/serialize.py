@@ -218,20 +218,20 @@ def _dump(value: object, what: str, buffers: Buffers | None = None) -> tuple[byt
     except Exception:  # pickling runs the user's code; by value may work where by name did not
         data = b""
     if buffers is not None:
-        buffers.views.clear()  # by value everything is inside the pickle
+        buffers.views.clear()  # of the first attempt
     try:
-        return _dump_by_value(value, _no_input)
+        return _dump_by_value(value, _no_input, buffers)
     except SwarmError:
         raise
     except Exception as error:  # likewise; told below in words
         raise SerializationError(explain(value, what, _dump_any)) from error
 
 
-def _dump_by_value(value: object, input_of: InputOf) -> tuple[bytes, bool]:
+def _dump_by_value(value: object, input_of: InputOf, buffers: Buffers | None = None) -> tuple[bytes, bool]:
     """Return the bytes, and whether only equal minor versions of Python read them."""
     _local_modules.names()
     file = io.BytesIO()
-    pickler = _by_value_pickler()(file, input_of)
+    pickler = _by_value_pickler()(file, input_of, buffers)
     pickler.dump(value)
     return file.getvalue(), pickler.is_pinned
 
@@ -269,8 +269,8 @@ def _by_value_pickler() -> Any:
     from swarm.exec.by_value import ByValuePickler  # costs 2 MB that many processes never need
 
     class CallByValuePickler(ByValuePickler):
-        def __init__(self, file: io.BytesIO, input_of: InputOf) -> None:
-            super().__init__(file, PROTOCOL, _own_folder[0] if _own_folder else "")
+        def __init__(self, file: io.BytesIO, input_of: InputOf, buffers: Buffers | None) -> None:
+            super().__init__(file, PROTOCOL, _own_folder[0] if _own_folder else "", buffers)
             self._input_of = input_of
 
         def persistent_id(self, item: object) -> InputId | None:

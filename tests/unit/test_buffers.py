@@ -50,6 +50,21 @@ def test_a_large_array_is_mapped_and_not_copied(tmp_path: Path) -> None:
     assert mine[0, 0] == 7
 
 
+def test_arrays_in_classes_that_travel_by_value_are_mapped_too(tmp_path: Path) -> None:
+    numpy = pytest.importorskip("numpy", reason="numpy is optional")
+
+    class Frame:
+        cells = None
+
+    frame = Frame()
+    frame.cells = numpy.arange(BUFFER_SIZE_MIN)
+    path, encoding = stored(tmp_path / "object", frame)
+    assert encoding == ENCODING_BUFFERS
+    found = load_value_file(path, encoding).cells
+    assert (found == frame.cells).all()
+    assert not found.flags.writeable
+
+
 def test_small_buffers_stay_in_the_pickle() -> None:
     data, encoding, _ = dump_value(pickle.PickleBuffer(bytes(BUFFER_SIZE_MIN - 1)))
     assert encoding == ENCODING_PICKLE
