@@ -34,17 +34,36 @@ class Buffers:
 
     Attributes:
         views: them, in order.
+        has_read_only: one was read-only, large or small; pickle would have it be so wherever it is loaded.
     """
 
     def __init__(self) -> None:
         self.views: list[memoryview] = []
+        self.has_read_only = False
+        self._meant: dict[pickle.PickleBuffer, memoryview] = {}
+
+    def reduce_read_only(self, array: Any) -> Any:
+        """Return how to make a read-only array of NumPy again, without that mark.
+
+        A task's inputs have it because they are mapped; what it returns of them shall be the client's own.
+        """
+        make, arguments, *rest = array.__reduce_ex__(5)
+        if not isinstance(arguments[0], pickle.PickleBuffer):  # it has gaps, and is copied
+            return make, arguments, *rest
+        view = arguments[0].raw()
+        is_large = view.nbytes >= BUFFER_SIZE_MIN
+        writable = pickle.PickleBuffer(bytearray() if is_large else bytearray(view))
+        if is_large:
+            self._meant[writable] = view
+        return make, (writable, *arguments[1:]), *rest
 
     def take(self, buffer: pickle.PickleBuffer) -> bool:
         """Keep a buffer, or return True to have it pickled like everything else."""
         try:
-            view = buffer.raw()
+            view = self._meant.pop(buffer) if buffer in self._meant else buffer.raw()
         except BufferError:  # it has gaps
             return True
+        self.has_read_only = self.has_read_only or view.readonly
         if view.nbytes < BUFFER_SIZE_MIN:
             return True
         self.views.append(view)

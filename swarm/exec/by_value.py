@@ -76,13 +76,17 @@ class ByValuePickler(cloudpickle.Pickler):
         super().__init__(file, protocol=protocol, buffer_callback=None if buffers is None else buffers.take)
         self.is_pinned = False
         self._own_folder = own_folder
+        self._buffers = buffers
+        self._array_type = getattr(sys.modules.get("numpy"), "ndarray", None)
         self._file_names: dict[str, str] = {}
 
-    def reducer_override(self, item: object) -> Any:
+    def reducer_override(self, item: Any) -> Any:
         """Return how to take something apart; NotImplemented leaves it to pickle."""
         reduce = _REDUCE.get(type(item))
         if reduce is not None:
             return reduce(self, item)
+        if type(item) is self._array_type and self._buffers is not None and not item.flags.writeable:
+            return self._buffers.reduce_read_only(item)
         if id(item) in _MOVED:
             return _MOVED[id(item)].__reduce__()
         if self._own_folder and isinstance(item, type):

@@ -211,7 +211,7 @@ def prepare() -> None:
 def _dump(value: object, what: str, buffers: Buffers | None = None) -> tuple[bytes, bool]:
     try:
         data = pickle.dumps(value, PROTOCOL, buffer_callback=None if buffers is None else buffers.take)
-        if _is_universal(data):
+        if _is_universal(data) and not (buffers is not None and buffers.has_read_only):
             return data, False
     except SwarmError:
         raise

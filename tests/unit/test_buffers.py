@@ -65,6 +65,23 @@ def test_arrays_in_classes_that_travel_by_value_are_mapped_too(tmp_path: Path) -
     assert not found.flags.writeable
 
 
+@pytest.mark.parametrize("order", ["C", "F"])
+def test_what_a_task_returns_of_a_mapped_array_can_be_changed_by_the_client(
+    tmp_path: Path, order: str
+) -> None:
+    numpy = pytest.importorskip("numpy", reason="numpy is optional")
+    array = numpy.arange(200_000).reshape(400, 500).copy(order)
+    mapped = load_value_file(*stored(tmp_path / "input", array))
+    result = [mapped, mapped.ravel("K")[:10]]
+    pieces, _, _ = dump_pieces(result, "the result")
+    assert any(isinstance(piece, memoryview) and numpy.shares_memory(piece, mapped) for piece in pieces)
+    path, encoding = stored(tmp_path / "output", result)
+    for mine, returned in zip(load_value(path.read_bytes(), encoding), result, strict=True):
+        assert (mine == returned).all()
+        assert mine.flags.writeable
+    assert [part.flags.writeable for part in load_value_file(path, encoding)] == [False, True]
+
+
 def test_small_buffers_stay_in_the_pickle() -> None:
     data, encoding, _ = dump_value(pickle.PickleBuffer(bytes(BUFFER_SIZE_MIN - 1)))
     assert encoding == ENCODING_PICKLE
