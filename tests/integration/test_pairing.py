@@ -17,7 +17,7 @@ from swarm.daemon.admission import ANSWER_COUNT_MAX, CALLER_COUNT_MAX, SPENT_COU
 from swarm.daemon.logs import Log
 from swarm.daemon.mesh_file import NotAllowed
 from swarm.daemon.waiting import Waiting
-from swarm.net.identity import NodeKey
+from swarm.net.identity import NodeKey, public_bytes
 from swarm.net.invitation import Invitation, new_secret
 from swarm.net.pairing import PROOF_SIZE, Call, Channel, Code, WrongCode, here_datagram, new_nonce
 from tests.integration.mesh_sockets import until
@@ -271,7 +271,7 @@ async def test_an_identity_has_to_be_proven_in_this_attempt() -> None:
             channel = Channel(stream, Code.from_text("42-000-000"), is_member=False)
             await channel.agree()
             assert channel.is_proof(await channel.receive())
-            public_key = someone.private_key.public_key().public_bytes_raw()
+            public_key = public_bytes(someone.private_key.public_key())
             recorded.append(channel.identify(someone))
             forged = NodeKey.generate().private_key.sign(b"anything")
             await channel.send_sealed([public_key, forged, "phone"])

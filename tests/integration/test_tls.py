@@ -156,7 +156,7 @@ def test_a_client_cannot_pass_for_a_node(tmp_path: Path) -> None:
 
 def test_a_certificate_without_its_key_is_of_no_use() -> None:
     owner = MeshKeys(new_secret()).node_credentials(NodeKey.generate())
-    seed = NodeKey.generate().private_key.private_bytes_raw()
+    seed = bytes(range(32))  # of another key
     stolen = Credentials("node", owner.identity, owner.authority, owner.certificate, seed)
     with pytest.raises(ssl.SSLError):
         stolen.server_context()

@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 from cryptography import x509
-from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
-from cryptography.hazmat.primitives.serialization import Encoding
+from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey, Ed25519PublicKey
+from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 from hypothesis import example, given
 from hypothesis import strategies as st
 
@@ -31,7 +31,9 @@ def test_an_identity_is_kept_private_and_comes_back(tmp_path: Path) -> None:
     assert NodeKey.load_or_create(home).node_id == key.node_id
     assert stat.S_IMODE((home / KEY_FILE).stat().st_mode) == 0o600
     assert [path.name for path in home.iterdir()] == [KEY_FILE]
-    assert key.node_id == node_id_of(key.private_key.public_key().public_bytes_raw())
+    assert key.node_id == node_id_of(
+        key.private_key.public_key().public_bytes(Encoding.Raw, PublicFormat.Raw)
+    )
     assert len(key.node_id) == 16
 
 
@@ -97,8 +99,9 @@ def test_certificates_hold_on_a_board_without_a_clock() -> None:
         MeshKeys(SECRET).node_credentials(KEY).authority,
     ):
         parsed = x509.load_der_x509_certificate(der)
-        assert parsed.not_valid_before_utc.year == 1970
-        assert parsed.not_valid_after_utc.year == 2999
+        suffix = "_utc" if hasattr(parsed, "not_valid_before_utc") else ""  # cryptography 38 has none
+        assert getattr(parsed, f"not_valid_before{suffix}").year == 1970
+        assert getattr(parsed, f"not_valid_after{suffix}").year == 2999
 
 
 @pytest.mark.parametrize("role", [ROLE_NODE, ROLE_CLIENT])
@@ -108,7 +111,11 @@ def test_a_certificate_names_its_holder(role: str) -> None:
     assert credentials.role == role
     assert certificates.identity_in_untrusted(credentials.certificate) == (role, KEY.node_id)
     authority = x509.load_der_x509_certificate(credentials.authority)
-    x509.load_der_x509_certificate(credentials.certificate).verify_directly_issued_by(authority)
+    leaf = x509.load_der_x509_certificate(credentials.certificate)
+    assert leaf.issuer == authority.subject
+    signer = authority.public_key()
+    assert isinstance(signer, Ed25519PublicKey)
+    signer.verify(leaf.signature, leaf.tbs_certificate_bytes)
 
 
 def test_a_certificate_is_rebuilt_from_keys_and_signature() -> None:
@@ -148,7 +155,7 @@ def test_any_bytes_as_certificate_raise_one_error_only(data: bytes) -> None:
 
 
 # TLS has checked the signature of what a peer shows; where a library would warn, it may.
-@pytest.mark.filterwarnings("ignore:Parsed a serial number:cryptography.utils.CryptographyDeprecationWarning")
+@pytest.mark.filterwarnings("ignore:Parsed a:cryptography.utils.CryptographyDeprecationWarning")
 @example(position=15, change=128)
 @given(st.integers(0, len(LEAF) - 1), st.integers(1, 255))
 def test_a_damaged_certificate_raises_one_error_only(position: int, change: int) -> None:
