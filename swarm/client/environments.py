@@ -15,6 +15,7 @@ from __future__ import annotations
 
 import json
 import os
+import sys
 from collections.abc import Callable, Iterator, Mapping
 from fnmatch import fnmatchcase
 from pathlib import Path
@@ -169,8 +170,7 @@ def _requirements(environment: Mapping[str, Any]) -> list[str]:
 
 def _packed_module(module: object) -> Data:
     if isinstance(module, ModuleType):
-        file = module.__file__ or ""
-        path = Path(file).parent if Path(file).name == "__init__.py" else Path(file)
+        path = _place_of(module)
     elif isinstance(module, (str, Path)):
         path = Path(module).expanduser()
     else:
@@ -180,6 +180,18 @@ def _packed_module(module: object) -> Data:
     if path.suffix != ".py" or not path.is_file():
         raise ConfigError(f"py_modules names {str(module)!r}, which is neither a .py file nor a folder")
     return Data(packed_files([(checked_text(path.name, "the module"), path)]), ENCODING_RAW, path.name)
+
+
+def _place_of(module: ModuleType) -> Path:
+    """Return the file of a module, or the folder of its outermost package: it is imported through that."""
+    outermost = sys.modules.get(module.__name__.partition(".")[0], module)
+    places = list(dict.fromkeys(getattr(outermost, "__path__", ()))) or [getattr(module, "__file__", None)]
+    if len(places) != 1 or places[0] is None:
+        raise ConfigError(
+            f"py_modules names the module {module.__name__!r}, which has no .py file or single folder; "
+            f"name paths instead"
+        )
+    return Path(places[0])
 
 
 def _packed_tree(root: Path, prefix: str, what: str) -> Data:

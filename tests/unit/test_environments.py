@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import importlib
 import io
 import os
 import shutil
 import subprocess
+import sys
 import threading
 import time
 from pathlib import Path
@@ -78,6 +80,7 @@ def test_folders_are_read_again_for_each_session(tmp_path: Path) -> None:
         ({"working_dir": "/nowhere/at/all"}, "working_dir '/nowhere/at/all' is no folder"),
         ({"working_dir": 5}, "working_dir is the path of a folder, not 5"),
         ({"py_modules": ["/nowhere.txt"]}, "neither a .py file nor a folder"),
+        ({"py_modules": [sys]}, "py_modules names the module 'sys', which has no .py file"),
         ({"py_modules": "x"}, "py_modules is a list, not 'x'"),
         (
             {"requirements": ["./mine"]},
@@ -110,6 +113,23 @@ def test_paths_of_a_workflow_begin_at_its_file() -> None:
     expected = {"working_dir": "/f/w", "requirements": "/f/r.txt", "py_modules": ["/f/m"]}
     assert anchored({**given, "env_vars": {"A": "1"}}, folder) == {**expected, "env_vars": {"A": "1"}}
     assert anchored({"requirements": ["x"]}, folder) == {"requirements": ["x"]}
+
+
+@pytest.mark.parametrize("name", ["lab_kit", "lab_kit.tools"])
+@pytest.mark.parametrize("files", [["lab_kit/__init__.py", "lab_kit/tools.py"], ["lab_kit/tools.py"]])
+def test_an_imported_module_is_sent_with_its_package_and_nothing_else(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, name: str, files: list[str]
+) -> None:
+    root = make(tmp_path / "work", dict.fromkeys([*files, "secret.txt"], ""))
+    monkeypatch.chdir(root)
+    monkeypatch.syspath_prepend(root)
+    try:
+        packed = packed_environment({"py_modules": [importlib.import_module(name)]})
+    finally:
+        for loaded in ("lab_kit", name):
+            sys.modules.pop(loaded, None)
+    (archive,) = environments._archives[packed]
+    assert names_in(archive.data, tmp_path / "out") == files
 
 
 def test_tasks_get_what_their_environment_needs_once(tmp_path: Path) -> None:
