@@ -16,6 +16,7 @@ from __future__ import annotations
 import errno
 import importlib
 import os
+import site
 import subprocess
 import sys
 import sysconfig
@@ -155,6 +156,8 @@ class ExecutorEnvironment:
             importlib.invalidate_caches()
             for path in importable:
                 serialize.take_as_installed(path)
+        if description.requirements:
+            site.addsitedir(str(importable[-1]))  # some packages work by their .pth files only
         os.environ.update(description.variables)
         if description.working_dir:
             self.folder = importable[0]

@@ -15,6 +15,7 @@ from typing import Any
 
 import pytest
 
+import swarm
 from swarm.client import environments
 from swarm.client.environments import anchored, forget_environments, packed_environment
 from swarm.client.job import ClientJob
@@ -256,3 +257,35 @@ def test_packages_for_which_a_disk_has_no_room_are_no_fault_of_the_task(
     with pytest.raises(AttemptFailed, match=r"the disk of this node has no room for x==1") as caught:
         exec_environments.install(["x==1"], io.BytesIO(packed_files([])), tmp_path)
     assert caught.value.failure.kind == ERROR_NODE, "another node is tried"
+
+
+ENTER = """
+import os, sys, time
+from pathlib import Path
+from types import SimpleNamespace
+from swarm.exec import environments
+
+def install(_requirements, _wheels, folder):
+    (folder / "inner").mkdir()
+    (folder / "inner/thing.py").write_text("")
+    (folder / "thing.pth").write_text("inner")
+
+environments.install = install
+wheels = SimpleNamespace(digest=b"", path=Path("wheels"), open=lambda: None)
+description = environments.Description({variables!r}, b"", [], ["thing"])
+environments.ExecutorEnvironment(Path.cwd(), Path.cwd()).enter(description.packed(), [wheels])
+print({question})
+"""
+
+
+def asked_inside(folder: Path, variables: dict[str, str], question: str) -> str:
+    """Return the value of an expression in a process that has entered an environment with one package."""
+    command = [sys.executable, "-c", ENTER.format(variables=variables, question=question)]
+    environment = {**os.environ, "PYTHONPATH": str(Path(swarm.__file__).parents[1])}
+    done = subprocess.run(command, cwd=folder, env=environment, check=True, stdout=subprocess.PIPE, text=True)
+    return done.stdout.strip()
+
+
+def test_the_pth_files_of_requirements_count(tmp_path: Path) -> None:
+    """By one, setuptools gives `distutils` to Python 3.12 and later."""
+    assert asked_inside(tmp_path, {}, "__import__('thing').__name__") == "thing"
