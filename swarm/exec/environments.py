@@ -21,6 +21,7 @@ import subprocess
 import sys
 import sysconfig
 import tempfile
+import time
 from collections.abc import Sequence
 from functools import partial
 from pathlib import Path
@@ -149,7 +150,9 @@ class ExecutorEnvironment:
         if description.requirements:
             wheels = next(remaining)
             importable.append(self._installed(description.requirements, wheels))
-            _put_first("PATH", [importable[-1] / "bin"])
+        os.environ.update(description.variables)  # after pip has run, and before the paths get their folders
+        if hasattr(time, "tzset"):  # Pythons for Android may lack it
+            time.tzset()
         if importable:
             _put_first("PYTHONPATH", importable)
             sys.path[:0] = [str(path) for path in importable]
@@ -158,7 +161,7 @@ class ExecutorEnvironment:
                 serialize.take_as_installed(path)
         if description.requirements:
             site.addsitedir(str(importable[-1]))  # some packages work by their .pth files only
-        os.environ.update(description.variables)
+            _put_first("PATH", [importable[-1] / "bin"])
         if description.working_dir:
             self.folder = importable[0]
             programs.work_beside(self.folder)

@@ -289,3 +289,11 @@ def asked_inside(folder: Path, variables: dict[str, str], question: str) -> str:
 def test_the_pth_files_of_requirements_count(tmp_path: Path) -> None:
     """By one, setuptools gives `distutils` to Python 3.12 and later."""
     assert asked_inside(tmp_path, {}, "__import__('thing').__name__") == "thing"
+
+
+def test_variables_set_the_time_zone_and_do_not_hide_the_requirements(tmp_path: Path) -> None:
+    variables = {"PATH": "/mine", "PYTHONPATH": "/mine", "TZ": "JST-9"}
+    question = "os.environ['PATH'], os.environ['PYTHONPATH'], time.tzname[0]"
+    found = asked_inside(tmp_path, variables, question)
+    (packages,) = [path for path in (tmp_path / "environments").iterdir() if path.is_dir()]
+    assert found == f"{packages}/bin:/mine {packages}:/mine JST"
