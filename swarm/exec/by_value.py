@@ -18,10 +18,7 @@ import io
 import marshal
 import os
 import pathlib
-import re
 import sys
-import threading
-import types
 import typing
 import weakref
 from collections.abc import Callable
@@ -35,6 +32,7 @@ from swarm.core.errors import SerializationError
 from swarm.exec.buffers import Buffers
 from swarm.exec.function_classes import note_class
 from swarm.exec.sources import Piece, compiled, note_piece, piece_of
+from swarm.exec.stand_ins import MOVED, EmptyModules, StandIn, itself, leave_environ, variables_of
 
 BYTECODE: Final = sys.implementation.cache_tag or sys.version
 """Which interpreters read the bytecode of this one: those with an equal tag."""
@@ -79,6 +77,7 @@ class ByValuePickler(cloudpickle.Pickler):
         self._buffers = buffers
         self._array_type = getattr(sys.modules.get("numpy"), "ndarray", None)
         self._file_names: dict[str, str] = {}
+        self._modules = EmptyModules(make_module)
 
     def reducer_override(self, item: Any) -> Any:
         """Return how to take something apart; NotImplemented leaves it to pickle."""
@@ -87,23 +86,35 @@ class ByValuePickler(cloudpickle.Pickler):
             return reduce(self, item)
         if type(item) is self._array_type and self._buffers is not None and not item.flags.writeable:
             return self._buffers.reduce_read_only(item)
-        if id(item) in _MOVED:
-            return _MOVED[id(item)].__reduce__()
+        if id(item) in MOVED:
+            return MOVED[id(item)].__reduce__()
         if self._own_folder and isinstance(item, type):
             _name_class(item)
         reduced = super().reducer_override(item)
         if isinstance(reduced, tuple):
             if isinstance(item, FunctionType) and len(reduced) > 2:
-                _leave_environ(reduced[2][1]["__globals__"])
-                if self._own_folder:
-                    self._shorten_file(reduced[1])
-            elif isinstance(item, type) and len(reduced) > 2:
+                return self._reduce_function(item, reduced)
+            if isinstance(item, type) and len(reduced) > 2:
                 return _reduce_class(item, reduced)
         return reduced
 
     def reduce_module(self, module: ModuleType) -> Any:
         """Return how to make a module again: by its name, or with all that is in it."""
-        return _reduce_module(self.dispatch_table[ModuleType](module))
+        reduced: Any = self.dispatch_table[ModuleType](module)
+        _, *found = reduced[1]
+        if not found:
+            return reduced
+        return itself, (self._modules.having(vars(module)),), _module_state(found[0]), None, None, fill_module
+
+    def _reduce_function(self, function: FunctionType, reduced: tuple[Any, ...]) -> Any:
+        """Return how to make a function again, given how cloudpickle would: as a part of its module."""
+        make, (code, first, *arguments), state, *rest = reduced
+        leave_environ(state[1]["__globals__"])
+        if self._own_folder and isinstance(first.get("__file__"), str):
+            first["__file__"] = first["__file__"].removeprefix(self._own_folder)
+        if first.get("__name__") != "__main__":  # which never travels as a module
+            first = StandIn(variables_of, self._modules.having(function.__globals__), first)
+        return make, (code, first, *arguments), state, *rest
 
     def reduce_cached(self, cached: Any) -> Any:
         """Return how to make a function with a cache again, an empty one."""
@@ -133,13 +144,6 @@ class ByValuePickler(cloudpickle.Pickler):
             [self._with_short_file(item) if isinstance(item, CodeType) else item for item in code.co_consts]
         )
         return code.replace(co_filename=code.co_filename.removeprefix(self._own_folder), co_consts=constants)
-
-    def _shorten_file(self, arguments: tuple[Any, ...]) -> None:
-        """Leave the own folder out of ``__file__`` among the globals that a function is pickled with."""
-        for argument in arguments:
-            file = argument.get("__file__") if isinstance(argument, dict) else None
-            if isinstance(file, str):
-                argument["__file__"] = file.removeprefix(self._own_folder)
 
 
 # Code
@@ -220,21 +224,18 @@ def fill_cached(cached: Any, state: tuple[Any, Any]) -> None:
 # Modules
 
 
-def _reduce_module(reduced: Any) -> Any:
-    """Return how to make a module again, given how cloudpickle would: by its name, or all that is in it."""
-    name, *found = reduced[1]
-    if not found:
-        return reduced
-    state = {key: value for key, value in found[0].items() if key not in _MODULE_ONLY_HERE}
+def _module_state(variables: dict[str, Any]) -> dict[str, Any]:
+    """Return what travels of the variables of a module."""
+    state = {key: value for key, value in variables.items() if key not in _MODULE_ONLY_HERE}
     if "__path__" in state:  # of a package without a file it is an object of the import system
         state["__path__"] = list(state["__path__"])
-    _leave_environ(state)
-    return make_module, (name,), state, None, None, fill_module
+    leave_environ(state)
+    return state
 
 
 def make_module(name: str) -> ModuleType:
     """Return an empty module, which is not among those that can be imported."""
-    return types.ModuleType(name)
+    return ModuleType(name)
 
 
 def fill_module(module: ModuleType, state: dict[str, Any]) -> None:
@@ -375,39 +376,6 @@ def fill_dataclass(kind: Any, state: tuple[Any, Any, dict[str, bool], list[Field
         kind.__dataclass_fields__[name].type = annotations.get(name, object)
     for name, descriptor in slots.items():
         setattr(kind, name, descriptor)
-
-
-# Names of the library
-
-
-class _Public:
-    """Stands in a pickle for what a module of the library has under a name, wherever it is loaded."""
-
-    def __init__(self, module: ModuleType, name: str) -> None:
-        self._place = (module, name)
-
-    def __reduce__(self) -> tuple[Any, ...]:
-        return getattr, self._place
-
-
-_MOVED: Final = {
-    id(getattr(module, name)): _Public(module, name)
-    for module, names in (
-        (pathlib, "Path PosixPath WindowsPath PurePath PurePosixPath PureWindowsPath"),
-        (os.path, "islink lexists"),
-        (re, "error"),
-        (threading, "Lock"),
-    )
-    for name in names.split()
-}
-"""What pickle would call by a name that only some versions have, such as ``pathlib._local.Path``, by `id`."""
-
-
-def _leave_environ(variables: dict[str, Any]) -> None:
-    """Have global variables that are `os.environ` be that of the node: ours has secrets, no `env_vars`."""
-    for name, value in variables.items():
-        if value is os.environ:
-            variables[name] = _Public(os, "environ")
 
 
 # What is taken apart in a way of its own

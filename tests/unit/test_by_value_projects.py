@@ -137,3 +137,28 @@ def test_folders_without_an_init_file_are_packages_of_the_project_too(tmp_path: 
     script = "import lab_tools.deep.more\ndef f(): return lab_tools.deep.more.seven()"
     data = sent(tmp_path, script, {"lab_tools/deep/more.py": "def seven(): return 7"})
     assert pickle.loads(data)() == 7
+
+
+STATE = """
+TABLE = None
+SCALE = 1
+
+def load():
+    global TABLE
+    TABLE = [1, 2]
+
+def scaled(x): return x * SCALE
+"""
+USE_STATE = """
+from lab_model import scaled
+import lab_model
+
+def f():
+    lab_model.load()
+    lab_model.SCALE = 10
+    return lab_model.TABLE, scaled(1), lab_model.scaled(2)
+"""
+
+
+def test_a_module_and_its_functions_have_the_same_variables(tmp_path: Path) -> None:
+    assert pickle.loads(sent(tmp_path, USE_STATE, {"lab_model.py": STATE}))() == ([1, 2], 10, 20)

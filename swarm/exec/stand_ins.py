@@ -1,0 +1,81 @@
+"""What stands in a pickle by value for a thing that is found or made where the pickle is loaded.
+
+That is so for some names of the library, and for the global variables of modules: cloudpickle would give the
+functions of a module one copy of them and the module another, so that neither saw what the other sets.
+
+What this module's functions are called stands in pickles: they keep their names.
+"""
+
+from __future__ import annotations
+
+import os
+import pathlib
+import re
+import threading
+from collections.abc import Callable
+from types import ModuleType
+from typing import Any, Final
+
+
+class StandIn:
+    """Is loaded as what a function returns; that is called once, however often this is in a pickle."""
+
+    def __init__(self, function: Callable[..., object], *arguments: object) -> None:
+        self._call = (function, arguments)
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return self._call
+
+
+# Names of the library
+
+MOVED: Final = {
+    id(getattr(module, name)): StandIn(getattr, module, name)
+    for module, names in (
+        (pathlib, "Path PosixPath WindowsPath PurePath PurePosixPath PureWindowsPath"),
+        (os.path, "islink lexists"),
+        (re, "error"),
+        (threading, "Lock"),
+    )
+    for name in names.split()
+}
+"""What pickle would call by a name that only some versions have, such as ``pathlib._local.Path``, by `id`."""
+
+
+def leave_environ(variables: dict[str, Any]) -> None:
+    """Have global variables that are `os.environ` be that of the node: ours has secrets, no `env_vars`."""
+    for name, value in variables.items():
+        if value is os.environ:
+            variables[name] = StandIn(getattr, os, "environ")
+
+
+# Variables of modules
+
+
+class EmptyModules:
+    """The modules of one pickle: each is filled by its functions, and by itself if it travels too.
+
+    Args:
+        make: returns an empty module of a name where the pickle is loaded.
+    """
+
+    def __init__(self, make: Callable[[str], ModuleType]) -> None:
+        self._make = make
+        self._made: dict[int, tuple[StandIn, object]] = {}
+
+    def having(self, variables: dict[str, Any]) -> StandIn:
+        """Return what stands for the module that has these global variables here."""
+        if id(variables) not in self._made:  # they are kept, so that nothing else gets their id
+            self._made[id(variables)] = StandIn(self._make, str(variables.get("__name__"))), variables
+        return self._made[id(variables)][0]
+
+
+def variables_of(module: ModuleType, first: dict[str, Any]) -> dict[str, Any]:
+    """Return the global variables of a module, with those that say where it came from."""
+    vars(module).update(first)
+    return vars(module)
+
+
+def itself(module: ModuleType) -> ModuleType:
+    """Return the module: pickle wants a call for what it fills afterwards."""
+    return module
