@@ -14,7 +14,10 @@ from __future__ import annotations
 import __future__
 
 import ast
+import io
 import linecache
+import sys
+import tokenize
 from collections.abc import Iterator, Sequence
 from functools import lru_cache
 from types import CodeType
@@ -312,9 +315,27 @@ def _is_source_of(piece: Piece, code: CodeType) -> bool:
     """Return whether the piece gives exactly this code, and is no news to the oldest Python."""
     try:
         _parsed(piece.text, OLDEST_PYTHON)
+        if sys.version_info >= (3, 12) and _has_new_formats(piece.text):
+            return False
         return _is_same(compiled(piece, code.co_filename), code)
-    except (SyntaxError, ValueError):
+    except (SyntaxError, ValueError, tokenize.TokenError):
         return False
+
+
+def _has_new_formats(text: str) -> bool:
+    """Return whether an f-string has in its braces what Python 3.11 forbids, which `ast` does not say."""
+    quotes: list[str] = []
+    for token in tokenize.generate_tokens(io.StringIO(text).readline):
+        sort = tokenize.tok_name[token.type]
+        around = quotes[:-1] if sort in ("FSTRING_MIDDLE", "FSTRING_END") else quotes
+        forbidden = ["\\", *around, *["\n" for quote in around if len(quote) == 1]]
+        if around and (sort == "COMMENT" or any([part in token.string for part in forbidden])):
+            return True
+        if sort == "FSTRING_START":
+            quotes.append(token.string.lstrip("fFrR"))
+        elif sort == "FSTRING_END":
+            quotes.pop()
+    return False
 
 
 def _is_same(one: object, other: object) -> bool:

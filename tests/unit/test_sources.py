@@ -5,6 +5,7 @@ from __future__ import annotations
 import functools
 import linecache
 import runpy
+import sys
 from collections.abc import Callable
 from pathlib import Path
 from types import CodeType, FunctionType
@@ -144,6 +145,27 @@ def test_what_was_made_from_text_has_no_source() -> None:
     space: dict[str, Any] = {}
     exec("def f(): return 1", space)  # as a program may
     assert piece_of(code_of(space["f"])) is None
+
+
+@pytest.mark.skipif(sys.version_info < (3, 12), reason="Python 3.11 cannot read them")
+@pytest.mark.parametrize(
+    ("expression", "is_known"),
+    [
+        ("""f"{d["a"]}" """, False),
+        ("""f"{'\\\\n'.join(d)}" """, False),
+        ("""f"{1 +\n 2}" """, False),
+        ("""f'''{1  # one\n}''' """, False),
+        ("""f"{f'{d["a"]}'}" """, False),
+        ("""f"\\"{d['a']:>{len(d)}}\\\\n#" + "\\\\n" """, True),
+        ("""f'''{d['a']\n} {f"{d}"}\n''' """, True),
+    ],
+)
+def test_formatted_texts_that_the_oldest_python_cannot_read_are_no_source(
+    tmp_path: Path, expression: str, is_known: bool
+) -> None:
+    (tmp_path / "texts.py").write_text(f"class C:\n    def f(d):\n        return {expression}\n")
+    function = runpy.run_path(str(tmp_path / "texts.py"))["C"].f
+    assert (piece_of(code_of(function)) is not None) == is_known
 
 
 def test_a_file_that_changed_is_not_believed() -> None:
