@@ -260,6 +260,11 @@ class Engine:
         for job in self._jobs.values():
             if not job.is_finished():
                 job.reason = away or f"no node of mesh {self._mesh!r} can be reached"
+        self._tell_standstills()
+
+    def _tell_standstills(self) -> None:
+        for job in self._jobs.values():
+            job.standstill.look("" if job.is_finished() else job.reason)
 
     async def _discover(self, failures: list[str]) -> list[Address]:
         """Return addresses found nearby that were not known; adds to `failures` when there is nobody."""
@@ -402,6 +407,7 @@ class Engine:
                 scope.cancel()
                 return
             self.session.retry_watches()
+            self._tell_standstills()
             self._work.set()
 
     def _is_mute(self) -> bool:

@@ -13,6 +13,7 @@ from swarm.client.building import JobBuilder
 from swarm.client.future_table import FutureTable
 from swarm.client.futures import BaseFuture, error_of
 from swarm.client.news import ItemFeed, TaskNews
+from swarm.client.standstill import Standstill
 from swarm.core.errors import DecodeError, SwarmError, TaskCancelled
 from swarm.core.ids import JobId
 from swarm.wire.facts import completion_untrusted, outputs_untrusted
@@ -102,6 +103,7 @@ class ClientJob:
         on_change: called after each update, in the session's thread.
         on_output: called with task, attempt, stream and bytes of new printed output.
         news: what tasks told besides text.
+        standstill: says on stderr why it stands still.
     """
 
     def __init__(self, job: JobId, meta: Mapping[str, object], owner: Owner) -> None:
@@ -119,6 +121,7 @@ class ClientJob:
         self.on_change: list[Callable[[ClientJob], object]] = []
         self.on_output: list[Callable[[int, int, int, bytes], object]] = []
         self.news: Final = TaskNews()
+        self.standstill: Final = Standstill()
         self.error: SwarmError | None = None
         self._owner = owner
         self._is_ended = False

@@ -28,7 +28,6 @@ from swarm.client.reach import find_reach
 from swarm.client.reruns import Rerun, script_folder, script_job
 from swarm.client.restarting import start_again, submitted_before
 from swarm.client.shown_output import is_shown, show_output
-from swarm.client.standstill import Standstill
 from swarm.client.submitting_once import name_work
 from swarm.client.transport import NetTransport, Transport
 from swarm.client.waiting import futures_in, wait_for_some
@@ -322,24 +321,19 @@ class Mesh(MeshBase[Future[Any]]):
     def wait_accepted(self, job: ClientJob) -> None:
         """Wait until a complete job is on the disks of its keepers; from then on the mesh answers for it.
 
-        What it waits for is said on stderr when that takes long.
-
         Raises:
             Refused: the mesh did not take it.
             ConnectionLost: no node of the mesh answers any more.
         """
-        standstill = Standstill(job)
         while True:
-            try:
+            with contextlib.suppress(TimeoutError):  # in steps that an interrupt can end
                 self.run_trio(lambda: self.engine.wait_accepted(job), _FOLLOW_STEP_S)
                 break
-            except TimeoutError:
-                standstill.look()
         if job.error is not None:
             raise job.error
 
     def follow(self, job: ClientJob, give_up: Callable[[ClientJob], bool] | None = None) -> None:
-        """Wait until a job has ended, in steps that an interrupt can end; say on stderr why it stands still.
+        """Wait until a job has ended, in steps that an interrupt can end.
 
         Args:
             job: which.
@@ -357,10 +351,8 @@ class Mesh(MeshBase[Future[Any]]):
 
         job.on_change.append(on_change)
         step_aside()
-        standstill = Standstill(job)
         while not job.is_finished() and not (give_up is not None and give_up(job)):
             ended.wait(_FOLLOW_STEP_S)
-            standstill.look()
         job.on_change.remove(on_change)
         if job.error is not None:
             raise job.error

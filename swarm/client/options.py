@@ -121,7 +121,7 @@ def make_options(
         ) from None
 
 
-@lru_cache(maxsize=256)
+@lru_cache(maxsize=256, typed=True)  # else True passes once 1 has
 def _options(
     cpus: object,
     memory: str | int,

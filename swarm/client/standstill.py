@@ -1,35 +1,30 @@
-"""Telling whoever waits for a job why it stands still."""
+"""Telling whoever has submitted a job, or follows it, why it stands still."""
 
 from __future__ import annotations
 
 import time
-from typing import TYPE_CHECKING, Final, final
+from typing import Final, final
 
 from swarm.client.sendable import readable
 from swarm.client.shown_output import say
 
-if TYPE_CHECKING:
-    from swarm.client.job import ClientJob
-
 STALL_S: Final = 3.0
-"""How long a job must stand still for the same reason before whoever waits for it is told."""
+"""How long a job must stand still for the same reason before that is told."""
 
 
 @final
 class Standstill:
-    """Says on stderr why a job stands still; to be looked at about every second."""
+    """Says on stderr why one job stands still; to be looked at about every second."""
 
-    def __init__(self, job: ClientJob) -> None:
-        self._job = job
+    def __init__(self) -> None:
         self._reason = self._told = ""
         self._since = time.monotonic()
 
-    def look(self) -> None:
-        """Tell the reason once, if the job has been standing still for it for long enough."""
-        now, reason = time.monotonic(), self._job.reason
+    def look(self, reason: str) -> None:
+        """Take why the job stands still, "" when it does not; tell that once, if it has for long enough."""
+        now = time.monotonic()
         if reason != self._reason:
             self._reason, self._since = reason, now
-        is_long = now - self._since >= STALL_S
-        if reason and reason != self._told and is_long and not self._job.is_finished():
+        if reason and reason != self._told and now - self._since >= STALL_S:
             self._told = reason
             say(f"swarm: {readable(reason)}\n")

@@ -15,7 +15,6 @@ import trio
 
 import swarm
 from swarm.client import engine, standstill
-from swarm.client import mesh as mesh_module
 from swarm.client.graphs import new_job
 from swarm.client.job import ClientJob
 from swarm.client.mesh import Mesh, current_mesh
@@ -332,11 +331,11 @@ def test_nobody_answers() -> None:
 
 def test_whoever_waits_is_told_once_why_a_job_stands_still(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(standstill, "STALL_S", 0.04)
-    monkeypatch.setattr(mesh_module, "_FOLLOW_STEP_S", 0.02)
+    monkeypatch.setattr(engine, "TICK_S", 0.02)
     fake = FakeMesh("a")
     fake.is_working, fake.reason = False, "waiting: no node fits"
     mesh = opened(fake)
-    mesh.submit(max, 1, 2, cpus=100)
+    future = mesh.submit(max, 1, 2, cpus=100)
 
     def go_on() -> None:
         fake.is_working = True
@@ -351,6 +350,7 @@ def test_whoever_waits_is_told_once_why_a_job_stands_still(monkeypatch: pytest.M
             timer.start()
 
     monkeypatch.setattr(sys.stderr, "write", hear)
+    future.result(30)
     mesh.close()
     timer.join()
     assert told == ["swarm: waiting: no node fits\n"]
@@ -358,7 +358,7 @@ def test_whoever_waits_is_told_once_why_a_job_stands_still(monkeypatch: pytest.M
 
 def test_whoever_waits_is_told_why_no_node_answers(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(standstill, "STALL_S", 0.04)
-    monkeypatch.setattr(mesh_module, "_FOLLOW_STEP_S", 0.02)
+    monkeypatch.setattr(engine, "TICK_S", 0.02)
     fake = FakeMesh("a")
     fake.is_working, fake.why_away = False, "the node of this computer stands aside: no space left"
     mesh = opened(fake)

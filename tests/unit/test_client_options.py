@@ -64,6 +64,7 @@ def test_equal_options_are_one_object() -> None:
     ],
 )
 def test_faulty_options_are_named(chosen: dict[str, object], word: str) -> None:
+    make_options(retries=1)  # which equals True, and is remembered
     with pytest.raises(ConfigError, match=word):
         split_options(chosen)
 
