@@ -24,16 +24,21 @@ from swarm.core.errors import DecodeError
 from swarm.exec import own_frames
 from swarm.exec.failures import AttemptFailed
 from swarm.exec.files import InputFiles, inside, keep_place, wrong
+from swarm.exec.killing import kill_children, kill_marked
 from swarm.exec.own_frames import OwnFrameReader, pack_own_frame
 from swarm.exec.programs import READS_MAX, TAIL_SIZE_MAX, Stream, map_of, verdict
 from swarm.exec.starting import is_shortage, why_not_started
 from swarm.exec.task_data import OutputWriter, TaskInput
+from swarm.exec.usage import children_of, started_with
 from swarm.exec.variables import COMMANDS_VARIABLE
 from swarm.wire.facts import Failure, Output
 from swarm.wire.messages import ENCODING_RAW, ERROR_RESULT, ERROR_TASK
 
 READ_VARIABLE: Final = "SWARM_TASK_READ"
 WRITE_VARIABLE: Final = "SWARM_TASK_WRITE"
+MARK_VARIABLE: Final = "SWARM_TASK_MARK"
+"""Differs for each own executor: by it, what one has started is found after its death."""
+
 HELLO_PATIENCE_S: Final = 120.0
 """How long a command may take to say hello: a virtual machine on a busy Pi needs its time."""
 
@@ -195,12 +200,14 @@ class _Child:
         self._frames: deque[tuple[int, list[bytes]]] = deque()
         self._selector = selectors.DefaultSelector()
         self._is_over = False
+        self._mark = f"{os.getpid()}.{time.monotonic_ns()}"
         with ExitStack() as theirs:
             requests, self._requests = os.pipe()
             theirs.callback(os.close, requests)
             self._answers, answers = os.pipe()
             theirs.callback(os.close, answers)
             environment = {**os.environ, READ_VARIABLE: str(requests), WRITE_VARIABLE: str(answers)}
+            environment[MARK_VARIABLE] = self._mark
             try:
                 self._process = subprocess.Popen(
                     command,
@@ -273,16 +280,21 @@ class _Child:
                     tell_progress(float(fields[0]), fields[1].decode(errors="replace"))
 
     def end(self) -> None:
-        """Kill it and close everything."""
+        """Kill it with all that it started, and close everything."""
         self._is_over = True
         self._selector.close()
         for descriptor in (self._requests, self._answers):
             if descriptor >= 0:
                 os.close(descriptor)
         self._requests = self._answers = -1
+        mark = f"{MARK_VARIABLE}={self._mark}"
+        marked = started_with(mark)
+        others = [pid for pid in children_of(os.getpid()) if pid not in marked]
+        kill_marked(mark)
         with suppress(OSError):
             self._process.send_signal(signal.SIGKILL)
         self._process.wait()
+        kill_children(others)  # its orphans are children of this process, and have to be reaped
         for pipe in (self._process.stdout, self._process.stderr):
             if pipe is not None:
                 pipe.close()
@@ -299,8 +311,7 @@ class _Child:
             self._selector.register(self._requests, selectors.EVENT_WRITE)
         while not self._has_answer(left):
             began = time.monotonic()
-            events = self._selector.select(_POLL_S)
-            for key, _ in events:
+            for key, _ in self._selector.select(_POLL_S):
                 if key.fd == self._requests:
                     left = self._write(left)
                 elif key.fd == self._answers:
@@ -308,7 +319,8 @@ class _Child:
                 else:
                     self._take_printed(key.fd, stream)
             patience_s -= min(time.monotonic() - began, 2 * _POLL_S)
-            if not events and self._process.poll() is not None:
+            if not self._frames and self._process.poll() is not None:  # its children may hold the pipes
+                self._take_answers()
                 self._is_over = True
             if self._is_over and not self._frames:
                 raise self._death(when, stream)
@@ -343,6 +355,8 @@ class _Child:
         try:
             data = os.read(self._answers, 1 << 20)
             self._frames.extend(self._reader.feed(data))
+        except BlockingIOError:
+            return
         except DecodeError as error:
             self._is_over = True
             raise self._failed(f"{self.label} sent something that is no frame: {error}") from None

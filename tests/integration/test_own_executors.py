@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import trio
 
 from swarm.core.effects import ExecutorTask, InputValue
 from swarm.exec import landlock, own_executors
@@ -23,12 +24,12 @@ from swarm.wire.codec import pack
 from swarm.wire.live import STREAM_PROGRESS, progress_untrusted
 from swarm.wire.messages import ENCODING_PICKLE, ERROR_RESULT, INLINE_SIZE_MAX, KIND_FOREIGN
 from tests.integration.executor_harness import Harness, inline, run_with_pool, stored
-from tests.mesh_processes import EXAMPLES
+from tests.mesh_processes import EXAMPLES, is_running
 
 SOURCES = EXAMPLES / "executors"
 TEXT = b"a few words, and the wordiest of them"
 SCRIPT = r"""
-import os, struct, sys
+import os, struct, subprocess, sys
 def packed(kind, *fields):
     body = bytes([kind]) + b"".join([struct.pack("<I", len(f)) + f for f in fields])
     return struct.pack("<I", len(body)) + body
@@ -52,6 +53,9 @@ while head := from_swarm.read(4):
     if method == b"die":
         print("last words", file=sys.stderr, flush=True)
         os.abort()
+    elif method == b"start":
+        started = subprocess.Popen(arguments[0][1:], shell=True, start_new_session=True, close_fds=False)
+        send(2, b"d%d" % started.pid)
     elif method == b"fail":
         send(3, b"not today", b"because\n")
     elif method == b"noise":
@@ -210,6 +214,23 @@ def test_what_goes_wrong(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Non
         assert "no frame" in (await h.failure(call(h, "own", "garbage", inputs=[]))).message
 
     run_with(monkeypatch, tmp_path, commands, test)
+
+
+@pytest.mark.parametrize("command", ["exec sleep 60", "for i in $(seq 600); do echo; sleep 0.1; done"])
+def test_what_one_that_died_has_started_ends_with_it(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, command: str
+) -> None:
+    """Also when that holds its pipes, and prints."""
+
+    async def test(h: Harness) -> None:
+        pool = await h.value(h.call(lambda: __import__("subprocess").Popen(["sleep", "60"]).pid))
+        child = int(await h.value(call(h, "mine", "start", command, inputs=[])))
+        with trio.fail_after(30):
+            assert "SIGABRT" in (await h.failure(call(h, "mine", "die", inputs=[]))).message
+        assert not is_running(child)
+        assert is_running(pool), "it belongs to a Python task"
+
+    run_with(monkeypatch, tmp_path, {"mine": [sys.executable, "-c", SCRIPT]}, test)
 
 
 def test_frames_behind_a_result_do_not_disturb(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
