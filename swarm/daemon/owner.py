@@ -141,7 +141,10 @@ class Owner:
 
     def is_urgent(self) -> bool:
         """Return whether tasks run that a reading may stop: then sensors are read without regard to cost."""
-        return self._is_busy() and not self.decision.reason and bool(self._policy.verdicts)
+        return self._is_computing() and bool(self._policy.verdicts)
+
+    def _is_computing(self) -> bool:
+        return self._is_busy() and (self.decision.is_lenient or not self.decision.reason)
 
     def is_waiting(self) -> bool:
         """Return whether a reading may let tasks run again."""
@@ -149,8 +152,7 @@ class Owner:
 
     def read_use(self) -> None:
         """Read how the machine is used, as far as a rule asks for it; blocks, for a thread."""
-        is_computing = self._is_busy() and not self.decision.reason
-        self._use = self._use_sensors.read(self._policy.rules, is_computing)
+        self._use = self._use_sensors.read(self._policy.rules, self._is_computing())
         self._traffic.save()
 
     def heed(self, readings: Readings) -> None:

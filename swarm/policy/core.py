@@ -81,7 +81,7 @@ class Wish:
         mode: `AUTO` follows the rules, `ALWAYS` only those in `PROTECTING`, `NEVER` computes, or copies,
             nothing.
         until: when the wish ends, as people read it; "" for never.
-        finishes: with `NEVER`: what runs may end.
+        finishes: with `NEVER`: what runs may end, as far as the rules let it run.
     """
 
     mode: str = AUTO
@@ -196,7 +196,7 @@ class Policy:
         is_in_use = _is_in_use(situation)
         return Decision(
             reason=reason,
-            is_lenient=wish.mode == NEVER and wish.finishes,
+            is_lenient=wish.mode == NEVER and wish.finishes and not NO_WISH.reason(self.verdicts),
             frozen_s=float(rules.frozen_s),
             share=(min(rules.cpu, rules.cpu_in_use) if is_in_use else rules.cpu) / 100.0,
             memory=(min(rules.memory, rules.memory_in_use) if is_in_use else rules.memory) / 100.0,

@@ -88,6 +88,16 @@ def test_a_charger_that_is_pulled_holds_the_node_back(tmp_path: Path) -> None:
     assert bench.owner.is_waiting()
 
 
+def test_tasks_that_may_finish_still_stand_for_the_rules(tmp_path: Path) -> None:
+    bench = Bench(tmp_path, Rules(temperature_max=80))
+    bench.ask("pause", finish=True)
+    assert bench.held[-1] == ("paused by its owner", GOES_ON)
+    assert bench.owner.is_urgent(), "they run, so sensors are read as often as ever"
+    bench.owner.heed(Readings(temperature=90.0))
+    assert bench.held[-1] == ("paused by its owner", 60.0)
+    assert not bench.owner.is_urgent()
+
+
 def test_a_node_without_executors_holds_back_whatever_its_owner_says(tmp_path: Path) -> None:
     bench = Bench(tmp_path, Rules(battery=False))
     bench.ask("resume", always=True)
