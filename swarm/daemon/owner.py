@@ -254,8 +254,10 @@ class Owner:
 
     async def _reload(self, args: dict[str, object]) -> object:
         del args
-        self._given = await trio.to_thread.run_sync(self._read_given)
-        await self._go_by(with_values(self._given, self._set, str(self._file)))
+        given = await trio.to_thread.run_sync(self._read_given)
+        rules = with_values(given, self._set, str(self._file))
+        self._given = given
+        await self._go_by(rules)
         return self._view()
 
     async def _go_by(self, rules: Rules) -> None:

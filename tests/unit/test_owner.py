@@ -200,6 +200,16 @@ def test_a_wrong_rule_changes_nothing(tmp_path: Path) -> None:
     assert (values["cpu"], values["battery"]) == (100, False)
 
 
+def test_a_file_that_is_refused_changes_nothing(tmp_path: Path) -> None:
+    bench = Bench(tmp_path, Rules())
+    bench.ask("policy_set", rules={"untouched_s": "100"})
+    bench.given = Rules(unused_max_s=50, battery=False)
+    with pytest.raises(ConfigError, match="nothing would ever run"):
+        bench.ask("policy_reload")
+    view = bench.ask("policy_set", rules={"cpu": "50"})
+    assert {row["rule"]: row["value"] for row in view["rules"]}["battery"] is True
+
+
 def test_copying_waits_for_a_free_network(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(owner_module, "PATIENCE_S", 0.01)
     bench = Bench(tmp_path, Rules(transfers="free"))
