@@ -85,6 +85,15 @@ def policy_command(ctx: click.Context, home: Path | None, as_json: bool) -> None
         _show(_call("policy", {}, home), as_json)
 
 
+def _ask_policy(op: str, args: dict[str, Any], home: Path | None, as_json: bool) -> None:
+    """Do what a word behind `swarm policy` says, with the options that stand before it, too."""
+    ctx = click.get_current_context()
+    assert ctx.parent is not None, "it is called by the group"
+    if ctx.get_parameter_source("home") is not click.core.ParameterSource.COMMANDLINE:
+        home = ctx.parent.params["home"]
+    _show(_call(op, args, home), as_json or ctx.parent.params["as_json"])
+
+
 @policy_command.command("set")
 @click.argument("rules", nargs=-1, required=True, metavar="KEY=VALUE...")
 @home_option
@@ -100,7 +109,7 @@ def set_command(rules: tuple[str, ...], home: Path | None, as_json: bool) -> Non
         if not sign or not key:
             raise click.UsageError(f"{rule!r} is no rule; write KEY=VALUE, for example battery=no")
         changes[key.strip()] = value.strip()
-    _show(_call("policy_set", {"rules": changes}, home), as_json)
+    _ask_policy("policy_set", {"rules": changes}, home, as_json)
 
 
 @policy_command.command("reload")
@@ -108,7 +117,7 @@ def set_command(rules: tuple[str, ...], home: Path | None, as_json: bool) -> Non
 @json_option
 def reload_command(home: Path | None, as_json: bool) -> None:
     """Read the rules in swarm.toml again."""
-    _show(_call("policy_reload", {}, home), as_json)
+    _ask_policy("policy_reload", {}, home, as_json)
 
 
 def _call(op: str, args: dict[str, Any], home: Path | None) -> dict[str, Any]:
