@@ -265,6 +265,7 @@ def _outputs_of(
         names = f" ({', '.join(labels)})" if labels else ""
         message = f"{name!r} should return {output_count} outputs{names}, got {_got(result, parts, labels)}"
         raise AttemptFailed(Failure(ERROR_RESULT, "", sendable(message), "", b""))
+    writer.expect([part.path for part in parts if isinstance(part, Staged)])
     return [_keep(name, f" {labels[i] if labels else i}", part, i, writer) for i, part in enumerate(parts)]
 
 

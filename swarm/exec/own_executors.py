@@ -112,6 +112,8 @@ class OwnExecutors:
         if len(answer) != output_count:
             message = f"{label} should make {output_count} outputs and made {len(answer)}"
             raise AttemptFailed(Failure(ERROR_RESULT, "", message, "", b""))
+        paths = [os.fsdecode(item[1:]) for item in answer if item[:1] == b"p" and 0 not in item]
+        writer.expect([folder / path for path in paths])
         return [_output(item, index, label, folder, writer) for index, item in enumerate(answer)]
 
     def pids(self) -> list[int]:

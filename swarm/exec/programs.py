@@ -254,6 +254,7 @@ def _collect(
     writer: OutputWriter,
 ) -> list[Output]:
     paths = {index: path for path, index in order.outputs.items()}
+    writer.expect([folder / path for path in order.outputs])
     outputs: list[Output] = []
     for index in range(output_count):
         if index == order.stdout and stdout is not None:

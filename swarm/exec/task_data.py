@@ -6,6 +6,7 @@ import contextlib
 import errno
 import io
 import os
+from collections import Counter
 from collections.abc import Sequence
 from pathlib import Path
 from typing import IO, Any, NoReturn
@@ -74,6 +75,16 @@ class OutputWriter:
     def __init__(self, store: Path, stem: str) -> None:
         self._store = store
         self._stem = stem
+        self._staying: set[Path] = set()
+
+    def expect(self, places: Sequence[Path]) -> None:
+        """Take the places of all outputs before any is kept: a file that several have is not moved away."""
+        counts = Counter([Path(os.path.realpath(place)) for place in places] if len(places) > 1 else [])
+        self._staying = {
+            place
+            for place, count in counts.items()
+            if count > 1 or not counts.keys().isdisjoint(place.parents)
+        }
 
     def keep(self, index: int, encoding: int, data: bytes) -> Output:
         """Return output number `index`; raises AttemptFailed when the store cannot take it."""
@@ -131,7 +142,8 @@ class OutputWriter:
         temporary = self.temporary_path(index)
         try:
             check_room(self._store, size)
-            digest = _move_with_digest(path, temporary)
+            stays = bool(self._staying) and Path(os.path.realpath(path)) in self._staying
+            digest = _move_with_digest(path, temporary, stays)
             self._publish(temporary, index, digest)
         except OSError as error:
             self._give_up(temporary, error)
@@ -155,12 +167,15 @@ class OutputWriter:
         raise AttemptFailed(node_failure(f"the node could not store an output: {error}")) from None
 
 
-def _move_with_digest(source: Path, target: Path) -> bytes:
-    """Move a file of a task to `target` and return its digest; a link, or one of several names, is copied."""
+def _move_with_digest(source: Path, target: Path, stays: bool = False) -> bytes:
+    """Move a file of a task to `target` and return its digest.
+
+    One that `stays`, a link, or one of several names, is copied.
+    """
     from hashlib import blake2b
 
     digest = blake2b(digest_size=DIGEST_SIZE)
-    is_movable = not source.is_symlink() and source.stat().st_nlink == 1
+    is_movable = not stays and not source.is_symlink() and source.stat().st_nlink == 1
     if is_movable:
         try:
             source.rename(target)

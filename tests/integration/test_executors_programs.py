@@ -12,6 +12,7 @@ from typing import Any
 
 import pytest
 
+import swarm
 from swarm.core.ids import short
 from swarm.exec.serialize import dump_value
 from swarm.wire.codec import pack
@@ -117,6 +118,24 @@ def test_large_files_move_to_the_store_and_inputs_stay_intact(tmp_path: Path) ->
         (output,) = await h.outputs(task)
         assert output.size == INLINE_SIZE_MAX + 1
         assert h.bytes_of(task, 0, output) == bytes(INLINE_SIZE_MAX + 1)
+
+    run_with_pool(tmp_path, test)
+
+
+def test_a_large_file_may_be_in_several_outputs(tmp_path: Path) -> None:
+    command = "mkdir d; head -c 200000 /dev/zero > d/f; ln -s d/f link"
+
+    def stages() -> Any:
+        os.system(command)
+        return swarm.stage("d/f"), swarm.stage("d")
+
+    async def test(h: Harness) -> None:
+        for task in (
+            h.program(["sh", "-c", command], None, 2, outputs={"d/f": 0, "d": 1}, stdout=None),
+            h.program(["sh", "-c", command], None, 2, outputs={"d/f": 0, "link": 1}, stdout=None),
+            h.call(stages, output_count=2),
+        ):
+            assert min([output.size for output in await h.outputs(task)]) >= 200_000
 
     run_with_pool(tmp_path, test)
 

@@ -70,7 +70,7 @@ while head := from_swarm.read(4):
         send(2, b"pmade", b"p" + folder + b"/made/in/file")
     elif method == b"large":
         open(folder + b"/large", "wb").write(bytes(200_000))
-        send(2, b"plarge")
+        send(2, *int(count) * [b"plarge"])
     elif method == b"outside":
         send(2, b"p/etc/hostname")
     elif method == b"sign":
@@ -324,6 +324,8 @@ def test_arguments_and_outputs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) 
         assert "should make 2 outputs and made 1" in failure.message
         directory = await h.outputs(call(h, "own", "folder", inputs=[], count=2))
         assert directory[1].data == b"1"
+        twice = await h.outputs(call(h, "own", "large", inputs=[], count=2))
+        assert [output.size for output in twice] == [200_000, 200_000]
         failure = await h.failure(call(h, "own", "outside", inputs=[]))
         assert "leads out of the task's folder" in failure.message
 
