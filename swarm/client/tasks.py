@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import functools
 import shlex
+from collections import Counter
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final, TypeAlias, final
 
@@ -371,6 +372,9 @@ def program(
     named = dict(outputs) if isinstance(outputs, Mapping) else {path: path for path in outputs}
     content = _files(inputs or {})
     _check_paths(named.values())
+    twice = [path for path, count in Counter(named.values()).items() if count > 1]
+    if twice:
+        raise ConfigError(f"two outputs have the path {twice[0]!r}; name it once, and use its future twice")
     _, name, checked = split_options(options)
     _check_writable(write, content)
     return Program(

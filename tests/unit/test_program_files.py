@@ -127,6 +127,11 @@ def test_descriptions() -> None:
         swarm.program(["ls"], inputs={"x": ""}, write=["y"])
 
 
+def test_two_outputs_have_two_paths() -> None:
+    with pytest.raises(ConfigError, match="two outputs have the path 'f'"):
+        swarm.program("make", outputs={"a": "f", "b": "f"})
+
+
 def test_a_program_is_a_template() -> None:
     count = swarm.program(["wc", "text"], inputs={"text": "", "a.c": ""}, name="count")
     other = count(**{"text": "one", "a.c": "two"})
