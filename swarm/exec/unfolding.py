@@ -7,6 +7,7 @@ the generator does with it later changes neither.
 from __future__ import annotations
 
 from collections.abc import AsyncGenerator, Callable, Coroutine, Generator
+from contextlib import suppress
 from types import AsyncGeneratorType, CoroutineType, GeneratorType
 from typing import Any, Final
 
@@ -67,7 +68,12 @@ async def _run_through_slowly(
         return [item async for item in generator]
     items = _Items(name, tell_item)
     async for item in generator:
-        items.add(item)
+        try:
+            items.add(item)
+        except Exception:
+            with suppress(Exception, BaseExceptionGroup):  # a nursery wraps the GeneratorExit
+                await generator.aclose()  # else trio blames the nurseries that it has open
+            raise
     return items.found
 
 

@@ -104,9 +104,15 @@ def test_items_that_cannot_travel(tmp_path: Path) -> None:
         yield 1
         yield threading.Lock()
 
+    async def nursing() -> AsyncIterator[Any]:
+        async with trio.open_nursery():
+            for item in locks():
+                yield item
+
     async def test(h: Harness) -> None:
         failure = await h.failure(h.call(locks))
         assert "item 1 of 'locks'" in failure.message
+        assert "item 1 of 'nursing'" in (await h.failure(h.call(nursing))).message
 
     run_with_pool(tmp_path, test)
 
