@@ -142,6 +142,8 @@ def test_c_and_cpp(
         assert [one[0].data for one in told if isinstance(one, list)] == [
             b"%d" % number for number in range(50)
         ]
+        directory = inline(dump_value({"a": b"one"})[0], ENCODING_PICKLE)
+        assert "cannot be read" in (await h.failure(call(h, "words", "count", 0, inputs=[directory]))).message
         assert "there is no such method" in (await h.failure(call(h, "words", "lose", inputs=[]))).message
         assert "an argument is missing" in (await h.failure(call(h, "words", "count", inputs=[]))).message
         if compiler == "gcc":

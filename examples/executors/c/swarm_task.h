@@ -95,7 +95,8 @@ static void swarm_send(FILE *to_swarm, int kind, const swarm_bytes *fields)
     swarm_number(head, fields->size + 1);
     head[4] = (unsigned char)kind;
     fwrite(head, 1, 5, to_swarm);
-    fwrite(fields->data, 1, fields->size, to_swarm);
+    if (fields->size)
+        fwrite(fields->data, 1, fields->size, to_swarm);
     fflush(to_swarm);
 }
 
@@ -144,6 +145,12 @@ static inline const char *swarm_argument(swarm_call *call, size_t number, size_t
         }
         while ((got = fread(piece, 1, sizeof piece, file)) > 0)
             swarm_add(&bytes, piece, got);
+        if (ferror(file)) {
+            fclose(file);
+            free(bytes.data);
+            swarm_fail(call, "an argument cannot be read; if it is a directory, use swarm_argument_path");
+            return "";
+        }
         fclose(file);
         call->sizes[number + 3] = bytes.size;
         swarm_add(&bytes, "", 1);
