@@ -401,12 +401,12 @@ def _split(line: str) -> list[str | Reference]:
         raise ConfigError(f"argv {line!r} cannot be split into words: {error}") from None
 
 
-def _flat(inputs: Mapping[str, Any], folder: str = "") -> dict[str, Content]:
-    """Return inputs by path, with the files of mappings among them."""
-    found: dict[str, Content] = {}
+def _flat(inputs: Mapping[str, Any], folder: str = "") -> dict[str, Any]:
+    """Return inputs by path, with the files of mappings among them; an empty directory is ``{}``."""
+    found: dict[str, Any] = {}
     for path, value in inputs.items():
         if isinstance(value, Mapping):
-            found.update(_flat(value, f"{folder}{path}/"))
+            found.update(_flat(value, f"{folder}{path}/") or {f"{folder}{path}": {}})
         else:
             found[f"{folder}{path}"] = value
     return found
@@ -416,7 +416,10 @@ def _files(inputs: Mapping[str, Any]) -> dict[str, bytes | Reference]:
     """Return what the inputs of a program have in them, by path, with the files of mappings among them."""
     given = _flat(inputs)
     _check_paths(given)
-    return {path: _content(value, f"the input {path!r}") for path, value in given.items()}
+    return {
+        path: Data(*dump_value({})[:2]) if isinstance(value, dict) else _content(value, f"the input {path!r}")
+        for path, value in given.items()
+    }
 
 
 def _content(value: object, what: str) -> bytes | Reference:

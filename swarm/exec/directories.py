@@ -101,7 +101,7 @@ def read_directory(source: IO[bytes]) -> dict[str, bytes]:
 
 
 def write_mapping(files: Mapping[object, object], folder: Path) -> None:
-    """Make `folder` with files as a mapping from path to bytes or text has them.
+    """Make `folder` with files as a mapping from path to bytes or text has them; ``{}`` is an empty folder.
 
     Raises:
         ValueError: a path leads out of the folder.
@@ -112,6 +112,9 @@ def write_mapping(files: Mapping[object, object], folder: Path) -> None:
     for name, data in files.items():
         if not isinstance(name, str) or _leads_out(name):
             raise ValueError(f"the path {name!r} leads out of the directory")
+        if isinstance(data, dict) and not data:
+            (folder / name).mkdir(parents=True, exist_ok=True)
+            continue
         if not isinstance(data, (str, bytes, bytearray, memoryview)):
             raise TypeError(f"the file {name!r} is a {type(data).__name__}, and neither bytes nor text")
         place = folder / name

@@ -10,6 +10,7 @@ import pytest
 
 import swarm
 from swarm.client.job import ClientJob
+from swarm.client.parts import Data
 from swarm.core.errors import ConfigError
 from swarm.exec.failures import AttemptFailed
 from swarm.exec.programs import run_program
@@ -125,6 +126,15 @@ def test_descriptions() -> None:
     assert payload["write"] == ["src/a"]
     with pytest.raises(ConfigError, match="write names 'y', which is no input; there are x"):
         swarm.program(["ls"], inputs={"x": ""}, write=["y"])
+
+
+def test_an_empty_mapping_is_an_empty_directory(shell: Shell) -> None:
+    template = swarm.program("ls", inputs={"x": {}, "y": {"z": {}}})
+    assert list(template.inputs) == ["x", "y/z"]
+    assert template(x={"a": "1"}).inputs["x/a"] == b"1"
+    for data, line in ((template.inputs["x"], "rmdir x"), (swarm.as_file({"y": {}}).source, "rmdir x/y")):
+        assert isinstance(data, Data)
+        shell.run(line, brought(data.data, data.encoding))
 
 
 def test_two_outputs_have_two_paths() -> None:
