@@ -66,7 +66,7 @@ class Reckoning:
         self._memory_bytes = memory_bytes
         self._disk_bytes = disk_bytes
         self._home = home
-        self._files_bytes = usage.folder_bytes(home) if disk_bytes else 0
+        self._files_bytes = usage.folder_bytes(home, unlocks=True) if disk_bytes else 0
         self._resident_bytes = usage.forget_peak() if memory_bytes else 0
         self._huge_count = usage.huge_page_count() if self._resident_bytes else 0
         self._before = resource.getrusage(resource.RUSAGE_SELF)
@@ -80,7 +80,7 @@ class Reckoning:
         """
         why = ""
         if self._disk_bytes:
-            written = usage.folder_bytes(self._home) - self._files_bytes
+            written = usage.folder_bytes(self._home, unlocks=True) - self._files_bytes
             if written > self._disk_bytes + _DISK_SLACK:
                 why = disk_offence(self._disk_bytes, written)
         if self._resident_bytes and (had := self._convicting_bytes(program)):

@@ -20,6 +20,8 @@ PROC: Final = Path("/proc")
 _PAGE_SIZE: Final = os.sysconf("SC_PAGE_SIZE")
 _TICKS_PER_S: Final = os.sysconf("SC_CLK_TCK")
 _BLOCK_SIZE: Final = 512
+_LOOKING: Final = 0o500
+"""Bits of a folder's mode that its owner needs to count what is in it."""
 _EXITING: Final = 4
 """PF_EXITING of the kernel's `sched.h`."""
 _STARTED: Final = 19
@@ -198,7 +200,7 @@ def available_memory_bytes(proc: Path = PROC) -> int:
     return _sum_of(_text(f"{proc}/meminfo"), ("MemAvailable:",))
 
 
-def folder_bytes(folder: Path, since: float = 0.0) -> int:
+def folder_bytes(folder: Path, since: float = 0.0, unlocks: bool = False) -> int:
     """Return what the files and folders below a folder take on disk, links not followed.
 
     The folders right in it are not counted themselves: in a scratch folder they are not the task's doing.
@@ -206,22 +208,34 @@ def folder_bytes(folder: Path, since: float = 0.0) -> int:
     Args:
         folder: may have gone.
         since: leave out files that were last changed before this time (seconds since 1970).
+        unlocks: folders that their owner may not read are readable while they are counted.
     """
     size = 0
     root = os.fspath(folder)
     waiting = [root]
-    while waiting:
-        place = waiting.pop()
-        with contextlib.suppress(OSError), os.scandir(place) as entries:
-            for entry in entries:
-                with contextlib.suppress(OSError):
-                    about = entry.stat(follow_symlinks=False)
-                    is_folder = entry.is_dir(follow_symlinks=False)
-                    if is_folder:
-                        waiting.append(entry.path)
-                    if about.st_ctime >= since and not (is_folder and place == root):
-                        size += about.st_blocks * _BLOCK_SIZE
+    with contextlib.ExitStack() as unlocked:
+        while waiting:
+            place = waiting.pop()
+            with contextlib.suppress(OSError), os.scandir(place) as entries:
+                for entry in entries:
+                    with contextlib.suppress(OSError):
+                        about = entry.stat(follow_symlinks=False)
+                        is_folder = entry.is_dir(follow_symlinks=False)
+                        if about.st_ctime >= since and not (is_folder and place == root):
+                            size += about.st_blocks * _BLOCK_SIZE
+                        if is_folder:
+                            waiting.append(entry.path)
+                        if is_folder and unlocks and about.st_mode & _LOOKING != _LOOKING:
+                            Path(entry.path).chmod(about.st_mode | _LOOKING)
+                            unlocked.callback(_lock_again, Path(entry.path), about.st_mode)
     return size
+
+
+def _lock_again(folder: Path, mode: int) -> None:
+    """Give a folder its mode back, unless its task has given it another one meanwhile."""
+    with contextlib.suppress(OSError):
+        if folder.lstat().st_mode == mode | _LOOKING:
+            folder.chmod(mode)
 
 
 def nameless_bytes(folder: Path, pids: list[int], since: float = 0.0, proc: Path = PROC) -> int:

@@ -237,6 +237,17 @@ def test_outputs_that_cannot_be_read_are_no_fault_of_the_node(tmp_path: Path) ->
     run_with_pool(tmp_path, test)
 
 
+def test_files_in_folders_that_cannot_be_read_count_as_disk(tmp_path: Path) -> None:
+    command = "mkdir -p d/e; head -c 900000 /dev/zero | tee d/e/1 d/e/2 > d/e/3; chmod 300 d/e; chmod 0 d"
+
+    async def test(h: Harness) -> None:
+        await h.value(h.call(heed_modes))
+        failure = await h.failure(h.program(["sh", "-c", command], disk_bytes=1_000_000))
+        assert "wrote more than its disk of 1 MB" in failure.message
+
+    run_with_pool(tmp_path, test)
+
+
 def test_what_a_program_leaves_running_is_killed(tmp_path: Path) -> None:
     command = f"sleep 1000 & echo $! > {tmp_path}/a; (setsid sleep 1000 & echo $! > {tmp_path}/b); echo done"
 

@@ -115,6 +115,15 @@ def test_files_of_a_folder(tmp_path: Path) -> None:
     assert usage.folder_bytes(tmp_path / "missing") == 0
 
 
+def test_a_folder_that_was_unlocked_for_counting_has_its_mode_again(tmp_path: Path) -> None:
+    (tmp_path / "locked").mkdir()
+    (tmp_path / "locked" / "data").write_bytes(bytes(100_000))
+    (tmp_path / "locked").chmod(0o200)
+    assert usage.folder_bytes(tmp_path, unlocks=True) >= 100_000
+    assert (tmp_path / "locked").stat().st_mode & 0o777 == 0o200
+    (tmp_path / "locked").chmod(0o700)
+
+
 def test_folders_in_folders_count_too(tmp_path: Path) -> None:
     (tmp_path / "work" / "empty").mkdir(parents=True)
     assert usage.folder_bytes(tmp_path) == (tmp_path / "work" / "empty").stat().st_blocks * 512
