@@ -261,6 +261,7 @@ class _Child:
             AttemptFailed: the method failed, or the own executor ended.
         """
         self._tail = {1: b"", 2: b""}
+        self._take_answers()
         self._frames.clear()  # what came behind the last answer is none to this call
         if hasattr(resource, "prlimit"):  # what this task may write, not the one that it was started for
             with suppress(OSError):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import itertools
 import json
+import os
 import shutil
 import subprocess
 import sys
@@ -24,6 +25,7 @@ from swarm.wire.codec import pack
 from swarm.wire.live import STREAM_PROGRESS, progress_untrusted
 from swarm.wire.messages import ENCODING_PICKLE, ERROR_RESULT, INLINE_SIZE_MAX, KIND_FOREIGN
 from tests.integration.executor_harness import Harness, inline, run_with_pool, stored
+from tests.integration.mesh_sockets import until
 from tests.mesh_processes import EXAMPLES, is_running
 
 SOURCES = EXAMPLES / "executors"
@@ -81,6 +83,12 @@ while head := from_swarm.read(4):
     elif method == b"twice":
         to_swarm.write(2 * packed(2, *arguments))
         to_swarm.flush()
+    elif method == b"again":
+        send(2, b"dfirst")
+        gate = arguments[0][1:]
+        open(gate).read()
+        send(2, b"dsecond")
+        os.unlink(gate)
     elif method == b"garbage":
         to_swarm.write(b"\xff" * 100)
         to_swarm.flush()
@@ -242,6 +250,12 @@ def test_frames_behind_a_result_do_not_disturb(tmp_path: Path, monkeypatch: pyte
         assert h.news == {}
         for word in ("one", "two"):
             assert await h.value(call(h, "mine", "twice", word, inputs=[])) == word.encode()
+        gate = tmp_path / "gate"
+        os.mkfifo(gate)
+        await h.value(call(h, "mine", "again", str(gate), inputs=[]))
+        await trio.to_thread.run_sync(gate.write_text, "")
+        await until(lambda: not gate.exists())
+        assert await h.value(call(h, "mine", "echo", "mine", inputs=[])) == b"mine"
 
     run_with(monkeypatch, tmp_path, {"mine": [sys.executable, "-c", SCRIPT]}, test)
 
