@@ -7,6 +7,7 @@ Reading blocks: call it in a thread.
 from __future__ import annotations
 
 import contextlib
+import os
 import sys
 import time
 from collections.abc import Callable, Iterable
@@ -16,7 +17,8 @@ from typing import Final, final
 from swarm.daemon import sensors
 from swarm.daemon.host import is_there
 from swarm.daemon.presence import Presence
-from swarm.exec.usage import process_names, process_tree, system_ticks
+from swarm.exec.usage import process_names, process_tree, system_ticks, user_ticks
+from swarm.exec.variables import PRIORITY_VARIABLE
 from swarm.policy.core import IN_USE_S
 from swarm.policy.rules import Rules
 
@@ -129,12 +131,14 @@ class UseSensors:
         return 100.0 * max(0.0, used - before[0]) / (total - before[1])
 
     def _own_system_ticks(self) -> int:
-        """Return for how long the kernel has been seen to work for tasks.
+        """Return for how long the kernel has been seen to work for tasks, and those of ordinary priority.
 
         What the kernel says of them falls when the process above them is another one; that is no work.
         """
         pids = process_tree(self._tasks_root(), proc=sensors.PROCESS_FOLDER)
         ticks = system_ticks(pids, sensors.PROCESS_FOLDER)
+        if os.environ.get(PRIORITY_VARIABLE) == "normal":
+            ticks += user_ticks(pids, sensors.PROCESS_FOLDER)
         self._own_ticks += max(0, ticks - self._own_said)
         self._own_said = ticks
         return self._own_ticks

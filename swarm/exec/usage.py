@@ -165,6 +165,11 @@ def system_ticks(pids: list[int], proc: Path = PROC) -> int:
     return _ticks(pids, proc, (12, 14))
 
 
+def user_ticks(pids: list[int], proc: Path = PROC) -> int:
+    """Return how long these processes have computed themselves; else like :func:`system_ticks`."""
+    return _ticks(pids, proc, (11, 13))
+
+
 def _ticks(pids: list[int], proc: Path, positions: tuple[int, ...]) -> int:
     ticks = 0
     for pid in pids:

@@ -7,6 +7,10 @@ from typing import Final
 NODE_VARIABLE: Final = "SWARM_NODE"
 """In the environment of every task: the name of the node that runs it."""
 
+PRIORITY_VARIABLE: Final = "SWARM_EXECUTOR_PRIORITY"
+"""``normal`` leaves executors their priority, for machines that do nothing else and for tests on busy ones:
+at idle priority they stand still while others use every core."""
+
 CUDA_VARIABLE: Final = "CUDA_VISIBLE_DEVICES"
 
 STORE_MAX_VARIABLE: Final = "SWARM_STORE_BYTES_MAX"

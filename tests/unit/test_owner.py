@@ -22,6 +22,7 @@ from swarm.daemon.presence import Presence
 from swarm.daemon.sensors import Readings
 from swarm.exec.downloads import why_none
 from swarm.exec.holding import GOES_ON
+from swarm.exec.variables import PRIORITY_VARIABLE
 from swarm.policy.rules import Rules
 from tests.machines import refused
 
@@ -329,6 +330,19 @@ def test_what_the_kernel_does_for_tasks_is_no_work_of_others(
         (tmp_path / "41" / "stat").write_text(f"41 (a task) D 40 {'0 ' * 9}0 {own} 0 0 0\n")
         shares.append(reader.read(Rules(others_max=25)).others)
     assert shares == [None, 10.0, 70.0, 70.0, 40.0]
+
+
+def test_tasks_of_ordinary_priority_are_no_others(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(sensors, "PROCESS_FOLDER", tmp_path)
+    monkeypatch.setenv(PRIORITY_VARIABLE, "normal")
+    (tmp_path / "40").mkdir()
+    reader = machine_used(tmp_path, root=40)
+    shares: list[float | None] = []
+    for user, own in ((0, 0), (100, 90)):
+        (tmp_path / "stat").write_text(f"cpu  {user} 0 0 0 0 0 0 0 0 0\n")
+        (tmp_path / "40" / "stat").write_text(f"40 (a task) R 1 {'0 ' * 9}{own} 0 0 0 0\n")
+        shares.append(reader.read(Rules(others_max=25)).others)
+    assert shares == [None, 10.0]
 
 
 def test_a_program_that_a_task_runs_is_not_the_owners(
