@@ -134,7 +134,7 @@ class SwarmPlacement:
                 later.append((heard_s, node, rows))
                 continue
             back = [list(attempt) for attempt in self._not_begun(view, node, rows)]
-            take_retracted({_JOB: self._job}, self._dispatcher, Pending(), node, Body([back]))
+            take_retracted({_JOB: self._job}, self._dispatcher, Pending(), node, Body([back]), view.now)
             is_changed = is_changed or bool(back)
         self._retractions = later
         return is_changed

@@ -213,7 +213,8 @@ def folder_bytes(folder: Path, since: float = 0.0, unlocks: bool = False) -> int
     Args:
         folder: may have gone.
         since: leave out files that were last changed before this time (seconds since 1970).
-        unlocks: folders that their owner may not read are readable while they are counted.
+        unlocks: folders that their owner may not read are readable while they are counted. Only for a process
+            within the task's own sandbox: the task can put a link in a folder's place at the right moment.
     """
     size = 0
     root = os.fspath(folder)

@@ -423,7 +423,7 @@ class Watchdog:
         """Return what the files of a task take: as they did lately, where counting them takes long."""
         files, start = self._runs[target.executor].files, time.perf_counter()
         if start >= files.due:
-            files.size_bytes = usage.folder_bytes(target.home, target.since, target.asked.disk_bytes > 0)
+            files.size_bytes = usage.folder_bytes(target.home, target.since)
             files.size_bytes += usage.nameless_bytes(target.home, pids, target.since)
             took_s = time.perf_counter() - start
             files.due = start + took_s * _SHARE_MAX * len(self._runs)

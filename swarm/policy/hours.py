@@ -20,7 +20,7 @@ class Hours:
 
     Args:
         text: spans with commas between, each of days, times, or both. Times that end before they begin go on
-            into the next day. "" is the whole week.
+            into the next day. "" and "always" are the whole week.
         rule: whose value this is, for messages.
 
     Raises:
@@ -30,6 +30,7 @@ class Hours:
     def __init__(self, text: str, rule: str = "hours") -> None:
         self.text: Final = " ".join(text.split())
         spans = [span.split() for span in text.lower().split(",") if span.strip()]
+        spans = [] if spans == [["always"]] else spans
         if len(spans) > SPANS_MAX:
             raise ConfigError(f"{rule} has {len(spans)} spans; at most {SPANS_MAX} are allowed")
         self._spans: Final = [_span(words, f"{rule} is {text!r}") for words in spans]

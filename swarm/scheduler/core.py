@@ -245,7 +245,7 @@ class Scheduler(LeaderParts):
         elif kind == INVENTORY:
             self._take_inventory(sender, body, now)
         elif kind == RETRACTED:
-            self._touch(take_retracted(self.jobs, self.dispatcher, self.pending, sender, body))
+            self._touch(take_retracted(self.jobs, self.dispatcher, self.pending, sender, body, now))
         elif kind == TASK_OUTPUT:
             take_output(self.jobs, self.watches, sender, body)
         elif kind == OBJECT_COPIED:

@@ -9,6 +9,7 @@ from swarm.scheduler.dispatch import Dispatcher
 from swarm.scheduler.inventory import Found, attempts_untrusted
 from swarm.scheduler.jobs import Job
 from swarm.scheduler.pending import Pending
+from swarm.scheduler.task_states import Task
 from swarm.scheduler.watches import Watches
 from swarm.scheduler.workers import Worker
 from swarm.wire.codec import Body
@@ -32,7 +33,7 @@ BESIDE_S: Final = 10.0
 
 
 def take_retracted(
-    jobs: dict[JobId, Job], dispatcher: Dispatcher, pending: Pending, sender: NodeId, body: Body
+    jobs: dict[JobId, Job], dispatcher: Dispatcher, pending: Pending, sender: NodeId, body: Body, now: float
 ) -> list[JobId]:
     """Take back the attempts that a node gave back; return the jobs concerned.
 
@@ -53,11 +54,19 @@ def take_retracted(
             continue
         if worker is not None:
             worker.take_back((job.job, index, attempt))
+        _pause_if_often_back(job.tasks[index], now)
         job.tasks[index].retractions += 1
         job.give_back(job.tasks[index], attempt)
         dispatcher.recall_ahead(job, job.tasks[index])
         touched.append(job.job)
     return touched
+
+
+def _pause_if_often_back(task: Task, now: float) -> None:
+    """Let a task wait, ever longer, that comes back again and again: the reason may be news under way."""
+    if task.retractions >= LOSSES_FREE:
+        pause_s = LOSS_PAUSE_S * 2.0 ** min(task.retractions - LOSSES_FREE, 6)
+        task.not_before = max(task.not_before, now + pause_s)
 
 
 def give_back_all(jobs: dict[JobId, Job], worker: Worker) -> list[JobId]:
@@ -168,9 +177,7 @@ def take_lost(
             for attempt, node in dependent.running.items():
                 if node == sender:
                     waiting[(job.job, number, attempt)] = True
-                    if dependent.retractions >= LOSSES_FREE:
-                        pause_s = LOSS_PAUSE_S * 2.0 ** min(dependent.retractions - LOSSES_FREE, 6)
-                        dependent.not_before = max(dependent.not_before, now + pause_s)
+                    _pause_if_often_back(dependent, now)
     dispatcher.retract(sender, list(waiting))
     return touched
 

@@ -200,7 +200,7 @@ def test_fills_the_disk_with_many_files(tmp_path: Path) -> None:
 def test_very_many_files_do_not_blind_the_watchdog(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     counts: list[Path] = []
 
-    def count_slowly(folder: Path, _since: float, _unlocks: bool) -> int:
+    def count_slowly(folder: Path, _since: float) -> int:
         counts.append(folder)
         time.sleep(watchdog.INTERVAL_OWN_S)  # as long as some ten thousand files take
         return 0

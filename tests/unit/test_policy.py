@@ -223,6 +223,7 @@ def test_what_the_owner_says_about_copying_concerns_nothing_else() -> None:
     ("text", "inside", "outside"),
     [
         ("", [(MONDAY, 0), (SUNDAY, 1439)], []),
+        ("always", [(MONDAY, 0), (SUNDAY, 1439)], []),
         ("09:00-17:00", [(MONDAY, 540), (SUNDAY, 1019)], [(MONDAY, 539), (MONDAY, 1020)]),
         ("22:00-07:00", [(MONDAY, 1320), (MONDAY, 0), (SUNDAY, 419)], [(MONDAY, 420), (MONDAY, 1319)]),
         ("fri 18:00-08:00", [(4, 1080), (SATURDAY, 479)], [(4, 479), (SATURDAY, 1080), (SUNDAY, 0)]),

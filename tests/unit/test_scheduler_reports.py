@@ -181,3 +181,14 @@ def test_release_of_what_is_not_there_is_ignored() -> None:
     env.receive(ONE, ASK, [1, "jobs", {}])
     env.take(74)
     env.check_empty()
+
+
+def test_a_task_does_not_bounce_off_a_node_whose_pause_is_not_known_yet() -> None:
+    env = SchedulerEnv(1)
+    env.submit(bag(1))
+    for attempt in range(1, LOSSES_FREE + 2):
+        env.take_given(1)
+        env.receive(ME, RETRACTED, [[[JOB, 0, attempt]]])
+    env.take_given(0)
+    env.wait(1.5 * LOSS_PAUSE_S)
+    env.take_given(1)
