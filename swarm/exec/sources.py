@@ -294,7 +294,10 @@ def _scope_for(piece: Piece) -> tuple[ast.Module, list[ast.stmt]]:
     body: list[ast.stmt] = outer.body
     if piece.class_name:
         inner: Any = ast.parse(f"class {piece.class_name}:\n pass").body[0]
-        body[:] = [inner]
+        # Else the statement would make the name of the class a variable of the scope around it.
+        body[:] = (
+            [inner] if piece.class_name in free else [*ast.parse(f"global {piece.class_name}").body, inner]
+        )
         body = inner.body
     return tree, body
 

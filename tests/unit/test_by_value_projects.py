@@ -162,3 +162,15 @@ def f():
 
 def test_a_module_and_its_functions_have_the_same_variables(tmp_path: Path) -> None:
     assert pickle.loads(sent(tmp_path, USE_STATE, {"lab_model.py": STATE}))() == ([1, 2], 10, 20)
+
+
+OWN_NAME = """
+class Node(dict):
+    def __init__(self): super(Node, self).__init__(kind=Node.__name__)
+
+def f(): return dict(Node())
+"""
+
+
+def test_methods_that_use_super_and_name_their_own_class_suit_every_python(tmp_path: Path) -> None:
+    assert answer_of(tmp_path, OWN_NAME) == {"kind": "Node"}
