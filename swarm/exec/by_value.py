@@ -29,6 +29,7 @@ import cloudpickle
 from cloudpickle import cloudpickle as tracking
 
 from swarm.core.errors import SerializationError
+from swarm.exec.bare_classes import make_class, outline_of
 from swarm.exec.buffers import Buffers
 from swarm.exec.function_classes import note_class
 from swarm.exec.sources import Piece, compiled, note_piece, piece_of
@@ -259,8 +260,8 @@ def _name_class(kind: type) -> None:
 def _reduce_class(kind: type, reduced: tuple[Any, ...]) -> Any:
     """Return how to make a class again, given how cloudpickle would: with its slots, too."""
     make, arguments, (members, more), *rest = reduced
-    if members.get("__slots__") and not issubclass(kind, enum.Enum):
-        arguments = (*arguments[:3], {**arguments[3], "__slots__": members["__slots__"]}, *arguments[4:])
+    if not issubclass(kind, enum.Enum):
+        make, arguments = make_class, outline_of(kind)
     members = {name: value for name, value in members.items() if not _is_made_with_class(name, value)}
     _is_own.setdefault(kind, True)
     reduced = (make, arguments, (members, more), *rest[:-1], fill_class)

@@ -174,3 +174,27 @@ def f(): return dict(Node())
 
 def test_methods_that_use_super_and_name_their_own_class_suit_every_python(tmp_path: Path) -> None:
     assert answer_of(tmp_path, OWN_NAME) == {"kind": "Node"}
+
+
+HOOKS = """
+class Counting(type):
+    made = []
+    def __init__(kind, name, bases, space, **keywords): Counting.made.append(name)
+
+class Reader(metaclass=Counting):
+    known = []
+    def __init_subclass__(kind, suffix): Reader.known.append((suffix, kind.title))
+
+class Table(Reader, suffix="csv"):
+    title = "table"
+
+def f():
+    class Late(Table, suffix="x"): pass
+    return Reader.known, Counting.made
+"""
+
+
+def test_what_a_class_statement_did_is_not_done_a_second_time(tmp_path: Path) -> None:
+    known, made = answer_of(tmp_path, HOOKS)
+    assert known == [("csv", "table"), ("x", "table")]
+    assert made == ["Reader", "Table", "Late"]

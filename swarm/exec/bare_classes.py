@@ -1,0 +1,104 @@
+"""Making a class of the project again, still without what is in it.
+
+What its ``class`` statement did has been done, and the outcome travels: attributes, entries in registries. So
+the project's own ``__init_subclass__`` and metaclasses do not run again; they would see an empty class, miss
+their keywords, and register it twice. Those of installed classes do run: what they keep does not travel.
+
+What this module's functions are called stands in pickles: they keep their names.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import enum
+import sys
+import threading
+import types
+from collections.abc import Iterator
+from typing import Any, Final, NamedTuple
+
+from cloudpickle import cloudpickle as tracking
+
+_making: Final = threading.RLock()
+
+
+class Outline(NamedTuple):
+    """What a class is made of at first.
+
+    Attributes:
+        key: by which cloudpickle knows it in all processes.
+        name, bases: as in its statement.
+        metaclass: its own.
+        maker: the nearest installed one among the bases of that.
+        hooked: its bases of the project that have an ``__init_subclass__``.
+        first: what must be in it from the start.
+    """
+
+    key: str
+    name: str
+    bases: tuple[Any, ...]
+    metaclass: type
+    maker: Any
+    hooked: list[type]
+    first: dict[str, Any]
+
+
+def is_installed(kind: type) -> bool:
+    """Return whether a class travels by its name."""
+    return bool(tracking._should_pickle_by_reference(kind))  # noqa: SLF001 - it is cloudpickle that decides
+
+
+def outline_of(kind: type) -> tuple[Any, ...]:
+    """Return the fields of the `Outline` of a class."""
+    metaclass, name, bases, first, key, _ = tracking._class_getnewargs(kind)  # noqa: SLF001 - and its key
+    own = vars(kind)
+    if own.get("__slots__") and not issubclass(kind, enum.Enum):
+        first["__slots__"] = own["__slots__"]
+    maker = next(filter(is_installed, metaclass.__mro__))
+    hooked = [
+        base for base in kind.__mro__[1:] if "__init_subclass__" in vars(base) and not is_installed(base)
+    ]
+    return key, name, bases, metaclass, maker, hooked, first
+
+
+def make_class(*fields: Any) -> type:
+    """Return the class of an `Outline`: the one that is here already, or a new one."""
+    outline = Outline(*fields)
+    with _making:
+        return _known(outline) or _made(outline, outline.first)
+
+
+def _known(outline: Outline) -> type | None:
+    known: type | None = tracking._DYNAMIC_CLASS_TRACKER_BY_ID.get(outline.key)  # noqa: SLF001 - no other way
+    return known
+
+
+def _made(outline: Outline, first: dict[str, Any]) -> type:
+    bases = types.resolve_bases(outline.bases)
+    metaclass, maker = outline.metaclass, outline.maker
+    if maker is metaclass:  # its bases may ask for another, as `NamedTuple` does
+        maker = metaclass = types.prepare_class(outline.name, bases, {"metaclass": maker})[0]
+    space = maker.__prepare__(outline.name, bases)
+    if bases is not outline.bases:
+        space["__orig_bases__"] = outline.bases
+    for name, value in first.items():
+        space[sys.intern(name)] = value
+    with _without_hooks(outline.hooked):
+        kind: type = maker.__new__(metaclass, outline.name, bases, space)
+    if isinstance(kind, metaclass):
+        maker.__init__(kind, outline.name, bases, space)
+    tracking._lookup_class_or_track(outline.key, kind)  # noqa: SLF001 - so that it is made once
+    return kind
+
+
+@contextlib.contextmanager
+def _without_hooks(bases: list[type]) -> Iterator[None]:
+    """Take ``__init_subclass__`` out of classes for a while: Python has no way to make a class without it."""
+    hooks = [(base, vars(base)["__init_subclass__"]) for base in bases if "__init_subclass__" in vars(base)]
+    for base, _ in hooks:
+        type.__delattr__(base, "__init_subclass__")
+    try:
+        yield
+    finally:
+        for base, hook in hooks:
+            type.__setattr__(base, "__init_subclass__", hook)
