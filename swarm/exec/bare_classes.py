@@ -52,7 +52,7 @@ def outline_of(kind: type) -> tuple[Any, ...]:
     """Return the fields of the `Outline` of a class."""
     metaclass, name, bases, first, key, _ = tracking._class_getnewargs(kind)  # noqa: SLF001 - and its key
     own = vars(kind)
-    if own.get("__slots__") and not issubclass(kind, enum.Enum):
+    if own.get("__slots__"):
         first["__slots__"] = own["__slots__"]
     maker = next(filter(is_installed, metaclass.__mro__))
     hooked = [
@@ -66,6 +66,43 @@ def make_class(*fields: Any) -> type:
     outline = Outline(*fields)
     with _making:
         return _known(outline) or _made(outline, outline.first)
+
+
+def members_of(kind: Any) -> dict[str, tuple[object, tuple[Any, ...]]]:
+    """Return the value of each member of an enumeration, and what its plain type makes it of."""
+    plain = kind._member_type_
+    found = {}
+    for name, member in kind.__members__.items():
+        value = member._value_
+        if plain.__new__ is object.__new__:
+            found[name] = value, ()
+        elif hasattr(plain, "__getnewargs__"):
+            found[name] = value, plain.__getnewargs__(member)
+        else:
+            found[name] = value, plain.__reduce__(member)[1]
+    return found
+
+
+def make_enum(plain: Any, members: dict[str, tuple[object, tuple[Any, ...]]], *fields: Any) -> type:
+    """Return an enumeration as `make_class` would, with members that its own methods have no part in."""
+    outline = Outline(*fields)
+    coming = iter(members.values())
+
+    def make_member(kind: type, *_given: object) -> object:
+        value, arguments = next(coming)
+        member = plain.__new__(kind, *arguments)
+        vars(member)["_value_"] = value
+        return member
+
+    first = {**outline.first, "__new__": make_member, "__init__": lambda *_given: None}
+    first.update({name: enum.member(value) for name, (value, _) in members.items()})
+    with _making:
+        kind = _known(outline)
+        if kind is None:
+            kind = _made(outline, first)
+            for name in ("__init__", "__new_member__", "_new_member_"):
+                delattr(kind, name)
+        return kind
 
 
 def _known(outline: Outline) -> type | None:

@@ -29,7 +29,7 @@ import cloudpickle
 from cloudpickle import cloudpickle as tracking
 
 from swarm.core.errors import SerializationError
-from swarm.exec.bare_classes import make_class, outline_of
+from swarm.exec.bare_classes import make_class, make_enum, members_of, outline_of
 from swarm.exec.buffers import Buffers
 from swarm.exec.function_classes import note_class
 from swarm.exec.sources import Piece, compiled, note_piece, piece_of
@@ -259,12 +259,10 @@ def _name_class(kind: type) -> None:
 
 def _reduce_class(kind: type, reduced: tuple[Any, ...]) -> Any:
     """Return how to make a class again, given how cloudpickle would: with its slots, too."""
-    make, arguments, (members, more), *rest = reduced
-    if not issubclass(kind, enum.Enum):
-        make, arguments = make_class, outline_of(kind)
+    members, more = reduced[2]
     members = {name: value for name, value in members.items() if not _is_made_with_class(name, value)}
     _is_own.setdefault(kind, True)
-    reduced = (make, arguments, (members, more), *rest[:-1], fill_class)
+    reduced = (make_class, outline_of(kind), (members, more), None, None, fill_class)
     if issubclass(kind, enum.Enum):
         return _reduce_enum(kind, reduced)
     return _reduce_dataclass(kind, reduced) if "__dataclass_params__" in kind.__dict__ else reduced
@@ -293,16 +291,15 @@ def _is_made_with_class(name: str, value: object) -> bool:
 
 def _reduce_enum(kind: type[enum.Enum], reduced: tuple[Any, ...]) -> Any:
     """Return how to make an enumeration again: with all names of its members, and their attributes."""
-    make, arguments, (members, more), *_ = reduced
+    _, outline, (members, more), *_ = reduced
     named = kind.__members__
-    values = {name: member.value for name, member in named.items()}
-    members = {name: value for name, value in members.items() if name not in named}
+    members = {name: value for name, value in members.items() if name not in named and name != "_value_repr_"}
     attributes = {
         name: {key: value for key, value in vars(member).items() if not key[0] == key[-1] == "_"}
         for name, member in named.items()
     }
-    arguments = (*arguments[:3], values, *arguments[4:])
-    return make, arguments, ((members, more), attributes), None, None, fill_enum
+    arguments = (vars(kind)["_member_type_"], members_of(kind), *outline)
+    return make_enum, arguments, ((members, more), attributes), None, None, fill_enum
 
 
 def fill_enum(kind: type[enum.Enum], state: tuple[Any, dict[str, dict[str, Any]]]) -> None:

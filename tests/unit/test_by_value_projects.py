@@ -198,3 +198,29 @@ def test_what_a_class_statement_did_is_not_done_a_second_time(tmp_path: Path) ->
     known, made = answer_of(tmp_path, HOOKS)
     assert known == [("csv", "table"), ("x", "table")]
     assert made == ["Reader", "Table", "Late"]
+
+
+CODED = """
+import dataclasses, enum
+
+class Step(bytes, enum.Enum):
+    def __new__(kind, number, label):
+        member = bytes.__new__(kind, [number])
+        member._value_, member.label = number, label
+        return member
+    UP = (3, "up")
+
+@dataclasses.dataclass
+class Size:
+    legs: int
+    call: str
+
+class Animal(Size, enum.Enum):
+    DOG = 4, "dog"
+
+def f(): return Step.UP.value, bytes(Step.UP), Step(3).label, Animal.DOG.legs, Animal.DOG.value.call
+"""
+
+
+def test_members_of_enumerations_are_what_their_new_gave(tmp_path: Path) -> None:
+    assert answer_of(tmp_path, CODED) == (3, b"\3", "up", 4, "dog")
