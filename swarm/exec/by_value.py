@@ -55,6 +55,15 @@ FieldState: TypeAlias = tuple[str, str, dict[str, Any]]
 """The name of a field, its sort, and the keywords that make it."""
 
 _OF_TYPING: Final = ("__init__", "__subclasshook__", "__class_getitem__")
+_OF_PROTOCOLS: Final = (
+    "__callable_proto_members_only__",
+    "__firstlineno__",
+    "__non_callable_proto_members__",
+    "__protocol_attrs__",
+    "__static_attributes__",
+    "__type_params__",
+)
+"""What some versions put into a protocol: others would ask its instances for these."""
 _PARAMETERS: Final = ("init", "repr", "eq", "order", "unsafe_hash", "frozen")
 
 
@@ -261,6 +270,8 @@ def _reduce_class(kind: type, reduced: tuple[Any, ...]) -> Any:
     """Return how to make a class again, given how cloudpickle would: with its slots, too."""
     members, more = reduced[2]
     members = {name: value for name, value in members.items() if not _is_made_with_class(name, value)}
+    if vars(kind).get("_is_protocol"):
+        members = {name: value for name, value in members.items() if name not in _OF_PROTOCOLS}
     _is_own.setdefault(kind, True)
     reduced = (make_class, outline_of(kind), (members, more), None, None, fill_class)
     if issubclass(kind, enum.Enum):
@@ -272,7 +283,17 @@ def fill_class(kind: type, state: tuple[dict[str, Any], Any]) -> None:
     """Give a class what it had elsewhere, unless it was defined here: results bring back old copies."""
     if not _is_own.setdefault(kind, False):
         tracking._class_setstate(kind, state)  # noqa: SLF001 - it knows what classes of each sort need
+        if vars(kind).get("_is_protocol"):
+            _count_members(kind)
         note_class(kind)
+
+
+def _count_members(protocol: Any) -> None:
+    """Have a protocol note what it asks for: since Python 3.12 it does so when it is made, and was empty."""
+    maker: Any = type(typing.Protocol)
+    maker.__init__(protocol, protocol.__name__, protocol.__bases__, {})
+    if vars(protocol).get("_is_runtime_protocol"):
+        typing.runtime_checkable(protocol)
 
 
 def _is_made_with_class(name: str, value: object) -> bool:

@@ -224,3 +224,23 @@ def f(): return Step.UP.value, bytes(Step.UP), Step(3).label, Animal.DOG.legs, A
 
 def test_members_of_enumerations_are_what_their_new_gave(tmp_path: Path) -> None:
     assert answer_of(tmp_path, CODED) == (3, b"\3", "up", 4, "dog")
+
+
+PROTOCOLS = """
+from typing import Protocol, runtime_checkable
+
+@runtime_checkable
+class Closing(Protocol):
+    __firstlineno__ = 5  # as Python 3.13 has it, and older ones take for a member
+    def close(self): ...
+
+def f(): return Closing
+"""
+
+
+def test_protocols_ask_for_their_members_only(tmp_path: Path) -> None:
+    data = sent(tmp_path, PROTOCOLS, {})
+    closing = pickle.loads(data)()
+    assert isinstance(sys.stdin, closing)
+    assert not isinstance(1, closing)
+    assert b"__protocol_attrs__" not in data
