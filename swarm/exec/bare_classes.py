@@ -14,6 +14,7 @@ import enum
 import sys
 import threading
 import types
+import typing
 from collections.abc import Iterator
 from typing import Any, Final, NamedTuple
 
@@ -52,8 +53,13 @@ def outline_of(kind: type) -> tuple[Any, ...]:
     """Return the fields of the `Outline` of a class."""
     metaclass, name, bases, first, key, _ = tracking._class_getnewargs(kind)  # noqa: SLF001 - and its key
     own = vars(kind)
-    if own.get("__slots__"):
+    first["__qualname__"] = kind.__qualname__
+    if "__slots__" in own and "_field_defaults" not in own:  # `NamedTuple` refuses them
         first["__slots__"] = own["__slots__"]
+    if "__name__" in own:  # of its instances; setting it later would rename the class
+        first["__name__"] = own["__name__"]
+    if typing.is_typeddict(kind):  # it has the keys of its bases itself, and Python 3.11 forgets those
+        bases = (typing.TypedDict, *[base for base in bases if typing.get_origin(base) is typing.Generic])
     maker = next(filter(is_installed, metaclass.__mro__))
     hooked = [
         base for base in kind.__mro__[1:] if "__init_subclass__" in vars(base) and not is_installed(base)

@@ -299,7 +299,8 @@ def _count_members(protocol: Any) -> None:
 def _is_made_with_class(name: str, value: object) -> bool:
     """Return whether slots or `typing` put this into a class when it was made, as they will again."""
     function = value.__func__ if isinstance(value, classmethod) else value
-    is_left = name == "__classdictcell__"  # of named tuples, since Python 3.14: all their class was made of
+    # The first is in the outline. Named tuples have the second since Python 3.14: all they were made of.
+    is_left = name in ("__name__", "__classdictcell__")
     return (
         is_left
         or isinstance(value, MemberDescriptorType)

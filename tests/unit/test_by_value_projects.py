@@ -244,3 +244,27 @@ def test_protocols_ask_for_their_members_only(tmp_path: Path) -> None:
     assert isinstance(sys.stdin, closing)
     assert not isinstance(1, closing)
     assert b"__protocol_attrs__" not in data
+
+
+OUTLINES = """
+import typing
+
+class Empty: __slots__ = ()
+class Weak(Empty): __slots__ = ("__weakref__",)
+
+class Wrapper:
+    class Inner: pass
+    @property
+    def __name__(self): return "wrapped"
+
+class Row(typing.TypedDict): x: int
+class Wide(Row, total=False): y: int
+
+def f(): return hasattr(Weak(), "__dict__"), Wrapper.Inner.__qualname__, Wrapper().__name__, Wide
+"""
+
+
+def test_outlines_of_classes_have_empty_slots_whole_names_and_keys(tmp_path: Path) -> None:
+    *answers, wide = answer_of(tmp_path, OUTLINES)
+    assert answers == [False, "Wrapper.Inner", "wrapped"]
+    assert (wide.__required_keys__, wide.__optional_keys__) == ({"x"}, {"y"})
