@@ -269,6 +269,13 @@ def _name_class(kind: type) -> None:
 def _reduce_class(kind: type, reduced: tuple[Any, ...]) -> Any:
     """Return how to make a class again, given how cloudpickle would: with its slots, too."""
     members, more = reduced[2]
+    if len(kind.__bases__) > 1 and not issubclass(kind, enum.Enum):
+        # cloudpickle leaves out what one of the bases has too, though an earlier one may inherit another.
+        members |= {
+            name: value
+            for name, value in vars(kind).items()
+            if name not in members and any([vars(base).get(name, kind) is value for base in kind.__bases__])
+        }
     members = {name: value for name, value in members.items() if not _is_made_with_class(name, value)}
     if vars(kind).get("_is_protocol"):
         members = {name: value for name, value in members.items() if name not in _OF_PROTOCOLS}

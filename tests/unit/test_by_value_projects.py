@@ -268,3 +268,22 @@ def test_outlines_of_classes_have_empty_slots_whole_names_and_keys(tmp_path: Pat
     *answers, wide = answer_of(tmp_path, OUTLINES)
     assert answers == [False, "Wrapper.Inner", "wrapped"]
     assert (wide.__required_keys__, wide.__optional_keys__) == ({"x"}, {"y"})
+
+
+BASES = """
+class Fast:
+    def solve(self): return "fast"
+class Exact:
+    def solve(self): return "exact"
+class Both(Fast, Exact):
+    solve = Exact.solve
+class Plain(Exact): pass
+class Chosen(Plain, Fast):
+    solve = Fast.solve
+
+def f(): return Both().solve(), Chosen().solve()
+"""
+
+
+def test_a_method_that_was_chosen_from_the_second_base_stays_chosen(tmp_path: Path) -> None:
+    assert answer_of(tmp_path, BASES) == ("exact", "fast")
