@@ -22,6 +22,7 @@ import sys
 import typing
 import weakref
 from collections.abc import Callable
+from operator import setitem
 from types import CodeType, FunctionType, MemberDescriptorType, ModuleType
 from typing import Any, Final, ForwardRef, TypeAlias
 
@@ -34,6 +35,7 @@ from swarm.exec.buffers import Buffers
 from swarm.exec.function_classes import note_class
 from swarm.exec.sources import Piece, compiled, note_piece, piece_of
 from swarm.exec.stand_ins import MOVED, EmptyModules, StandIn, itself, leave_environ, variables_of
+from swarm.exec.unfinished import Unfinished
 
 BYTECODE: Final = sys.implementation.cache_tag or sys.version
 """Which interpreters read the bytecode of this one: those with an equal tag."""
@@ -88,6 +90,7 @@ class ByValuePickler(cloudpickle.Pickler):
         self._array_type = getattr(sys.modules.get("numpy"), "ndarray", None)
         self._file_names: dict[str, str] = {}
         self._modules = EmptyModules(make_module)
+        self._unfinished = Unfinished()
 
     def reducer_override(self, item: Any) -> Any:
         """Return how to take something apart; NotImplemented leaves it to pickle."""
@@ -105,7 +108,7 @@ class ByValuePickler(cloudpickle.Pickler):
             if isinstance(item, FunctionType) and len(reduced) > 2:
                 return self._reduce_function(item, reduced)
             if isinstance(item, type) and len(reduced) > 2:
-                return _reduce_class(item, reduced)
+                return self._unfinished.ended(item, _reduce_class(item, reduced, self._unfinished))
         return reduced
 
     def reduce_module(self, module: ModuleType) -> Any:
@@ -114,7 +117,8 @@ class ByValuePickler(cloudpickle.Pickler):
         _, *found = reduced[1]
         if not found:
             return reduced
-        return itself, (self._modules.having(vars(module)),), _module_state(found[0]), None, None, fill_module
+        state = self._unfinished.without_waiting(_module_state(found[0]), setattr, module)
+        return itself, (self._modules.having(vars(module)),), state, None, None, fill_module
 
     def _reduce_function(self, function: FunctionType, reduced: tuple[Any, ...]) -> Any:
         """Return how to make a function again, given how cloudpickle would: as a part of its module."""
@@ -124,6 +128,7 @@ class ByValuePickler(cloudpickle.Pickler):
             first["__file__"] = first["__file__"].removeprefix(self._own_folder)
         if first.get("__name__") != "__main__":  # which never travels as a module
             first = StandIn(variables_of, self._modules.having(function.__globals__), first)
+        state[1]["__globals__"] = self._unfinished.without_waiting(state[1]["__globals__"], setitem, first)
         return make, (code, first, *arguments), state, *rest
 
     def reduce_cached(self, cached: Any) -> Any:
@@ -266,7 +271,7 @@ def _name_class(kind: type) -> None:
     tracking._lookup_class_or_track(f"{name}:{number}", kind)  # noqa: SLF001 - as if it had come from elsewhere
 
 
-def _reduce_class(kind: type, reduced: tuple[Any, ...]) -> Any:
+def _reduce_class(kind: type, reduced: tuple[Any, ...], unfinished: Unfinished) -> Any:
     """Return how to make a class again, given how cloudpickle would: with its slots, too."""
     members, more = reduced[2]
     if len(kind.__bases__) > 1 and not issubclass(kind, enum.Enum):
@@ -279,6 +284,11 @@ def _reduce_class(kind: type, reduced: tuple[Any, ...]) -> Any:
     members = {name: value for name, value in members.items() if not _is_made_with_class(name, value)}
     if vars(kind).get("_is_protocol"):
         members = {name: value for name, value in members.items() if name not in _OF_PROTOCOLS}
+    unfinished.begin(kind)
+    if not issubclass(kind, enum.Enum):  # whose members are made with it
+        plain = {name: value for name, value in members.items() if not _is_special(name)}
+        members = {name: value for name, value in members.items() if _is_special(name)}
+        members |= unfinished.without_waiting(plain, set_member, kind)
     _is_own.setdefault(kind, True)
     reduced = (make_class, outline_of(kind), (members, more), None, None, fill_class)
     if issubclass(kind, enum.Enum):
@@ -293,6 +303,16 @@ def fill_class(kind: type, state: tuple[dict[str, Any], Any]) -> None:
         if vars(kind).get("_is_protocol"):
             _count_members(kind)
         note_class(kind)
+
+
+def set_member(kind: type, name: str, value: object) -> None:
+    """Give a class one more of what it had elsewhere, as `fill_class` does."""
+    if not _is_own[kind]:
+        setattr(kind, name, value)
+
+
+def _is_special(name: str) -> bool:
+    return name.startswith(("__", "_abc_"))
 
 
 def _count_members(protocol: Any) -> None:

@@ -287,3 +287,34 @@ def f(): return Both().solve(), Chosen().solve()
 
 def test_a_method_that_was_chosen_from_the_second_base_stays_chosen(tmp_path: Path) -> None:
     assert answer_of(tmp_path, BASES) == ("exact", "fast")
+
+
+CIRCLES = """
+from dataclasses import dataclass
+from typing import NamedTuple
+
+@dataclass(frozen=True)
+class Unit:
+    name: str
+    def factor(self): return FACTORS.get(self)
+    def scaled(self): return Scaled(self.name, 2)
+
+@dataclass(frozen=True)
+class Scaled(Unit):
+    times: int
+
+class Point(NamedTuple):
+    x: int
+    y: int
+    def height(self): return self.y - ORIGIN.y
+
+FACTORS = {Unit("km"): 1000}
+ORIGIN = Point(1, 2)
+Point.corners = [Point(3, 4)]
+
+def f(): return Unit("km").factor(), repr(Unit("m").scaled()), Point.corners[0].height()
+"""
+
+
+def test_a_class_is_whole_before_what_its_methods_use_of_itself(tmp_path: Path) -> None:
+    assert answer_of(tmp_path, CIRCLES) == (1000, "Scaled(name='m', times=2)", 2)
