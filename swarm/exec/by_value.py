@@ -34,7 +34,15 @@ from swarm.exec.bare_classes import make_class, make_enum, members_of, outline_o
 from swarm.exec.buffers import Buffers
 from swarm.exec.function_classes import note_class
 from swarm.exec.sources import Piece, compiled, note_piece, piece_of
-from swarm.exec.stand_ins import MOVED, EmptyModules, StandIn, itself, leave_environ, variables_of
+from swarm.exec.stand_ins import (
+    MOVED,
+    EmptyModules,
+    StandIn,
+    itself,
+    leave_environ,
+    shared_generator,
+    variables_of,
+)
 from swarm.exec.unfinished import Unfinished
 
 BYTECODE: Final = sys.implementation.cache_tag or sys.version
@@ -103,7 +111,7 @@ class ByValuePickler(cloudpickle.Pickler):
             return MOVED[id(item)].__reduce__()
         if self._own_folder and isinstance(item, type):
             _name_class(item)
-        reduced = super().reducer_override(item)
+        reduced = shared_generator(item) or super().reducer_override(item)
         if isinstance(reduced, tuple):
             if isinstance(item, FunctionType) and len(reduced) > 2:
                 return self._reduce_function(item, reduced)

@@ -18,6 +18,7 @@ import functools
 import io
 import math
 import pickle
+import re
 import sys
 from collections.abc import Callable, Sequence
 from pathlib import Path
@@ -34,6 +35,9 @@ PROTOCOL: Final = 5
 PYTHON_VERSION: Final = f"{sys.version_info[0]}.{sys.version_info[1]}"
 
 _GLOBAL_OPCODE: Final = b"\x93"
+_COPIED: Final = re.compile(rb"\x06Random\x94|__randomstate_ctor")
+"""Plain pickle has copied what may have to stay itself: a generator of random numbers."""
+_COPIED_SEARCHED_BYTES: Final = 4096
 
 if sys.version_info < (3, 15):  # where newer ones have what `math` shows, such as factorial
     sys.modules.setdefault("math.integer", math)
@@ -243,7 +247,9 @@ def _dump_any(value: object) -> bytes:
 
 def _is_universal(data: bytes) -> bool:
     """Return whether a plain pickle names nothing that only this process has."""
-    return _GLOBAL_OPCODE not in data or not _local_modules.are_named_in(data)
+    if _GLOBAL_OPCODE not in data:
+        return True
+    return not _local_modules.are_named_in(data) and not _COPIED.search(data, 0, _COPIED_SEARCHED_BYTES)
 
 
 class _CallPickler(pickle.Pickler):

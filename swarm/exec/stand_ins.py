@@ -11,6 +11,7 @@ from __future__ import annotations
 import os
 import pathlib
 import re
+import sys
 import threading
 from collections.abc import Callable
 from types import ModuleType
@@ -40,6 +41,18 @@ MOVED: Final = {
     for name in names.split()
 }
 """What pickle would call by a name that only some versions have, such as ``pathlib._local.Path``, by `id`."""
+
+
+_GENERATORS: Final = {"Random": ("random", "_inst"), "RandomState": ("numpy.random.mtrand", "_rand")}
+"""Where the generator behind functions like `random.gauss` is, by the name of its class."""
+
+
+def shared_generator(item: object) -> tuple[Any, ...] | None:
+    """Return how to find the node's generator if this is ours: with copies, all tasks would draw alike."""
+    module, name = _GENERATORS.get(type(item).__name__, ("", ""))
+    if module and getattr(sys.modules.get(module), name, None) is item:
+        return getattr, (sys.modules[module], name)
+    return None
 
 
 def leave_environ(variables: dict[str, Any]) -> None:

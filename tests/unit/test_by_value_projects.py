@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import pickle
+import random
 import re
 import subprocess
 import sys
@@ -11,7 +12,10 @@ import threading
 from pathlib import Path
 from typing import Any
 
+import numpy as np
 import pytest
+
+from swarm.exec.serialize import dump_function
 
 ROOT = str(Path(__file__).resolve().parents[2])
 SEND = """
@@ -318,3 +322,12 @@ def f(): return Unit("km").factor(), repr(Unit("m").scaled()), Point.corners[0].
 
 def test_a_class_is_whole_before_what_its_methods_use_of_itself(tmp_path: Path) -> None:
     assert answer_of(tmp_path, CIRCLES) == (1000, "Scaled(name='m', times=2)", 2)
+
+
+def test_functions_of_random_numbers_draw_from_the_generator_of_the_node(tmp_path: Path) -> None:
+    script = (
+        "from random import gauss, random\nfrom numpy.random import rand\ndef f(): return gauss, random, rand"
+    )
+    assert pickle.loads(sent(tmp_path, script, {}))() == (random.gauss, random.random, np.random.rand)
+    for function in (random.random, np.random.rand):
+        assert pickle.loads(dump_function(function)[0]) == function
