@@ -40,6 +40,7 @@ from swarm.exec.stand_ins import (
     StandIn,
     itself,
     leave_environ,
+    reduce_sentinel,
     shared_generator,
     variables_of,
 )
@@ -107,6 +108,8 @@ class ByValuePickler(cloudpickle.Pickler):
             return reduce(self, item)
         if type(item) is self._array_type and self._buffers is not None and not item.flags.writeable:
             return self._buffers.reduce_read_only(item)
+        if type(item) is object:
+            return reduce_sentinel(item, os.environ.get("SWARM_JOB", "") if self._own_folder else None)
         if id(item) in MOVED:
             return MOVED[id(item)].__reduce__()
         if self._own_folder and isinstance(item, type):

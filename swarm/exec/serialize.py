@@ -35,8 +35,8 @@ PROTOCOL: Final = 5
 PYTHON_VERSION: Final = f"{sys.version_info[0]}.{sys.version_info[1]}"
 
 _GLOBAL_OPCODE: Final = b"\x93"
-_COPIED: Final = re.compile(rb"\x06Random\x94|__randomstate_ctor")
-"""Plain pickle has copied what may have to stay itself: a generator of random numbers."""
+_COPIED: Final = re.compile(rb"\x06Random\x94|__randomstate_ctor|\x06object\x94\x93\x94\)")
+"""Plain pickle has copied what may have to stay itself: a generator of random numbers, an ``object()``."""
 _COPIED_SEARCHED_BYTES: Final = 4096
 
 if sys.version_info < (3, 15):  # where newer ones have what `math` shows, such as factorial

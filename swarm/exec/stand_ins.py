@@ -8,6 +8,8 @@ What this module's functions are called stands in pickles: they keep their names
 
 from __future__ import annotations
 
+import dataclasses
+import itertools
 import os
 import pathlib
 import re
@@ -34,13 +36,15 @@ MOVED: Final = {
     id(getattr(module, name)): StandIn(getattr, module, name)
     for module, names in (
         (pathlib, "Path PosixPath WindowsPath PurePath PurePosixPath PureWindowsPath"),
+        (dataclasses, "MISSING"),
         (os.path, "islink lexists"),
         (re, "error"),
         (threading, "Lock"),
     )
     for name in names.split()
 }
-"""What pickle would call by a name that only some versions have, such as ``pathlib._local.Path``, by `id`."""
+"""What pickle would call by a name that only some versions have, such as ``pathlib._local.Path``, or would
+copy though it is compared with ``is``; by `id`."""
 
 
 _GENERATORS: Final = {"Random": ("random", "_inst"), "RandomState": ("numpy.random.mtrand", "_rand")}
@@ -60,6 +64,45 @@ def leave_environ(variables: dict[str, Any]) -> None:
     for name, value in variables.items():
         if value is os.environ:
             variables[name] = StandIn(getattr, os, "environ")
+
+
+# Sentinels
+
+SENTINELS_MAX: Final = 10_000
+"""They are kept for ever, as nothing can refer to them weakly; further ones are copied."""
+
+_PROCESS: Final = os.urandom(8).hex()
+_sentinels: Final[dict[str, object]] = {}
+_sentinel_keys: Final[dict[int, str]] = {}
+_numbers: Final = itertools.count()
+
+
+def reduce_sentinel(item: object, job: str | None) -> tuple[Any, ...]:
+    """Return how to find an ``object()`` again, which is good for nothing but being itself.
+
+    Args:
+        item: the object.
+        job: of a script in the mesh, whose pickles are equal in all its lives.
+    """
+    if id(item) not in _sentinel_keys:
+        if len(_sentinels) >= SENTINELS_MAX:
+            return object, ()
+        origin = f"{_PROCESS}:{os.getpid()}" if job is None else job  # executors are forks
+        _keep_sentinel(f"{origin}:{next(_numbers)}", item)
+    return sentinel, (_sentinel_keys[id(item)],)
+
+
+def sentinel(key: str) -> object:
+    """Return the one object that this process has for a sentinel."""
+    if key in _sentinels:
+        return _sentinels[key]
+    return object() if len(_sentinels) >= SENTINELS_MAX else _keep_sentinel(key, object())
+
+
+def _keep_sentinel(key: str, item: object) -> object:
+    kept = _sentinels.setdefault(key, item)
+    _sentinel_keys.setdefault(id(kept), key)
+    return kept
 
 
 # Variables of modules

@@ -331,3 +331,23 @@ def test_functions_of_random_numbers_draw_from_the_generator_of_the_node(tmp_pat
     assert pickle.loads(sent(tmp_path, script, {}))() == (random.gauss, random.random, np.random.rand)
     for function in (random.random, np.random.rand):
         assert pickle.loads(dump_function(function)[0]) == function
+
+
+SENTINEL = """
+import dataclasses, pickle, sys
+from swarm.exec.serialize import dump_plain_call, dump_value
+
+UNSET = object()
+assert dump_plain_call((UNSET,), {}) is None
+assert pickle.loads(dump_value(UNSET)[0]) is UNSET
+ARGUMENT = dump_value([UNSET, object()])[0]
+
+def f(): return [item is UNSET for item in pickle.loads(ARGUMENT)], dataclasses.MISSING, MISSING
+from dataclasses import MISSING
+"""
+
+
+def test_a_sentinel_is_itself_in_functions_arguments_and_results(tmp_path: Path) -> None:
+    are_unset, missing, imported = answer_of(tmp_path, SENTINEL)
+    assert are_unset == [True, False]
+    assert imported is missing
