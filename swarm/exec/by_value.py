@@ -36,6 +36,7 @@ from swarm.exec.function_classes import note_class
 from swarm.exec.sources import Piece, compiled, note_piece, piece_of
 from swarm.exec.stand_ins import (
     MOVED,
+    EmptyCells,
     EmptyModules,
     StandIn,
     itself,
@@ -99,6 +100,7 @@ class ByValuePickler(cloudpickle.Pickler):
         self._array_type = getattr(sys.modules.get("numpy"), "ndarray", None)
         self._file_names: dict[str, str] = {}
         self._modules = EmptyModules(make_module)
+        self._cells = EmptyCells()
         self._unfinished = Unfinished()
 
     def reducer_override(self, item: Any) -> Any:
@@ -133,14 +135,15 @@ class ByValuePickler(cloudpickle.Pickler):
 
     def _reduce_function(self, function: FunctionType, reduced: tuple[Any, ...]) -> Any:
         """Return how to make a function again, given how cloudpickle would: as a part of its module."""
-        make, (code, first, *arguments), state, *rest = reduced
+        make, (code, first, name, defaults, _), state, *rest = reduced
         leave_environ(state[1]["__globals__"])
         if self._own_folder and isinstance(first.get("__file__"), str):
             first["__file__"] = first["__file__"].removeprefix(self._own_folder)
         if first.get("__name__") != "__main__":  # which never travels as a module
             first = StandIn(variables_of, self._modules.having(function.__globals__), first)
         state[1]["__globals__"] = self._unfinished.without_waiting(state[1]["__globals__"], setitem, first)
-        return make, (code, first, *arguments), state, *rest
+        cells = function.__closure__ and tuple([self._cells.like(cell) for cell in function.__closure__])
+        return make, (code, first, name, defaults, cells), state, *rest
 
     def reduce_cached(self, cached: Any) -> Any:
         """Return how to make a function with a cache again, an empty one."""

@@ -16,7 +16,7 @@ import re
 import sys
 import threading
 from collections.abc import Callable
-from types import ModuleType
+from types import CellType, ModuleType
 from typing import Any, Final
 
 
@@ -103,6 +103,20 @@ def _keep_sentinel(key: str, item: object) -> object:
     kept = _sentinels.setdefault(key, item)
     _sentinel_keys.setdefault(id(kept), key)
     return kept
+
+
+# Variables of functions
+
+
+class EmptyCells:
+    """The variables of enclosing functions in one pickle: cloudpickle would give each function its own."""
+
+    def __init__(self) -> None:
+        self._made: dict[int, tuple[CellType, CellType]] = {}
+
+    def like(self, cell: CellType) -> CellType:
+        """Return the empty cell that stands for one; the functions that have it fill it."""
+        return self._made.setdefault(id(cell), (CellType(), cell))[0]  # kept, so that no other gets its id
 
 
 # Variables of modules

@@ -351,3 +351,20 @@ def test_a_sentinel_is_itself_in_functions_arguments_and_results(tmp_path: Path)
     are_unset, missing, imported = answer_of(tmp_path, SENTINEL)
     assert are_unset == [True, False]
     assert imported is missing
+
+
+CELLS = """
+def counter():
+    count = 0
+    def up():
+        nonlocal count
+        count += 1
+    return up, lambda: count
+
+up, seen = counter()
+def f(): return up() or seen()
+"""
+
+
+def test_functions_share_the_variables_of_their_enclosing_function(tmp_path: Path) -> None:
+    assert answer_of(tmp_path, CELLS) == 1
