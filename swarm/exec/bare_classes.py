@@ -145,3 +145,28 @@ def _without_hooks(bases: list[type]) -> Iterator[None]:
     finally:
         for base, hook in hooks:
             type.__setattr__(base, "__init_subclass__", hook)
+
+
+def reduce_error(error: BaseException) -> Any:
+    """Return how to make an exception of the project again; NotImplemented leaves it to pickle.
+
+    That would call its class with ``args``, which are what its ``__init__`` made, not what it takes.
+    """
+    kind = type(error)
+    has_own_way = any(
+        [isinstance(getattr(kind, name), types.FunctionType) for name in ("__reduce__", "__reduce_ex__")]
+    )
+    if has_own_way or getattr(kind, "__slots__", None) or is_installed(kind):
+        return NotImplemented
+    _, arguments, *state = error.__reduce__()
+    return make_error, (kind, arguments), *state
+
+
+def make_error(kind: type[BaseException], arguments: tuple[Any, ...]) -> BaseException:
+    """Return an exception as the nearest of Python's own classes makes it."""
+    plain: Any = kind
+    while plain.__module__ != "builtins":
+        plain = plain.__base__
+    error: BaseException = plain.__new__(kind, *arguments)
+    plain.__init__(error, *arguments)
+    return error

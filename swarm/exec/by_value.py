@@ -30,7 +30,7 @@ import cloudpickle
 from cloudpickle import cloudpickle as tracking
 
 from swarm.core.errors import SerializationError
-from swarm.exec.bare_classes import make_class, make_enum, members_of, outline_of
+from swarm.exec.bare_classes import make_class, make_enum, members_of, outline_of, reduce_error
 from swarm.exec.buffers import Buffers
 from swarm.exec.function_classes import note_class
 from swarm.exec.sources import Piece, compiled, note_piece, piece_of
@@ -112,6 +112,8 @@ class ByValuePickler(cloudpickle.Pickler):
             return self._buffers.reduce_read_only(item)
         if type(item) is object:
             return reduce_sentinel(item, os.environ.get("SWARM_JOB", "") if self._own_folder else None)
+        if isinstance(item, BaseException):
+            return reduce_error(item)
         if id(item) in MOVED:
             return MOVED[id(item)].__reduce__()
         if self._own_folder and isinstance(item, type):

@@ -368,3 +368,21 @@ def f(): return up() or seen()
 
 def test_functions_share_the_variables_of_their_enclosing_function(tmp_path: Path) -> None:
     assert answer_of(tmp_path, CELLS) == 1
+
+
+ERRORS = """
+class Diverged(ArithmeticError):
+    def __init__(self, step):
+        super().__init__(f"diverged at {step}")
+        self.step = step
+
+class Missing(FileNotFoundError):
+    def __init__(self, *, path): super().__init__(2, "no table", path)
+
+ERRORS = Diverged(3), Missing(path="t.csv")
+def f(): return [str(error) for error in ERRORS], ERRORS[0].step
+"""
+
+
+def test_errors_are_not_given_to_their_init_again(tmp_path: Path) -> None:
+    assert answer_of(tmp_path, ERRORS) == (["diverged at 3", "[Errno 2] no table: 't.csv'"], 3)
