@@ -33,7 +33,7 @@ from swarm.core.errors import SerializationError
 from swarm.exec.bare_classes import make_class, make_enum, members_of, outline_of, reduce_error
 from swarm.exec.buffers import Buffers
 from swarm.exec.function_classes import note_class
-from swarm.exec.sources import Piece, compiled, note_piece, piece_of
+from swarm.exec.sources import Piece, compiled, names_in_classes, note_piece, piece_of
 from swarm.exec.stand_ins import (
     MOVED,
     EmptyCells,
@@ -138,6 +138,8 @@ class ByValuePickler(cloudpickle.Pickler):
     def _reduce_function(self, function: FunctionType, reduced: tuple[Any, ...]) -> Any:
         """Return how to make a function again, given how cloudpickle would: as a part of its module."""
         make, (code, first, name, defaults, _), state, *rest = reduced
+        known = function.__globals__
+        state[1]["__globals__"] |= {name: known[name] for name in names_in_classes(code) if name in known}
         leave_environ(state[1]["__globals__"])
         if self._own_folder and isinstance(first.get("__file__"), str):
             first["__file__"] = first["__file__"].removeprefix(self._own_folder)

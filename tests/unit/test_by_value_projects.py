@@ -386,3 +386,17 @@ def f(): return [str(error) for error in ERRORS], ERRORS[0].step
 
 def test_errors_are_not_given_to_their_init_again(tmp_path: Path) -> None:
     assert answer_of(tmp_path, ERRORS) == (["diverged at 3", "[Errno 2] no table: 't.csv'"], 3)
+
+
+INSIDE = """
+RATE = 3
+
+def f():
+    class Settings:
+        rate = RATE
+    return Settings.rate
+"""
+
+
+def test_a_class_inside_of_a_function_finds_global_variables(tmp_path: Path) -> None:
+    assert answer_of(tmp_path, INSIDE) == 3
