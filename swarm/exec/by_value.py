@@ -472,6 +472,11 @@ _REDUCE: Final[dict[type, Callable[[ByValuePickler, Any], Any]]] = {
     typing.ParamSpec: _unless_installed(lambda item: (typing.ParamSpec, (item.__name__,))),
     typing.TypeVarTuple: _unless_installed(lambda item: (typing.TypeVarTuple, (item.__name__,))),
     weakref.WeakKeyDictionary: lambda _, table: (weakref.WeakKeyDictionary, (dict(table),)),
+    functools.singledispatchmethod: lambda _, item: (
+        functools.singledispatchmethod,
+        (item.func,),
+        {"dispatcher": item.dispatcher},
+    ),
     functools.cached_property: lambda _, item: (
         functools.cached_property,
         (item.func,),

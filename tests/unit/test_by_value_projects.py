@@ -400,3 +400,21 @@ def f():
 
 def test_a_class_inside_of_a_function_finds_global_variables(tmp_path: Path) -> None:
     assert answer_of(tmp_path, INSIDE) == 3
+
+
+DISPATCH = """
+import functools
+
+class Shown:
+    @functools.singledispatchmethod
+    def text(self, value): return "something"
+    @text.register
+    def _(self, value: int): return "a number"
+
+vars(Shown)["text"].of_this_version = True
+def f(): return Shown().text(1), Shown().text(""), hasattr(vars(Shown)["text"], "of_this_version")
+"""
+
+
+def test_methods_that_dispatch_are_made_by_the_python_of_the_node(tmp_path: Path) -> None:
+    assert answer_of(tmp_path, DISPATCH) == ("a number", "something", False)
