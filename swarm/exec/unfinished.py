@@ -35,7 +35,10 @@ class Unfinished:
     def without_waiting(
         self, variables: dict[str, Any], put: Callable[[Any, str, Any], None], place: object
     ) -> dict[str, Any]:
-        """Return the variables that need not wait; for each other, ``put(place, name, value)`` comes later."""
+        """Return variables with those empty that must wait; ``put(place, name, value)`` sets them later.
+
+        Empty is how a ``__new__`` that keeps its instances there found them at first.
+        """
         if not self._waiting:
             return variables
         ready = {}
@@ -44,6 +47,7 @@ class Unfinished:
             awaited = [later for kind, later in self._waiting.items() if kind in kinds]
             if awaited:
                 awaited[0].append(StandIn(put, place, name, value))
+                ready[name] = type(value)() if type(value) in (dict, list, set) else None
             else:
                 ready[name] = value
         return ready

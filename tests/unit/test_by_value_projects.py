@@ -418,3 +418,20 @@ def f(): return Shown().text(1), Shown().text(""), hasattr(vars(Shown)["text"], 
 
 def test_methods_that_dispatch_are_made_by_the_python_of_the_node(tmp_path: Path) -> None:
     assert answer_of(tmp_path, DISPATCH) == ("a number", "something", False)
+
+
+SINGLE = """
+class Settings:
+    only = None
+    named = {}
+    def __new__(kind):
+        kind.only = kind.named.setdefault("a", kind.only or super().__new__(kind))
+        return kind.only
+
+SETTINGS = Settings()
+def f(): return Settings() is SETTINGS
+"""
+
+
+def test_a_class_that_keeps_its_only_instance(tmp_path: Path) -> None:
+    assert answer_of(tmp_path, SINGLE)
