@@ -71,7 +71,8 @@ def make_class(*fields: Any) -> type:
     """Return the class of an `Outline`: the one that is here already, or a new one."""
     outline = Outline(*fields)
     with _making:
-        return _known(outline) or _made(outline, outline.first)
+        known = _known(outline)
+        return _made(outline, outline.first) if known is None else known
 
 
 def members_of(kind: Any) -> dict[str, tuple[object, tuple[Any, ...]]]:
@@ -85,7 +86,8 @@ def members_of(kind: Any) -> dict[str, tuple[object, tuple[Any, ...]]]:
         elif hasattr(plain, "__getnewargs__"):
             found[name] = value, plain.__getnewargs__(member)
         else:
-            found[name] = value, plain.__reduce__(member)[1]
+            make, arguments, *_ = plain.__reduce__(member)
+            found[name] = value, arguments if make is kind else (value,)
     return found
 
 
@@ -97,6 +99,8 @@ def make_enum(plain: Any, members: dict[str, tuple[object, tuple[Any, ...]]], *f
     def make_member(kind: type, *_given: object) -> object:
         value, arguments = next(coming)
         member = plain.__new__(kind, *arguments)
+        if issubclass(plain, (dict, list, set)):
+            plain.__init__(member, *arguments)
         vars(member)["_value_"] = value
         return member
 

@@ -366,14 +366,17 @@ def _reduce_enum(kind: type[enum.Enum], reduced: tuple[Any, ...]) -> Any:
         for name, member in named.items()
     }
     arguments = (vars(kind)["_member_type_"], members_of(kind), *outline)
-    return make_enum, arguments, ((members, more), attributes), None, None, fill_enum
+    known = {} if issubclass(kind, enum.Flag) else vars(kind)["_value2member_map_"]
+    others = {value: one for value, one in known.items() if value is not vars(one)["_value_"]}
+    return make_enum, arguments, ((members, more), attributes, others), None, None, fill_enum
 
 
-def fill_enum(kind: type[enum.Enum], state: tuple[Any, dict[str, dict[str, Any]]]) -> None:
+def fill_enum(kind: type[enum.Enum], state: tuple[Any, dict[str, dict[str, Any]], Any]) -> None:
     """Give an enumeration what it had elsewhere, and its members what their ``__init__`` gave them."""
-    inside, attributes = state
+    inside, attributes, other_values = state
     fill_class(kind, inside)
     if not _is_own[kind]:
+        vars(kind)["_value2member_map_"].update(other_values)
         for name, own in attributes.items():
             vars(kind[name]).update(own)
 

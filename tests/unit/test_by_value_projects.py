@@ -211,8 +211,12 @@ class Step(bytes, enum.Enum):
     def __new__(kind, number, label):
         member = bytes.__new__(kind, [number])
         member._value_, member.label = number, label
+        kind._value2member_map_[label] = member
         return member
     UP = (3, "up")
+
+class Route(list, enum.Enum):
+    HOME = [1, 2]
 
 @dataclasses.dataclass
 class Size:
@@ -222,7 +226,9 @@ class Size:
 class Animal(Size, enum.Enum):
     DOG = 4, "dog"
 
-def f(): return Step.UP.value, bytes(Step.UP), Step(3).label, Animal.DOG.legs, Animal.DOG.value.call
+def f():
+    assert Step("up") is Step.UP and list(Route.HOME) == [1, 2]
+    return Step.UP.value, bytes(Step.UP), Step(3).label, Animal.DOG.legs, Animal.DOG.value.call
 """
 
 
