@@ -157,20 +157,18 @@ def reduce_error(error: BaseException) -> Any:
     That would call its class with ``args``, which are what its ``__init__`` made, not what it takes.
     """
     kind = type(error)
-    has_own_way = any(
-        [isinstance(getattr(kind, name), types.FunctionType) for name in ("__reduce__", "__reduce_ex__")]
-    )
+    ways = (kind.__new__, kind.__reduce__, kind.__reduce_ex__)
+    has_own_way = any([isinstance(way, types.FunctionType) for way in ways])
     if has_own_way or getattr(kind, "__slots__", None) or is_installed(kind):
         return NotImplemented
-    _, arguments, *state = error.__reduce__()
+    reduced: Any = error.__reduce__()
+    _, arguments, *state = reduced
     return make_error, (kind, arguments), *state
 
 
 def make_error(kind: type[BaseException], arguments: tuple[Any, ...]) -> BaseException:
     """Return an exception as the nearest of Python's own classes makes it."""
-    plain: Any = kind
-    while plain.__module__ != "builtins":
-        plain = plain.__base__
-    error: BaseException = plain.__new__(kind, *arguments)
+    plain: Any = next(base for base in kind.__mro__ if base.__module__ == "builtins")
+    error = kind.__new__(kind, *arguments)
     plain.__init__(error, *arguments)
     return error
