@@ -84,7 +84,7 @@ def reduce_sentinel(item: object, job: str | None) -> tuple[Any, ...]:
         item: the object.
         job: of a script in the mesh, whose pickles are equal in all its lives.
     """
-    if id(item) not in _sentinel_keys:
+    while id(item) not in _sentinel_keys:  # a number may be taken by what an earlier life sent
         if len(_sentinels) >= SENTINELS_MAX:
             return object, ()
         origin = f"{_PROCESS}:{os.getpid()}" if job is None else job  # executors are forks
