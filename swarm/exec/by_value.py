@@ -33,7 +33,8 @@ from swarm.core.errors import SerializationError
 from swarm.exec.bare_classes import make_class, make_enum, members_of, outline_of, reduce_error
 from swarm.exec.buffers import Buffers
 from swarm.exec.function_classes import note_class
-from swarm.exec.sources import Piece, compiled, names_in_classes, note_piece, piece_of
+from swarm.exec.overlooked import overlooked_variables
+from swarm.exec.sources import Piece, compiled, note_piece, piece_of
 from swarm.exec.stand_ins import (
     MOVED,
     EmptyCells,
@@ -138,14 +139,14 @@ class ByValuePickler(cloudpickle.Pickler):
     def _reduce_function(self, function: FunctionType, reduced: tuple[Any, ...]) -> Any:
         """Return how to make a function again, given how cloudpickle would: as a part of its module."""
         make, (code, first, name, defaults, _), state, *rest = reduced
-        known = function.__globals__
-        state[1]["__globals__"] |= {name: known[name] for name in names_in_classes(code) if name in known}
-        leave_environ(state[1]["__globals__"])
+        used = state[1]["__globals__"]
+        used |= overlooked_variables(function, used)
+        leave_environ(used)
         if self._own_folder and isinstance(first.get("__file__"), str):
             first["__file__"] = first["__file__"].removeprefix(self._own_folder)
         if first.get("__name__") != "__main__":  # which never travels as a module
             first = StandIn(variables_of, self._modules.having(function.__globals__), first)
-        state[1]["__globals__"] = self._unfinished.without_waiting(state[1]["__globals__"], setitem, first)
+        state[1]["__globals__"] = self._unfinished.without_waiting(used, setitem, first)
         cells = function.__closure__ and tuple([self._cells.like(cell) for cell in function.__closure__])
         return make, (code, first, name, defaults, cells), state, *rest
 

@@ -14,7 +14,6 @@ from __future__ import annotations
 import __future__
 
 import ast
-import dis
 import io
 import linecache
 import sys
@@ -204,16 +203,6 @@ def _names_in(code: CodeType) -> list[str]:
         if isinstance(constant, CodeType):
             names += _names_in(constant)
     return names
-
-
-def names_in_classes(code: CodeType) -> Iterator[str]:
-    """Yield the names that the bodies of classes in a function read: they may be global variables."""
-    if not code.co_flags & _CO_OPTIMIZED:
-        steps = dis.get_instructions(code)
-        yield from [step.argval for step in steps if step.opname == "LOAD_NAME" and step.argval != "__name__"]
-    for constant in code.co_consts:
-        if isinstance(constant, CodeType):
-            yield from names_in_classes(constant)
 
 
 def _places_of(tree: ast.AST, class_name: str) -> Iterator[tuple[int, _Place]]:

@@ -441,3 +441,21 @@ def f(): return Settings() is SETTINGS
 
 def test_a_class_that_keeps_its_only_instance(tmp_path: Path) -> None:
     assert answer_of(tmp_path, SINGLE)
+
+
+PLUGINS = """
+class Reader:
+    @classmethod
+    def names(kind): return [below.__name__ for below in kind.__subclasses__()]
+
+class Table(Reader): pass
+class Picture(Reader): pass
+class Shape: pass
+class Circle(Shape): pass
+
+def f(): return Reader.names(), len(Shape.__subclasses__())
+"""
+
+
+def test_a_function_that_asks_for_the_subclasses_of_a_class_brings_them(tmp_path: Path) -> None:
+    assert answer_of(tmp_path, PLUGINS) == (["Table", "Picture"], 1)
