@@ -149,26 +149,3 @@ def _without_hooks(bases: list[type]) -> Iterator[None]:
     finally:
         for base, hook in hooks:
             type.__setattr__(base, "__init_subclass__", hook)
-
-
-def reduce_error(error: BaseException) -> Any:
-    """Return how to make an exception of the project again; NotImplemented leaves it to pickle.
-
-    That would call its class with ``args``, which are what its ``__init__`` made, not what it takes.
-    """
-    kind = type(error)
-    ways = (kind.__new__, kind.__reduce__, kind.__reduce_ex__)
-    has_own_way = any([isinstance(way, types.FunctionType) for way in ways])
-    if has_own_way or getattr(kind, "__slots__", None) or is_installed(kind):
-        return NotImplemented
-    reduced: Any = error.__reduce__()
-    _, arguments, *state = reduced
-    return make_error, (kind, arguments), *state
-
-
-def make_error(kind: type[BaseException], arguments: tuple[Any, ...]) -> BaseException:
-    """Return an exception as the nearest of Python's own classes makes it."""
-    plain: Any = next(base for base in kind.__mro__ if base.__module__ == "builtins")
-    error = kind.__new__(kind, *arguments)
-    plain.__init__(error, *arguments)
-    return error

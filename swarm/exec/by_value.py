@@ -30,9 +30,10 @@ import cloudpickle
 from cloudpickle import cloudpickle as tracking
 
 from swarm.core.errors import SerializationError
-from swarm.exec.bare_classes import make_class, make_enum, members_of, outline_of, reduce_error
+from swarm.exec.bare_classes import make_class, make_enum, members_of, outline_of
 from swarm.exec.buffers import Buffers
 from swarm.exec.function_classes import note_class
+from swarm.exec.instances import reduce_instance
 from swarm.exec.overlooked import overlooked_variables
 from swarm.exec.sources import Piece, compiled, note_piece, piece_of
 from swarm.exec.stand_ins import (
@@ -113,19 +114,18 @@ class ByValuePickler(cloudpickle.Pickler):
             return self._buffers.reduce_read_only(item)
         if type(item) is object:
             return reduce_sentinel(item, os.environ.get("SWARM_JOB", "") if self._own_folder else None)
-        if isinstance(item, BaseException):
-            return reduce_error(item)
         if id(item) in MOVED:
             return MOVED[id(item)].__reduce__()
+        if not isinstance(item, (type, FunctionType)):
+            return shared_generator(item) or reduce_instance(item)
         if self._own_folder and isinstance(item, type):
             _name_class(item)
-        reduced = shared_generator(item) or super().reducer_override(item)
-        if isinstance(reduced, tuple):
-            if isinstance(item, FunctionType) and len(reduced) > 2:
-                return self._reduce_function(item, reduced)
-            if isinstance(item, type) and len(reduced) > 2:
-                return self._unfinished.ended(item, _reduce_class(item, reduced, self._unfinished))
-        return reduced
+        reduced = super().reducer_override(item)
+        if not isinstance(reduced, tuple) or len(reduced) < 3:
+            return reduced
+        if isinstance(item, FunctionType):
+            return self._reduce_function(item, reduced)
+        return self._unfinished.ended(item, _reduce_class(item, reduced, self._unfinished))
 
     def reduce_module(self, module: ModuleType) -> Any:
         """Return how to make a module again: by its name, or with all that is in it."""

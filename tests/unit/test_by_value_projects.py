@@ -15,6 +15,7 @@ from typing import Any
 import numpy as np
 import pytest
 
+from swarm.core.errors import SerializationError
 from swarm.exec.serialize import dump_function
 
 ROOT = str(Path(__file__).resolve().parents[2])
@@ -459,3 +460,17 @@ def f(): return Reader.names(), len(Shape.__subclasses__())
 
 def test_a_function_that_asks_for_the_subclasses_of_a_class_brings_them(tmp_path: Path) -> None:
     assert answer_of(tmp_path, PLUGINS) == (["Table", "Picture"], 1)
+
+
+def test_what_would_be_looked_up_by_its_name_in_the_project_is_refused(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    class Named:
+        def __reduce__(self) -> str:
+            return "NOTHING"
+
+    nothing = Named()
+    Named.__module__ = "__main__"
+    monkeypatch.setattr(sys.modules["__main__"], "NOTHING", nothing, raising=False)
+    with pytest.raises(SerializationError, match=r"variable 'nothing'.*__main__.NOTHING, which nodes"):
+        dump_function(lambda: nothing)

@@ -1,0 +1,54 @@
+"""Instances of the project's classes that pickle would not make again as they were.
+
+What this module's functions are called stands in pickles: they keep their names.
+"""
+
+from __future__ import annotations
+
+import pickle
+from types import FunctionType
+from typing import Any
+
+from swarm.exec.bare_classes import is_installed
+
+
+def reduce_instance(item: object) -> Any:
+    """Return how to make an instance again; NotImplemented leaves it to pickle.
+
+    Raises:
+        PicklingError: it wants to be looked up in a module that only this process has.
+    """
+    kind = type(item)
+    if not isinstance(kind.__reduce__, FunctionType):
+        return _reduce_error(item) if isinstance(item, BaseException) else NotImplemented
+    if kind.__reduce_ex__ is not object.__reduce_ex__ or is_installed(kind):
+        return NotImplemented
+    reduced = item.__reduce__()
+    if isinstance(reduced, str) and getattr(item, "__module__", None) == kind.__module__:
+        raise pickle.PicklingError(
+            f"its __reduce__ refers to {kind.__module__}.{reduced}, which nodes cannot import"
+        )
+    return reduced
+
+
+def _reduce_error(error: BaseException) -> Any:
+    """Return how to make an exception of the project again; NotImplemented leaves it to pickle.
+
+    That would call its class with ``args``, which are what its ``__init__`` made, not what it takes.
+    """
+    kind = type(error)
+    ways = (kind.__new__, kind.__reduce_ex__)
+    has_own_way = any([isinstance(way, FunctionType) for way in ways])
+    if has_own_way or getattr(kind, "__slots__", None) or is_installed(kind):
+        return NotImplemented
+    reduced: Any = error.__reduce__()
+    _, arguments, *state = reduced
+    return make_error, (kind, arguments), *state
+
+
+def make_error(kind: type[BaseException], arguments: tuple[Any, ...]) -> BaseException:
+    """Return an exception as the nearest of Python's own classes makes it."""
+    plain: Any = next(base for base in kind.__mro__ if base.__module__ == "builtins")
+    error = kind.__new__(kind, *arguments)
+    plain.__init__(error, *arguments)
+    return error
