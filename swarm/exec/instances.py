@@ -5,6 +5,7 @@ What this module's functions are called stands in pickles: they keep their names
 
 from __future__ import annotations
 
+import copyreg
 import pickle
 from types import FunctionType
 from typing import Any
@@ -19,6 +20,8 @@ def reduce_instance(item: object) -> Any:
         PicklingError: it wants to be looked up in a module that only this process has.
     """
     kind = type(item)
+    if kind in copyreg.dispatch_table:
+        return NotImplemented
     if not isinstance(kind.__reduce__, FunctionType):
         return _reduce_error(item) if isinstance(item, BaseException) else NotImplemented
     if kind.__reduce_ex__ is not object.__reduce_ex__ or is_installed(kind):
@@ -48,7 +51,10 @@ def _reduce_error(error: BaseException) -> Any:
 
 def make_error(kind: type[BaseException], arguments: tuple[Any, ...]) -> BaseException:
     """Return an exception as the nearest of Python's own classes makes it."""
-    plain: Any = next(base for base in kind.__mro__ if base.__module__ == "builtins")
-    error = kind.__new__(kind, *arguments)
+    plain: Any = kind
+    while plain.__module__ != "builtins":
+        plain = plain.__base__
+    error: BaseException = plain.__new__(kind, *arguments)
+    plain = next(base for base in kind.__mro__ if base.__module__ == "builtins")  # of two it may be the other
     plain.__init__(error, *arguments)
     return error

@@ -386,13 +386,15 @@ class Diverged(ArithmeticError):
 class Missing(FileNotFoundError):
     def __init__(self, *, path): super().__init__(2, "no table", path)
 
-ERRORS = Diverged(3), Missing(path="t.csv")
+class Both(ValueError, OSError): pass
+
+ERRORS = Diverged(3), Missing(path="t.csv"), Both(1, 2)
 def f(): return [str(error) for error in ERRORS], ERRORS[0].step
 """
 
 
 def test_errors_are_not_given_to_their_init_again(tmp_path: Path) -> None:
-    assert answer_of(tmp_path, ERRORS) == (["diverged at 3", "[Errno 2] no table: 't.csv'"], 3)
+    assert answer_of(tmp_path, ERRORS) == (["diverged at 3", "[Errno 2] no table: 't.csv'", "(1, 2)"], 3)
 
 
 INSIDE = """
