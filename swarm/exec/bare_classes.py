@@ -46,7 +46,7 @@ class Outline(NamedTuple):
 
 def is_installed(kind: type) -> bool:
     """Return whether a class travels by its name."""
-    return bool(tracking._should_pickle_by_reference(kind))  # noqa: SLF001 - it is cloudpickle that decides
+    return tracking._should_pickle_by_reference(kind)  # noqa: SLF001 - it is cloudpickle that decides
 
 
 def outline_of(kind: type) -> tuple[Any, ...]:
@@ -116,8 +116,7 @@ def make_enum(plain: Any, members: dict[str, tuple[object, tuple[Any, ...]]], *f
 
 
 def _known(outline: Outline) -> type | None:
-    known: type | None = tracking._DYNAMIC_CLASS_TRACKER_BY_ID.get(outline.key)  # noqa: SLF001 - no other way
-    return known
+    return tracking._DYNAMIC_CLASS_TRACKER_BY_ID.get(outline.key)  # noqa: SLF001 - nothing else tells it
 
 
 def _made(outline: Outline, first: dict[str, Any]) -> type:

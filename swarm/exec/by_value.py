@@ -4,6 +4,8 @@ cloudpickle takes functions, classes and modules apart. Three of its parts are r
 bring their source (`swarm.exec.sources`) beside their bytecode, which nodes of the same version use as it is.
 Dataclasses bring their fields, and the decorator makes their methods again. Modules are filled after they are
 made, so that they may refer to each other in circles. Annotations that are texts stay texts.
+Classes are made empty (`swarm.exec.bare_classes`), and are whole before their instances
+(`swarm.exec.unfinished`).
 
 What this module's functions are called stands in pickles: they keep their names.
 """
@@ -13,7 +15,6 @@ from __future__ import annotations
 import dataclasses
 import enum
 import functools
-import inspect
 import io
 import marshal
 import os
@@ -24,7 +25,7 @@ import weakref
 from collections.abc import Callable
 from operator import setitem
 from types import CodeType, FunctionType, MemberDescriptorType, ModuleType
-from typing import Any, Final, ForwardRef, TypeAlias
+from typing import Any, Final, ForwardRef
 
 import cloudpickle
 from cloudpickle import cloudpickle as tracking
@@ -32,6 +33,7 @@ from cloudpickle import cloudpickle as tracking
 from swarm.core.errors import SerializationError
 from swarm.exec.bare_classes import make_class, make_enum, members_of, outline_of
 from swarm.exec.buffers import Buffers
+from swarm.exec.class_fields import FieldState, dataclass_state
 from swarm.exec.function_classes import note_class
 from swarm.exec.instances import reduce_instance
 from swarm.exec.overlooked import overlooked_variables
@@ -58,15 +60,12 @@ _HAS_SLICES: Final = sys.version_info >= (3, 14)
 """Whether ``x[1:]`` has a slice among its constants: that version of marshal knows none, so it is written as
 a list, which no constant is otherwise."""
 _MODULE_ONLY_HERE: Final = ("__builtins__", "__cached__", "__loader__", "__spec__")
-_GENERATED_FILE: Final = "<string>"
 _named: Final[dict[str, int]] = {}
 """How many classes of a script have a name: functions may make several."""
 
 _is_own: Final[weakref.WeakKeyDictionary[type, bool]] = weakref.WeakKeyDictionary()
 """Of each class that travelled, whether it was defined in this process."""
 
-FieldState: TypeAlias = tuple[str, str, dict[str, Any]]
-"""The name of a field, its sort, and the keywords that make it."""
 
 _OF_TYPING: Final = ("__init__", "__subclasshook__", "__class_getitem__")
 _OF_PROTOCOLS: Final = (
@@ -78,7 +77,6 @@ _OF_PROTOCOLS: Final = (
     "__type_params__",
 )
 """What some versions put into a protocol: others would ask its instances for these."""
-_PARAMETERS: Final = ("init", "repr", "eq", "order", "unsafe_hash", "frozen")
 
 
 class ByValuePickler(cloudpickle.Pickler):
@@ -312,7 +310,9 @@ def _reduce_class(kind: type, reduced: tuple[Any, ...], unfinished: Unfinished) 
     reduced = (make_class, outline_of(kind), (members, more), None, None, fill_class)
     if issubclass(kind, enum.Enum):
         return _reduce_enum(kind, reduced)
-    return _reduce_dataclass(kind, reduced) if "__dataclass_params__" in kind.__dict__ else reduced
+    if "__dataclass_params__" in kind.__dict__:
+        return *reduced[:2], (fill_class, *dataclass_state(kind, reduced[2])), None, None, fill_dataclass
+    return reduced
 
 
 def fill_class(kind: type, state: tuple[dict[str, Any], Any]) -> None:
@@ -383,38 +383,6 @@ def fill_enum(kind: type[enum.Enum], state: tuple[Any, dict[str, dict[str, Any]]
 
 
 # Dataclasses
-
-
-def _reduce_dataclass(kind: type, reduced: tuple[Any, ...]) -> Any:
-    """Return how to make a dataclass again: without its generated methods, with what generates them."""
-    members, slots = reduced[2]
-    members = {name: value for name, value in members.items() if not _is_generated(name, value)}
-    if "__doc__" in members:
-        members["__doc__"] = kind.__doc__  # Python 3.15 writes it when it is first looked at
-    own = inspect.get_annotations(kind)
-    fields = [
-        _field_state(field) for name, field in kind.__dict__["__dataclass_fields__"].items() if name in own
-    ]
-    parameters = kind.__dict__["__dataclass_params__"]
-    chosen = {name: getattr(parameters, name) for name in _PARAMETERS}
-    return (*reduced[:2], (reduced[5], (members, slots), chosen, fields), None, None, fill_dataclass)
-
-
-def _is_generated(name: str, value: object) -> bool:
-    if name in ("__dataclass_fields__", "__dataclass_params__", "__replace__"):
-        return True
-    function = inspect.unwrap(value) if isinstance(value, FunctionType) else value
-    return isinstance(function, FunctionType) and function.__code__.co_filename == _GENERATED_FILE
-
-
-def _field_state(field: Any) -> FieldState:
-    """Return the name of a field, its sort, and the keywords that make it."""
-    names = ("default", "default_factory", "init", "repr", "hash", "compare", "kw_only")
-    keywords = {name: getattr(field, name) for name in names}
-    keywords = {name: value for name, value in keywords.items() if value is not dataclasses.MISSING}
-    if field.metadata:
-        keywords["metadata"] = dict(field.metadata)
-    return field.name, field._field_type.name, keywords  # noqa: SLF001 - nothing else tells the sort
 
 
 def fill_dataclass(kind: Any, state: tuple[Any, Any, dict[str, bool], list[FieldState]]) -> None:
