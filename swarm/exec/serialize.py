@@ -18,7 +18,6 @@ import functools
 import io
 import math
 import pickle
-import re
 import sys
 from collections.abc import Callable, Sequence
 from pathlib import Path
@@ -35,9 +34,10 @@ PROTOCOL: Final = 5
 PYTHON_VERSION: Final = f"{sys.version_info[0]}.{sys.version_info[1]}"
 
 _GLOBAL_OPCODE: Final = b"\x93"
-_COPIED: Final = re.compile(rb"\x06Random\x94|__randomstate_ctor|\x06object\x94\x93\x94\)")
+_COPIED: Final = (b"\x06Random\x94", b"__randomstate_ctor", b"\x06object\x94\x93\x94)")
 """Plain pickle has copied what may have to stay itself: a generator of random numbers, an ``object()``."""
-_COPIED_SEARCHED_BYTES: Final = 4096
+_END_SIZE_BYTES: Final = 512
+"""So much of each end of a plain pickle is searched for that: all of it would slow arrays down."""
 
 if sys.version_info < (3, 15):  # where newer ones have what `math` shows, such as factorial
     sys.modules.setdefault("math.integer", math)
@@ -249,7 +249,8 @@ def _is_universal(data: bytes) -> bool:
     """Return whether a plain pickle names nothing that only this process has."""
     if _GLOBAL_OPCODE not in data:
         return True
-    return not _local_modules.are_named_in(data) and not _COPIED.search(data, 0, _COPIED_SEARCHED_BYTES)
+    ends = data if len(data) <= 2 * _END_SIZE_BYTES else data[:_END_SIZE_BYTES] + data[-_END_SIZE_BYTES:]
+    return not any(map(ends.__contains__, _COPIED)) and not _local_modules.are_named_in(data)
 
 
 class _CallPickler(pickle.Pickler):
