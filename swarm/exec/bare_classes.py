@@ -78,7 +78,7 @@ def make_class(*fields: Any) -> type:
 def members_of(kind: Any) -> dict[str, tuple[object, tuple[Any, ...]]]:
     """Return the value of each member of an enumeration, and what its plain type makes it of."""
     plain = kind._member_type_
-    found = {}
+    found: dict[str, tuple[object, tuple[Any, ...]]] = {}
     for name, member in kind.__members__.items():
         value = member._value_
         if plain.__new__ is object.__new__:
