@@ -92,7 +92,7 @@ class JobBuilder:
         self._uploads: list[Upload] = []
         self._data: dict[bytes, int] = {}
         self._uploaded: dict[bytes, int] = {}
-        self._functions: dict[int, tuple[object, int, bool, Surroundings]] = {}
+        self._functions: dict[int, tuple[object, int, str, Surroundings]] = {}
         self._function_data: dict[bytes, int] = {}
         self._labels: dict[tuple[int, tuple[str, ...]], Labelled] = {}
         self._output_names: dict[int, tuple[str, ...]] = {}
@@ -163,30 +163,30 @@ class JobBuilder:
         known = self._functions.get(id(function))
         if known is not None and known[3].have_changed():
             known = None
-        is_pinned = known[2] if known is not None else False
+        sourceless = known[2] if known is not None else ""
         data: Data | None = None
         if known is None:
             try:
-                data, is_pinned = _dumped(function)
+                data, sourceless = _dumped(function)
             except ReferenceInside:  # as an argument it may have some, in its closure or wherever
                 called = function.function if isinstance(function, Labelled) else function
                 return self.add_call(operator.call, (called, *args), kwargs, options, name, outputs, needs)
         plain = dump_plain_call(args, kwargs)
         if plain is not None and len(plain) <= INLINE_SIZE_MAX and not outputs and not needs:
-            if is_pinned:
-                options = self._pinned(options)
-            index = known[1] if known is not None else self._add_function(function, data, is_pinned)
+            if sourceless:
+                options = self._pinned(options, sourceless)
+            index = known[1] if known is not None else self._add_function(function, data, sourceless)
             return self._add(KIND_PYTHON, name, index, plain, None, options, ())
         inputs = Inputs(self)
-        payload, by_value = dump_call(args, kwargs, inputs)
+        payload, in_args = dump_call(args, kwargs, inputs)
         if len(payload) > INLINE_SIZE_MAX:
             inputs = Inputs(self)
-            payload, by_value = self._dump_large_call(args, kwargs, inputs)
+            payload, in_args = self._dump_large_call(args, kwargs, inputs)
         for need in needs:
             inputs.add(need)
-        if is_pinned or by_value:
-            options = self._pinned(options)
-        index = known[1] if known is not None else self._add_function(function, data, is_pinned)
+        if sourceless or in_args:
+            options = self._pinned(options, sourceless or in_args)
+        index = known[1] if known is not None else self._add_function(function, data, sourceless)
         return self._add(KIND_PYTHON, name, index, payload, inputs, options, outputs)
 
     def add_task(self, task: Task | Program, needs: tuple[tuple[int, int], ...] = ()) -> BaseFuture[Any]:
@@ -409,7 +409,8 @@ class JobBuilder:
         self._pending.append(pending)  # now it is a task; an interrupt before this leaves none behind
         return index
 
-    def _pinned(self, options: TaskOptions) -> TaskOptions:
+    def _pinned(self, options: TaskOptions, sourceless: str) -> TaskOptions:
+        self._owner.standstill.sourceless = sourceless
         if options is not self._last_options[0]:
             self._last_options = (options, pinned_to_python(options, PYTHON_VERSION))
         return self._last_options[1]
@@ -432,7 +433,7 @@ class JobBuilder:
                 self._uploaded[data.key] = index
         return index
 
-    def _add_function(self, function: Callable[..., Any], data: Data | None, is_pinned: bool) -> int:
+    def _add_function(self, function: Callable[..., Any], data: Data | None, sourceless: str) -> int:
         assert data is not None, "a function that is not known was dumped"
         with self._lock:
             index = self._function_data.get(data.key, -1)
@@ -440,7 +441,7 @@ class JobBuilder:
                 index = self._append_data(data, True)
                 self._function_data[data.key] = index
             if len(self._functions) < FUNCTIONS_REMEMBERED_MAX:
-                self._functions[id(function)] = (function, index, is_pinned, Surroundings(function))
+                self._functions[id(function)] = (function, index, sourceless, Surroundings(function))
         return index
 
     def _add_built(self, task: Task | Program, needs: tuple[tuple[int, int], ...]) -> BaseFuture[Any]:
@@ -467,23 +468,23 @@ class JobBuilder:
 
     def _dump_large_call(
         self, args: tuple[Any, ...], kwargs: dict[str, Any], inputs: Inputs
-    ) -> tuple[bytes, bool]:
-        is_pinned = False
+    ) -> tuple[bytes, str]:
+        sourceless = ""
         separated: list[object] = []
         for value in (*args, *kwargs.values()):
             separated.append(value)
             if isinstance(value, Reference):
                 continue
             try:
-                data, encoding, by_value = dump_value(value)
+                data, encoding, in_args = dump_value(value)
             except SwarmError:
                 continue
             if len(data) >= _SEPARATE_MIN:
-                is_pinned = is_pinned or by_value
+                sourceless = sourceless or in_args
                 separated[-1] = Data(data, encoding)
         large_kwargs = dict(zip(kwargs, separated[len(args) :], strict=True))
-        payload, by_value = dump_call(tuple(separated[: len(args)]), large_kwargs, inputs)
-        return payload, is_pinned or by_value
+        payload, in_args = dump_call(tuple(separated[: len(args)]), large_kwargs, inputs)
+        return payload, sourceless or in_args
 
     def _add_program(self, program: Program, needs: tuple[tuple[int, int], ...]) -> BaseFuture[Any]:
         inputs = Inputs(self)
@@ -493,7 +494,7 @@ class JobBuilder:
         return self._add(kind, program.name, -1, content, inputs, options_of(program), names)
 
 
-def _dumped(function: Callable[..., Any]) -> tuple[Data, bool]:
-    content, is_pinned = dump_function(function)
+def _dumped(function: Callable[..., Any]) -> tuple[Data, str]:
+    content, sourceless = dump_function(function)
     name = function_name(function.function if isinstance(function, Labelled) else function)
-    return Data(content, ENCODING_PICKLE, checked_text(name, "the function's name")), is_pinned
+    return Data(content, ENCODING_PICKLE, checked_text(name, "the function's name")), sourceless

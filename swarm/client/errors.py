@@ -19,8 +19,11 @@ def fresh(error: SwarmError) -> SwarmError:
     """
     again = copy.copy(error)
     again.__cause__ = error.__cause__
-    with contextlib.suppress(Exception):  # classes of the user's may not allow it
-        again.__cause__ = copy.copy(error.__cause__)
+    if error.__cause__ is not None:
+        with contextlib.suppress(Exception):  # classes of the user's may not allow it
+            cause = copy.copy(error.__cause__)
+            cause.args = error.__cause__.args  # its `__init__` has run on what it had made itself
+            again.__cause__ = cause
     return again
 
 

@@ -14,9 +14,15 @@ STALL_S: Final = 3.0
 
 @final
 class Standstill:
-    """Says on stderr why one job stands still; to be looked at about every second."""
+    """Says on stderr why one job stands still; to be looked at about every second.
+
+    Attributes:
+        sourceless: names a function of the job that has no source text, "" for none; the mesh knows only that
+            a task wants this Python.
+    """
 
     def __init__(self) -> None:
+        self.sourceless = ""
         self._reason = self._told = ""
         self._since = time.monotonic()
 
@@ -28,3 +34,6 @@ class Standstill:
         if reason and reason != self._told and now - self._since >= STALL_S:
             self._told = reason
             say(f"swarm: {readable(reason)}\n")
+            if self.sourceless:
+                cure = "define it in a file, in the syntax of Python 3.11, for it to run on any node"
+                say(f"swarm: {self.sourceless} has no source text that other Pythons can take; {cure}\n")

@@ -11,7 +11,7 @@ import dis
 import functools
 import sys
 from collections.abc import Mapping
-from types import CellType, CodeType, FunctionType
+from types import CellType, CodeType, FunctionType, ModuleType
 from typing import Any, Final, final
 
 from swarm.exec.labels import Labelled
@@ -22,7 +22,10 @@ _LOADS: Final = ("LOAD_GLOBAL", "LOAD_NAME")
 
 @final
 class Surroundings:
-    """The values of the variables that a function refers to, and the own functions and classes in them."""
+    """The values of the variables that a function refers to, and of the own code in them.
+
+    Of a module only those count that some of this code names: looking at all would slow every call down.
+    """
 
     __slots__ = ("_cells", "_globals")
 
@@ -30,7 +33,9 @@ class Surroundings:
         self._globals: Final[list[tuple[Mapping[str, Any], str, object]]] = []
         self._cells: Final[list[tuple[CellType, object]]] = []
         own, waiting, looked_at = _own_modules(), [function], set[int]()
-        while waiting:
+        named = set[str]()
+        unseen: list[tuple[ModuleType, set[str]]] = []
+        while waiting or (waiting := self._see_named(unseen, named)):
             item = waiting.pop()
             if id(item) in looked_at:
                 continue
@@ -42,11 +47,22 @@ class Surroundings:
             elif isinstance(item, FunctionType):
                 if item.__globals__.get("__name__") in own:
                     waiting += self._see(item.__globals__, _global_names(item.__code__))
+                    named.update(_all_names(item.__code__))
                 for cell in item.__closure__ or ():
                     waiting.append(_content(cell))
                     self._cells.append((cell, waiting[-1]))
             elif isinstance(item, type) and item.__module__ in own:
                 waiting += self._see(vars(item), tuple(vars(item)))
+            elif isinstance(item, ModuleType) and vars(item).get("__name__") in own:
+                unseen.append((item, set(vars(item))))
+
+    def _see_named(self, unseen: list[tuple[ModuleType, set[str]]], named: set[str]) -> list[object]:
+        """Return the values of those variables of modules that are named, and were unseen until now."""
+        values: list[object] = []
+        for module, names in unseen:
+            values += self._see(vars(module), tuple(names & named))
+            names.difference_update(named)
+        return values
 
     def _see(self, space: Mapping[str, Any], names: tuple[str, ...]) -> list[object]:
         values = [space.get(name, _MISSING) for name in names]
@@ -85,3 +101,9 @@ def _global_names(code: CodeType) -> tuple[str, ...]:
         if isinstance(constant, CodeType):
             names.update(_global_names(constant))
     return tuple(sorted(names))
+
+
+def _all_names(code: CodeType) -> set[str]:
+    """Return the names of variables and attributes in code, also in the functions inside of it."""
+    inner = [_all_names(constant) for constant in code.co_consts if isinstance(constant, CodeType)]
+    return set(code.co_names).union(*inner)

@@ -89,12 +89,13 @@ class ByValuePickler(cloudpickle.Pickler):
         buffers: takes large buffers; without it they are inside the pickle.
 
     Attributes:
-        is_pinned: something had no source, so that only this minor version of Python can load the bytes.
+        sourceless: names a function without source text, "" for none; with one, only this minor version of
+            Python can load the bytes.
     """
 
     def __init__(self, file: io.BytesIO, protocol: int, own_folder: str, buffers: Buffers | None) -> None:
         super().__init__(file, protocol=protocol, buffer_callback=None if buffers is None else buffers.take)
-        self.is_pinned = False
+        self.sourceless = ""
         self._own_folder = own_folder
         self._buffers = buffers
         self._array_type = getattr(sys.modules.get("numpy"), "ndarray", None)
@@ -161,7 +162,7 @@ class ByValuePickler(cloudpickle.Pickler):
         """Return how to make the code of a function again, here or in another Python."""
         piece = piece_of(code)
         if piece is None:
-            self.is_pinned = True
+            self.sourceless = f"{code.co_qualname!r} of {code.co_filename}"
         if self._own_folder:
             code = self._with_short_file(code)
         if _HAS_SLICES:

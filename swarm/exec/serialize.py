@@ -105,8 +105,10 @@ def dump_plain_call(args: tuple[object, ...], kwargs: dict[str, object]) -> byte
     return data if _is_universal(data) else None
 
 
-def dump_call(args: tuple[object, ...], kwargs: dict[str, object], input_of: InputOf) -> tuple[bytes, bool]:
-    """Return the bytes of a call's arguments, and whether only equal minor versions of Python read them.
+def dump_call(args: tuple[object, ...], kwargs: dict[str, object], input_of: InputOf) -> tuple[bytes, str]:
+    """Return the bytes of a call's arguments, and what in them has no source text.
+
+    The latter names one such function, or is "". With one, only an equal minor Python can read the bytes.
 
     Args:
         args: positional arguments, with references anywhere inside.
@@ -127,7 +129,7 @@ def dump_call(args: tuple[object, ...], kwargs: dict[str, object], input_of: Inp
     except Exception:  # pickling runs the user's code; by value may work where by name did not
         data = b""
     if data and _is_universal(data):
-        return data, False
+        return data, ""
     try:
         return _dump_by_value(call, input_of)
     except SwarmError:
@@ -136,8 +138,8 @@ def dump_call(args: tuple[object, ...], kwargs: dict[str, object], input_of: Inp
         raise SerializationError(explain_call(args, kwargs, error, _dump_any)) from error
 
 
-def dump_value(value: object, what: str = "the value") -> tuple[bytes, int, bool]:
-    """Return a value without references as (bytes, encoding, whether only equal Python versions read it).
+def dump_value(value: object, what: str = "the value") -> tuple[bytes, int, str]:
+    """Return a value without references as (bytes, encoding, what in it has no source text).
 
     Args:
         value: what a task returned, or what a client stores; bytes stay as they are.
@@ -146,25 +148,25 @@ def dump_value(value: object, what: str = "the value") -> tuple[bytes, int, bool
     Raises:
         SerializationError: it cannot travel, or holds a reference; names what in it is why.
     """
-    pieces, encoding, is_pinned = dump_pieces(value, what)
+    pieces, encoding, sourceless = dump_pieces(value, what)
     data = pieces[0] if len(pieces) == 1 else b"".join(pieces)
     assert isinstance(data, bytes), "a single piece is no buffer of the value"
-    return data, encoding, is_pinned
+    return data, encoding, sourceless
 
 
-def dump_pieces(value: object, what: str) -> tuple[Sequence[Piece], int, bool]:
+def dump_pieces(value: object, what: str) -> tuple[Sequence[Piece], int, str]:
     """Do what :func:`dump_value` does, with the bytes in pieces: large buffers are not copied."""
     if type(value) is bytes:
-        return [value], ENCODING_RAW, False
+        return [value], ENCODING_RAW, ""
     buffers = Buffers()
-    data, is_pinned = _dump(without_gaps(value), what, buffers)
+    data, sourceless = _dump(without_gaps(value), what, buffers)
     if buffers.views:
-        return buffers.pieces(data), ENCODING_BUFFERS, is_pinned
-    return [data], ENCODING_PICKLE, is_pinned
+        return buffers.pieces(data), ENCODING_BUFFERS, sourceless
+    return [data], ENCODING_PICKLE, sourceless
 
 
-def dump_function(function: Callable[..., object]) -> tuple[bytes, bool]:
-    """Return the bytes of a callable, and whether only equal minor versions of Python read them.
+def dump_function(function: Callable[..., object]) -> tuple[bytes, str]:
+    """Return the bytes of a callable, and what in them has no source text.
 
     Raises:
         ReferenceInside: it captures one; as an argument of a call it may.
@@ -212,11 +214,11 @@ def prepare() -> None:
     _local_modules.names()
 
 
-def _dump(value: object, what: str, buffers: Buffers | None = None) -> tuple[bytes, bool]:
+def _dump(value: object, what: str, buffers: Buffers | None = None) -> tuple[bytes, str]:
     try:
         data = pickle.dumps(value, PROTOCOL, buffer_callback=None if buffers is None else buffers.take)
         if _is_universal(data) and not (buffers is not None and buffers.has_read_only):
-            return data, False
+            return data, ""
     except SwarmError:
         raise
     except Exception:  # pickling runs the user's code; by value may work where by name did not
@@ -231,13 +233,13 @@ def _dump(value: object, what: str, buffers: Buffers | None = None) -> tuple[byt
         raise SerializationError(explain(value, what, _dump_any)) from error
 
 
-def _dump_by_value(value: object, input_of: InputOf, buffers: Buffers | None = None) -> tuple[bytes, bool]:
-    """Return the bytes, and whether only equal minor versions of Python read them."""
+def _dump_by_value(value: object, input_of: InputOf, buffers: Buffers | None = None) -> tuple[bytes, str]:
+    """Return the bytes, and what in them has no source text."""
     _local_modules.names()
     file = io.BytesIO()
     pickler = _by_value_pickler()(file, input_of, buffers)
     pickler.dump(value)
-    return file.getvalue(), pickler.is_pinned
+    return file.getvalue(), pickler.sourceless
 
 
 def _dump_any(value: object) -> bytes:

@@ -129,7 +129,7 @@ def main():
 python, folder, call, result = sys.argv[1:]
 arguments = ((Point(4, tags=["t"]), Circle(2)), {"colour": Colour.BLUE})
 made = [dump_function(main()), dump_call(*arguments, len), dump_function(lambda x, y=2: x * y)]
-assert not any(is_pinned for _, is_pinned in made), "all have source"
+assert not any(sourceless for _, sourceless in made), "all have source"
 pickle.dump([data for data, _ in made], open(call, "wb"))
 subprocess.run([python, "node.py", call, result], cwd=folder, check=True)
 data, encoding = pickle.load(open(result, "rb"))
@@ -152,8 +152,8 @@ import pickle, sys
 from swarm.exec.serialize import dump_value, load_call, load_function
 function, call, other = pickle.load(open(sys.argv[1], "rb"))
 args, kwargs = load_call(call, None)
-data, encoding, is_pinned = dump_value((load_function(function)(*args, **kwargs), load_function(other)(7)))
-assert not is_pinned, "what came with source goes on with it"
+data, encoding, sourceless = dump_value((load_function(function)(*args, **kwargs), load_function(other)(7)))
+assert not sourceless, "what came with source goes on with it"
 pickle.dump((data, encoding), open(sys.argv[2], "wb"))
 """
 

@@ -70,8 +70,8 @@ Plain = collections.namedtuple("Plain", "only")
 
 def there(value: object) -> Any:
     """Return what another process of this Python makes of a value's class, having none of this module."""
-    data, encoding, is_pinned = dump_value(value)
-    assert not is_pinned
+    data, encoding, sourceless = dump_value(value)
+    assert not sourceless
     return load_value(data, encoding)
 
 
@@ -105,8 +105,8 @@ from swarm.exec.serialize import dump_function
 
 def f(x): return first.up(x)
 
-data, is_pinned = dump_function(f)
-assert not is_pinned
+data, sourceless = dump_function(f)
+assert not sourceless
 sys.stdout.buffer.write(data)
 """
 
@@ -205,8 +205,8 @@ def test_functions_that_cut_arrive_as_they_were() -> None:
 
 def test_another_python_compiles_the_source(monkeypatch: pytest.MonkeyPatch) -> None:
     step = 2
-    data, is_pinned = dump_function(lambda x: x + step)
-    assert not is_pinned
+    data, sourceless = dump_function(lambda x: x + step)
+    assert not sourceless
     monkeypatch.setattr(by_value, "BYTECODE", "another")
     assert pickle.loads(data)(1) == 3
 
@@ -214,8 +214,8 @@ def test_another_python_compiles_the_source(monkeypatch: pytest.MonkeyPatch) -> 
 def test_a_function_without_source_says_so_in_another_python(monkeypatch: pytest.MonkeyPatch) -> None:
     space: dict[str, Any] = {"__name__": "__main__"}
     exec(compile("def lost(): return 1", "<typed>", "exec"), space)
-    data, is_pinned = dump_function(space["lost"])
-    assert is_pinned
+    data, sourceless = dump_function(space["lost"])
+    assert sourceless
     assert pickle.loads(data)() == 1
     monkeypatch.setattr(by_value, "BYTECODE", "cpython-399")
     with pytest.raises(

@@ -22,8 +22,8 @@ ROOT = str(Path(__file__).resolve().parents[2])
 SEND = """
 import sys
 from swarm.exec.serialize import dump_function
-data, is_pinned = dump_function(f)
-assert not is_pinned
+data, sourceless = dump_function(f)
+assert not sourceless
 sys.stdout.buffer.write(data)
 """
 

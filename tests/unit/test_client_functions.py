@@ -2,11 +2,17 @@
 
 from __future__ import annotations
 
+import sys
+from types import ModuleType
 from typing import Any
 
+import cloudpickle
 import pytest
 
+from swarm.client import standstill
+from swarm.client.errors import fresh
 from swarm.client.job import ClientJob
+from swarm.core.errors import SwarmError
 from swarm.wire.messages import KIND_PYTHON
 from tests.unit.client_harness import FakeOwner, arguments, call, take
 
@@ -47,7 +53,9 @@ def test_futures_in_closures_are_inputs_too(job: ClientJob) -> None:
     assert function(*rest) == ({"k": [("input", 0)]}, 5)
 
 
-def test_functions_without_source_are_pinned_to_this_python(job: ClientJob) -> None:
+def test_functions_without_source_are_pinned_to_this_python(
+    job: ClientJob, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
     space: dict[str, Any] = {"__name__": "__main__"}
     exec("def lost(): return None", space)
 
@@ -58,6 +66,9 @@ def test_functions_without_source_are_pinned_to_this_python(job: ClientJob) -> N
     tasks = take(job).tasks
     assert [tasks[future.task].options.python[:2] for future in held] == ["3.", "", ""]
     assert job.builder.task_name(held[2].task) == "max"
+    monkeypatch.setattr(standstill, "STALL_S", 0.0)
+    job.standstill.look("waiting: no node fits")
+    assert "swarm: 'lost' of <string> has no source text" in capsys.readouterr().err
 
 
 def test_a_function_travels_again_when_its_variables_have_other_values(
@@ -80,6 +91,37 @@ def test_a_function_travels_again_when_its_variables_have_other_values(
     assert functions[0] == functions[1]
     assert functions[2] == functions[3]
     assert len(set(functions)) == 4
+
+
+def test_a_function_travels_again_when_a_variable_of_its_module_has_another_value(
+    job: ClientJob, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    settings: Any = ModuleType("own_settings")
+    exec("SCALE = OFFSET = UNUSED = 1\ndef shifted(): return OFFSET", vars(settings))
+    monkeypatch.setitem(sys.modules, "own_settings", settings)
+    cloudpickle.register_pickle_by_value(settings)
+
+    def own() -> object:
+        return settings.SCALE * settings.shifted()
+
+    held = [call(job, own)]
+    for name in ("UNUSED", "SCALE", "OFFSET"):
+        setattr(settings, name, 2)
+        held.append(call(job, own))
+    cloudpickle.unregister_pickle_by_value(settings)
+    tasks = take(job).tasks
+    functions = [tasks[future.task].function for future in held]
+    assert [functions.index(function) for function in functions] == [0, 0, 2, 3]
+
+
+def test_the_error_of_a_task_keeps_its_message_when_it_is_handed_out() -> None:
+    class WordyError(Exception):
+        def __init__(self, what: object) -> None:
+            super().__init__(f"bad {what}")
+
+    kept = SwarmError("task failed")
+    kept.__cause__ = WordyError(1)
+    assert str(fresh(kept).__cause__) == "bad 1"
 
 
 @pytest.mark.parametrize("field", ["_names", "_pending"])

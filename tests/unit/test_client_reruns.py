@@ -219,8 +219,8 @@ def test_a_script_pickles_alike_wherever_its_folder_is(monkeypatch: pytest.Monke
         serialize.leave_out_folder(folder)
         outer = space["outer"]
         assert isinstance(outer, FunctionType)
-        data, is_pinned = serialize.dump_function(outer)
-        assert is_pinned
+        data, sourceless = serialize.dump_function(outer)
+        assert sourceless
         assert folder.encode() not in data
         assert pickle.loads(data)([1, 2]) == [1, 2]
         seen.append(data)

@@ -69,23 +69,23 @@ def test_own_types_do_not_go_the_fast_way() -> None:
 
 
 def test_references_become_inputs_at_any_depth() -> None:
-    data, is_pinned = dump_call((Mark(1), [{"a": Mark(0)}]), {"k": (Mark(1),)}, number_of)
+    data, sourceless = dump_call((Mark(1), [{"a": Mark(0)}]), {"k": (Mark(1),)}, number_of)
     assert load(data) == (("input 1", [{"a": "input 0"}]), {"k": ("input 1",)})
-    assert not is_pinned
+    assert not sourceless
 
 
 def test_own_types_travel_by_value() -> None:
-    data, is_pinned = dump_call((OwnType(3), Mark(0)), {}, number_of)
+    data, sourceless = dump_call((OwnType(3), Mark(0)), {}, number_of)
     (value, reference), _ = load(data)
     assert (value.value, reference) == (3, "input 0")
-    assert not is_pinned
+    assert not sourceless
     assert b"cloudpickle" in data
 
 
 def test_lambdas_are_arguments_too() -> None:
-    data, is_pinned = dump_call((lambda x: x + 1,), {}, number_of)
+    data, sourceless = dump_call((lambda x: x + 1,), {}, number_of)
     assert load(data)[0][0](1) == 2
-    assert not is_pinned
+    assert not sourceless
 
 
 def test_an_argument_that_cannot_travel_is_named() -> None:
@@ -108,9 +108,9 @@ def test_each_input_is_loaded_once() -> None:
 
 
 def test_functions_of_the_library_need_no_equal_python() -> None:
-    data, is_pinned = dump_function(sum)
+    data, sourceless = dump_function(sum)
     assert load_function(data) is sum
-    assert not is_pinned
+    assert not sourceless
     assert len(data) < 50
 
 
@@ -123,12 +123,12 @@ def test_own_functions_travel_by_value() -> None:
     def double(x: int) -> int:
         return 2 * x
 
-    data, is_pinned = dump_function(double)
+    data, sourceless = dump_function(double)
     assert load_function(data)(4) == 8
-    assert not is_pinned
-    data, is_pinned = dump_function(functools.partial(pow, 2))
+    assert not sourceless
+    data, sourceless = dump_function(functools.partial(pow, 2))
     assert load_function(data)(5) == 32
-    assert not is_pinned
+    assert not sourceless
 
 
 def test_a_function_that_cannot_travel_names_the_culprit() -> None:
@@ -162,9 +162,9 @@ def test_references_cannot_be_pickled_by_themselves() -> None:
 
 
 def test_values() -> None:
-    assert dump_value(b"raw") == (b"raw", ENCODING_RAW, False)
-    data, encoding, is_pinned = dump_value([1, 2])
-    assert (load_value(data, encoding), encoding, is_pinned) == ([1, 2], ENCODING_PICKLE, False)
+    assert dump_value(b"raw") == (b"raw", ENCODING_RAW, "")
+    data, encoding, sourceless = dump_value([1, 2])
+    assert (load_value(data, encoding), encoding, sourceless) == ([1, 2], ENCODING_PICKLE, "")
     assert not dump_value(OwnType(1))[2]
     assert load_value(b"raw", ENCODING_RAW) == b"raw"
     with pytest.raises(SerializationError, match=r"lock"):
@@ -232,7 +232,7 @@ def test_a_script_and_the_modules_beside_it_travel_by_value(tmp_path: Path) -> N
     printed = subprocess.run(command, check=True, capture_output=True, text=True).stdout
     assert "because of its global variable 'TABLE' item ['a'], a _thread.lock" in printed
     dumped = pickle.loads((tmp_path / "out").read_bytes())
-    assert [is_pinned for _, is_pinned in dumped] == [False, False, False]
+    assert [sourceless for _, sourceless in dumped] == ["", "", ""]
     task, double, arguments = [data for data, _ in dumped]
     assert load_function(task)(4) == 9  # here there is neither that script nor a module `beside`
     assert load_function(double)(4).x == 8
