@@ -23,6 +23,7 @@ from typing import Final, Protocol, TypeAlias, final
 
 import trio
 
+from swarm.core.effects import ExecutorTask
 from swarm.core.ids import JobId, NodeId, ObjectName, object_path, parse_object_path
 from swarm.daemon.kept_objects import KeptObjects
 from swarm.daemon.logs import Log
@@ -104,6 +105,20 @@ class ResultKeeper:
         if name[0] not in self._urgent:
             self._nursery.start_soon(self._keep_urgent, name[0])
         self._urgent.setdefault(name[0], {})[name] = digest
+
+    def check_inputs(self, task: ExecutorTask) -> None:
+        """Give up large objects of a task whose files are gone or have another size: they are got anew.
+
+        Such a file is deleted at once, so that the task does not begin with it before it is taken back.
+        """
+        for value in [*task.inputs, task.function]:
+            known = self._find(value.name) if value is not None and value.data is None else None
+            if value is None or known is None or known.size <= INLINE_SIZE_MAX:
+                continue
+            if _is_damaged(self._store / object_path(value.name), known.size):
+                self._log.event("object_damaged", {"object": object_path(value.name)})
+                self._kept.drop(value.name)
+                self._answers.on_object_missing(value.name, [])
 
     def watching(self, receive: TakeFrames) -> TakeFrames:
         """Return a function that passes on what executors say and then has the store looked at."""
@@ -198,6 +213,14 @@ class ResultKeeper:
         """Sync a file unless it is noted as it is; return when it was modified, in ns. Blocks."""
         modified_ns = path.lstat().st_mtime_ns
         return modified_ns if self._kept.is_noted(path.name, modified_ns) else _sync_gently(path)
+
+
+def _is_damaged(path: Path, size: int) -> bool:
+    """Return whether a file is gone, or has not so many bytes; other errors are left to who reads it."""
+    try:
+        return path.lstat().st_size != size
+    except OSError as error:
+        return isinstance(error, FileNotFoundError)
 
 
 def _is_of_the_dead(name: str) -> bool:

@@ -157,6 +157,8 @@ class MeshWorld:
 
     def run_tasks(self, effect: RunTasks) -> None:
         """Queue tasks for an executor."""
+        for task in effect.tasks:
+            self._results.check_inputs(task)
         self._pool.run_nowait(effect.executor, effect.tasks)
 
     def recall_tasks(self, effect: RecallTasks) -> None:

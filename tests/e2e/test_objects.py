@@ -82,6 +82,19 @@ def test_a_large_argument_given_again_and_again_is_there_once() -> None:
         assert len(stored) == 1
 
 
+def test_an_input_whose_file_is_cut_short_or_gone_is_made_again() -> None:
+    with swarm.local(nodes=1, cores=1) as mesh:
+        store = mesh.nodes_started.homes[0].store
+        made = mesh.submit(filled, 1, LARGE_SIZE)
+        assert mesh.submit(len, made).result(60) == LARGE_SIZE
+        (file,) = store.iterdir()
+        file.chmod(0o644)
+        os.truncate(file, LARGE_SIZE // 2)
+        assert mesh.submit(len, made).result(60) == LARGE_SIZE
+        file.unlink()
+        assert mesh.submit(len, made).result(20) == LARGE_SIZE
+
+
 def scratch_files(homes: Sequence[Home]) -> list[str]:
     return [name for home in homes for _, _, names in os.walk(home.scratch) for name in names]
 
