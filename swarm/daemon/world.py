@@ -93,6 +93,7 @@ class MeshWorld:
         self._log = log
         self._fetches: trio.Nursery | None = None
         self._fetch_limit = trio.CapacityLimiter(FETCH_COUNT_MAX)
+        self._under_way: dict[ObjectName, trio.Event] = {}
         self._counts = {"objects_fetched": 0, "objects_missing": 0}
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
@@ -128,7 +129,7 @@ class MeshWorld:
     def fetch_object(self, effect: FetchObject) -> None:
         """Begin to copy an object into the store."""
         assert self._fetches is not None, "objects are fetched while the world runs"
-        self._fetches.start_soon(self._fetch, effect)
+        self._fetches.start_soon(self._fetch_in_turn, effect)
 
     def keep_object(self, name: ObjectName, digest: bytes) -> None:
         """Begin to bring an object of the store onto the disk."""
@@ -172,6 +173,16 @@ class MeshWorld:
     def freeze_executors(self, is_frozen: bool) -> None:
         """Let all executors stand still, or go on."""
         self._pool.freeze_nowait(is_frozen)
+
+    async def _fetch_in_turn(self, effect: FetchObject) -> None:
+        """Let an object that a task and the record of its job both want come once: the second finds it."""
+        while effect.name in self._under_way:
+            await self._under_way[effect.name].wait()
+        self._under_way[effect.name] = trio.Event()
+        try:
+            await self._fetch(effect)
+        finally:
+            self._under_way.pop(effect.name).set()
 
     async def _fetch(self, effect: FetchObject) -> None:
         async with self._fetch_limit:

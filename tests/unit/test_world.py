@@ -31,6 +31,8 @@ class Answers:
         self.counts = {"objects_refused": 0}
         self.has_room = True
         self.refusal = ""
+        self.takes_s = 0.0
+        self.flying_count = self.flying_count_most = 0
 
     async def wait_for_transfers(self) -> str:
         return self.refusal
@@ -39,7 +41,10 @@ class Answers:
         return self.has_room
 
     async def fetch_object(self, *_: object) -> Path:
-        await trio.lowlevel.checkpoint()
+        self.flying_count += 1
+        self.flying_count_most = max(self.flying_count, self.flying_count_most)
+        await trio.sleep(self.takes_s)  # stands for the transfer, under a mock clock
+        self.flying_count -= 1
         if self.error is not None:
             raise self.error
         return self.path
@@ -87,6 +92,7 @@ def test_every_fetch_is_answered_once(error: Exception | None, told: tuple[objec
 
     trio.run(main)
     assert answers.told == [told] * 10
+    assert answers.flying_count_most == 1, "who wants what is on its way waits, and finds it in the store"
 
 
 def fetch_one(world: MeshWorld, answers: Answers) -> None:
