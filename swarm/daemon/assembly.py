@@ -306,6 +306,11 @@ class Assembly:
         find = self.node.exec.find_object
         self.results: ResultKeeper = ResultKeeper(store, self.kept, find, self.room, self.driver, self.log)
 
+    def is_wanted(self, name: ObjectName) -> bool:
+        """Return whether a task of this node, a client or the leader needs an object here."""
+        entry = self.node.exec.find_entry(name)
+        return entry is not None and bool(entry.users)
+
     def _spare_copies(self) -> list[tuple[ObjectName, int]]:
         alive = [member.node_id for member in self.node.gossip.members() if member.state == "alive"]
         return self.node.exec.spare_copies(alive)

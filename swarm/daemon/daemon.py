@@ -194,6 +194,7 @@ class Daemon:
             api=self.api,
             driver=driver,
             owner=parts.owner,
+            is_wanted=parts.is_wanted,
             room=parts.room,
             results=parts.results,
             log=parts.log,

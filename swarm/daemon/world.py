@@ -6,6 +6,7 @@ The other way round, what happens in the world becomes inputs of the driver. Not
 from __future__ import annotations
 
 import contextlib
+from collections.abc import Callable
 from pathlib import Path
 from typing import Final, Protocol, final
 
@@ -21,7 +22,7 @@ from swarm.daemon.logs import Log
 from swarm.daemon.result_keeper import ResultKeeper
 from swarm.daemon.store_room import StoreRoom
 from swarm.exec.process import ExecutorPool
-from swarm.net.drafts import has_place
+from swarm.net.drafts import delete_draft, has_place
 from swarm.net.object_client import FetchFailed, ObjectClient
 from swarm.net.object_files import open_in_store, sync_file
 from swarm.net.peers import PeerLinks
@@ -31,6 +32,8 @@ from swarm.net.udp import UdpEndpoint
 
 FETCH_COUNT_MAX: Final = 8
 """Objects copied at the same time; others wait their turn."""
+UNWANTED_S: Final = 3
+"""A copy that nobody here has wanted for so long is given up; a task that is taken back may come again."""
 
 
 class Transfers(Protocol):
@@ -55,6 +58,7 @@ class MeshWorld:
         results: brings objects onto the disk, copies that have come among them.
         log: gets what goes wrong.
         owner: says when objects may be copied; None: always.
+        is_wanted: returns whether somebody here still needs an object.
     """
 
     def __init__(
@@ -75,6 +79,7 @@ class MeshWorld:
         results: ResultKeeper,
         log: Log,
         owner: Transfers | None = None,
+        is_wanted: Callable[[ObjectName], bool] = lambda _name: True,
     ) -> None:
         self._node_id = node_id
         self._store = store
@@ -88,13 +93,14 @@ class MeshWorld:
         self._api = api
         self._driver = driver
         self._owner = owner
+        self._is_wanted = is_wanted
         self._room = room
         self._results = results
         self._log = log
         self._fetches: trio.Nursery | None = None
         self._fetch_limit = trio.CapacityLimiter(FETCH_COUNT_MAX)
         self._under_way: dict[ObjectName, trio.Event] = {}
-        self._counts = {"objects_fetched": 0, "objects_missing": 0}
+        self._counts = {"objects_fetched": 0, "objects_missing": 0, "objects_given_up": 0}
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
         """Give a home to the copying of objects, until cancelled."""
@@ -180,9 +186,36 @@ class MeshWorld:
             await self._under_way[effect.name].wait()
         self._under_way[effect.name] = trio.Event()
         try:
-            await self._fetch(effect)
+            while not await self._fetch_while_wanted(effect):
+                if not self._is_awaited(effect.name):  # else somebody came while the transfer was ended
+                    self._counts["objects_given_up"] += 1
+                    delete_draft(self._store, object_path(effect.name), effect.digest)
+                    self._driver.on_object_missing(effect.name, [self._node_id])
+                    return
         finally:
             self._under_way.pop(effect.name).set()
+
+    async def _fetch_while_wanted(self, effect: FetchObject) -> bool:
+        """Return whether the node was told how a fetch has ended; False when nobody wanted it any more."""
+        is_told = False
+        async with trio.open_nursery() as nursery:
+            if effect.kept_encoding == NOT_KEPT:  # others may be for the record of a job
+                nursery.start_soon(self._cancel_unwanted, effect.name, nursery.cancel_scope)
+            await self._fetch(effect)
+            is_told = True
+            nursery.cancel_scope.cancel()
+        return is_told
+
+    async def _cancel_unwanted(self, name: ObjectName, scope: trio.CancelScope) -> None:
+        unwanted_s = 0
+        while unwanted_s < UNWANTED_S:
+            await trio.sleep(1)
+            unwanted_s = 0 if self._is_awaited(name) else unwanted_s + 1
+        scope.cancel()
+
+    def _is_awaited(self, name: ObjectName) -> bool:
+        """Return whether the node wants an object that is under way, or another fetch waits for it."""
+        return self._is_wanted(name) or self._under_way[name].statistics().tasks_waiting > 0
 
     async def _fetch(self, effect: FetchObject) -> None:
         async with self._fetch_limit:

@@ -11,7 +11,6 @@ an output that will never come (its maker failed or was cancelled) waits until t
 
 Effects: SpawnExecutor, RunTasks, RecallTasks, KillExecutor, FreezeExecutors, FetchObject, DropObject, Notify.
 Dispatching is done once per batch of inputs, when effects are taken.
-
 Timers: TIMEOUT of an executor's first task; IDLE, STALL, RESPAWN and FROZEN of all executors together.
 
 Invariants (`swarm.exec.invariants`; T1..T5 are the table's):
@@ -95,6 +94,7 @@ class ExecCore:
         self._table: Final = ObjectTable(node_id, config.bytes_max, config.fetch_count_max, self._effects)
         self.fetches: Final = self._table.queue  # what is about to be fetched, for the node: len() only
         self.spare_copies: Final = self._table.spare_copies  # for the node's store: to be called
+        self.find_entry: Final = self._table.find  # likewise; what it returns is only to be read
         self.told: Final = self._table.told  # what became of `fetch_object`, for the node to take and clear
         self._dispatcher: Final = Dispatcher(
             config, self._slots, self._runs, self._table, self._timers, self._effects

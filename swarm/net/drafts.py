@@ -173,6 +173,14 @@ def has_place(store: Path, file_name: str, digest: bytes, size: int) -> bool:
     return False
 
 
+def delete_draft(store: Path, file_name: str, digest: bytes) -> None:
+    """Delete what has come of an object, if anything; nobody may be receiving it."""
+    path = _draft_path(store, file_name, digest)
+    for file in (path, path.with_name(path.name + _NOTE_ENDING)):
+        with contextlib.suppress(OSError):
+            file.unlink()
+
+
 def _draft_path(store: Path, file_name: str, digest: bytes) -> Path:
     return store / f"{DRAFT_PREFIX}{digest.hex()}-{file_name}"
 

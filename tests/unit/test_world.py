@@ -7,6 +7,7 @@ from typing import Any, cast
 
 import pytest
 import trio
+import trio.testing
 
 from swarm.core.effects import FetchObject
 from swarm.core.errors import ConnectFailed
@@ -32,6 +33,7 @@ class Answers:
         self.has_room = True
         self.refusal = ""
         self.takes_s = 0.0
+        self.unwanted_s = (0.0, 0.0)
         self.flying_count = self.flying_count_most = 0
 
     async def wait_for_transfers(self) -> str:
@@ -48,6 +50,9 @@ class Answers:
         if self.error is not None:
             raise self.error
         return self.path
+
+    def is_wanted(self, _name: ObjectName) -> bool:
+        return not self.unwanted_s[0] < trio.current_time() < self.unwanted_s[1]
 
     def note(self, *about: object) -> None:
         self.told.append(("noted", *about))
@@ -106,7 +111,20 @@ def fetch_one(world: MeshWorld, answers: Answers) -> None:
                 await answers.ended.wait()
             nursery.cancel_scope.cancel()
 
-    trio.run(main)
+    trio.run(main, clock=trio.testing.MockClock(autojump_threshold=0))
+
+
+@pytest.mark.parametrize(("until_s", "is_given_up"), [(100.0, True), (6.5, False)])
+def test_a_copy_that_nobody_wants_any_more_is_given_up_and_leaves_nothing(
+    tmp_path: Path, until_s: float, is_given_up: bool
+) -> None:
+    answers = Answers(None)
+    answers.takes_s, answers.unwanted_s = 20.0, (4.5, until_s)
+    Draft(tmp_path, object_path(NAME), b"d" * 16, 5).close(keep=True)
+
+    fetch_one(world_of(answers, tmp_path), answers)
+    assert answers.told == [("missing", NAME, [ME]) if is_given_up else ("fetched", NAME)]
+    assert any(tmp_path.iterdir()) != is_given_up
 
 
 @pytest.mark.parametrize("has_room", [False, True])
@@ -171,4 +189,5 @@ def world_of(answers: Answers, store: Path = Path("store")) -> MeshWorld:
         results=anything,
         log=anything,
         owner=anything,
+        is_wanted=answers.is_wanted,
     )
