@@ -119,6 +119,9 @@ class Dispatcher:
     def place(self, jobs: list[Job], now: float) -> None:
         """Give out what can be given out now."""
         active = [job for job in jobs if job.ready_count > 0 and not (job.verdict or job.is_suspended)]
+        for job in jobs:
+            if job.stall and not job.ready_count and not job.is_suspended:
+                self._note_stall(job, "")
         priority = max([job.priority for job in active if job.ready_count > _count_held(job)], default=0)
         self._reservations.set_aside(self.workers, self._config.reserve_s, now)
         while active:
@@ -140,10 +143,13 @@ class Dispatcher:
             if workers is None:
                 workers = [worker for worker in self.workers.values() if worker.is_open_to(options)]
                 self._fitting[options] = workers
-            if not workers:
-                stall = self._why_nothing_fits(job.tasks[job.ready[klass][0][1]])
-            else:
+            if workers:
                 placed += self._place_class(job, klass, workers, TURN - placed, now)
+                continue
+            task = job.pop_ready(klass)  # what the heap has may have ended
+            if task is not None:
+                job.push_back(task)
+                stall = self._why_nothing_fits(task)
         self._note_stall(job, stall or why_lacking(job) or self._why_spared(job, now) or _why_suspended(job))
         return placed >= TURN
 

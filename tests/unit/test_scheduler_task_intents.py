@@ -263,3 +263,15 @@ def test_a_faulty_node_fills_no_record() -> None:
     record = env.core.record(JOB)
     assert record is not None
     assert (len(record.task_intents), 0 in record.task_intents) == (TASK_INTENTS_MAX, False)
+
+
+def test_a_job_does_not_wait_for_a_task_that_fitted_nowhere_and_was_cancelled() -> None:
+    env = SchedulerEnv(1)
+    unfit = task(options=TaskOptions(tags=("gpu",)))
+    env.submit(part(unfit, task(), *[task(1) for _ in range(200)], on_error="continue"))
+    given = env.take_given()[0]
+    assert "no node of 1 fits" in env.job().told_reason()
+    ask(env, "cancel", 0)
+    assert env.job().told_reason() == "", "nothing is ready"
+    env.done(given)
+    assert env.job().told_reason() == "", "other tasks are ready"
