@@ -37,10 +37,14 @@ def _classes_below(kind: type) -> Iterator[type]:
 
 
 def _names_in_classes(code: CodeType) -> Iterator[str]:
-    """Yield the names that the bodies of classes in a function read: they may be global variables."""
+    """Yield the names that the bodies of classes in a function read before they set them."""
     if not code.co_flags & inspect.CO_OPTIMIZED:
-        steps = dis.get_instructions(code)
-        yield from [step.argval for step in steps if step.opname == "LOAD_NAME" and step.argval != "__name__"]
+        own = {"__name__", "__annotations__"}
+        for step in dis.get_instructions(code):
+            if step.opname == "STORE_NAME":
+                own.add(step.argval)
+            elif step.opname == "LOAD_NAME" and step.argval not in own:
+                yield step.argval
     for constant in code.co_consts:
         if isinstance(constant, CodeType):
             yield from _names_in_classes(constant)
