@@ -7,7 +7,8 @@ from __future__ import annotations
 
 import copyreg
 import pickle
-from types import FunctionType
+from contextlib import suppress
+from types import FunctionType, MemberDescriptorType
 from typing import Any
 
 import cloudpickle
@@ -53,15 +54,33 @@ def _reduce_error(error: BaseException) -> Any:
         return NotImplemented
     reduced: Any = error.__reduce__()
     _, arguments, *state = reduced
-    return make_error, (kind, arguments), *state
+    fields = {name: field.__get__(error) for name, field in _fields_of(kind).items()}
+    plain = {name: value for name, value in fields.items() if isinstance(value, (int, str, bytes))}
+    return make_error, (kind, arguments, plain), *state
 
 
-def make_error(kind: type[BaseException], arguments: tuple[Any, ...]) -> BaseException:
+def _fields_of(kind: type) -> dict[str, MemberDescriptorType]:
+    """Return what Python's own exceptions keep outside of ``__dict__``, such as ``errno``."""
+    return {
+        name: field
+        for base in kind.__mro__
+        for name, field in vars(base).items()
+        if base.__module__ == "builtins" and isinstance(field, MemberDescriptorType) and name[0] != "_"
+    }
+
+
+def make_error(
+    kind: type[BaseException], arguments: tuple[Any, ...], fields: dict[str, Any]
+) -> BaseException:
     """Return an exception as the nearest of Python's own classes makes it."""
     plain: Any = kind
     while plain.__module__ != "builtins":
         plain = plain.__base__
     error: BaseException = plain.__new__(kind, *arguments)
     plain = next(base for base in kind.__mro__ if base.__module__ == "builtins")  # of two it may be the other
-    plain.__init__(error, *arguments)
+    with suppress(TypeError):  # it has taken `args` by then; the project's `__init__` may never call it
+        plain.__init__(error, *arguments)
+    for name, field in _fields_of(kind).items():
+        with suppress(KeyError, AttributeError):  # those of groups are read-only
+            field.__set__(error, fields[name])
     return error

@@ -45,3 +45,26 @@ def f(): return Row(size=1), repr(NoExtraItems)
 def test_what_an_installed_module_has_by_name_travels_though_its_class_has_no_name(tmp_path: Path) -> None:
     extensions = pytest.importorskip("typing_extensions")
     assert answer_of(tmp_path, EXTENDED) == ({"size": 1}, repr(extensions.NoExtraItems))
+
+
+FIELDS = """
+class Full(OSError):
+    def __init__(self, message):
+        super().__init__(message)
+        self.errno = 28
+
+class Done(SystemExit):
+    def __init__(self, message):
+        super().__init__(message)
+        self.code = 3
+
+class Unreadable(SyntaxError):
+    def __init__(self, message, line): self.msg, self.lineno = message, line
+
+ERRORS = Full("no room"), Done("enough"), Unreadable("no end", 7)
+def f(): return ERRORS[0].errno, ERRORS[1].code, str(ERRORS[2])
+"""
+
+
+def test_errors_keep_what_their_init_put_into_the_fields_of_python(tmp_path: Path) -> None:
+    assert answer_of(tmp_path, FIELDS) == (28, 3, "no end (line 7)")
