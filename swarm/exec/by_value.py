@@ -364,13 +364,19 @@ def _reduce_enum(kind: type[enum.Enum], reduced: tuple[Any, ...]) -> Any:
     named = kind.__members__
     members = {name: value for name, value in members.items() if name not in named and name != "_value_repr_"}
     attributes = {
-        name: {key: value for key, value in vars(member).items() if not key[0] == key[-1] == "_"}
+        name: {key: value for key, value in vars(member).items() if _is_given(kind, key)}
         for name, member in named.items()
     }
     arguments = (vars(kind)["_member_type_"], members_of(kind), *outline)
     known = {} if issubclass(kind, enum.Flag) else vars(kind)["_value2member_map_"]
     others = {value: one for value, one in known.items() if value is not vars(one)["_value_"]}
     return make_enum, arguments, ((members, more), attributes, others), None, None, fill_enum
+
+
+def _is_given(kind: type, name: str) -> bool:
+    """Return whether members must be given this attribute: `enum` and cached properties make theirs again."""
+    is_cached = any([isinstance(vars(base).get(name), functools.cached_property) for base in kind.__mro__])
+    return not is_cached and not name[0] == name[-1] == "_"
 
 
 def fill_enum(kind: type[enum.Enum], state: tuple[Any, dict[str, dict[str, Any]], Any]) -> None:

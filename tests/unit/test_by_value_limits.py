@@ -68,3 +68,21 @@ def f(): return ERRORS[0].errno, ERRORS[1].code, str(ERRORS[2])
 
 def test_errors_keep_what_their_init_put_into_the_fields_of_python(tmp_path: Path) -> None:
     assert answer_of(tmp_path, FIELDS) == (28, 3, "no end (line 7)")
+
+
+CACHES = """
+import enum, functools, struct
+
+class Layout(enum.Enum):
+    WORD = "<i"
+
+    @functools.cached_property
+    def packer(self): return struct.Struct(self.value)
+
+Layout.WORD.packer
+def f(): return Layout.WORD.packer.size
+"""
+
+
+def test_members_of_enumerations_leave_their_cached_properties_behind(tmp_path: Path) -> None:
+    assert answer_of(tmp_path, CACHES) == 4
