@@ -86,7 +86,8 @@ class ByValuePickler(cloudpickle.Pickler):
         file: takes the bytes.
         protocol: of pickle.
         own_folder: is left out of the names of files.
-        buffers: takes large buffers; without it they are inside the pickle.
+        buffers: takes large buffers; without it they are inside the pickle. Those of classes and their
+            methods always are: mapped, they would be read-only for all that uses the class in an executor.
 
     Attributes:
         sourceless: names a function without source text, "" for none; with one, only this minor version of
@@ -94,7 +95,9 @@ class ByValuePickler(cloudpickle.Pickler):
     """
 
     def __init__(self, file: io.BytesIO, protocol: int, own_folder: str, buffers: Buffers | None) -> None:
-        super().__init__(file, protocol=protocol, buffer_callback=None if buffers is None else buffers.take)
+        self._unfinished = unfinished = Unfinished()
+        take = buffers and (lambda buffer: unfinished.is_in_class() or buffers.take(buffer))
+        super().__init__(file, protocol=protocol, buffer_callback=take)
         self.sourceless = ""
         self._own_folder = own_folder
         self._buffers = buffers
@@ -102,7 +105,6 @@ class ByValuePickler(cloudpickle.Pickler):
         self._file_names: dict[str, str] = {}
         self._modules = EmptyModules(make_module)
         self._cells = EmptyCells()
-        self._unfinished = Unfinished()
 
     def reducer_override(self, item: Any) -> Any:
         """Return how to take something apart; NotImplemented leaves it to pickle."""
@@ -110,7 +112,7 @@ class ByValuePickler(cloudpickle.Pickler):
         if reduce is not None:
             return reduce(self, item)
         if type(item) is self._array_type and self._buffers is not None and not item.flags.writeable:
-            return self._buffers.reduce_read_only(item)
+            return NotImplemented if self._unfinished.is_in_class() else self._buffers.reduce_read_only(item)
         if type(item) is object:
             return reduce_sentinel(item, os.environ.get("SWARM_JOB", "") if self._own_folder else None)
         if id(item) in MOVED:

@@ -32,6 +32,10 @@ class Unfinished:
         """Take that a class is taken apart; that happens twice when one of its bases leads to it."""
         self._waiting.setdefault(kind, [])
 
+    def is_in_class(self) -> bool:
+        """Return whether the pickler is in the midst of a class."""
+        return bool(self._waiting)
+
     def without_waiting(
         self, variables: dict[str, Any], put: Callable[[Any, str, Any], None], place: object
     ) -> dict[str, Any]:

@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from swarm.exec.serialize import load_value_file
 from tests.unit.test_by_value_projects import answer_of
 
 OWN_NAMES = """
@@ -86,3 +87,30 @@ def f(): return Layout.WORD.packer.size
 
 def test_members_of_enumerations_leave_their_cached_properties_behind(tmp_path: Path) -> None:
     assert answer_of(tmp_path, CACHES) == 4
+
+
+SCRATCH = """
+import numpy as np
+from swarm.exec.serialize import dump_value
+
+SCRATCH = np.zeros(100_000)
+FIXED = np.ones(100_000)
+FIXED.flags.writeable = False
+
+class Solver:
+    def __init__(self): self.grid = np.zeros(100_000)
+    def step(self):
+        SCRATCH[:] = self.grid + FIXED
+        return SCRATCH.sum()
+
+VALUE = dump_value(Solver())[:2]
+def f(): return VALUE
+"""
+
+
+def test_arrays_that_belong_to_the_class_of_a_value_are_not_mapped(tmp_path: Path) -> None:
+    data, encoding = answer_of(tmp_path, SCRATCH)
+    (tmp_path / "value").write_bytes(data)
+    solver = load_value_file(tmp_path / "value", encoding)
+    assert not solver.grid.flags.writeable
+    assert solver.step() == 100_000
