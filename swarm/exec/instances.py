@@ -50,7 +50,8 @@ def _reduce_error(error: BaseException) -> Any:
     kind = type(error)
     ways = (kind.__new__, kind.__reduce_ex__)
     has_own_way = any([isinstance(way, FunctionType) for way in ways])
-    if has_own_way or getattr(kind, "__slots__", None) or is_installed(kind):
+    has_slots = any([vars(base).get("__slots__") for base in kind.__mro__])
+    if has_own_way or has_slots or is_installed(kind):
         return NotImplemented
     reduced: Any = error.__reduce__()
     _, arguments, *state = reduced

@@ -114,3 +114,22 @@ def test_arrays_that_belong_to_the_class_of_a_value_are_not_mapped(tmp_path: Pat
     solver = load_value_file(tmp_path / "value", encoding)
     assert not solver.grid.flags.writeable
     assert solver.step() == 100_000
+
+
+SLOTS = """
+class Refused(Exception):
+    __slots__ = ("status",)
+    def __init__(self, status):
+        super().__init__(status)
+        self.status = status
+
+class Gone(Refused):
+    __slots__ = ()
+
+ERROR = Gone(410)
+def f(): return ERROR.status
+"""
+
+
+def test_errors_keep_the_slots_of_their_bases(tmp_path: Path) -> None:
+    assert answer_of(tmp_path, SLOTS) == 410
