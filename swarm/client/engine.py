@@ -103,6 +103,7 @@ class Engine:
                         raise
                     self._error = ConnectionLost(f"the connection to the mesh was lost: {error}")
                     return
+                self._forget_why()
                 self.session.on_connected()
                 self._notify()
                 if is_first:
@@ -261,6 +262,12 @@ class Engine:
             if not job.is_finished():
                 job.reason = away or f"no node of mesh {self._mesh!r} can be reached"
         self._tell_standstills()
+
+    def _forget_why(self) -> None:
+        """Take that a node answers: the mesh tells its reasons anew, but none of a job without tasks."""
+        for job in self._jobs.values():
+            if not job.is_finished():
+                job.reason = ""
 
     def _tell_standstills(self) -> None:
         for job in self._jobs.values():

@@ -6,6 +6,7 @@ import contextlib
 import os
 import sys
 import threading
+import time
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
@@ -380,3 +381,16 @@ def test_whoever_waits_is_told_why_no_node_answers(monkeypatch: pytest.MonkeyPat
     fake.dead.add("a")
     with pytest.raises(ConnectFailed, match=r"can be reached \(the node of this computer stands aside"):
         opened(fake)
+
+
+def test_that_no_node_answers_is_forgotten_when_one_does() -> None:
+    fake = FakeMesh("a")
+    with opened(fake) as mesh:
+        job = new_job(mesh, "idle", is_session=True)  # without tasks, so that the mesh tells nothing of it
+        mesh.start_job(job)
+        mesh.in_session(lambda: fake.kill("a"))
+        while not job.reason:
+            time.sleep(0.01)
+        fake.dead.clear()
+        mesh.submit(max, 1, 2).result(30)
+        assert job.reason == ""
