@@ -34,6 +34,6 @@ class Standstill:
         if reason and reason != self._told and now - self._since >= STALL_S:
             self._told = reason
             say(f"swarm: {readable(reason)}\n")
-            if self.sourceless:
+            if self.sourceless and "Python" in reason:
                 cure = "define it in a file, in the syntax of Python 3.11, for it to run on any node"
                 say(f"swarm: {self.sourceless} has no source text that other Pythons can take; {cure}\n")

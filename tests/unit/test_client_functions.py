@@ -67,7 +67,7 @@ def test_functions_without_source_are_pinned_to_this_python(
     assert [tasks[future.task].options.python[:2] for future in held] == ["3.", "", ""]
     assert job.builder.task_name(held[2].task) == "max"
     monkeypatch.setattr(standstill, "STALL_S", 0.0)
-    job.standstill.look("waiting: no node fits")
+    job.standstill.look("waiting: no node fits; for one, it runs Python 3.99")
     assert "swarm: 'lost' of <string> has no source text" in capsys.readouterr().err
 
 
