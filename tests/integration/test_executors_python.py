@@ -188,14 +188,15 @@ def test_exceptions_whose_text_is_no_utf8(tmp_path: Path) -> None:
 def test_exception_that_cannot_travel(tmp_path: Path) -> None:
     def fail() -> None:
         class LocalError(Exception):
-            def __init__(self, a: int, b: int) -> None:
-                super().__init__("pair")
+            def __init__(self) -> None:
+                super().__init__("locked")
+                self.lock = threading.Lock()
 
-        raise LocalError(1, 2)
+        raise LocalError
 
     async def test(h: Harness) -> None:
         failure = await h.failure(h.call(fail))
-        assert failure.message == "pair"
+        assert failure.message == "locked"
         assert failure.pickled == b""
 
     run_with_pool(tmp_path, test)
