@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import os
 import pwd
+import threading
 from collections.abc import Callable
 from pathlib import Path
 from typing import Final, TypeVar, final
@@ -134,10 +135,22 @@ class ServiceKeeper:
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
         """Watch the folders until cancelled; what the registry holds by then is known to the mesh."""
         task_status.started()
-        while True:
-            await trio.sleep(LOOK_INTERVAL_S)
+        ended, own_thread = threading.Event(), trio.CapacityLimiter(1)
+        try:
+            while True:
+                await trio.to_thread.run_sync(
+                    self._wait_stale, ended, abandon_on_cancel=True, limiter=own_thread
+                )
+                await self.change(self._registry.look)
+        finally:
+            ended.set()
+
+    def _wait_stale(self, ended: threading.Event) -> None:
+        """Return when a folder has changed: to wake the event loop for each look costs more than the look."""
+        while not ended.wait(LOOK_INTERVAL_S):
             self._counts["looks"] += 1
-            await self.change(self._registry.look)
+            if self._registry.is_stale():
+                return
 
     async def change(self, action: Callable[[], T]) -> T:
         """Do something with the registry in a worker thread, and tell the mesh what came of it."""

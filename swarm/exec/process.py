@@ -176,7 +176,7 @@ class ExecutorPool:
 
     def freeze_nowait(self, is_frozen: bool) -> None:
         """Let all executors and everything they started stand still, or go on."""
-        self._watchdog.is_frozen = is_frozen
+        self._watchdog.note_frozen(is_frozen)
         if self._server is not None:
             self._order([FREEZE, is_frozen], [])
 

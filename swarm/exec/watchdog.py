@@ -34,7 +34,7 @@ from swarm.wire.messages import ERROR_NODE, ERROR_TASK
 INTERVAL_S: Final = 0.25
 INTERVAL_OWN_S: Final = 0.1
 """Between two looks while a task runs that asked for memory, disk or a part of a core."""
-INTERVAL_FROZEN_S: Final = 2.0
+INTERVAL_FROZEN_S: Final = 5.0
 """While tasks stand still: they take nothing more, but the machine may need what they have."""
 _SHARE_MAX: Final = 20
 """So many times as long as a look takes is the pause after it, at least."""
@@ -273,9 +273,6 @@ class Watchdog:
         executors: gives the executors that there are now.
         stop: is told whom to stop.
         hold: is told after each look who stands still, and who does not.
-
-    Attributes:
-        is_frozen: whether all tasks stand still: then it looks seldom.
     """
 
     def __init__(
@@ -296,7 +293,8 @@ class Watchdog:
         self._memory_bytes_max = 0
         self._counting_s = 0.0
         self.is_asleep = True
-        self.is_frozen = False
+        self._thawed = trio.Event()
+        self._thawed.set()
         self.look_count = 0
 
     def wake(self) -> None:
@@ -315,6 +313,13 @@ class Watchdog:
             return False
         return any([place.is_busy() for place in self._executors()])
 
+    def note_frozen(self, is_frozen: bool) -> None:
+        """Take that all tasks stand still, so that it looks seldom, or that they go on."""
+        if not is_frozen:
+            self._thawed.set()
+        elif self._thawed.is_set():
+            self._thawed = trio.Event()
+
     async def run(self) -> None:
         """Watch until cancelled."""
         took_s = 0.0
@@ -326,7 +331,9 @@ class Watchdog:
             targets = self._targets()
             has_own = any([target.asked.is_own() for target in targets])
             interval_s = INTERVAL_OWN_S if has_own else INTERVAL_S
-            await trio.sleep(max(INTERVAL_FROZEN_S if self.is_frozen else interval_s, took_s * _SHARE_MAX))
+            with trio.move_on_after(INTERVAL_FROZEN_S):
+                await self._thawed.wait()
+            await trio.sleep(max(interval_s, took_s * _SHARE_MAX) if self._thawed.is_set() else 0)
             targets = self._targets()
             if targets:
                 start, self._counting_s = time.perf_counter(), 0.0

@@ -122,15 +122,16 @@ class ServiceFolder:
 
     def look(self) -> bool:
         """Read what is new or changed; return whether :attr:`services` changed."""
+        names = self._names()
+        is_full = len(names) > FILE_COUNT_MAX
+        if is_full and not self._is_full:
+            self._complain(str(self.path), f"{len(names)} files; only the first {FILE_COUNT_MAX} count")
+        self._is_full = is_full
         known: dict[str, tuple[tuple[int, ...], Service | None]] = {}
-        for name in self._names():
-            path = self.path / name
-            with contextlib.suppress(OSError):
-                found = path.lstat()
-                state = (found.st_mtime_ns, found.st_size, found.st_ino, found.st_uid, found.st_mode)
-                before = self._known.get(name)
-                same = before is not None and before[0] == state
-                known[name] = before if same and before is not None else (state, self._read(path))
+        for name, state in self._states(names).items():
+            before = self._known.get(name)
+            same = before is not None and before[0] == state
+            known[name] = before if same and before is not None else (state, self._read(self.path / name))
         self._known = known
         services: dict[str, Service] = {}
         for name, (_, service) in known.items():
@@ -145,21 +146,31 @@ class ServiceFolder:
         before_all, self.services = self.services, tuple(services.values())
         return self.services != before_all
 
+    def is_stale(self) -> bool:
+        """Return whether :meth:`look` would find anything new; changes nothing, so from any thread."""
+        names = self._names()
+        known = {name: state for name, (state, _) in self._known.items()}
+        return self._states(names) != known or (len(names) > FILE_COUNT_MAX) != self._is_full
+
     def _names(self) -> list[str]:
         try:
             names = sorted([path.name for path in self.path.iterdir()])
         except OSError:
             return []
-        wanted = [
+        return [
             name
             for name in names
             if not name.startswith(".") and not name.endswith(SKIPPED_ENDINGS) and name not in SKIPPED_NAMES
         ]
-        is_full = len(wanted) > FILE_COUNT_MAX
-        if is_full and not self._is_full:
-            self._complain(str(self.path), f"{len(wanted)} files; only the first {FILE_COUNT_MAX} count")
-        self._is_full = is_full
-        return wanted[:FILE_COUNT_MAX]
+
+    def _states(self, names: list[str]) -> dict[str, tuple[int, ...]]:
+        """Return for the files that count what changes with them."""
+        states: dict[str, tuple[int, ...]] = {}
+        for name in names[:FILE_COUNT_MAX]:
+            with contextlib.suppress(OSError):
+                found = (self.path / name).lstat()
+                states[name] = (found.st_mtime_ns, found.st_size, found.st_ino, found.st_uid, found.st_mode)
+        return states
 
     def _read(self, path: Path) -> Service | None:
         try:

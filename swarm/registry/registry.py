@@ -82,6 +82,10 @@ class Registry:
                 folder.look()
         return self._gather()
 
+    def is_stale(self) -> bool:
+        """Return whether :meth:`look` would find anything new; blocks, and may run beside other calls."""
+        return any([folder.is_stale() for folders in list(self._folders.values()) for folder in folders])
+
     def reload(self) -> bool:
         """Read everything again, and publish again what was withdrawn; return as :meth:`look` does."""
         self._withdrawn.clear()

@@ -438,3 +438,17 @@ def test_groups_are_named_once() -> None:
     assert check_groups([GROUP, GROUP, OTHER]) == (GROUP, OTHER)
     with pytest.raises(BadService, match="at most 8 groups"):
         check_groups([f"224.1.1.{index}" for index in range(9)])
+
+
+def test_a_folder_is_stale_from_each_change_until_it_is_looked_at(tmp_path: Path) -> None:
+    folder = ServiceFolder(tmp_path / "services", "", -1, lambda _path, _reason: None)
+    file = folder.path / "web.json"
+    folder.path.mkdir()
+    for text in ('{"id": "web"}', '{"id": "other"}', "wrong", ""):
+        assert not folder.is_stale()
+        if text:
+            file.write_text(text)
+        else:
+            file.unlink()
+        assert folder.is_stale()
+        folder.look()

@@ -66,24 +66,23 @@ class RawCopy:
 
 def invited() -> Credentials:
     """Return credentials of a new node of the mesh in `SWARM_MESH`."""
-    invitation = Invitation.from_text(os.environ["SWARM_MESH"])
-    return MeshKeys(invitation.secret).node_credentials(NodeKey.generate())
+    return _credentials_of(_secret())
 
 
 @contextmanager
 def raw_copies() -> Iterator[list[RawCopy]]:
     """Give a copy for each of the `WAYS`, each from a process of its own."""
-    own = MeshKeys(new_secret()).node_credentials(NodeKey.generate())
+    secret = new_secret()
     spawn = multiprocessing.get_context("spawn")
     copies: list[RawCopy] = []
     givers = []
     try:
         for way in WAYS:
             listener = socket.create_server(("127.0.0.1", 0))
-            giver = spawn.Process(target=_give, args=(listener, way, own), daemon=True)
+            giver = spawn.Process(target=_give, args=(listener, way, secret), daemon=True)
             giver.start()
             givers.append(giver)
-            copies.append(RawCopy(way, own, listener.getsockname()[1]))
+            copies.append(RawCopy(way, _credentials_of(secret), listener.getsockname()[1]))
             listener.close()
         yield copies
     finally:
@@ -91,6 +90,14 @@ def raw_copies() -> Iterator[list[RawCopy]]:
             copy.close()
         for giver in givers:
             giver.join(10)
+
+
+def _secret() -> bytes:
+    return Invitation.from_text(os.environ["SWARM_MESH"]).secret
+
+
+def _credentials_of(secret: bytes) -> Credentials:
+    return MeshKeys(secret).node_credentials(NodeKey.generate())
 
 
 def _stream_of(sock: socket.socket) -> trio.SocketStream:
@@ -106,7 +113,8 @@ async def _copy_by_trio_s(stream: trio.abc.Stream, size: int) -> float:
     return time.perf_counter() - began_s
 
 
-def _give(listener: socket.socket, way: str, credentials: Credentials) -> None:
+def _give(listener: socket.socket, way: str, secret: bytes) -> None:
+    credentials = _credentials_of(secret)  # here, as those of the compiled build cannot be pickled
     sock, _ = listener.accept()
     data = memoryview(bytes(PIECE_SIZE))
     try:
@@ -137,5 +145,5 @@ def _piece_sizes(wanted: bytes | bytearray) -> list[int]:
 if __name__ == "__main__":
     for number, way in enumerate(WAYS):
         port = socket.create_server((sys.argv[1], int(sys.argv[2]) + number))
-        threading.Thread(target=_give, args=(port, way, invited())).start()
+        threading.Thread(target=_give, args=(port, way, _secret())).start()
     print("listening", flush=True)
