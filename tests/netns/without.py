@@ -29,11 +29,13 @@ STATISTICS = ("stat", "loadavg", "uptime", "vmstat", "diskstats")
 TOOLS = (
     *(
         "cat",
+        "chmod",
         "cp",
         "echo",
         "env",
         "false",
         "head",
+        "ln",
         "ls",
         "mkdir",
         "mv",
@@ -43,7 +45,7 @@ TOOLS = (
         "seq",
         "setsid",
     ),
-    *("sh", "sleep", "sort", "tail", "touch", "tr", "true", "uname", "wc"),
+    *("sh", "sleep", "sort", "tail", "tee", "touch", "tr", "true", "uname", "wc"),
 )
 SITE = Path(__file__).resolve().parent / "bionic"
 
