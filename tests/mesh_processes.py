@@ -21,7 +21,7 @@ import swarm
 from swarm.core.errors import SwarmError
 from swarm.daemon.api_client import call_local
 from swarm.daemon.home import Home, running_pid
-from swarm.exec.forkserver import PRIORITY_VARIABLE
+from swarm.exec.variables import PRIORITY_VARIABLE
 from swarm.net.invitation import Invitation, new_secret
 
 T = TypeVar("T")

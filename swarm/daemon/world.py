@@ -209,7 +209,7 @@ class MeshWorld:
     async def _cancel_unwanted(self, name: ObjectName, scope: trio.CancelScope) -> None:
         unwanted_s = 0
         while unwanted_s < UNWANTED_S:
-            await trio.sleep(1)
+            await trio.sleep(1)  # the core has no effect that says when its last user goes
             unwanted_s = 0 if self._is_awaited(name) else unwanted_s + 1
         scope.cancel()
 

@@ -27,7 +27,7 @@ from collections import deque
 from pathlib import Path
 from typing import Any, Final, NoReturn
 
-from swarm.exec import priority, serialize, variables
+from swarm.exec import priority, serialize
 from swarm.exec.freezing import Freezer
 from swarm.exec.killing import kill_children
 from swarm.exec.limits import VARIABLE, Fence, Limits
@@ -37,9 +37,8 @@ from swarm.exec.runner import run_executor
 from swarm.exec.server_frames import DESCRIPTOR_COUNT, ENDED, FREEZE, HOLD, KILL, SPAWN, THROTTLE
 from swarm.exec.this_task import keep_guest_home
 from swarm.exec.usage import is_ending
+from swarm.exec.variables import PRIORITY_VARIABLE
 from swarm.wire.executor_frames import ExecutorFrameReader, pack_executor_frame
-
-PRIORITY_VARIABLE: Final = variables.PRIORITY_VARIABLE
 
 REST_S: Final = 60.0
 """Without an executor, until the server begins anew."""

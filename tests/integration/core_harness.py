@@ -20,10 +20,10 @@ from swarm.core.effects import (
 )
 from swarm.exec.config import ExecConfig
 from swarm.exec.core import ExecCore
-from swarm.exec.forkserver import PRIORITY_VARIABLE
 from swarm.exec.frames import take_executor_frame
 from swarm.exec.process import ExecutorPool
 from swarm.exec.serialize import dump_call, dump_function, load_value
+from swarm.exec.variables import PRIORITY_VARIABLE
 from swarm.wire.facts import Completion, digest_of
 from swarm.wire.messages import ENCODING_RAW, KIND_PYTHON
 from swarm.wire.orders import Assignment, InputRef

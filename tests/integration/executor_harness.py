@@ -13,11 +13,11 @@ import trio
 from swarm.core.effects import ExecutorTask, InputValue
 from swarm.core.ids import ObjectName
 from swarm.core.resources import HeldUnits
-from swarm.exec.forkserver import PRIORITY_VARIABLE
 from swarm.exec.limits import Limits
 from swarm.exec.process import ExecutorPool
 from swarm.exec.sandbox import TEMPORARY
 from swarm.exec.serialize import Reference, dump_call, dump_function, load_value
+from swarm.exec.variables import PRIORITY_VARIABLE
 from swarm.wire.codec import pack
 from swarm.wire.executor_frames import DONE, FAILED, LEFT, OUTPUT, RECALLED, STOPPED
 from swarm.wire.facts import Failure, Output, digest_of, failure_untrusted, outputs_untrusted

@@ -6,7 +6,6 @@ import contextlib
 import os
 import sys
 import threading
-import time
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
@@ -31,6 +30,7 @@ from swarm.core.errors import (
 )
 from swarm.core.ids import Address, NodeId, ObjectName
 from tests.integration.client_fakes import FakeMesh, FakeTransport
+from tests.mesh_processes import wait_for
 
 
 def opened(fake: FakeMesh, first: str = "a") -> Mesh:
@@ -389,8 +389,7 @@ def test_that_no_node_answers_is_forgotten_when_one_does() -> None:
         job = new_job(mesh, "idle", is_session=True)  # without tasks, so that the mesh tells nothing of it
         mesh.start_job(job)
         mesh.in_session(lambda: fake.kill("a"))
-        while not job.reason:
-            time.sleep(0.01)
+        wait_for(lambda: job.reason, what="the reason")
         fake.dead.clear()
         mesh.submit(max, 1, 2).result(30)
         assert job.reason == ""

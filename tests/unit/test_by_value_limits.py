@@ -44,7 +44,7 @@ def f(): return Row(size=1), repr(NoExtraItems)
 
 
 def test_what_an_installed_module_has_by_name_travels_though_its_class_has_no_name(tmp_path: Path) -> None:
-    extensions = pytest.importorskip("typing_extensions")
+    extensions = pytest.importorskip("typing_extensions", reason="swarm does not need it")
     assert answer_of(tmp_path, EXTENDED) == ({"size": 1}, repr(extensions.NoExtraItems))
 
 
