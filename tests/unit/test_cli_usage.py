@@ -310,6 +310,7 @@ def least_cpu_s(*arguments: str) -> float:
     return min(spent_s)
 
 
+@pytest.mark.bench
 def test_help_is_quick() -> None:
     """Most of what it takes is click, on whatever machine."""
     spent_s, click_s = least_cpu_s("-m", "swarm", "--help"), least_cpu_s("-c", "import click")
