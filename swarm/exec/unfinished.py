@@ -71,7 +71,7 @@ class Unfinished:
             for part in parts:
                 kinds.add(type(part))
                 if issubclass(type(part), type):
-                    kinds.update(part.__bases__)  # type: ignore[attr-defined]
+                    kinds.update(part.__bases__)  # type: ignore[attr-defined]  # it is a class
                 elif not issubclass(type(part), (FunctionType, ModuleType)):
                     inner = gc.get_referents(part)[: PARTS_SEEN_MAX - len(parts)]
                     parts += [item for item in inner if id(item) not in seen]

@@ -70,7 +70,7 @@ async def _run_through_slowly(
     async for item in generator:
         try:
             items.add(item)
-        except Exception:
+        except Exception:  # pickling runs the code of the user; it is raised again
             with suppress(Exception, BaseExceptionGroup):  # a nursery wraps the GeneratorExit
                 await generator.aclose()  # else trio blames the nurseries that it has open
             raise
