@@ -20,14 +20,17 @@ from __future__ import annotations
 import importlib
 from typing import TYPE_CHECKING, Any, Final
 
+import swarm  # noqa: F401  # its table of aliases has the released paths of this package too
+
 if TYPE_CHECKING:
-    from sims.comparing import compare, variants_of
     from sims.network import NetworkConfig
-    from sims.outcome import Outcome
-    from sims.output import load, save
     from sims.plotting import draw
-    from sims.replaying import replay
-    from sims.running import run
+    from sims.runs.comparing import compare, variants_of
+    from sims.runs.outcome import Outcome
+    from sims.runs.output import load, save
+    from sims.runs.replaying import replay
+    from sims.runs.running import run
+    from sims.runs.sweeping import sweep
     from sims.scenario.faults import Fault
     from sims.scenario.graphs import load_graph
     from sims.scenario.mesh import HostGroup
@@ -37,7 +40,6 @@ if TYPE_CHECKING:
     from sims.scenario.reading import read_scenario
     from sims.scenario.source import ScenarioError
     from sims.scenario.writing import with_settings
-    from sims.sweeping import sweep
     from sims.workload.arrivals import Arrivals
     from sims.workload.graph import TaskGraph
     from sims.workload.noise import Noise
@@ -50,23 +52,23 @@ _NAMES: Final = {
     "HostGroup": "sims.scenario.mesh",
     "NetworkConfig": "sims.network",
     "Noise": "sims.workload.noise",
-    "Outcome": "sims.outcome",
+    "Outcome": "sims.runs.outcome",
     "PolicySettings": "sims.scenario.policy",
     "Scenario": "sims.scenario.model",
     "ScenarioError": "sims.scenario.source",
     "SiteLink": "sims.scenario.parts",
     "TaskGraph": "sims.workload.graph",
     "Workload": "sims.scenario.parts",
-    "compare": "sims.comparing",
+    "compare": "sims.runs.comparing",
     "draw": "sims.plotting",
-    "load": "sims.output",
+    "load": "sims.runs.output",
     "load_graph": "sims.scenario.graphs",
     "read_scenario": "sims.scenario.reading",
-    "replay": "sims.replaying",
-    "run": "sims.running",
-    "save": "sims.output",
-    "sweep": "sims.sweeping",
-    "variants_of": "sims.comparing",
+    "replay": "sims.runs.replaying",
+    "run": "sims.runs.running",
+    "save": "sims.runs.output",
+    "sweep": "sims.runs.sweeping",
+    "variants_of": "sims.runs.comparing",
     "with_settings": "sims.scenario.writing",
 }
 """What is offered here, and where it lives. No name is that of a module of this package."""

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any, Final
 import click
 
 if TYPE_CHECKING:
-    from sims.outcome import Outcome, Summary
+    from sims.runs.outcome import Outcome, Summary
     from sims.scenario.model import Scenario
 
 FAILED: Final = 1
@@ -89,9 +89,9 @@ def run_command(
     plot: tuple[str, ...],
 ) -> int:
     """Run the scenario of FILE, or plain nodes when no file is given."""
-    from sims.output import SCENARIO, remove_results, save, spare_scenario, write_scenario
-    from sims.running import InvariantBroken, run
-    from sims.trace_files import TraceFiles
+    from sims.runs.output import SCENARIO, remove_results, save, spare_scenario, write_scenario
+    from sims.runs.running import InvariantBroken, run
+    from sims.runs.trace_files import TraceFiles
 
     scenario = chosen_scenario(file, nodes, seconds, seed, settings)
     folder = out or scenario.output.folder
@@ -151,7 +151,7 @@ def sweep_command(
     `--set key=a,b,c` sweeps a key. Cases that ended are in the folder, and are not run again: an interrupted
     sweep goes on where it was.
     """
-    from sims.sweeping import RESULTS, sweep
+    from sims.runs.sweeping import RESULTS, sweep
 
     scenario = chosen_scenario(file, None, None, None, ())
     axes = parse_axes(settings)
@@ -179,7 +179,7 @@ def replay_command(target: str, other: str | None, is_json: bool) -> int:
 
     With OTHER, compare two traces, or the traces of two folders, without running anything.
     """
-    from sims.replaying import compare_traces, replay
+    from sims.runs.replaying import compare_traces, replay
 
     if other is not None:
         difference = compare_traces(target, other)
@@ -220,12 +220,12 @@ def plot_command(targets: tuple[str, ...], kind: tuple[str, ...], out: str | Non
 
     Several are drawn into one plot.
     """
-    from sims.output import load
     from sims.plotting import draw
     from sims.plotting.canvas import new_figure
-    from sims.running import run
+    from sims.runs.output import load
+    from sims.runs.running import run
+    from sims.runs.trace_files import TraceFiles
     from sims.scenario.reading import read_scenario
-    from sims.trace_files import TraceFiles
 
     # A picture of several runs belongs to none of them.
     folder = Path(out or (targets[0] if len(targets) == 1 and Path(targets[0]).is_dir() else "."))
@@ -272,7 +272,7 @@ def compare_command(
     `--set key=a,b` compares values of a key: `--set policy.placement=mesh,heft`, `--set
     gossip.preset=swim,lifeguard`.
     """
-    from sims.comparing import compare, variants_of
+    from sims.runs.comparing import compare, variants_of
 
     scenarios = [chosen_scenario(file, None, None, None, ()) for file in files]
     variants = variants_of(scenarios, parse_axes(settings), base_values(nodes, seconds, None))
@@ -297,10 +297,10 @@ def compare_command(
 @click.option("--out", type=click.Path(dir_okay=False), help="File for what is left; printed by default.")
 def shrink_command(target: str, profile: str, runs: int, out: str | None) -> int:
     """Make a failing trial of the soak (a SEED, or a stored case in JSON) or a failing scenario smaller."""
-    from sims.output import scenario_text, write_scenario
+    from sims.runs.output import scenario_text, write_scenario
+    from sims.runs.shrinking import read_trial, shrink_scenario, shrink_trial
+    from sims.runs.trace_files import TraceFiles
     from sims.scenario.reading import read_scenario
-    from sims.shrinking import read_trial, shrink_scenario, shrink_trial
-    from sims.trace_files import TraceFiles
     from sims.whole_files import write_whole
 
     if out is not None:

@@ -1,26 +1,26 @@
 """A simulated mesh and everything that a scenario can do to it.
 
-The nodes are the daemon's own (`swarm.node.Node`); `sims.loop` drives them, `sims.carrier` carries what they
-say, `sims.network` decides what arrives when. Everything random is decided by the seed.
+The nodes are the daemon's own (`swarm.node.Node`); `sims.mesh.loop` drives them, `sims.mesh.carrier` carries
+what they say, `sims.network` decides what arrives when. Everything random is decided by the seed.
 """
 
 from __future__ import annotations
 
 from typing import final
 
-from sims import trace as kinds
-from sims.disk import DESTROYED, DISK_FATES, KEEP
-from sims.host import Host
-from sims.loop import Loop
+from sims.mesh import trace as kinds
+from sims.mesh.disk import DESTROYED, DISK_FATES, KEEP
+from sims.mesh.host import Host
+from sims.mesh.loop import Loop
+from sims.mesh.settings import HostSpec, NodeSettings
+from sims.mesh.stream import Arrival
+from sims.mesh.trace import Trace
 from sims.network import Network, NetworkConfig
-from sims.settings import HostSpec, NodeSettings
-from sims.stream import Arrival
-from sims.trace import Trace
 from swarm.core.errors import ConfigError
 from swarm.core.ids import Address, ObjectName
 from swarm.core.rng import Rng
-from swarm.exec.holding import DRAINING, GOES_ON
-from swarm.gossip.interning import Interner
+from swarm.exec.worker.pause import DRAINING, GOES_ON
+from swarm.gossip.table.interning import Interner
 from swarm.node import Node
 from swarm.wire.messages import ENCODING_RAW
 

@@ -14,22 +14,26 @@ The names below are imported when they are first used, so that ``import swarm`` 
 from __future__ import annotations
 
 import importlib
+import sys
 from typing import TYPE_CHECKING, Any
 
+from swarm.aliases import AliasFinder
 from swarm.version import __version__
 
 if TYPE_CHECKING:
-    from swarm.client.futures import Future, as_completed, gather, wait
     from swarm.client.graph_job import GraphJob
+    from swarm.client.jobs.futures import Future, as_completed, gather, wait
     from swarm.client.local import local
     from swarm.client.mesh import Mesh, connect, submit
-    from swarm.client.own_calls import executor
     from swarm.client.remote import remote
-    from swarm.client.tasks import as_file, program, result_of, task
+    from swarm.client.specs.external_calls import executor
+    from swarm.client.specs.tasks import as_file, program, result_of, task
     from swarm.core.errors import SwarmError, TaskCancelled, TaskError, TaskFailed, TaskTimedOut
-    from swarm.exec.staging import stage
-    from swarm.exec.telling import progress
-    from swarm.exec.this_task import this_task
+    from swarm.exec.runtime.progress_reporting import progress
+    from swarm.exec.runtime.staging import stage
+    from swarm.exec.runtime.this_task import this_task
+
+sys.meta_path.append(AliasFinder())
 
 __all__ = [
     "Future",
@@ -59,7 +63,7 @@ __all__ = [
 ]
 
 _HOMES = {
-    "Future": "swarm.client.futures",
+    "Future": "swarm.client.jobs.futures",
     "GraphJob": "swarm.client.graph_job",
     "Mesh": "swarm.client.mesh",
     "SwarmError": "swarm.core.errors",
@@ -67,21 +71,21 @@ _HOMES = {
     "TaskError": "swarm.core.errors",
     "TaskFailed": "swarm.core.errors",
     "TaskTimedOut": "swarm.core.errors",
-    "as_completed": "swarm.client.futures",
-    "as_file": "swarm.client.tasks",
+    "as_completed": "swarm.client.jobs.futures",
+    "as_file": "swarm.client.specs.tasks",
     "connect": "swarm.client.mesh",
-    "executor": "swarm.client.own_calls",
-    "gather": "swarm.client.futures",
+    "executor": "swarm.client.specs.external_calls",
+    "gather": "swarm.client.jobs.futures",
     "local": "swarm.client.local",
-    "program": "swarm.client.tasks",
-    "progress": "swarm.exec.telling",
+    "program": "swarm.client.specs.tasks",
+    "progress": "swarm.exec.runtime.progress_reporting",
     "remote": "swarm.client.remote",
-    "result_of": "swarm.client.tasks",
-    "stage": "swarm.exec.staging",
+    "result_of": "swarm.client.specs.tasks",
+    "stage": "swarm.exec.runtime.staging",
     "submit": "swarm.client.mesh",
-    "task": "swarm.client.tasks",
-    "this_task": "swarm.exec.this_task",
-    "wait": "swarm.client.futures",
+    "task": "swarm.client.specs.tasks",
+    "this_task": "swarm.exec.runtime.this_task",
+    "wait": "swarm.client.jobs.futures",
 }
 
 

@@ -22,23 +22,23 @@ from typing import Any, Final, TypeVar, cast, final, overload
 
 import trio
 
+from swarm.client.connection.idempotency import name_work
+from swarm.client.connection.locate import find_reach
+from swarm.client.connection.transport import NetTransport
 from swarm.client.errors import Refused, fresh
-from swarm.client.futures import ALL_COMPLETED, FIRST_COMPLETED, FIRST_EXCEPTION, BaseFuture, items_of
-from swarm.client.graphs import add_graph, new_job
-from swarm.client.job import ClientJob
+from swarm.client.jobs.events import ItemFeed
+from swarm.client.jobs.futures import ALL_COMPLETED, FIRST_COMPLETED, FIRST_EXCEPTION, BaseFuture, items_of
+from swarm.client.jobs.graphs import add_graph, new_job
+from swarm.client.jobs.job import ClientJob
 from swarm.client.mesh_base import MeshBase, info_in, session_name
-from swarm.client.news import ItemFeed
-from swarm.client.reach import find_reach
 from swarm.client.remote import remote
-from swarm.client.shown_output import is_shown
-from swarm.client.submitting_once import name_work
-from swarm.client.tasks import as_file, program, result_of, task
-from swarm.client.transport import NetTransport
+from swarm.client.specs.tasks import as_file, program, result_of, task
+from swarm.client.task_output import is_shown
 from swarm.client.waiting import checked_count, futures_in, split_ready
 from swarm.core.errors import LocalProtocolError, SwarmError, TaskCancelled
 from swarm.core.ids import short
-from swarm.exec.serialize import load_value
-from swarm.exec.telling import step_aside
+from swarm.exec.runtime.progress_reporting import step_aside
+from swarm.serialization.serialize import load_value
 
 __all__ = [
     "ALL_COMPLETED",
@@ -365,8 +365,8 @@ async def local(
     output: bool | None = None,
 ) -> AsyncIterator[Mesh]:
     """Start a mesh of this host only, as :func:`swarm.local`, for the time of the block."""
+    from swarm.client.connection.locate import Reach
     from swarm.client.local import LocalNodes
-    from swarm.client.reach import Reach
 
     started = LocalNodes(nodes, cores)
     await trio.to_thread.run_sync(started.start)

@@ -24,8 +24,8 @@ from urllib.parse import quote
 
 from swarm.core.errors import ConnectFailed, ConnectionLost, TransportError
 from swarm.core.records import Record
-from swarm.daemon.api_client import CallRefused, LocalConnection
-from swarm.daemon.home import Home, default_home
+from swarm.home.api_client import CallRefused, LocalConnection
+from swarm.home.directory import Home, default_home
 from swarm.registry.records import (
     BadService,
     Params,
@@ -339,7 +339,7 @@ def ask_mesh(op: str, args: dict[str, object], home: Path | None, mesh: str = ""
 
     Args:
         op: ``services.marco``, ``services.find`` or ``services.of``.
-        args: see `swarm.daemon.service_operations`.
+        args: see `swarm.daemon.api.service_operations`.
         home: where this host keeps what it knows of a mesh, None for the default place.
         mesh: an invitation, "" for SWARM_MESH and the home.
 
@@ -349,8 +349,8 @@ def ask_mesh(op: str, args: dict[str, object], home: Path | None, mesh: str = ""
     """
     import trio
 
-    from swarm.client.reach import find_reach
-    from swarm.net.object_client import ObjectClient
+    from swarm.client.connection.locate import find_reach
+    from swarm.net.transfer.object_client import ObjectClient
 
     reach = find_reach(mesh=mesh, home=home)
     target = "/found/" + quote(json.dumps({"op": op, "args": args}), safe="")

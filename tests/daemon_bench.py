@@ -13,13 +13,13 @@ import trio.testing
 from swarm.core.effects import Effect, FetchObject, LeaveFinished, RecallTasks, RunTasks, SendPacket
 from swarm.core.errors import StorageError
 from swarm.core.ids import Address, NodeId, ObjectName
-from swarm.daemon import journal_thread
-from swarm.daemon.clock import Watch
 from swarm.daemon.driver import Driver
-from swarm.daemon.json_text import from_json
-from swarm.daemon.logs import Log
 from swarm.daemon.recorder import Recorder
-from swarm.daemon.storage import Journal, Write
+from swarm.daemon.storage import journal_thread
+from swarm.daemon.storage.journal import Journal, Write
+from swarm.home.clock import Watch
+from swarm.home.json_text import from_json
+from swarm.home.logs import Log
 
 NAME: ObjectName = (b"j" * 10, 1, 0)
 PEER = b"p" * 16

@@ -5,7 +5,7 @@ Fixtures that start nodes ask here before they kill them. Not a leak, because it
 * every object of a job that has not ended;
 * of one that has: its results (`swarm results`), and what its client brought on the nodes that the leader
   counts on for it. Both go with the job, after an hour, those of a session after a minute;
-* the beginning of a transfer that broke, for a quarter of an hour (`swarm.net.drafts`);
+* the beginning of a transfer that broke, for a quarter of an hour (`swarm.net.transfer.partial_downloads`);
 * in the scratch folder of an executor that lives: its temporary files, environment and own executors.
 
 That these go in their time is shown by `test_nothing_is_left_when_a_session_has_closed`. Not judged are nodes
@@ -24,11 +24,11 @@ from typing import Any, Protocol, TypeVar
 
 from swarm.core.errors import SwarmError
 from swarm.core.ids import ObjectName, parse_object_path, short
-from swarm.daemon.api_client import call_local
-from swarm.daemon.home import Home, running_pid
-from swarm.exec.sandbox import TEMPORARY
-from swarm.net.drafts import DRAFT_PREFIX
-from swarm.scheduler.jobs import VERDICTS
+from swarm.exec.isolation.sandbox import TEMPORARY
+from swarm.home.api_client import call_local
+from swarm.home.directory import Home, running_pid
+from swarm.net.transfer.partial_downloads import DRAFT_PREFIX
+from swarm.scheduler.jobs.job import VERDICTS
 from tests.mesh_processes import read_log, wait_for
 
 ANSWER_S = 2.0

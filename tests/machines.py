@@ -76,7 +76,7 @@ class Machine:
     """A folder that looks like a machine.
 
     Attributes:
-        system, processes: for `swarm.daemon.sensors.FileSensors`.
+        system, processes: for `swarm.daemon.sensors.readings.FileSensors`.
     """
 
     def __init__(self, root: Path, files: Mapping[str, str]) -> None:

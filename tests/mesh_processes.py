@@ -19,10 +19,10 @@ from typing import Any, TypeVar
 
 import swarm
 from swarm.core.errors import SwarmError
-from swarm.daemon.api_client import call_local
-from swarm.daemon.home import Home, running_pid
-from swarm.exec.variables import PRIORITY_VARIABLE
-from swarm.net.invitation import Invitation, new_secret
+from swarm.exec.ipc.variables import PRIORITY_VARIABLE
+from swarm.home.api_client import call_local
+from swarm.home.directory import Home, running_pid
+from swarm.net.security.invitation import Invitation, new_secret
 
 T = TypeVar("T")
 
@@ -39,7 +39,7 @@ def clean_environment(**more: str) -> dict[str, str]:
     """Return the own environment without anything that means a mesh, with the place swarm comes from.
 
     Tasks run at normal priority: here the owner who keeps every core busy is the suite. That they yield to
-    owners is tested where executors are (`tests/integration/test_executors_starved.py`).
+    owners is tested where executors are (`tests/integration/exec/test_starved.py`).
     """
     environment = {key: value for key, value in os.environ.items() if not key.startswith("SWARM_")}
     place = str(Path(swarm.__file__).resolve().parents[1])

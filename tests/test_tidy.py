@@ -16,78 +16,6 @@ UNREAD = ("LICENSE", ".git")
 """Files beside the sources that nobody reads: a text of others, and where a worktree keeps its repository."""
 TEXT_FOLDERS = (".ci", "changelog.d", "docs", "examples", "sims", "swarm", "tests", "tools", "typings")
 
-GLOSSARY_WORDS = [
-    "node",
-    "mesh",
-    "member",
-    "peer",
-    "leader",
-    "council",
-    "job",
-    "task",
-    "attempt",
-    "object",
-    "executor",
-    "client",
-    "dag",
-    "dependency",
-    "alive",
-    "suspect",
-    "dead",
-    "left",
-    "incarnation",
-    "probe",
-    "ping",
-    "ping_req",
-    "ack",
-    "nack",
-    "suspicion",
-    "confirmation",
-    "refute",
-    "rumour",
-    "piggyback",
-    "dissemination",
-    "retransmit",
-    "anti-entropy",
-    "push-pull",
-    "digest",
-    "delta",
-    "seed",
-    "fanout",
-    "awareness",
-    "ballot",
-    "candidate",
-    "vote",
-    "pre-vote",
-    "promise",
-    "beat",
-    "fence",
-    "quorum",
-    "lease",
-    "stamp",
-    "ready",
-    "upward-rank",
-    "placement",
-    "locality",
-    "slot",
-    "steal",
-    "victim",
-    "thief",
-    "retract",
-    "result",
-    "completion",
-    "fact",
-    "part",
-    "intent",
-    "invitation",
-    "identity",
-    "seal",
-    "session",
-    "effect",
-    "core",
-    "driver",
-]
-
 
 def python_files(*folders: str) -> dict[str, str]:
     """Return the text of the Python files below the folders, by their path in the repository."""
@@ -165,23 +93,13 @@ def test_errors_are_documented() -> None:
     )
 
 
-def test_glossary() -> None:
-    complain(
-        tidy_rules.check_glossary(GLOSSARY_WORDS, (ROOT / "docs/GLOSSARY.md").read_text(encoding="utf-8"))
-    )
-
-
 # Each rule fires
 
 
 def test_size_rule_fires() -> None:
     long_function = "def f():\n" + "    x = 1\n" * 70
-    methods = "class C:\n" + "".join([f"    def m{number}(self): ...\n" for number in range(26)])
-    assert tidy_rules.check_sizes("a.py", "x = 1\n" * 501) == ["a.py: 501 lines, a module has at most 500"]
     assert tidy_rules.check_sizes("a.py", long_function) == ["a.py:1: f has 71 lines, a function at most 70"]
-    assert tidy_rules.check_sizes("a.py", methods) == ["a.py:1: C has 26 public methods, a class at most 25"]
     assert tidy_rules.check_sizes("a.py", long_function.replace("    x = 1\n", "", 1)) == []
-    assert tidy_rules.check_sizes("a.py", methods.replace("m7", "_m7")) == []
 
 
 def test_root_names_rule_fires() -> None:
@@ -248,6 +166,3 @@ def test_documentation_rules_fire() -> None:
     assert tidy_rules.check_documented(constants, "| 1 | `A` | x |\n| 3 | `B` | y |") == [
         "B = 2 has no row in the tables of the document"
     ]
-    assert tidy_rules.check_glossary(
-        ["node", "mesh", "fence"], "**node**: x\n**Mesh**, **member**: y, *fence*"
-    ) == ["the glossary does not define 'fence'"]

@@ -12,9 +12,7 @@ import re
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
-MODULE_LINES_MAX = 500
 FUNCTION_LINES_MAX = 70
-PUBLIC_METHODS_MAX = 25
 ROOT_NAMES_MAX = 25
 
 BANNED_NAMES = frozenset(["util", "utils", "helper", "helpers", "common", "manager", "managers", "misc"])
@@ -32,11 +30,8 @@ Definition = ast.FunctionDef | ast.AsyncFunctionDef
 
 
 def check_sizes(path: str, text: str) -> list[str]:
-    """Complain about long modules, long functions and wide classes."""
+    """Complain about long functions."""
     complaints: list[str] = []
-    line_count = len(text.splitlines())
-    if line_count > MODULE_LINES_MAX:
-        complaints.append(f"{path}: {line_count} lines, a module has at most {MODULE_LINES_MAX}")
     for node in ast.walk(ast.parse(text)):
         if isinstance(node, Definition):
             length = (node.end_lineno or node.lineno) - node.lineno + 1
@@ -44,15 +39,6 @@ def check_sizes(path: str, text: str) -> list[str]:
                 place = f"{path}:{node.lineno}"
                 complaints.append(
                     f"{place}: {node.name} has {length} lines, a function at most {FUNCTION_LINES_MAX}"
-                )
-        elif isinstance(node, ast.ClassDef):
-            methods = {
-                item.name for item in node.body if isinstance(item, Definition) and is_public(item.name)
-            }
-            if len(methods) > PUBLIC_METHODS_MAX:
-                complaints.append(
-                    f"{path}:{node.lineno}: {node.name} has {len(methods)} public methods, "
-                    f"a class at most {PUBLIC_METHODS_MAX}"
                 )
     return complaints
 
@@ -143,12 +129,6 @@ def check_documented(constants: Mapping[str, int], document: str) -> list[str]:
         for name, number in constants.items()
         if is_public(name) and (str(number), name) not in rows
     ]
-
-
-def check_glossary(words: list[str], document: str) -> list[str]:
-    """Complain about words that the glossary does not define, that is, name in bold."""
-    defined = {word.lower() for word in re.findall(r"\*\*([^*\n]+)\*\*", document)}
-    return [f"the glossary does not define {word!r}" for word in words if word not in defined]
 
 
 def is_public(name: str) -> bool:

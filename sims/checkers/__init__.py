@@ -1,6 +1,6 @@
 """Checkers: what must never happen, and what must happen in the end, judged from outside the nodes.
 
-They watch what crosses the boundary of a node (`sims.observer`), read frames with a decoder of their own
+They watch what crosses the boundary of a node (`sims.mesh.observer`), read frames with a decoder of their own
 written against docs/WIRE.md, look at disks, and know the truth of the simulation. They use nothing of the
 code they judge.
 

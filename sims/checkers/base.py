@@ -8,8 +8,8 @@ from mypy_extensions import mypyc_attr
 
 from sims.checkers.frames import read_ballot
 from sims.cluster import Cluster
-from sims.host import Host
-from sims.observer import Observer
+from sims.mesh.host import Host
+from sims.mesh.observer import Observer
 from swarm.core.effects import Effect, Persist
 
 

@@ -7,7 +7,7 @@ from typing import Final
 from sims.checkers.base import Checker, Truth
 from sims.checkers.frames import CLIENT_UPDATE, JOB_UPDATE, kind_of, read
 from sims.checkers.ways import Ways
-from sims.host import Host
+from sims.mesh.host import Host
 from swarm.core.effects import Effect, ExecutorTask, SendMessage, SendToClient
 from swarm.core.ids import ObjectName
 from swarm.wire.messages import INLINE_SIZE_MAX

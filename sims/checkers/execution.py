@@ -20,8 +20,8 @@ from sims.checkers.frames import (
 from sims.checkers.leadership import FenceChecker
 from sims.checkers.records import RecordChecker
 from sims.checkers.ways import Ways
-from sims.host import Host
-from sims.observer import MESSAGE
+from sims.mesh.host import Host
+from sims.mesh.observer import MESSAGE
 from swarm.core.effects import DropObject, Effect, ExecutorTask, KillExecutor, RunTasks, SendMessage
 
 _OF_ATTEMPTS: Final = (ASSIGN, CANCEL_ATTEMPTS, REPORT_WANTED)

@@ -20,8 +20,8 @@ from sims.checkers.frames import (
     read,
     read_ballot,
 )
-from sims.host import Host
-from sims.observer import MESSAGE, PACKET
+from sims.mesh.host import Host
+from sims.mesh.observer import MESSAGE, PACKET
 from swarm.core.effects import Effect, ExecutorTask, RunTasks, SendMessage, SendPacket
 from swarm.core.quorums import STRICT
 

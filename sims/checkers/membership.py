@@ -6,8 +6,8 @@ from typing import Final
 
 from sims.checkers.base import Checker, Truth
 from sims.checkers.frames import RUMOURS, answer_in, digest_in, kind_of, read, rumours_in
-from sims.host import Host
-from sims.observer import PACKET
+from sims.mesh.host import Host
+from sims.mesh.observer import PACKET
 from swarm.core.effects import Effect, Notify, Persist, SendHello, SendPacket
 from swarm.core.ids import short
 from swarm.wire.codec import unpack_untrusted

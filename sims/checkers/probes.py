@@ -6,8 +6,8 @@ from typing import Final, final
 
 from sims.checkers.base import Checker, Truth
 from sims.checkers.frames import ACK, PING, PING_REQ, kind_of, read
-from sims.host import Host
-from sims.observer import CLIENT, PACKET
+from sims.mesh.host import Host
+from sims.mesh.observer import CLIENT, PACKET
 from swarm.core.effects import Effect, Notify, SendPacket
 from swarm.core.ids import short
 

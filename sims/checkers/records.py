@@ -16,8 +16,8 @@ from sims.checkers.frames import (
     read_intents,
 )
 from sims.checkers.ways import late_until
-from sims.host import Host
-from sims.observer import MESSAGE
+from sims.mesh.host import Host
+from sims.mesh.observer import MESSAGE
 from swarm.core.effects import Effect, Erase, Persist, SendMessage, SendToClient
 
 COPIES: Final = 3

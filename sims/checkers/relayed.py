@@ -6,8 +6,8 @@ from typing import Final
 
 from sims.checkers.base import Checker
 from sims.checkers.frames import RELAY, RELAYED, RELAYED_PACKET, kind_of, read
-from sims.host import Host
-from sims.observer import MESSAGE, PACKET, Observer
+from sims.mesh.host import Host
+from sims.mesh.observer import MESSAGE, PACKET, Observer
 from swarm.core.effects import Effect, ExecutorTask, SendMessage
 from swarm.core.ids import NodeId, ObjectName
 

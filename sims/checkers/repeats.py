@@ -6,8 +6,8 @@ from typing import Final
 
 from sims.checkers.base import Checker, Truth
 from sims.checkers.frames import OBJECT_LOST, kind_of
-from sims.host import Host
-from sims.observer import LINK_LOST, MESSAGE
+from sims.mesh.host import Host
+from sims.mesh.observer import LINK_LOST, MESSAGE
 from swarm.core.effects import Effect, ExecutorTask, Notify
 from swarm.core.ids import NodeId, ObjectName
 

@@ -23,9 +23,9 @@ from sims.checkers.frames import (
     kind_of,
     read,
 )
-from sims.host import Host
+from sims.mesh.host import Host
+from sims.mesh.observer import PACKET
 from sims.network import Network
-from sims.observer import PACKET
 from swarm.core.effects import Effect, Persist, SendMessage, SendPacket
 
 SLACK_S: Final = 0.6

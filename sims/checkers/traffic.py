@@ -6,8 +6,8 @@ from typing import Final
 
 from sims.checkers.base import Checker, Truth
 from sims.checkers.frames import PING, RUMOURS, kind_of, read
-from sims.host import Host
-from sims.observer import MESSAGE, PACKET
+from sims.mesh.host import Host
+from sims.mesh.observer import MESSAGE, PACKET
 from swarm.core.effects import Effect, SendPacket
 
 WINDOW_S: Final = 1.0

@@ -6,7 +6,7 @@ from typing import Final
 
 from sims.checkers.base import Truth
 from sims.checkers.frames import RECORD_STORE, RELAY, kind_of, read
-from sims.host import Host
+from sims.mesh.host import Host
 from sims.network import Network
 from swarm.core.effects import SendMessage
 

@@ -20,10 +20,10 @@ from dataclasses import dataclass
 from typing import Final
 
 from sims.cluster import Cluster, simple_cluster
-from sims.host import Host
 from sims.lab.gossip import gossip_settings
-from sims.observer import Observer
-from sims.settings import NodeSettings
+from sims.mesh.host import Host
+from sims.mesh.observer import Observer
+from sims.mesh.settings import NodeSettings
 from swarm.core.effects import Effect, Notify
 from swarm.core.errors import ConfigError
 from swarm.core.ids import short

@@ -16,12 +16,12 @@ from dataclasses import dataclass
 from typing import Final
 
 from sims.cluster import Cluster, simple_cluster
-from sims.host import Host
 from sims.lab.detection import Verdicts
 from sims.lab.gossip import gossip_settings
+from sims.mesh.host import Host
+from sims.mesh.observer import Observer
+from sims.mesh.settings import NodeSettings
 from sims.network import NetworkConfig
-from sims.observer import Observer
-from sims.settings import NodeSettings
 from swarm.core.effects import Effect, SendHello, SendMessage, SendPacket
 from swarm.core.errors import ConfigError
 from swarm.core.rng import Rng
@@ -29,7 +29,7 @@ from swarm.core.rng import Rng
 ETHERNET_IPV4_UDP_BYTES: Final = 14 + 20 + 8
 IPV6_MORE_BYTES: Final = 20
 SEAL_BYTES: Final = 40
-"""What the seal adds to a payload: `swarm.net.seal.OVERHEAD_BYTES`, which a test holds equal."""
+"""What the seal adds to a payload: `swarm.net.security.seal.OVERHEAD_BYTES`, which a test holds equal."""
 STREAM_BYTES: Final = 160
 """Around a message: WebSocket 6, TLS 22, TCP, IP and Ethernet 66, and as much for its acknowledgement."""
 

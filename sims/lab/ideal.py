@@ -25,7 +25,6 @@ from __future__ import annotations
 
 from typing import Final, final
 
-from sims.engine import Engine
 from sims.lab.policy import (
     ENDED,
     READY,
@@ -39,6 +38,7 @@ from sims.lab.policy import (
     check_decision,
 )
 from sims.lab.problem import Problem
+from sims.mesh.engine import Engine
 from sims.network.flows import FlowNetwork
 from swarm.core.rng import Rng
 

@@ -11,14 +11,14 @@ from typing import Final, final
 
 from sims.client import SimulatedClient
 from sims.cluster import Cluster
-from sims.host import Host
 from sims.lab.policy import PolicyError
 from sims.lab.problem import Problem
+from sims.mesh.host import Host
+from sims.mesh.observer import Observer
+from sims.mesh.settings import HostSpec, NodeSettings
+from sims.mesh.trace import Trace
 from sims.network import Network, NetworkConfig
 from sims.network.topology import Topology
-from sims.observer import Observer
-from sims.settings import HostSpec, NodeSettings
-from sims.trace import Trace
 from sims.workload.convert import job_part_of_graph
 from swarm.core.effects import ExecutorTask
 from swarm.core.errors import ConfigError

@@ -1,9 +1,9 @@
 """swarm's own placement as a policy: the leader's real job table and dispatcher, without the protocol.
 
-The dispatcher of `swarm.scheduler.dispatch` decides here as it does for a leader: it learns run times from
-the tasks that ended and knows nothing of the others, gives work ahead, keeps short queues and takes back
-what has not begun. Only messages are missing: completions take no time, orders and the answers to those that
-take tasks back only the `delay_s` of the problem.
+The dispatcher of `swarm.scheduler.placement.dispatch` decides here as it does for a leader: it learns run
+times from the tasks that ended and knows nothing of the others, gives work ahead, keeps short queues and
+takes back what has not begun. Only messages are missing: completions take no time, orders and the answers to
+those that take tasks back only the `delay_s` of the problem.
 """
 
 from __future__ import annotations
@@ -17,12 +17,12 @@ from swarm.core.effects import Message
 from swarm.core.ids import DIGEST_SIZE, JOB_ID_SIZE, NODE_ID_SIZE, JobId, NodeId
 from swarm.core.rng import Rng
 from swarm.scheduler.config import SchedulerConfig
-from swarm.scheduler.dispatch import Dispatcher
-from swarm.scheduler.jobs import Job
-from swarm.scheduler.outcomes import take_success
-from swarm.scheduler.pending import Pending
-from swarm.scheduler.reports import take_retracted
-from swarm.scheduler.task_states import Task
+from swarm.scheduler.jobs.job import Job
+from swarm.scheduler.jobs.task_states import Task
+from swarm.scheduler.leader.outcomes import take_success
+from swarm.scheduler.leader.reports import take_retracted
+from swarm.scheduler.placement.dispatch import Dispatcher
+from swarm.scheduler.recovery.early_reports import Pending
 from swarm.wire.codec import Body
 from swarm.wire.facts import Completion, Output, digest_of_inputs
 from swarm.wire.messages import ASSIGN, CANCEL_ATTEMPTS, ENCODING_RAW, RETRACT

@@ -2,7 +2,7 @@
 
 Three nodes hold any subsets of the facts about a job and tell each other: every interleaving of that is a
 sequence of facts that arrive at one node, some of them again and again. So two things are tried
-exhaustively, on `swarm.scheduler.records` itself:
+exhaustively, on `swarm.scheduler.records.core` itself:
 
 M1 What a node knows does not depend on the order in which facts came, nor on how often: every order of all
    facts, each of them twice.
@@ -20,9 +20,9 @@ from typing import Any, Final, NamedTuple
 from swarm.core.effects import Erase, Message, Persist
 from swarm.core.ids import NodeId
 from swarm.scheduler.config import SchedulerConfig
-from swarm.scheduler.records import JobRecords
-from swarm.scheduler.suspending import FINISHES, GOES_ON, STANDS_STILL, next_value
-from swarm.scheduler.task_intents import IS_CANCELLED
+from swarm.scheduler.leader.suspension import FINISHES, GOES_ON, STANDS_STILL, next_value
+from swarm.scheduler.leader.task_intents import IS_CANCELLED
+from swarm.scheduler.records.core import JobRecords
 from swarm.wire.facts import Completion, Failure, Output, digest_of
 from swarm.wire.job_part import JobPart, TaskOptions, TaskSpec
 from swarm.wire.messages import (

@@ -43,7 +43,8 @@ from sims.checkers.frames import (
     read_ballot,
 )
 from sims.checkers.strict import ballots_in_ledger
-from sims.host import Host, identity
+from sims.mesh.host import Host, identity
+from sims.mesh.observer import MESSAGE, PACKET
 from sims.model.explaining import ASK_FIRST, GRANT_FIRST, PRE_CANDIDATE, Input, Item, Search
 from sims.model.rules import (
     ASK,
@@ -58,9 +59,8 @@ from sims.model.rules import (
     Rules,
 )
 from sims.model.strict_replay import STAND, StrictReplay
-from sims.observer import MESSAGE, PACKET
 from sims.trials.case import Case
-from sims.trials.run import Trial
+from sims.trials.trial import Trial
 from swarm.core.effects import Effect, Persist, SendMessage, SendPacket
 from swarm.core.quorums import STRICT
 

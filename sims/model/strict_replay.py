@@ -28,10 +28,10 @@ from sims.checkers.frames import (
     read_ballot,
 )
 from sims.checkers.strict import LEDGER, is_holder, ledger_of, read_ledger
-from sims.host import Host
+from sims.mesh.host import Host
+from sims.mesh.observer import PACKET
 from sims.model.rules import CANDIDATE, LEADER, ROLE_NAMES
 from sims.model.strict_rules import FREE, NO_VOTERS, Name, Seat, StrictLocal, StrictRules, Voters
-from sims.observer import PACKET
 from swarm.core.effects import Effect, Persist, SendPacket
 
 STAND: Final = 24

@@ -9,13 +9,13 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any, Final
 
-from sims.outcome import Outcome
 from sims.plotting import membership, traffic, work
 from sims.plotting.canvas import DPI, new_figure, save_figure, show_dollars
+from sims.plotting.plottable import Plottable
 from sims.scenario.parts import PLOT_KINDS
 from swarm.core.errors import ConfigError
 
-_DRAWERS: Final[dict[str, Callable[[Any, Sequence[Outcome]], None]]] = {
+_DRAWERS: Final[dict[str, Callable[[Any, Sequence[Plottable]], None]]] = {
     "membership": membership.draw_convergence,
     "detection": membership.draw_detection,
     "false-suspicions": membership.draw_false_suspicions,
@@ -29,7 +29,7 @@ assert tuple(_DRAWERS) == PLOT_KINDS, "every kind of plot is drawn"
 __all__ = ["DPI", "PLOT_KINDS", "draw"]
 
 
-def draw(kind: str, outcomes: Sequence[Outcome], path: str | Path | None = None) -> Any:
+def draw(kind: str, outcomes: Sequence[Plottable], path: str | Path | None = None) -> Any:
     """Draw a plot; return matplotlib's figure.
 
     Args:

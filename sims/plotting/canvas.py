@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any, Final
 
-from sims.outcome import Outcome
+from sims.plotting.plottable import Plottable
 from sims.scenario.source import path_text
 from sims.scenario.writing import document_of_scenario
 from sims.whole_files import OutputError, write_whole
@@ -84,7 +84,7 @@ def save_figure(figure: Any, path: Path) -> None:
     write_whole(path, content.getvalue())
 
 
-def set_title(axes: Any, what: str, outcomes: Sequence[Outcome]) -> None:
+def set_title(axes: Any, what: str, outcomes: Sequence[Plottable]) -> None:
     """Write a title: what is shown, the scenario and the seed."""
     names = list(dict.fromkeys([outcome.scenario.name for outcome in outcomes]))
     seeds = list(dict.fromkeys([str(outcome.scenario.seed) for outcome in outcomes]))
@@ -93,7 +93,7 @@ def set_title(axes: Any, what: str, outcomes: Sequence[Outcome]) -> None:
     axes.set_title(f"{what}\n{shown}, {seed}", fontsize=10)
 
 
-def label_of(outcome: Outcome, outcomes: Sequence[Outcome]) -> str:
+def label_of(outcome: Plottable, outcomes: Sequence[Plottable]) -> str:
     """Return what tells a run from the others: name, placement and seed, else the settings that differ."""
     marks = [_marks_of(one) for one in outcomes]
     own = _marks_of(outcome)
@@ -108,12 +108,12 @@ def label_of(outcome: Outcome, outcomes: Sequence[Outcome]) -> str:
     return ", ".join(parts) or f"seed {outcome.scenario.seed}"
 
 
-def _marks_of(outcome: Outcome) -> tuple[str, str, str]:
+def _marks_of(outcome: Plottable) -> tuple[str, str, str]:
     scenario = outcome.scenario
     return (scenario.name, Path(scenario.policy.placement).name, f"seed {scenario.seed}")
 
 
-def _settings_of(outcome: Outcome) -> dict[str, str]:
+def _settings_of(outcome: Plottable) -> dict[str, str]:
     """Return what decides a run and is no default, by the names that ``--set`` has for it."""
     document = document_of_scenario(outcome.scenario)
     found: dict[str, str] = {}

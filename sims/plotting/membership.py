@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any, Final
 
-from sims.outcome import LEFT, Outcome
 from sims.plotting.canvas import add_legend, colour_of, label_of, say_empty, set_title
-from sims.recording.rows import NEVER
+from sims.plotting.plottable import Plottable
+from sims.recording.rows import LEFT, NEVER
 
 _WHICH: Final = (
     ("suspect", "suspected by the first", ":"),
@@ -17,7 +17,7 @@ _WHICH: Final = (
 _RATE_WINDOWS: Final = 60
 
 
-def draw_convergence(figure: Any, outcomes: Sequence[Outcome]) -> None:
+def draw_convergence(figure: Any, outcomes: Sequence[Plottable]) -> None:
     """Draw the share of right (node, member) pairs over time, and deaths as ticks below."""
     axes = figure.add_subplot()
     for number, outcome in enumerate(outcomes):
@@ -36,7 +36,7 @@ def draw_convergence(figure: Any, outcomes: Sequence[Outcome]) -> None:
     add_legend(axes)
 
 
-def draw_detection(figure: Any, outcomes: Sequence[Outcome]) -> None:
+def draw_detection(figure: Any, outcomes: Sequence[Plottable]) -> None:
     """Draw the distribution of the time from a node's end to its detection, of all ends but goodbyes."""
     axes = figure.add_subplot()
     is_empty = True
@@ -68,7 +68,7 @@ def draw_detection(figure: Any, outcomes: Sequence[Outcome]) -> None:
     add_legend(axes)
 
 
-def draw_false_suspicions(figure: Any, outcomes: Sequence[Outcome]) -> None:
+def draw_false_suspicions(figure: Any, outcomes: Sequence[Plottable]) -> None:
     """Draw the rate at which running members that nothing disturbed are suspected and declared dead."""
     axes = figure.add_subplot()
     for number, outcome in enumerate(outcomes):
@@ -91,7 +91,7 @@ def draw_false_suspicions(figure: Any, outcomes: Sequence[Outcome]) -> None:
     add_legend(axes)
 
 
-def draw_leaders(figure: Any, outcomes: Sequence[Outcome]) -> None:
+def draw_leaders(figure: Any, outcomes: Sequence[Plottable]) -> None:
     """Draw who led when: a bar for each leadership, a line of the number of leaders above."""
     above, below = figure.subplots(2, 1, sharex=True, height_ratios=(1, 3))
     # Runs may have different hosts; those of one name share a row.

@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any, Final
 
-from sims.outcome import Outcome
 from sims.plotting.canvas import add_legend, colour_of, label_of, say_empty, set_title
+from sims.plotting.plottable import Plottable
 
 CURVES_MAX: Final = 20
 """With more nodes only the mean, the least and the most of all are drawn."""
 
 
-def draw_traffic(figure: Any, outcomes: Sequence[Outcome]) -> None:
+def draw_traffic(figure: Any, outcomes: Sequence[Plottable]) -> None:
     """Draw bytes and packets that nodes send per second, over time."""
     above, below = figure.subplots(2, 1, sharex=True)
     for number, outcome in enumerate(outcomes):
@@ -32,7 +32,7 @@ def draw_traffic(figure: Any, outcomes: Sequence[Outcome]) -> None:
     add_legend(above)
 
 
-def _rates(outcome: Outcome, columns: tuple[str, ...]) -> list[list[float]]:
+def _rates(outcome: Plottable, columns: tuple[str, ...]) -> list[list[float]]:
     """Return for each host the sum of the columns in each bucket, per second."""
     found: list[list[float]] = []
     if not outcome.traffic:
@@ -44,7 +44,7 @@ def _rates(outcome: Outcome, columns: tuple[str, ...]) -> list[list[float]]:
 
 
 def _draw_rates(
-    axes: Any, rates: list[list[float]], outcome: Outcome, number: int, outcomes: Sequence[Outcome]
+    axes: Any, rates: list[list[float]], outcome: Plottable, number: int, outcomes: Sequence[Plottable]
 ) -> None:
     if not rates:
         return

@@ -6,8 +6,8 @@ from collections.abc import Sequence
 from statistics import fmean
 from typing import Any, Final
 
-from sims.outcome import Outcome
 from sims.plotting.canvas import colour_of, label_of, say_empty, set_title
+from sims.plotting.plottable import Plottable
 from sims.recording.rows import NEVER
 
 NAMED_MAX: Final = 400
@@ -20,7 +20,7 @@ HEIGHT_INCHES: Final = 2.5
 _FILLS: Final = {"done": "", "failed": "xx", "killed": "//"}
 
 
-def draw_gantt(figure: Any, outcomes: Sequence[Outcome]) -> None:
+def draw_gantt(figure: Any, outcomes: Sequence[Plottable]) -> None:
     """Draw the attempts of each run as bars: a row for each executor, a colour for each kind of task."""
     shown = outcomes[:RUNS_MAX]
     figure.set_figheight(max(figure.get_figheight(), HEIGHT_INCHES * len(shown)))
@@ -38,7 +38,7 @@ def draw_gantt(figure: Any, outcomes: Sequence[Outcome]) -> None:
     _add_kinds(every[0], kinds)
 
 
-def _draw_attempts(axes: Any, outcome: Outcome, kinds: dict[str, int]) -> None:
+def _draw_attempts(axes: Any, outcome: Plottable, kinds: dict[str, int]) -> None:
     """Draw the attempts of a run; kinds of tasks that are new are added to `kinds` with their colours."""
     rows: dict[tuple[int, int], int] = {}
     for run in sorted(outcome.tasks, key=_place_of):
@@ -64,7 +64,7 @@ def _draw_attempts(axes: Any, outcome: Outcome, kinds: dict[str, int]) -> None:
     _name_rows(axes, outcome, rows)
 
 
-def draw_makespans(figure: Any, outcomes: Sequence[Outcome]) -> None:
+def draw_makespans(figure: Any, outcomes: Sequence[Plottable]) -> None:
     """Draw the makespans of the jobs of each run: a bar for the mean, a point for each job."""
     axes = figure.add_subplot()
     is_empty = True
@@ -89,7 +89,7 @@ def _place_of(run: Any) -> tuple[int, int]:
     return (run.host, run.lane)
 
 
-def _name_rows(axes: Any, outcome: Outcome, rows: dict[tuple[int, int], int]) -> None:
+def _name_rows(axes: Any, outcome: Plottable, rows: dict[tuple[int, int], int]) -> None:
     """Write the name of each host beside the first of its rows, the first host at the top."""
     firsts: dict[int, int] = {}
     for (host, _), row in rows.items():

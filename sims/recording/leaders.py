@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Final, final
 
-from sims.host import Host
-from sims.observer import Observer
+from sims.mesh.host import Host
+from sims.mesh.observer import Observer
 from sims.recording.rows import NEVER, Event, Reign
 from swarm.core.effects import Effect
 

@@ -10,8 +10,8 @@ from __future__ import annotations
 
 from typing import Final, final
 
-from sims.host import Host
-from sims.observer import Observer
+from sims.mesh.host import Host
+from sims.mesh.observer import Observer
 from sims.recording.excuses import GRACE_S, Excuses
 from sims.recording.rows import NEVER, Death, Doubt, Event
 from swarm.core.effects import Effect, Notify

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
+LEFT: Final = "left"
 NEVER: Final = -1.0
 """A time that did not come."""
 
@@ -145,7 +146,7 @@ class JobRun(NamedTuple):
 
 
 class Event(NamedTuple):
-    """A row of the trace; see `sims.trace`.
+    """A row of the trace; see `sims.mesh.trace`.
 
     Attributes:
         time_s: when.

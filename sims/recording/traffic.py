@@ -10,8 +10,8 @@ from array import array
 from math import ceil
 from typing import Final, final
 
-from sims.host import Host
-from sims.observer import MESSAGE, PACKET, Observer
+from sims.mesh.host import Host
+from sims.mesh.observer import MESSAGE, PACKET, Observer
 from swarm.core.effects import Effect, SendHello, SendMessage, SendPacket
 
 BUCKETS_MAX: Final = 600

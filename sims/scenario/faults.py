@@ -9,8 +9,8 @@ from dataclasses import dataclass, field, fields
 from os import fspath
 from typing import Final
 
-from sims.disk import DISK_FATES, KEEP
-from sims.settings import DRIFT_MAX_PPM
+from sims.mesh.disk import DISK_FATES, KEEP
+from sims.mesh.settings import DRIFT_MAX_PPM
 from swarm.core.errors import ConfigError
 
 DIRECTIONS: Final = ("both", "out", "in")

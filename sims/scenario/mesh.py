@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from sims.settings import HostSpec
+from sims.mesh.settings import HostSpec
 from sims.workload.noise import SPEED_KINDS, draw_speeds
 from swarm.core.errors import ConfigError
 from swarm.core.rng import Rng

@@ -15,6 +15,7 @@ from pathlib import Path as FilePath
 from typing import TYPE_CHECKING, Any, Final
 
 from sims.lab.policies import make_policy
+from sims.mesh.settings import NodeSettings
 from sims.network import NetworkConfig
 from sims.network.topology import Topology
 from sims.scenario.binding import shown, with_floats
@@ -27,12 +28,11 @@ from sims.scenario.places import graph_groups, has_graph, topology_of
 from sims.scenario.policy import IDEAL_SETTINGS, PolicySettings
 from sims.scenario.source import BadValue
 from sims.scenario.toml_lines import Path
-from sims.settings import NodeSettings
 from sims.workload.generators import generate
 from sims.workload.graph import TaskGraph
 from swarm.core.errors import ConfigError, GraphError, SwarmError
 from swarm.election.config import ElectionConfig
-from swarm.exec.config import ExecConfig
+from swarm.exec.worker.config import ExecConfig
 from swarm.gossip.config import GossipConfig
 from swarm.scheduler.config import SchedulerConfig
 

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from os import PathLike, fspath
 from typing import TYPE_CHECKING, Any, Final
 
-from sims.settings import NodeSettings
+from sims.mesh.settings import NodeSettings
 from sims.workload.arrivals import Arrivals
 from sims.workload.graph import TaskGraph
 from sims.workload.noise import Noise

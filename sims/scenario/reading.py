@@ -45,7 +45,7 @@ from sims.workload.graph import TaskGraph
 from sims.workload.noise import Noise
 from swarm.core.errors import ConfigError
 from swarm.election.config import ElectionConfig
-from swarm.exec.config import ExecConfig
+from swarm.exec.worker.config import ExecConfig
 from swarm.gossip.config import GossipConfig
 from swarm.scheduler.config import SchedulerConfig
 

@@ -28,7 +28,7 @@ from sims.workload.arrivals import Arrivals
 from sims.workload.generators import FAMILIES, Costs
 from sims.workload.noise import Noise
 from swarm.election.config import ElectionConfig
-from swarm.exec.config import ExecConfig
+from swarm.exec.worker.config import ExecConfig
 from swarm.gossip.config import GossipConfig
 from swarm.scheduler.config import SchedulerConfig
 

@@ -20,7 +20,7 @@ def document_of_scenario(scenario: Scenario) -> Document:
     """Return a scenario as a TOML document that holds what differs from the defaults.
 
     Task graphs that were made in Python stand in it as they are; before it becomes TOML text, they must be
-    written to files (`sims.output`).
+    written to files (`sims.runs.output`).
     """
     document: Document = {"name": scenario.name}
     if scenario.description:

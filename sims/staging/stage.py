@@ -6,8 +6,9 @@ from collections.abc import Callable, Sequence
 from typing import Final, final
 
 from sims.cluster import Cluster
+from sims.mesh.observer import Observer
+from sims.mesh.trace import Trace
 from sims.network import Network
-from sims.observer import Observer
 from sims.recording.excuses import Excuses
 from sims.recording.leaders import LeaderRecorder
 from sims.recording.membership import MembershipRecorder
@@ -19,7 +20,6 @@ from sims.scenario.model import Scenario
 from sims.staging.acting import Actor
 from sims.staging.agenda import Agenda
 from sims.staging.jobs import Jobs
-from sims.trace import Trace
 from swarm.core.rng import Rng
 
 FAULT: Final = "fault"

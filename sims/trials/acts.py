@@ -9,7 +9,7 @@ from typing import Final
 from sims.checkers.base import Truth
 from sims.checkers.records import RecordChecker
 from sims.cluster import Cluster
-from sims.disk import DESTROYED, KEEP, TORN
+from sims.mesh.disk import DESTROYED, KEEP, TORN
 from sims.trials.case import Event
 
 STORM_LOSS: Final = 0.2

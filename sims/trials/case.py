@@ -6,8 +6,8 @@ import json
 from dataclasses import asdict, dataclass, field
 from typing import Any
 
+from sims.mesh.settings import HostSpec
 from sims.network import NetworkConfig
-from sims.settings import HostSpec
 from swarm.core.errors import ConfigError
 
 

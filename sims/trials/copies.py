@@ -3,16 +3,14 @@
 from __future__ import annotations
 
 from itertools import pairwise
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from sims.checkers.base import Violation
 from sims.checkers.frames import read_intents
 from sims.checkers.records import COPIES, JOB_SIZE
-from sims.host import Host
+from sims.mesh.host import Host
+from sims.trials.trial import Trial
 from swarm.wire.messages import INLINE_SIZE_MAX
-
-if TYPE_CHECKING:
-    from sims.trials.run import Trial
 
 QUIET_MINUTE_S: Final = 60.0
 RESULT_COPIES: Final = 2

@@ -6,8 +6,8 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Final
 
+from sims.mesh.settings import HostSpec
 from sims.network import NetworkConfig
-from sims.settings import HostSpec
 from sims.trials.case import Case, Event, JobPlan
 from sims.trials.faults import FAULTS, FAULTS_OF_OWNERS, FAULTS_OF_STRICT, Draw
 from sims.trials.jobs import SHAPES, task_count

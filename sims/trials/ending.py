@@ -6,21 +6,19 @@ What the present stage does not promise is excused here and nowhere else, each w
 from __future__ import annotations
 
 from hashlib import blake2b
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from sims.checkers.base import Violation
 from sims.checkers.bursts import Silence, unseat
 from sims.checkers.frames import read_intents
 from sims.checkers.strict import can_elect
 from sims.client import SimulatedClient
-from sims.host import Host
+from sims.mesh.host import Host
 from sims.trials.case import JobPlan
 from sims.trials.copies import judge_copies
 from sims.trials.jobs import answers, task_count
+from sims.trials.trial import Trial
 from swarm.core.quorums import STRICT
-
-if TYPE_CHECKING:
-    from sims.trials.run import Trial
 
 LEADER_LIMIT_S: Final = 30.0
 GROUP_LIMIT_S: Final = 150.0

@@ -7,7 +7,7 @@ from typing import Final
 
 from sims.trials.case import Event
 from swarm.core.rng import Rng
-from swarm.exec.holding import GOES_ON
+from swarm.exec.worker.pause import GOES_ON
 
 
 class Draw:

@@ -25,33 +25,33 @@ NOT_ALLOWED: Final = 4
 INTERRUPTED: Final = 130
 
 COMMANDS: Final = {
-    "join": ("swarm.cli.joining", "Start this node, in the mesh of an invitation or a new one."),
-    "up": ("swarm.cli.joining", "Run a mesh of N nodes on this host until interrupted."),
-    "login": ("swarm.cli.joining", "Keep an invitation for later commands, without being a node."),
-    "leave": ("swarm.cli.joining", "Let running tasks end, then stop this node."),
-    "stop": ("swarm.cli.joining", "Stop this node at once."),
-    "pause": ("swarm.cli.owning", "Let this node compute nothing for a while."),
-    "resume": ("swarm.cli.owning", "Let this node compute again."),
-    "policy": ("swarm.cli.owning", "Show and change when this node computes."),
-    "invite": ("swarm.cli.joining", "Print an invitation to this mesh."),
-    "admit": ("swarm.cli.pairing", "Let a device in that shows a code."),
-    "key": ("swarm.cli.keys", "Show or change the key of the mesh."),
-    "status": ("swarm.cli.looking", "Show this node and its mesh."),
-    "events": ("swarm.cli.noting", "Show what this node has noted lately."),
-    "nodes": ("swarm.cli.looking", "List the members of the mesh."),
+    "join": ("swarm.cli.node.join", "Start this node, in the mesh of an invitation or a new one."),
+    "up": ("swarm.cli.node.join", "Run a mesh of N nodes on this host until interrupted."),
+    "login": ("swarm.cli.node.join", "Keep an invitation for later commands, without being a node."),
+    "leave": ("swarm.cli.node.join", "Let running tasks end, then stop this node."),
+    "stop": ("swarm.cli.node.join", "Stop this node at once."),
+    "pause": ("swarm.cli.policy", "Let this node compute nothing for a while."),
+    "resume": ("swarm.cli.policy", "Let this node compute again."),
+    "policy": ("swarm.cli.policy", "Show and change when this node computes."),
+    "invite": ("swarm.cli.node.join", "Print an invitation to this mesh."),
+    "admit": ("swarm.cli.node.pairing", "Let a device in that shows a code."),
+    "key": ("swarm.cli.node.keys", "Show or change the key of the mesh."),
+    "status": ("swarm.cli.status.commands", "Show this node and its mesh."),
+    "events": ("swarm.cli.status.events", "Show what this node has noted lately."),
+    "nodes": ("swarm.cli.status.commands", "List the members of the mesh."),
     "service": ("swarm.cli.services", "Publish services of this node; start it with the machine."),
-    "jobs": ("swarm.cli.looking", "List the jobs of the mesh."),
-    "job": ("swarm.cli.looking", "Show a job and its tasks."),
-    "logs": ("swarm.cli.looking", "Show what the tasks of a job printed."),
-    "attach": ("swarm.cli.attaching", "Follow a job that was left, as its submitter."),
-    "results": ("swarm.cli.looking", "Show or save the results of a job."),
-    "cancel": ("swarm.cli.looking", "Cancel a job, or one task."),
-    "suspend": ("swarm.cli.suspending", "Let a job or a task stand still while others go on."),
-    "continue": ("swarm.cli.suspending", "Let a suspended job or task go on."),
-    "retry": ("swarm.cli.retrying", "Run again what a job has not done."),
-    "doctor": ("swarm.cli.doctoring", "Say what is wrong with this host's network, and what helps."),
-    "submit": ("swarm.cli.submitting", "Run a script, a workflow or a program in the mesh."),
-    "run": ("swarm.cli.running", "Run a command on chosen nodes now."),
+    "jobs": ("swarm.cli.status.commands", "List the jobs of the mesh."),
+    "job": ("swarm.cli.status.commands", "Show a job and its tasks."),
+    "logs": ("swarm.cli.status.commands", "Show what the tasks of a job printed."),
+    "attach": ("swarm.cli.jobs.attach", "Follow a job that was left, as its submitter."),
+    "results": ("swarm.cli.status.commands", "Show or save the results of a job."),
+    "cancel": ("swarm.cli.status.commands", "Cancel a job, or one task."),
+    "suspend": ("swarm.cli.jobs.suspend", "Let a job or a task stand still while others go on."),
+    "continue": ("swarm.cli.jobs.suspend", "Let a suspended job or task go on."),
+    "retry": ("swarm.cli.jobs.retry", "Run again what a job has not done."),
+    "doctor": ("swarm.cli.doctor", "Say what is wrong with this host's network, and what helps."),
+    "submit": ("swarm.cli.jobs.submit", "Run a script, a workflow or a program in the mesh."),
+    "run": ("swarm.cli.run", "Run a command on chosen nodes now."),
 }
 """Where each command lives, and what `swarm --help` says of it without importing it."""
 
@@ -98,7 +98,7 @@ class LazyGroup(click.Group):
         except KeyboardInterrupt:
             raise Interrupted from None
         except BaseExceptionGroup as raised:  # trio wraps what ends it
-            from swarm.daemon.start_report import first_error
+            from swarm.home.start_report import first_error
 
             error = first_error(raised)
             raise (Interrupted() if isinstance(error, KeyboardInterrupt) else error) from None

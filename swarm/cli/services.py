@@ -1,6 +1,6 @@
 """Services that this node publishes: service publish, unpublish, list, info, permanent, reload.
 
-The node as a service of its own machine is in `swarm.cli.autostart`.
+The node as a service of its own machine is in `swarm.cli.node.autostart`.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from typing import Any
 
 import click
 
-from swarm.cli.autostart import install_command, remove_command
+from swarm.cli.node.autostart import install_command, remove_command
 from swarm.cli.shared import home_option, json_option, print_json, print_table
 
 group_option = click.option(
@@ -94,8 +94,8 @@ def unpublish_command(
 def list_command(node: str | None, home: Path | None, as_json: bool) -> None:
     """List the services that this node publishes, or another NODE (its name, id or address)."""
     if node is None:
-        from swarm.daemon.api_client import call_local
-        from swarm.daemon.home import Home, default_home
+        from swarm.home.api_client import call_local
+        from swarm.home.directory import Home, default_home
 
         rows = call_local(Home(home or default_home()), "services.list")
         if as_json:
@@ -200,8 +200,8 @@ def with_service(
     """
     from swarm import services
     from swarm.core.errors import ConnectFailed
-    from swarm.daemon.api_client import call_local
-    from swarm.daemon.home import Home, default_home
+    from swarm.home.api_client import call_local
+    from swarm.home.directory import Home, default_home
     from swarm.registry.wishes import wish_of
 
     params = parse_params(param)

@@ -84,10 +84,10 @@ def ask(op: str, args: dict[str, Any], home: Path | None, mesh: str) -> Any:
         CallRefused: the node says no.
         Refused: likewise, over a session.
     """
-    from swarm.client.sendable import packed
+    from swarm.client.specs.sendable import packed
     from swarm.core.errors import ConnectFailed, ConnectionLost
-    from swarm.daemon.api_client import call_local
-    from swarm.daemon.home import Home, default_home
+    from swarm.home.api_client import call_local
+    from swarm.home.directory import Home, default_home
 
     packed(args, f"the question {op!r}")
     place = Home(home or default_home())

@@ -6,13 +6,13 @@ from collections.abc import Hashable, Mapping
 from typing import TYPE_CHECKING, Any, Final, final
 
 from swarm.client.errors import fresh
-from swarm.client.futures import BaseFuture, Future
+from swarm.client.jobs.futures import BaseFuture, Future
 from swarm.client.progress import Progress
 from swarm.core.ids import short
-from swarm.exec.telling import step_aside
+from swarm.exec.runtime.progress_reporting import step_aside
 
 if TYPE_CHECKING:
-    from swarm.client.job import ClientJob
+    from swarm.client.jobs.job import ClientJob
     from swarm.client.mesh import Mesh
 
 

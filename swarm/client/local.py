@@ -19,17 +19,17 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any, Final, final
 
+from swarm.client.connection.locate import Reach
+from swarm.client.connection.transport import NetTransport
 from swarm.client.mesh import Mesh
-from swarm.client.reach import Reach
-from swarm.client.shown_output import is_shown
-from swarm.client.transport import NetTransport
+from swarm.client.task_output import is_shown
 from swarm.core.errors import ConfigError, ConnectionLost, SwarmError
 from swarm.core.ids import Address, short
-from swarm.daemon.api_client import call_local
-from swarm.daemon.home import Home, running_pid
-from swarm.daemon.launch import cut_lifeline, start_daemon, stop_daemon
-from swarm.daemon.options import DaemonOptions
-from swarm.net.invitation import Invitation, new_secret
+from swarm.home.api_client import call_local
+from swarm.home.directory import Home, running_pid
+from swarm.home.launch import cut_lifeline, start_daemon, stop_daemon
+from swarm.home.options import DaemonOptions
+from swarm.net.security.invitation import Invitation, new_secret
 
 NODES_MAX: Final = 64
 STOP_TIMEOUT_S: Final = 5.0

@@ -14,27 +14,27 @@ from typing import Any, Final, Self, TypeVar, cast, overload
 
 import trio
 
-from swarm.client import futures
-from swarm.client.engine import single_error
+from swarm.client.connection.engine import single_error
+from swarm.client.connection.idempotency import name_work
+from swarm.client.connection.locate import find_reach
+from swarm.client.connection.script_restart import start_again, submitted_before
+from swarm.client.connection.transport import NetTransport, Transport
 from swarm.client.errors import Refused
-from swarm.client.futures import BaseFuture, Future
 from swarm.client.graph_job import GraphJob
-from swarm.client.graphs import add_graph, new_job
-from swarm.client.job import ClientJob
+from swarm.client.jobs import futures
+from swarm.client.jobs.futures import BaseFuture, Future
+from swarm.client.jobs.graphs import add_graph, new_job
+from swarm.client.jobs.job import ClientJob
+from swarm.client.jobs.reruns import Rerun, script_folder, script_job
 from swarm.client.mesh_base import CLOSED, MeshBase, info_in, session_name
 from swarm.client.open_meshes import open_meshes
 from swarm.client.progress import Progress
-from swarm.client.reach import find_reach
-from swarm.client.reruns import Rerun, script_folder, script_job
-from swarm.client.restarting import start_again, submitted_before
-from swarm.client.shown_output import is_shown, show_output
-from swarm.client.submitting_once import name_work
-from swarm.client.transport import NetTransport, Transport
+from swarm.client.task_output import is_shown, show_output
 from swarm.client.waiting import futures_in, wait_for_some
 from swarm.core.errors import ConnectionLost, LocalProtocolError, SwarmError, TaskCancelled
 from swarm.core.ids import Address
-from swarm.exec.serialize import leave_out_folder
-from swarm.exec.telling import step_aside
+from swarm.exec.runtime.progress_reporting import step_aside
+from swarm.serialization.serialize import leave_out_folder
 
 T = TypeVar("T")
 
@@ -88,7 +88,7 @@ class Mesh(MeshBase[Future[Any]]):
 
         Args:
             graph: a networkx.DiGraph whose nodes have the attribute "task", a workflow as a mapping, or
-                the path of a JSON or TOML file; see `swarm.client.graphs`.
+                the path of a JSON or TOML file; see `swarm.client.jobs.graphs`.
             name: of the job, for people; by default that of the graph or its file.
             keep: nodes whose results are wanted besides those of the sinks.
             on_error: "fail" ends the job at the first failed task, "continue" only what needs it.
@@ -163,7 +163,7 @@ class Mesh(MeshBase[Future[Any]]):
         return self.run_trio(lambda: self.engine.call(op, dict(args or {})), timeout)
 
     def as_completed(self, given: Iterable[Future[T]], timeout: float | None = None) -> Iterator[Future[T]]:
-        """Yield futures as they end; see :func:`swarm.client.futures.as_completed`."""
+        """Yield futures as they end; see :func:`swarm.client.jobs.futures.as_completed`."""
         everything = list(dict.fromkeys(given))
         with Progress(everything) as progress:
             for future in futures.as_completed(everything, timeout):
@@ -194,7 +194,7 @@ class Mesh(MeshBase[Future[Any]]):
         """Wait for futures, for at most `timeout` seconds.
 
         Return lists with `num_returns` (:func:`swarm.client.waiting.wait_for_some`), else the sets (done, not
-        done) of :func:`swarm.client.futures.wait`.
+        done) of :func:`swarm.client.jobs.futures.wait`.
         """
         if num_returns is None:
             everything = list(dict.fromkeys(given))
@@ -217,7 +217,7 @@ class Mesh(MeshBase[Future[Any]]):
         return values[0] if isinstance(given, Future) else values
 
     def gather(self, given: Iterable[Future[T]], timeout: float | None = None) -> list[T]:
-        """Return the results of futures in order; see :func:`swarm.client.futures.gather`."""
+        """Return the results of futures in order; see :func:`swarm.client.jobs.futures.gather`."""
         everything = list(given)
         with Progress(everything):
             return futures.gather(everything, timeout)
@@ -458,7 +458,7 @@ def connect(
         home: the home directory, by default SWARM_HOME or the XDG state directory.
         name: of this session among the jobs, for people; by default that of the program, or of the task.
         environment: what its tasks need besides the nodes' Python: a mapping with `requirements`,
-            `py_modules`, `working_dir`, `env_vars`; see `swarm.client.environments`.
+            `py_modules`, `working_dir`, `env_vars`; see `swarm.client.specs.environments`.
         output: show on standard error what tasks print, each line behind its task's name. By default only
             scripts that `swarm submit` runs do, and programs started with ``SWARM_OUTPUT=1``.
 

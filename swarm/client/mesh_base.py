@@ -10,23 +10,23 @@ from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 from typing import Any, Final, Generic, TypeVar, cast
 
-from swarm.client.building import JobBuilder
-from swarm.client.engine import Engine
-from swarm.client.futures import BaseFuture
-from swarm.client.graphs import new_job
-from swarm.client.job import ClientJob
-from swarm.client.options import OPTION_NAMES, make_options
+from swarm.client.connection.engine import Engine
+from swarm.client.connection.session import Session
+from swarm.client.connection.transport import Transport
+from swarm.client.jobs.builder import JobBuilder
+from swarm.client.jobs.futures import BaseFuture
+from swarm.client.jobs.graphs import new_job
+from swarm.client.jobs.job import ClientJob
+from swarm.client.jobs.reruns import Diverged, caller
 from swarm.client.remote import RemoteFunction
-from swarm.client.reruns import Diverged, caller
-from swarm.client.sendable import checked_text, readable
-from swarm.client.session import Session
-from swarm.client.shown_output import show_output
-from swarm.client.tasks import Program, Task, split_options
-from swarm.client.transport import Transport
+from swarm.client.specs.options import OPTION_NAMES, make_options
+from swarm.client.specs.sendable import checked_text, readable
+from swarm.client.specs.tasks import Program, Task, split_options
+from swarm.client.task_output import show_output
 from swarm.core.errors import LocalProtocolError
 from swarm.core.ids import Address, JobId
-from swarm.exec.serialize import function_name
-from swarm.exec.this_task import this_task
+from swarm.exec.runtime.this_task import this_task
+from swarm.serialization.serialize import function_name
 
 F = TypeVar("F", bound=BaseFuture[Any])
 
@@ -54,7 +54,7 @@ class MeshBase(ABC, Generic[F]):
         engine: keeps the session connected.
         name: what the mesh is called.
         environment: of tasks that name none; see `TaskOptions`.
-        shows_output: whether what tasks print appears on standard error; see `swarm.client.shown_output`.
+        shows_output: whether what tasks print appears on standard error; see `swarm.client.task_output`.
     """
 
     def __init__(self, transport: Transport, addresses: list[Address], name: str, job_name: str) -> None:
@@ -75,13 +75,13 @@ class MeshBase(ABC, Generic[F]):
         A script inside the mesh goes on with the one that it was submitted with.
 
         Args:
-            environment: see `swarm.client.environments`; its folders are read now.
+            environment: see `swarm.client.specs.environments`; its folders are read now.
 
         Raises:
             ConfigError: names the faulty value.
         """
         if environment or "SWARM_ENVIRONMENT" in os.environ:
-            from swarm.client import environments
+            from swarm.client.specs import environments
 
             environments.forget_environments()
             self.environment = environments.packed_environment(environment)

@@ -10,7 +10,7 @@ import os
 import threading
 from typing import TYPE_CHECKING, Final
 
-from swarm.client import futures
+from swarm.client.jobs import futures
 from swarm.core.errors import ConnectionLost
 
 if TYPE_CHECKING:

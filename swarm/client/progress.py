@@ -14,8 +14,8 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any, Final, Self, final
 
 if TYPE_CHECKING:
-    from swarm.client.futures import BaseFuture
-    from swarm.client.job import ClientJob
+    from swarm.client.jobs.futures import BaseFuture
+    from swarm.client.jobs.job import ClientJob
 
 APPEAR_S: Final = 0.7
 REFRESH_S: Final = 0.2

@@ -7,11 +7,11 @@ import inspect
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any, Final, Generic, ParamSpec, TypeVar, final, overload
 
-from swarm.client.signatures import check_signature
-from swarm.client.tasks import Task, split_options, task_of
+from swarm.client.specs.signatures import check_signature
+from swarm.client.specs.tasks import Task, split_options, task_of
 
 if TYPE_CHECKING:
-    from swarm.client.futures import Future
+    from swarm.client.jobs.futures import Future
 
 P = ParamSpec("P")
 R = TypeVar("R")

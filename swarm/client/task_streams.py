@@ -6,10 +6,10 @@ from collections.abc import Callable, Iterator
 from typing import Any, Final, Self, final
 
 from swarm.client.mesh import connect
-from swarm.client.tasks import Task
+from swarm.client.specs.tasks import Task
 from swarm.core.errors import ConfigError, LocalProtocolError
-from swarm.exec.serialize import FileOf
-from swarm.exec.this_task import guest_home
+from swarm.exec.runtime.this_task import guest_home
+from swarm.serialization.serialize import FileOf
 from swarm.wire.job_part import TaskOptions
 
 

@@ -10,7 +10,7 @@ import contextlib
 from collections.abc import Iterable
 from typing import Any, TypeVar, cast
 
-from swarm.client.futures import BaseFuture, Future, as_completed
+from swarm.client.jobs.futures import BaseFuture, Future, as_completed
 from swarm.client.progress import Progress
 from swarm.core.errors import LocalProtocolError
 

@@ -1,4 +1,4 @@
-"""What a mesh may be, from its founding on: see `swarm.node_election`."""
+"""What a mesh may be, from its founding on: see `swarm.node.election`."""
 
 from __future__ import annotations
 

@@ -21,46 +21,46 @@ from swarm.core.errors import DecodeError
 from swarm.core.ids import Address, ObjectName
 from swarm.core.quorums import STRICT
 from swarm.core.rng import Rng
-from swarm.daemon import host
-from swarm.daemon.capacity import Capacity, CapacityKeeper, SystemSensors
-from swarm.daemon.clock import SystemClock, Watch
-from swarm.daemon.config_file import Settings, daemon_environment, load_settings
-from swarm.daemon.core_speeds import measure_cores
+from swarm.daemon.api.services import make_registry, service_facts
+from swarm.daemon.config.config_file import Settings, daemon_environment, load_settings
+from swarm.daemon.discovery.key_service import KeyService
+from swarm.daemon.discovery.statistics import Hearing
 from swarm.daemon.driver import Driver
 from swarm.daemon.executor_starts import ExecutorStarts
-from swarm.daemon.hearing import Hearing
-from swarm.daemon.home import Home, HomeLock, default_home
 from swarm.daemon.inputs import Inputs
-from swarm.daemon.kept_objects import KeptObject, KeptObjects
-from swarm.daemon.key_service import KeyService
-from swarm.daemon.logs import Log
-from swarm.daemon.members_file import MembersFile
-from swarm.daemon.mesh_file import MeshChoice, choose_mesh
-from swarm.daemon.options import DaemonOptions
-from swarm.daemon.owner import Owner
-from swarm.daemon.power import MAINS_TAG, is_on_mains, tags_beside_power
+from swarm.daemon.policy.owner import Owner
 from swarm.daemon.recorder import Recorder
-from swarm.daemon.renewal import identity_facts
-from swarm.daemon.result_keeper import ResultKeeper
-from swarm.daemon.sensor_commands import PHONE_PAUSE_S, CommandSensors
-from swarm.daemon.services import make_registry, service_facts
-from swarm.daemon.storage import Journal, Row
-from swarm.daemon.store_room import StoreRoom
-from swarm.election.ledger import LEDGER_KEY, LEDGER_TABLE, founding_row
-from swarm.exec.android import EXECUTOR_IDLE_S, SCRIPT_COUNT_MAX, is_android
-from swarm.exec.config import ExecConfig
-from swarm.exec.process import ExecutorPool
-from swarm.exec.variables import FREE_MIN_VARIABLE, NODE_VARIABLE, STORE_MAX_VARIABLE
+from swarm.daemon.sensors import host
+from swarm.daemon.sensors.capacity import Capacity, CapacityKeeper, SystemSensors
+from swarm.daemon.sensors.commands import PHONE_PAUSE_S, CommandSensors
+from swarm.daemon.sensors.core_speeds import measure_cores
+from swarm.daemon.sensors.power import MAINS_TAG, is_on_mains, tags_beside_power
+from swarm.daemon.storage.identity_renewal import identity_facts
+from swarm.daemon.storage.journal import Journal, Row
+from swarm.daemon.storage.kept_objects import KeptObject, KeptObjects
+from swarm.daemon.storage.result_keeper import ResultKeeper
+from swarm.daemon.storage.store_quota import StoreRoom
+from swarm.election.voters.ledger import LEDGER_KEY, LEDGER_TABLE, founding_row
+from swarm.exec.ipc.variables import FREE_MIN_VARIABLE, NODE_VARIABLE, STORE_MAX_VARIABLE
+from swarm.exec.isolation.android import EXECUTOR_IDLE_S, SCRIPT_COUNT_MAX, is_android
+from swarm.exec.pool.executors import ExecutorPool
+from swarm.exec.worker.config import ExecConfig
 from swarm.gossip.config import GossipConfig
-from swarm.net.identity import NodeKey
-from swarm.net.keys import MeshKeys
-from swarm.net.seal import Sealer
+from swarm.home.clock import SystemClock, Watch
+from swarm.home.directory import Home, HomeLock, default_home
+from swarm.home.logs import Log
+from swarm.home.members_file import MembersFile
+from swarm.home.mesh_file import MeshChoice, choose_mesh
+from swarm.home.options import DaemonOptions
+from swarm.net.security.identity import NodeKey
+from swarm.net.security.keys import MeshKeys
+from swarm.net.security.seal import Sealer
 from swarm.net.sockets import NodeSockets, open_sockets
 from swarm.net.udp import UdpEndpoint
 from swarm.node import Node
-from swarm.node_capacity import IDLE
-from swarm.node_config import NodeConfig
-from swarm.node_facts import merged
+from swarm.node.capacity import IDLE
+from swarm.node.config import NodeConfig
+from swarm.node.facts import merged
 from swarm.registry.registry import Registry
 from swarm.wire.codec import pack, unpack_untrusted
 

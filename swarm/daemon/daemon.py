@@ -29,37 +29,37 @@ import trio
 from swarm.core.errors import StorageError, SwarmError
 from swarm.core.hosts import is_numeric
 from swarm.core.ids import Address, short
-from swarm.daemon.admission import Admission
-from swarm.daemon.api import LocalApi
-from swarm.daemon.api_client import call_local
+from swarm.daemon.api.operations import Operations, ready_fields
+from swarm.daemon.api.server import LocalApi
 from swarm.daemon.assembly import Assembly
-from swarm.daemon.capacity import CapacityKeeper
-from swarm.daemon.collector import calm_collector
-from swarm.daemon.config_file import keep_options
+from swarm.daemon.backend import MeshWorld
+from swarm.daemon.config.config_file import keep_options
+from swarm.daemon.discovery.key_service import KeyService
+from swarm.daemon.discovery.pairing_client import question
+from swarm.daemon.discovery.pairing_server import Admission
+from swarm.daemon.discovery.peer_scan import Seeker
 from swarm.daemon.discovery_view import DiscoveryView, NodeGround
-from swarm.daemon.guests import Doorkeeper, make_guest_home
-from swarm.daemon.home import write_private
-from swarm.daemon.json_text import to_json
-from swarm.daemon.key_service import KeyService
-from swarm.daemon.leaving import Leaving
-from swarm.daemon.logs import Log
-from swarm.daemon.mesh_file import MeshIsNear, keep_mesh
-from swarm.daemon.operations import Operations, ready_fields
-from swarm.daemon.options import DaemonOptions, parse_arguments
-from swarm.daemon.renewal import renew_identity
-from swarm.daemon.result_keeper import ResultKeeper
-from swarm.daemon.seeking import Seeker
+from swarm.daemon.drain import Leaving
+from swarm.daemon.gc_tuning import calm_collector
+from swarm.daemon.sensors.capacity import CapacityKeeper
 from swarm.daemon.service_parts import ServiceParts
-from swarm.daemon.standing_aside import StandIn, wait_for_room
-from swarm.daemon.start_report import StartReport, begin_again, first_error, read_invitation
-from swarm.daemon.waiting import question
-from swarm.daemon.world import MeshWorld
-from swarm.net.http import ObjectServer
-from swarm.net.invitation import Invitation
-from swarm.net.object_client import ObjectClient
+from swarm.daemon.storage.identity_renewal import renew_identity
+from swarm.daemon.storage.result_keeper import ResultKeeper
+from swarm.daemon.storage_failure import StandIn, wait_for_room
+from swarm.home.api_client import call_local
+from swarm.home.directory import write_private
+from swarm.home.guests import Doorkeeper, make_guest_home
+from swarm.home.json_text import to_json
+from swarm.home.logs import Log
+from swarm.home.mesh_file import MeshIsNear, keep_mesh
+from swarm.home.options import DaemonOptions, parse_arguments
+from swarm.home.start_report import StartReport, begin_again, first_error, read_invitation
 from swarm.net.peers import PeerLinks
+from swarm.net.security.invitation import Invitation
 from swarm.net.server import Server
 from swarm.net.session import Sessions
+from swarm.net.transfer.object_client import ObjectClient
+from swarm.net.transfer.object_server import ObjectServer
 from swarm.net.udp import UdpEndpoint
 from swarm.version import __version__, is_compiled
 

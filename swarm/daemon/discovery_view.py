@@ -8,15 +8,15 @@ from typing import final
 
 from swarm.core.ids import Address, short
 from swarm.daemon.assembly import Assembly
-from swarm.daemon.renewal import renewal_notice
-from swarm.daemon.seeking import Seeker
-from swarm.gossip.members import MemberEntry
+from swarm.daemon.discovery.peer_scan import Seeker
+from swarm.daemon.storage.identity_renewal import renewal_notice
+from swarm.gossip.table.members import MemberEntry
 from swarm.net.interfaces import Interface, list_interfaces
 
 
 @final
 class NodeGround:
-    """The node of an assembly, for `swarm.daemon.seeking`."""
+    """The node of an assembly, for `swarm.daemon.discovery.peer_scan`."""
 
     def __init__(self, assembly: Assembly) -> None:
         self._assembly = assembly

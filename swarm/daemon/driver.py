@@ -44,14 +44,14 @@ from swarm.core.effects import (
 )
 from swarm.core.errors import StorageError
 from swarm.core.ids import Address, NodeId, ObjectName
-from swarm.daemon.clock import Watch
-from swarm.daemon.journal_thread import JournalThread
-from swarm.daemon.logs import Log
-from swarm.daemon.node_face import NodeFace
+from swarm.daemon.backend_interface import World
+from swarm.daemon.node_interface import NodeFace
 from swarm.daemon.recorder import Recorder
-from swarm.daemon.storage import Journal, Write
-from swarm.daemon.world_face import World
-from swarm.node_config import HELD_OUTPUT_S
+from swarm.daemon.storage.journal import Journal, Write
+from swarm.daemon.storage.journal_thread import JournalThread
+from swarm.home.clock import Watch
+from swarm.home.logs import Log
+from swarm.node.config import HELD_OUTPUT_S
 
 LONGEST_WAIT_S: Final = 1.0
 """The node's clock is read at least so often, so that a sleep of the machine is noticed soon after it."""

@@ -11,7 +11,7 @@ import time
 from collections.abc import Callable
 from typing import Final, final
 
-from swarm.exec.process import OnExit, OnReady
+from swarm.exec.pool.executors import OnExit, OnReady
 
 NO_EXECUTOR: Final = "no executor starts here; its log says why"
 FAILING_S: Final = 3.0
@@ -27,7 +27,7 @@ class ExecutorStarts:
     """Hears of executors that become ready or end, and passes that on.
 
     Args:
-        on_ready, on_exit: see `swarm.exec.process`.
+        on_ready, on_exit: see `swarm.exec.pool.executors`.
         clock: monotonic seconds.
     """
 

@@ -5,15 +5,15 @@ from __future__ import annotations
 from typing import Final, final
 
 from swarm.core.ids import Address, ObjectName
-from swarm.daemon.admission import Admission
+from swarm.daemon.discovery.key_service import KeyService
+from swarm.daemon.discovery.pairing_client import is_sign_of_a_mesh
+from swarm.daemon.discovery.pairing_server import Admission
+from swarm.daemon.discovery.statistics import Hearing
 from swarm.daemon.driver import Driver
-from swarm.daemon.hearing import Hearing
-from swarm.daemon.kept_objects import KeptObjects
-from swarm.daemon.key_service import KeyService
-from swarm.daemon.logs import Log
-from swarm.daemon.waiting import is_sign_of_a_mesh
-from swarm.net.pairing import is_pairing
-from swarm.net.seal import BadSeal, Sealer
+from swarm.daemon.storage.kept_objects import KeptObjects
+from swarm.home.logs import Log
+from swarm.net.security.pairing import is_pairing
+from swarm.net.security.seal import BadSeal, Sealer
 
 _FOREIGN: Final = "tag"
 _OLD: Final = "old"

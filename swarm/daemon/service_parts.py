@@ -7,12 +7,12 @@ from typing import TYPE_CHECKING, Final, final
 
 import trio
 
+from swarm.daemon.api.service_finder import ServiceFinder
+from swarm.daemon.api.service_operations import ServiceOperations
+from swarm.daemon.api.services import ServiceKeeper, find_user_of
 from swarm.daemon.assembly import Assembly
-from swarm.daemon.service_finder import ServiceFinder
-from swarm.daemon.service_operations import ServiceOperations
-from swarm.daemon.services import ServiceKeeper, find_user_of
-from swarm.gossip.members import Member
-from swarm.net.object_client import ObjectClient
+from swarm.gossip.table.members import Member
+from swarm.net.transfer.object_client import ObjectClient
 
 if TYPE_CHECKING:
     from swarm.compat.marcopolo.service import MarcoPolo
@@ -62,7 +62,7 @@ class ServiceParts:
         )
 
     def answers(self) -> dict[str, Callable[[str], Awaitable[object]]]:
-        """Return what other nodes and clients are answered over streams; see `swarm.net.http`."""
+        """Return what nodes and clients are answered over streams; see `object_server`."""
         return {"services": self.keeper.answer, "found": self.operations.answer_question}
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:

@@ -67,7 +67,8 @@ class Evidence:
         interfaces: all that are up.
         usable: names of those on which hellos go out.
         named: names of those that the node here was told to use, empty for no choice.
-        idle_options: options of the node here without effect, as `swarm.daemon.idle_options` says it.
+        idle_options: options of the node here without effect, as `swarm.daemon.config.ineffective_options`
+            says it.
         mtu_bytes: by name of the interface, those that are known.
         discovery_error: why nothing can be heard on the discovery port, "" when it can.
         join_error: why a group could not be joined, "" for none.

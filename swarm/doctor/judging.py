@@ -12,7 +12,7 @@ from typing import Final
 from swarm.core.hosts import address_for_others, address_text, is_link_local
 from swarm.doctor.evidence import ANSWERED, REFUSED, SILENT, STRANGER, UNREACHABLE, Evidence, PeerEvidence
 from swarm.net.discovery_sockets import BROADCAST, MULTICAST, MULTICAST_IPV6
-from swarm.net.seal import DATAGRAM_SIZE_MAX
+from swarm.net.security.seal import DATAGRAM_SIZE_MAX
 from swarm.net.sockets import DISCOVERY_PORT
 
 GOOD: Final = "good"

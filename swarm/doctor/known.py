@@ -6,16 +6,16 @@ import sqlite3
 from collections.abc import Sequence
 from typing import Any
 
-from swarm.client.reach import Reach
+from swarm.client.connection.locate import Reach
 from swarm.core.errors import SwarmError
 from swarm.core.hosts import address_text
 from swarm.core.ids import Address
-from swarm.daemon.api_client import call_local
-from swarm.daemon.hearing import own_hosts
-from swarm.daemon.home import Home
+from swarm.daemon.discovery.statistics import own_hosts
 from swarm.doctor.evidence import PeerEvidence
+from swarm.home.api_client import call_local
+from swarm.home.directory import Home
 from swarm.net.interfaces import Interface
-from swarm.node_restore import remembered_addresses
+from swarm.node.restore import remembered_addresses
 
 PEERS_MAX = 24
 ADDRESSES_MAX = 4

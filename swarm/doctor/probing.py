@@ -20,26 +20,26 @@ from typing import Any, Final, final
 import h11
 import trio
 
-from swarm.client.reach import Reach, find_reach
+from swarm.client.connection.locate import Reach, find_reach
 from swarm.core.errors import ConnectFailed, DecodeError, SwarmError
 from swarm.core.hosts import host_rank
 from swarm.core.ids import NO_BALLOT, NODE_ID_SIZE, Address, parse_short, short
-from swarm.daemon.hearing import Hearing, own_hosts
-from swarm.daemon.home import Home, default_home, read_json_file, running_pid
-from swarm.daemon.seeking import likely_routers
+from swarm.daemon.discovery.peer_scan import likely_routers
+from swarm.daemon.discovery.statistics import Hearing, own_hosts
 from swarm.doctor import host_facts
 from swarm.doctor.evidence import ANSWERED, REFUSED, SILENT, STRANGER, UNREACHABLE, Evidence, PeerEvidence
 from swarm.doctor.known import ask_node, find_peers, make_peer
-from swarm.exec.android import is_android
+from swarm.exec.isolation.android import is_android
 from swarm.gossip.config import GossipConfig
-from swarm.gossip.rumours import unpack_rumour_untrusted
+from swarm.gossip.table.rumours import unpack_rumour_untrusted
+from swarm.home.directory import Home, default_home, read_json_file, running_pid
 from swarm.net.dial import DialError, race_tls
 from swarm.net.discovery_sockets import WAYS, discovery_socket
-from swarm.net.http_stream import HttpStream
 from swarm.net.interfaces import choose_usable, list_interfaces, resolve_addresses
-from swarm.net.keys import ALPN_HTTP, MeshKeys
-from swarm.net.seal import PAYLOAD_SIZE_MAX, BadSeal, Sealer
+from swarm.net.security.keys import ALPN_HTTP, MeshKeys
+from swarm.net.security.seal import PAYLOAD_SIZE_MAX, BadSeal, Sealer
 from swarm.net.sockets import DISCOVERY_PORT, NodeSockets, open_sockets
+from swarm.net.streams.http_stream import HttpStream
 from swarm.net.udp import UdpEndpoint
 from swarm.wire.codec import Body, Stamp, pack_frame, unpack_frame_untrusted
 from swarm.wire.messages import CLIENT_HELLO, HELLO

@@ -1,6 +1,6 @@
 """What both elections have in common, and all that a node and its scheduler see of either.
 
-`swarm.election.core` elects among whoever is there; `swarm.election.strict` among voters in a committed
+`swarm.election.core` elects among whoever is there; `swarm.election.strict.core` among voters in a committed
 configuration. A mesh uses one of them for good.
 
 Here stands what does not depend on who decides: what a node hears of ballots and beats, whom it trusts and

@@ -15,9 +15,9 @@ from swarm.core.timers import Timers
 from swarm.election.beats import Attendance
 from swarm.election.config import ElectionConfig
 from swarm.election.fence import Fence
-from swarm.election.office import Office
 from swarm.election.roles import Role, is_allowed
 from swarm.election.timeouts import TIMER_BEAT, TIMER_ELECTION, TIMER_RESEND, TIMER_ROUND, ElectionTimeout
+from swarm.election.voters.leader_lease import Office
 from swarm.election.votes import VoteRound
 
 

@@ -20,8 +20,8 @@ from typing import Final
 from swarm.core.effects import Message
 from swarm.core.ids import NO_NODE, NodeId
 from swarm.gossip.context import Context
-from swarm.gossip.limits import TokenBucket
-from swarm.gossip.membership import Membership
+from swarm.gossip.table.limits import TokenBucket
+from swarm.gossip.table.membership import Membership
 from swarm.wire.messages import PUSH_PULL
 
 _MISMATCHES_WANTED: Final = 2

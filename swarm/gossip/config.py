@@ -1,4 +1,4 @@
-"""Settings of gossip. Nothing here is read from files; see `swarm.daemon.config_file`."""
+"""Settings of gossip. Nothing here is read from files; see `swarm.daemon.config.config_file`."""
 
 from __future__ import annotations
 
@@ -54,7 +54,8 @@ class GossipConfig:
         confirmations_wanted: independent accusers that bring a suspicion to its shortest; memberlist's 2. 0
             is used in meshes too small to have them.
         weighs_evidence: whether a verdict waits for one that is heard, and for others where this node doubts
-            itself (rules W1 to W3 of `swarm.gossip.suspicion`); without it suspicions end as in Lifeguard.
+            itself (rules W1 to W3 of `swarm.gossip.table.suspicion`); without it suspicions end as in
+            Lifeguard.
         extra_prober_count: members, on average in the whole mesh, that probe a suspect at once when they hear
             of it, so that the loss of a whole group is confirmed in parallel. As many as helpers.
         group_share: when two members and this share of the mesh are suspect at once, which is hardly chance,

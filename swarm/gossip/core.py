@@ -32,8 +32,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
+from swarm.core.effects import Effect
 from swarm.core.errors import ConfigError, DecodeError
-from swarm.core.ids import NODE_ID_SIZE, Address, NodeId
+from swarm.core.ids import EVERYWHERE, NODE_ID_SIZE, Address, NodeId
 from swarm.core.rng import Rng
 from swarm.gossip import invariants
 from swarm.gossip.anti_entropy import AntiEntropy
@@ -54,18 +55,18 @@ from swarm.gossip.context import (
     Context,
     subject_sequence,
 )
-from swarm.gossip.description import describe
 from swarm.gossip.discovery import Discovery
 from swarm.gossip.fact_changes import FactChanges
 from swarm.gossip.goodbye import Goodbye
-from swarm.gossip.interning import Interner
-from swarm.gossip.membership import Membership
 from swarm.gossip.paths import Paths
 from swarm.gossip.probe import FailureDetector, take_ping_req
-from swarm.gossip.remembered import places_in_turn
-from swarm.gossip.rumours import ALIVE, is_address
 from swarm.gossip.sizes import sizes
-from swarm.gossip.views import GossipViews
+from swarm.gossip.table.description import describe
+from swarm.gossip.table.interning import Interner
+from swarm.gossip.table.members import Member, MemberEntry
+from swarm.gossip.table.membership import Membership
+from swarm.gossip.table.remembered import places_in_turn
+from swarm.gossip.table.rumours import ALIVE, is_address
 from swarm.wire import messages
 from swarm.wire.codec import Body
 
@@ -73,7 +74,7 @@ _SPREAD_DELAY_S: Final = 0.01
 """Rumours that arrive within this time leave together."""
 
 
-class Gossip(GossipViews):
+class Gossip:
     """The membership of one node. Inputs take `now` last, monotonic seconds that never fall.
 
     Effects: `Packet`, `Message` (kind PUSH_PULL), `MemberChanged`, `Persist` of ("node", b"incarnation") and
@@ -114,7 +115,8 @@ class Gossip(GossipViews):
         context = Context(config, node_id, rng)
         shared = interner if interner is not None and interner.config == config else None
         earlier = list(remembered)
-        super().__init__(context, Membership(context, name, addresses, facts, incarnation, earlier, shared))
+        self._context = context
+        self._membership = Membership(context, name, addresses, facts, incarnation, earlier, shared)
         self._changes = FactChanges(config)
         self._detector = FailureDetector(self._context, self._membership)
         self._paths = Paths(self._context, self._membership)
@@ -497,3 +499,63 @@ class Gossip(GossipViews):
             and self._is_running()
         ):
             self._context.timers.set(SPREAD, b"", max(now + _SPREAD_DELAY_S, self._next_spread))
+
+    # Effects, and views of the member table: copies, or entries that must not be changed
+
+    def has_effects(self) -> bool:
+        """Return whether `take_effects` would return any."""
+        return len(self._context.effects) > 0
+
+    def take_effects(self) -> list[Effect]:
+        """Return and forget the effects so far, oldest first, to be performed in order."""
+        effects = self._context.effects
+        self._context.effects = []
+        return effects
+
+    def members(self) -> list[Member]:
+        """Return all members, ourselves and those dead or left a while ago included, sorted by id."""
+        return [entry.view() for entry in sorted(self._membership.table.members(), key=_id_of)]
+
+    def member(self, node_id: NodeId) -> Member | None:
+        """Return one member, None when unknown."""
+        entry = self._membership.table.get(node_id)
+        return None if entry is None else entry.view()
+
+    def entries(self) -> list[MemberEntry]:
+        """Return the entries of all members, ours included; no copies: do not change or keep them."""
+        return self._membership.table.members()
+
+    def entry(self, node_id: NodeId) -> MemberEntry | None:
+        """Return the entry of one member, None when unknown; see `entries`."""
+        return self._membership.table.get(node_id)
+
+    def take_touched(self) -> list[NodeId]:
+        """Return and forget whose view changed in any way since the last call, or who was forgotten."""
+        touched = list(self._membership.touched)
+        self._membership.touched.clear()
+        return touched
+
+    def alive_ids(self) -> list[NodeId]:
+        """Return the ids of the alive and suspect members, ourselves included, sorted."""
+        return self._membership.table.listed()[:]
+
+    def addresses_of(self, node_id: NodeId) -> list[Address]:
+        """Return where to open streams to a member, best first; empty when unknown."""
+        entry = self._membership.table.get(node_id)
+        return [] if entry is None else entry.addresses[:]
+
+    def place_of(self, node_id: NodeId) -> Address:
+        """Return where datagrams reach a member best, EVERYWHERE when that is unknown."""
+        entry = self._membership.table.get(node_id)
+        return EVERYWHERE if entry is None else entry.place()
+
+    def go_betweens(self) -> dict[NodeId, NodeId]:
+        """Return, of those who were heard through a helper only when last probed, that helper.
+
+        No copy: whoever learns of a helper in another way adds it. A direct answer to a probe removes it.
+        """
+        return self._context.go_betweens
+
+
+def _id_of(entry: MemberEntry) -> NodeId:
+    return entry.node_id

@@ -6,8 +6,8 @@ from typing import Final, final
 
 from swarm.core.effects import LeaveFinished
 from swarm.gossip.context import LEAVE, Context
-from swarm.gossip.limits import choose_some
-from swarm.gossip.membership import Membership
+from swarm.gossip.table.limits import choose_some
+from swarm.gossip.table.membership import Membership
 from swarm.wire.messages import RUMOURS
 
 _GOODBYES: Final = 3

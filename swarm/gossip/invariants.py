@@ -16,9 +16,9 @@ from swarm.gossip.context import (
     sequence_subject,
 )
 from swarm.gossip.discovery import Discovery
-from swarm.gossip.membership import Membership
 from swarm.gossip.probe import FailureDetector
-from swarm.gossip.rumours import ALIVE, LEFT, SUSPECT
+from swarm.gossip.table.membership import Membership
+from swarm.gossip.table.rumours import ALIVE, LEFT, SUSPECT
 
 
 def check(

@@ -26,11 +26,11 @@ from swarm.gossip.context import (
     Context,
     sequence_subject,
 )
-from swarm.gossip.limits import choose_some
-from swarm.gossip.membership import Membership
 from swarm.gossip.probe_order import ProbeOrder
-from swarm.gossip.round_trip import RoundTrip
-from swarm.gossip.rumours import SUSPECT, is_address
+from swarm.gossip.table.limits import choose_some
+from swarm.gossip.table.membership import Membership
+from swarm.gossip.table.round_trip import RoundTrip
+from swarm.gossip.table.rumours import SUSPECT, is_address
 from swarm.wire.codec import Body
 from swarm.wire.messages import ACK, NACK, PING, PING_REQ, PUSH_PULL, RUMOURS
 

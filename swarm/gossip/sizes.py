@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from swarm.gossip.context import Context
-from swarm.gossip.membership import Membership
 from swarm.gossip.probe import FailureDetector
+from swarm.gossip.table.membership import Membership
 
 
 def sizes(context: Context, membership: Membership, detector: FailureDetector) -> dict[str, int]:

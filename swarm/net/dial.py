@@ -15,9 +15,9 @@ from swarm.core.errors import ConnectFailed, RemoteProtocolError
 from swarm.core.hosts import is_link_local
 from swarm.core.ids import Address, NodeId, short
 from swarm.net import interfaces
-from swarm.net.keys import ROLE_NODE, KeyContext, peer_identity
-from swarm.net.upgrade import request_upgrade
-from swarm.net.websocket import TlsStream, WebSocket
+from swarm.net.security.keys import ROLE_NODE, KeyContext, peer_identity
+from swarm.net.streams.upgrade import request_upgrade
+from swarm.net.streams.websocket import TlsStream, WebSocket
 
 DIAL_TIMEOUT_S: Final = 5.0
 """For one node, whatever the number of its addresses; a Pi Zero on Wi-Fi may need 2 s for a handshake."""

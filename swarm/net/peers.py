@@ -27,9 +27,9 @@ import trio
 from swarm.core.errors import RemoteProtocolError
 from swarm.core.ids import Address, NodeId
 from swarm.net.dial import DIAL_TIMEOUT_S, DialError, keep_alive, race_tls, upgrade_stream
-from swarm.net.keys import ALPN_SWARM, Credentials
-from swarm.net.tls_ring import TlsRing, ring_of
-from swarm.net.websocket import (
+from swarm.net.security.keys import ALPN_SWARM, Credentials
+from swarm.net.security.tls_ring import TlsRing, ring_of
+from swarm.net.streams.websocket import (
     CLOSE_GOING_AWAY,
     CLOSE_NORMAL,
     CLOSE_PROTOCOL_ERROR,

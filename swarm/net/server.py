@@ -20,14 +20,14 @@ from swarm.core.errors import RemoteProtocolError
 from swarm.core.ids import NodeId
 from swarm.net.dial import keep_alive
 from swarm.net.handshakes import Handshake, Handshakes
-from swarm.net.http import ObjectServer
-from swarm.net.keys import ALPN_SWARM, ROLE_NODE, Credentials, key_of, peer_identity
 from swarm.net.peers import PeerLinks
+from swarm.net.security.keys import ALPN_SWARM, ROLE_NODE, Credentials, key_of, peer_identity
+from swarm.net.security.tls_ring import TlsRing, ring_of
 from swarm.net.session import Sessions
 from swarm.net.sockets import NodeSockets
-from swarm.net.tls_ring import TlsRing, ring_of
-from swarm.net.upgrade import accept_upgrade, receive_upgrade_untrusted, refuse_upgrade
-from swarm.net.websocket import TlsStream, WebSocket
+from swarm.net.streams.upgrade import accept_upgrade, receive_upgrade_untrusted, refuse_upgrade
+from swarm.net.streams.websocket import TlsStream, WebSocket
+from swarm.net.transfer.object_server import ObjectServer
 
 UPGRADE_TIMEOUT_S: Final = 10.0
 CONNECTION_COUNT_MAX: Final = 1024

@@ -8,7 +8,7 @@ from typing import Final
 import trio
 
 from swarm.core.errors import RemoteProtocolError
-from swarm.net.websocket import (
+from swarm.net.streams.websocket import (
     CLOSE_GOING_AWAY,
     CLOSE_NORMAL,
     CLOSE_PROTOCOL_ERROR,

@@ -180,7 +180,8 @@ RECORD_SPARE: Final = 100
 """[job, keepers: list[NodeId]] from the leader: there are more copies than needed, yours is one too many; ask
 these keepers, and give it up when enough of them have confirmed theirs"""
 RECORD_CHECK: Final = 101
-"""[job, digest: bytes (see swarm.scheduler.giving_up)]: have you all of this on your disk, and will you keep
+"""[job, digest: bytes (see swarm.scheduler.records.replica_eviction)]: have you all of this on your disk,
+and will you keep
 it?"""
 RECORD_CHECKED: Final = 102
 """[job, ok: bool]"""
@@ -278,9 +279,9 @@ KIND_FOREIGN: Final = 4
 ENCODING_RAW: Final = 0
 ENCODING_PICKLE: Final = 1
 ENCODING_DIRECTORY: Final = 2
-"""a tar of a directory's content (`swarm.exec.directories`)"""
+"""a tar of a directory's content (`swarm.serialization.directories`)"""
 ENCODING_BUFFERS: Final = 3
-"""a pickle with its large buffers behind it, to be mapped (`swarm.exec.buffers`)"""
+"""a pickle with its large buffers behind it, to be mapped (`swarm.serialization.buffers`)"""
 
 ENCODINGS: Final = (ENCODING_RAW, ENCODING_PICKLE, ENCODING_DIRECTORY, ENCODING_BUFFERS)
 

@@ -17,7 +17,7 @@ from pathlib import Path
 
 import pytest
 
-from swarm.exec.variables import PRIORITY_VARIABLE
+from swarm.exec.ipc.variables import PRIORITY_VARIABLE
 from tests.e2e.test_capacity import start_on
 from tests.machines import LAPTOP, Machine
 from tests.mesh_processes import Host, Node, cpu_seconds, descendants, wait_for

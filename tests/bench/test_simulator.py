@@ -25,7 +25,7 @@ import pytest
 
 import sims
 from sims.cluster import Cluster, simple_cluster
-from sims.engine import Engine, Event, Handler
+from sims.mesh.engine import Engine, Event, Handler
 from swarm.version import is_compiled
 from tests.bench import ticking
 
@@ -190,7 +190,7 @@ def _compile_engine(folder: Path) -> Callable[[], float]:
         )
         return done.stdout
 
-    run("-m", "mypyc", "sims/engine.py", "ticking.py")
+    run("-m", "mypyc", "sims/mesh/engine.py", "ticking.py")
     return lambda: float(run("-c", "import ticking; print(ticking.events_per_s())"))
 
 

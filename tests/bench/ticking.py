@@ -1,14 +1,14 @@
 """How many events per second the engine takes.
 
-The benchmark calls this as it is, and once more compiled together with a copy of `sims/engine.py`, as the
-handlers of the simulator are, in a process of its own.
+The benchmark calls this as it is, and once more compiled together with a copy of `sims/mesh/engine.py`, as
+the handlers of the simulator are, in a process of its own.
 """
 
 from __future__ import annotations
 
 import time
 
-from sims.engine import Engine, Event, Handler
+from sims.mesh.engine import Engine, Event, Handler
 
 EVENTS = 2_000_000
 HOSTS = 1_000

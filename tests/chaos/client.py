@@ -20,7 +20,7 @@ import swarm
 from swarm.client.errors import Refused
 from swarm.client.mesh import Mesh
 from swarm.core.errors import SwarmError
-from swarm.exec.serialize import load_value
+from swarm.serialization.serialize import load_value
 from tests.chaos.history import FINAL
 from tests.chaos.work import Work, digest
 

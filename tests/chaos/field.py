@@ -15,8 +15,8 @@ from pathlib import Path
 from typing import Any, Final
 
 from swarm.core.errors import SwarmError
-from swarm.daemon.home import running_pid
-from swarm.net.invitation import new_secret
+from swarm.home.directory import running_pid
+from swarm.net.security.invitation import new_secret
 from tests.chaos.plan import Action, deaf_to, whole_sides
 from tests.chaos.shim import Control
 from tests.mesh_processes import Node, agreed_leader, new_invitation, wait_for

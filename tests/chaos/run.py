@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from swarm.core.errors import SwarmError
-from swarm.exec.room import store_size
+from swarm.exec.ipc.store_quota import store_size
 from tests.chaos.field import Field
 from tests.chaos.history import Fault, History, check, read_begins, read_lines
 from tests.chaos.plan import KINDS, Action, draw_plan

@@ -7,11 +7,11 @@ import random
 from collections.abc import Callable
 from typing import Any, Final
 
-from swarm.client.futures import BaseFuture
-from swarm.client.graphs import new_job
-from swarm.client.job import ClientJob
+from swarm.client.jobs.futures import BaseFuture
+from swarm.client.jobs.graphs import new_job
+from swarm.client.jobs.job import ClientJob
 from swarm.client.mesh import Mesh
-from swarm.client.options import make_options
+from swarm.client.specs.options import make_options
 from swarm.core.ids import JOB_ID_SIZE
 
 SHAPES: Final = {"bag": 4, "chain": 3, "large": 2, "given": 1, "failing": 1, "slow": 2}

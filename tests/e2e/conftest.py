@@ -8,7 +8,7 @@ from collections.abc import Iterator
 import pytest
 
 from swarm.client.local import LocalNodes
-from swarm.exec.variables import PRIORITY_VARIABLE
+from swarm.exec.ipc.variables import PRIORITY_VARIABLE
 from tests.leaks import assert_no_leaks, without_leaks
 from tests.mesh_processes import Host
 

@@ -14,7 +14,7 @@ import pytest
 import swarm
 from swarm.client.mesh import Mesh
 from swarm.core.errors import GraphError, SerializationError, SwarmError, TaskError
-from swarm.net.invitation import new_secret
+from swarm.net.security.invitation import new_secret
 from tests.leaks import without_leaks
 from tests.mesh_processes import Host, finished, finished_well, new_invitation, wait_for
 

@@ -62,7 +62,7 @@ def test_a_tree(mesh: LocalMesh) -> None:
 
 
 def test_the_bag_ran_on_both_nodes(mesh: LocalMesh) -> None:
-    from swarm.daemon.api_client import call_local
+    from swarm.home.api_client import call_local
 
     assert len(mesh.gather(mesh.map(same, range(500)))) == 500
     done = [call_local(home, "statistics")["node"]["exec"]["done"] for home in mesh.nodes_started.homes]

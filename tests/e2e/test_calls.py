@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 import swarm
-from tests.integration.test_own_executors import SCRIPT
+from tests.integration.exec.test_own_executors import SCRIPT
 
 CHAIN_LENGTH = 30
 

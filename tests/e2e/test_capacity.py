@@ -11,8 +11,8 @@ from typing import Any
 import pytest
 
 import swarm
-from swarm.daemon.api_client import call_local
-from swarm.daemon.home import Home
+from swarm.home.api_client import call_local
+from swarm.home.directory import Home
 from tests.machines import LAPTOP, Machine
 from tests.mesh_processes import (
     Host,

@@ -17,12 +17,12 @@ from typing import Any
 import pytest
 
 from swarm.core.errors import ConnectFailed
-from swarm.daemon.api_client import call_local
-from swarm.daemon.home import Home, running_pid
-from swarm.daemon.launch import Started, StartFailed, ready_of, start_daemon, stop_daemon
-from swarm.daemon.options import DaemonOptions
-from swarm.net.invitation import Invitation, new_secret
-from swarm.net.keys import MeshKeys
+from swarm.home.api_client import call_local
+from swarm.home.directory import Home, running_pid
+from swarm.home.launch import Started, StartFailed, ready_of, start_daemon, stop_daemon
+from swarm.home.options import DaemonOptions
+from swarm.net.security.invitation import Invitation, new_secret
+from swarm.net.security.keys import MeshKeys
 from tests.mesh_processes import descendants, is_running, logged_at, read_log, wait_for
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -56,7 +56,7 @@ def join(home: Path, invitation: str, **wishes: Any) -> Started:
 
 BROKEN = """
 import sys
-from swarm.daemon.api import LocalApi
+from swarm.daemon.api.server import LocalApi
 def deep(*anything): return deep(*anything)
 LocalApi._request = deep
 from swarm.daemon.daemon import main
@@ -152,7 +152,7 @@ def test_what_a_daemon_imports() -> None:
 
 
 def test_what_the_launcher_imports() -> None:
-    code = "import swarm.daemon.launch, sys; print(sorted(sys.modules))"
+    code = "import swarm.home.launch, sys; print(sorted(sys.modules))"
     listed = subprocess.run(
         [sys.executable, "-c", code], cwd=ROOT, capture_output=True, text=True, check=True
     )

@@ -7,7 +7,7 @@ from contextlib import closing
 from typing import Any
 
 import swarm
-from swarm.daemon.kept_objects import STORE_TABLE
+from swarm.daemon.storage.kept_objects import STORE_TABLE
 from tests.mesh_processes import Host, Node, agreed_leader, finished_well, free_port, wait_for
 
 ALONE = ("--no-multicast", "--listen", "127.0.0.1", "--cores", "1")

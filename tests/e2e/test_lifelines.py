@@ -13,9 +13,9 @@ from typing import Any
 
 import pytest
 
-from swarm.daemon.home import Home, running_pid
-from swarm.daemon.launch import start_daemon
-from swarm.daemon.options import DaemonOptions
+from swarm.home.directory import Home, running_pid
+from swarm.home.launch import start_daemon
+from swarm.home.options import DaemonOptions
 from tests.mesh_processes import Host, clean_environment, descendants, is_running, wait_for
 
 LOCAL = """
@@ -32,8 +32,8 @@ time.sleep(100)  # it is killed before
 FORKING = """
 import json, os, sys, time
 from pathlib import Path
-from swarm.daemon.launch import start_daemon
-from swarm.daemon.options import DaemonOptions
+from swarm.home.launch import start_daemon
+from swarm.home.options import DaemonOptions
 options = DaemonOptions(home=Path(sys.argv[1]), new=True, no_multicast=True, listen="127.0.0.1")
 started = start_daemon(options, dies_with_us=True)
 child = os.fork()

@@ -42,8 +42,8 @@ LONE_TURNS_PER_S_MAX = 8.0
 HEAVY = (
     *("networkx", "numpy", "asyncio", "multiprocessing", "cloudpickle", "click", "rich"),
     *("argparse", "http", "pickle", "tomllib", "zipfile"),
-    *("swarm.cli", "swarm.client", "swarm.doctor", "swarm.scheduler.graph_import"),
-    *("swarm.exec.forkserver", "swarm.exec.runner", "swarm.exec.serialize"),
+    *("swarm.cli", "swarm.client", "swarm.doctor", "swarm.client.jobs.graph_import"),
+    *("swarm.exec.runtime.forkserver", "swarm.exec.runtime.runner", "swarm.serialization.serialize"),
 )
 """Modules that others need: clients, executors, people. Each takes from 100 kB to some MB, on every node."""
 
@@ -187,7 +187,7 @@ def test_what_a_working_daemon_has_imported(host: Host) -> None:
             daemon.communicate()
     assert not [pid for pid in below if is_running(pid)]
     modules = set(json.loads(listing.read_text()))
-    assert {"swarm.node", "swarm.scheduler.core", "trio"} <= modules
+    assert {"swarm.node", "swarm.scheduler.leader.core", "trio"} <= modules
     assert sorted(modules & set(HEAVY)) == []
 
 

@@ -9,9 +9,9 @@ from typing import Any
 import pytest
 
 import swarm
-from swarm.exec.config import ExecConfig
-from swarm.exec.limits import MIB
-from swarm.exec.sandbox import refusal
+from swarm.exec.isolation.limits import MIB
+from swarm.exec.isolation.sandbox import refusal
+from swarm.exec.worker.config import ExecConfig
 from tests.mesh_processes import (
     HAS_PROC,
     Host,
@@ -108,8 +108,8 @@ import os, sys
 from pathlib import Path
 import swarm
 from swarm.core.errors import SwarmError
-from swarm.daemon.api_client import call_local
-from swarm.daemon.home import Home
+from swarm.home.api_client import call_local
+from swarm.home.directory import Home
 
 node, guests = Home(Path(sys.argv[1])), Home(Path(os.environ["SWARM_HOME"]))
 for place in (node.mesh, node.root / "node.key", node.root, Path(sys.argv[2])):

@@ -12,7 +12,7 @@ import pytest
 
 from swarm.client.mesh import connect
 from swarm.core.errors import SwarmError
-from swarm.net.invitation import Invitation
+from swarm.net.security.invitation import Invitation
 from tests.mesh_processes import (
     Host,
     Node,

@@ -13,9 +13,9 @@ import trio
 import swarm
 import swarm.aio
 from swarm.core.errors import LocalProtocolError
-from swarm.daemon.api_client import call_local
-from swarm.daemon.home import Home
-from swarm.exec.sandbox import TEMPORARY
+from swarm.exec.isolation.sandbox import TEMPORARY
+from swarm.home.api_client import call_local
+from swarm.home.directory import Home
 from swarm.objects.table import ENTRY_COST_BYTES
 from tests.mesh_processes import wait_for
 

@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 
 import swarm
-from swarm.client.graphs import new_job
+from swarm.client.jobs.graphs import new_job
 from tests.leaks import without_leaks
 from tests.mesh_processes import Host, agreed_leader, finished, is_running, wait_for
 

@@ -15,7 +15,7 @@ from typing import Any
 import pytest
 
 import swarm
-from swarm.scheduler.job_facts import TABLE_FACTS
+from swarm.scheduler.records.job_facts import TABLE_FACTS
 from tests.mesh_processes import Host, Node, agreed_leader, finished, finished_json, finished_well, wait_for
 
 ALONE = ("--no-multicast", "--listen", "127.0.0.1", "--cores", "1")

@@ -10,8 +10,8 @@ import zlib
 import pytest
 
 import swarm
-from swarm.daemon.api_client import call_local
-from swarm.daemon.home import Home
+from swarm.home.api_client import call_local
+from swarm.home.directory import Home
 from tests.mesh_processes import Host, free_port, wait_for
 
 ALONE = ("--no-multicast", "--listen", "127.0.0.1", "--cores", "1")

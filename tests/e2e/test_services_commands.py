@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from swarm import services
-from swarm.daemon.api_client import CallRefused
+from swarm.home.api_client import CallRefused
 from tests.mesh_processes import (
     Host,
     Node,

@@ -13,18 +13,18 @@ import trio
 
 from swarm.core.errors import ConnectionLost, DecodeError, RemoteProtocolError, StorageError
 from swarm.core.ids import Address, NodeId
-from swarm.exec import own_frames
-from swarm.exec.own_frames import OwnFrameReader, pack_own_frame
-from swarm.net import block_fetch, blocks, object_client
-from swarm.net.http_stream import HttpStream
-from swarm.net.identity import NodeKey
-from swarm.net.linking import HEADER_FILE
-from swarm.net.object_client import FetchFailed, ObjectClient
-from swarm.net.tls_ring import TlsRing
+from swarm.exec.ipc import external_frames
+from swarm.exec.ipc.external_frames import OwnFrameReader, pack_own_frame
+from swarm.net.security.identity import NodeKey
+from swarm.net.security.tls_ring import TlsRing
+from swarm.net.streams.http_stream import HttpStream
+from swarm.net.transfer import block_fetch, blocks, object_client
+from swarm.net.transfer.hard_links import HEADER_FILE
+from swarm.net.transfer.object_client import FetchFailed, ObjectClient
 from swarm.wire.facts import digest_of
 from tests.fuzz.door_targets import KEYS, SOURCE, Pipe
 from tests.fuzz.target import Act, Target, Traffic, folder, plain
-from tests.unit.scheduler_builder import JOB, ME, ONE
+from tests.unit.scheduler.scheduler_builder import JOB, ME, ONE
 
 NEXT = b"\n--\n"
 """Stands between the answers of one input; each request gets the next one, whomever it asks."""
@@ -149,9 +149,9 @@ def _own_frames(data: bytes) -> None:
 
 def _own_streams(traffic: Traffic) -> list[bytes]:
     frames = [
-        pack_own_frame(own_frames.HELLO, [own_frames.VERSION]),
-        pack_own_frame(own_frames.PROGRESS, [b"0.5", b""]),
-        pack_own_frame(own_frames.RESULT, [b"ddata", b"pfile"]),
+        pack_own_frame(external_frames.HELLO, [external_frames.VERSION]),
+        pack_own_frame(external_frames.PROGRESS, [b"0.5", b""]),
+        pack_own_frame(external_frames.RESULT, [b"ddata", b"pfile"]),
     ]
     return [*frames, b"".join(frames)]
 

@@ -10,7 +10,7 @@ from typing import Any
 import trio
 from cryptography.utils import CryptographyDeprecationWarning
 
-from sims.observer import PACKET
+from sims.mesh.observer import PACKET
 from swarm.core.errors import (
     ConfigError,
     ConnectionLost,
@@ -18,25 +18,25 @@ from swarm.core.errors import (
     RemoteProtocolError,
 )
 from swarm.core.ids import DIGEST_SIZE, NO_BALLOT, object_path, parse_object_path, parse_short, short
-from swarm.daemon.api import LocalApi, from_json_value
-from swarm.daemon.home import Home
-from swarm.daemon.json_text import from_json, to_json
-from swarm.net.blocks import Blocks
-from swarm.net.certificates import identity_in_untrusted
-from swarm.net.http import ObjectServer
-from swarm.net.identity import NodeKey
-from swarm.net.invitation import CLIENT_PREFIX, NODE_PREFIX, Invitation, _armour, _unarmour
-from swarm.net.keys import MeshKeys
-from swarm.net.linking import link_untrusted, write_place
+from swarm.daemon.api.server import LocalApi, from_json_value
+from swarm.home.directory import Home
+from swarm.home.json_text import from_json, to_json
 from swarm.net.object_files import parse_range
-from swarm.net.seal import BadSeal, Sealer
-from swarm.net.upgrade import message_in_untrusted, receive_upgrade_untrusted, request_upgrade
-from swarm.net.websocket import WebSocket
+from swarm.net.security.certificates import identity_in_untrusted
+from swarm.net.security.identity import NodeKey
+from swarm.net.security.invitation import CLIENT_PREFIX, NODE_PREFIX, Invitation, _armour, _unarmour
+from swarm.net.security.keys import MeshKeys
+from swarm.net.security.seal import BadSeal, Sealer
+from swarm.net.streams.upgrade import message_in_untrusted, receive_upgrade_untrusted, request_upgrade
+from swarm.net.streams.websocket import WebSocket
+from swarm.net.transfer.blocks import Blocks
+from swarm.net.transfer.hard_links import link_untrusted, write_place
+from swarm.net.transfer.object_server import ObjectServer
 from swarm.wire.codec import Stamp, pack_frame, unpack_frame_untrusted
 from swarm.wire.messages import CLIENT_REPLY
 from tests.fuzz.mutation import JSON, MSGPACK
 from tests.fuzz.target import Act, Target, Traffic, folder, plain
-from tests.unit.scheduler_builder import JOB, ME, ONE
+from tests.unit.scheduler.scheduler_builder import JOB, ME, ONE
 
 KEYS = MeshKeys(bytes(range(32)))
 SOURCE = ("10.0.0.2", 7117)

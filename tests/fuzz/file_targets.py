@@ -5,8 +5,8 @@ from __future__ import annotations
 import gzip
 from collections.abc import Callable
 
-from swarm.client import reach
-from swarm.client.graphs import read_graph
+from swarm.client.connection import locate
+from swarm.client.jobs.graphs import read_graph
 from swarm.core.effects import Persist
 from swarm.core.errors import (
     ConfigError,
@@ -15,20 +15,20 @@ from swarm.core.errors import (
     StorageError,
 )
 from swarm.core.ids import object_path
-from swarm.daemon.config_file import load_settings, parse_address, parse_size
-from swarm.daemon.home import read_json_file
-from swarm.daemon.kept_objects import KeptObjects
-from swarm.daemon.members_file import read_members_file
-from swarm.daemon.options import DaemonOptions
+from swarm.daemon.config.config_file import load_settings, parse_address, parse_size
 from swarm.daemon.recorder import Recorder, read_recording
-from swarm.daemon.storage import Journal
+from swarm.daemon.storage.journal import Journal
+from swarm.daemon.storage.kept_objects import KeptObjects
 from swarm.doctor.probing import health_untrusted
-from swarm.exec.failures import AttemptFailed
-from swarm.exec.programs import _ProgramOrder, map_of
+from swarm.exec.runtime.failures import AttemptFailed
+from swarm.exec.runtime.programs import _ProgramOrder, map_of
+from swarm.home.directory import read_json_file
+from swarm.home.members_file import read_members_file
+from swarm.home.options import DaemonOptions
 from swarm.wire.codec import pack, unpack_untrusted
 from tests.fuzz.mutation import JSON, MSGPACK
 from tests.fuzz.target import Act, Target, Traffic, folder, plain
-from tests.unit.scheduler_builder import JOB
+from tests.unit.scheduler.scheduler_builder import JOB
 
 _SETTINGS = [
     b'name = "me"\ncores = 2\npeers = ["10.0.0.1:7117"]\n',
@@ -139,7 +139,7 @@ def _texts(data: bytes) -> None:
     for parse in (
         lambda: parse_size(text, "memory"),
         lambda: parse_address(text, "peer"),
-        lambda: reach.parse_address(text),
+        lambda: locate.parse_address(text),
     ):
         try:
             parse()

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from sims.client import SimulatedClient, simulated_task
 from sims.cluster import simple_cluster
-from sims.host import Host
+from sims.mesh.host import Host
+from sims.mesh.observer import CLIENT, MESSAGE, PACKET, Observer
 from sims.network import NetworkConfig
-from sims.observer import CLIENT, MESSAGE, PACKET, Observer
 from swarm.core.effects import Effect, Persist, SendToClient
 from swarm.core.errors import DecodeError
 from swarm.wire.codec import pack, unpack_frame_untrusted

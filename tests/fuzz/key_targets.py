@@ -11,20 +11,20 @@ import trio
 from swarm.core.errors import DecodeError, RemoteProtocolError
 from swarm.core.ids import Address
 from swarm.core.rng import Rng
-from swarm.daemon.admission import Admission
-from swarm.election.configuration import founding
-from swarm.election.ledger import founding_row, pack_ledger, unpack_ledger_untrusted
+from swarm.daemon.discovery.pairing_server import Admission
+from swarm.election.voters.configuration import founding
+from swarm.election.voters.ledger import founding_row, pack_ledger, unpack_ledger_untrusted
 from swarm.keyring.config import KeyringConfig
 from swarm.keyring.core import Keyring
 from swarm.keyring.effects import KeepRing
 from swarm.keyring.kept import unpack_ring_untrusted
-from swarm.net.identity import NodeKey
-from swarm.net.pairing import MAGIC, Channel, Code, here_datagram, parse_call_untrusted
+from swarm.net.security.identity import NodeKey
+from swarm.net.security.pairing import MAGIC, Channel, Code, here_datagram, parse_call_untrusted
 from swarm.wire.codec import pack
 from tests.fuzz.door_targets import Pipe
 from tests.fuzz.mutation import MSGPACK
 from tests.fuzz.target import Act, Target, Traffic, plain
-from tests.unit.scheduler_builder import ME, ONE, TWO
+from tests.unit.scheduler.scheduler_builder import ME, ONE, TWO
 
 SECRET = bytes(range(32))
 CODE = Code(42, "123456")

@@ -16,8 +16,8 @@ from swarm.compat.marcopolo.messages import answer_untrusted, pack_params, pack_
 from swarm.compat.marcopolo.settings import GROUPS_DEFAULT
 from swarm.compat.marcopolo.tokens import Tokens
 from swarm.core.errors import DecodeError
-from swarm.daemon.json_text import from_json, to_json
-from swarm.daemon.service_finder import _match_untrusted
+from swarm.daemon.api.service_finder import _match_untrusted
+from swarm.home.json_text import from_json, to_json
 from swarm.registry.files import User, parse_service_untrusted
 from swarm.registry.records import BadService
 from swarm.registry.registry import Registry

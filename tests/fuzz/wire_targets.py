@@ -5,22 +5,22 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from sims.observer import CLIENT, MESSAGE, PACKET
-from swarm.client.session import Session
+from sims.mesh.observer import CLIENT, MESSAGE, PACKET
+from swarm.client.connection.session import Session
 from swarm.core.effects import SendToClient
 from swarm.core.errors import DecodeError, RemoteProtocolError
 from swarm.core.ids import NO_BALLOT
 from swarm.core.resources import resources_untrusted
 from swarm.core.rng import Rng
-from swarm.daemon.api import to_json_value
+from swarm.daemon.api.server import to_json_value
 from swarm.daemon.assembly import _stored_incarnation
-from swarm.daemon.json_text import to_json
 from swarm.election.ballots import pack_ballot, unpack_ballot_untrusted
 from swarm.gossip.config import GossipConfig
-from swarm.gossip.rumours import unpack_rumour_untrusted
-from swarm.net.websocket import split_batch_untrusted
+from swarm.gossip.table.rumours import unpack_rumour_untrusted
+from swarm.home.json_text import to_json
+from swarm.net.streams.websocket import split_batch_untrusted
 from swarm.node import Node
-from swarm.node_config import NodeConfig
+from swarm.node.config import NodeConfig
 from swarm.wire.codec import Stamp, pack, pack_frame, unpack_frame_untrusted, unpack_untrusted
 from swarm.wire.executor_frames import DONE, FAILED, OUTPUT, READY, ExecutorFrameReader, pack_executor_frame
 from swarm.wire.facts import completion_untrusted, failure_untrusted, outputs_untrusted
@@ -38,7 +38,7 @@ from tests.fuzz.gathering import ROWS, SESSION
 from tests.fuzz.mutation import MSGPACK
 from tests.fuzz.target import Act, Target, Traffic, plain
 from tests.property.test_node_garbage import FAILURE, ORDER, SUCCESS, VALID, make_node
-from tests.unit.scheduler_builder import JOB, ME, ONE, TWO, bag, chain, data, output_of, part, task
+from tests.unit.scheduler.scheduler_builder import JOB, ME, ONE, TWO, bag, chain, data, output_of, part, task
 
 GOSSIP = GossipConfig()
 SOURCE = ("10.0.0.2", 7117)

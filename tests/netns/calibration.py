@@ -27,11 +27,11 @@ from pathlib import Path
 from typing import Final, TypeAlias
 
 from sims.cluster import Cluster
-from sims.host import Host
+from sims.mesh.host import Host
+from sims.mesh.observer import Observer
+from sims.mesh.settings import HostSpec, NodeSettings
+from sims.mesh.trace import Trace
 from sims.network import Network, NetworkConfig
-from sims.observer import Observer
-from sims.settings import HostSpec, NodeSettings
-from sims.trace import Trace
 from swarm.core.effects import Effect, Notify
 from swarm.core.ids import short
 from swarm.core.rng import Rng

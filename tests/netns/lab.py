@@ -17,7 +17,7 @@ from pathlib import Path
 
 import pytest
 
-from swarm.daemon.home import Home
+from swarm.home.directory import Home
 from tests.mesh_processes import Host, Node, agreed_leader, wait_for
 
 _numbers = itertools.count()

@@ -11,7 +11,7 @@ import time
 from pathlib import Path
 from types import TracebackType
 
-from swarm.exec.android import CHILD_COUNT_MAX
+from swarm.exec.isolation.android import CHILD_COUNT_MAX
 from tests.chaos.shim import Control, compiler
 from tests.mesh_processes import Node, descendants, is_running
 from tests.netns import without

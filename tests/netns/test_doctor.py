@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from swarm.net.invitation import new_secret
+from swarm.net.security.invitation import new_secret
 from tests.mesh_processes import Node, finished, new_invitation, read_log, wait_for
 from tests.netns.lab import Lab, NamespaceHost, ip, needs_lab, start_together
 

@@ -8,7 +8,7 @@ import signal
 import sys
 from typing import Any
 
-from swarm.net.invitation import new_secret
+from swarm.net.security.invitation import new_secret
 from tests.mesh_processes import (
     Node,
     agreed_leader,
@@ -37,8 +37,8 @@ print("right")
 # Seals under an old key in the name of a member, as somebody does who has the old secret but no node key.
 FORGED = """
 import json, os, socket, sys
-from swarm.net.keys import MeshKeys
-from swarm.net.seal import Sealer
+from swarm.net.security.keys import MeshKeys
+from swarm.net.security.seal import Sealer
 from swarm.core.ids import NO_BALLOT
 from swarm.wire.codec import Stamp, pack_frame
 from swarm.wire.messages import HELLO, PING
@@ -214,6 +214,6 @@ def test_the_holder_of_the_old_secret_changes_nothing(lab: Lab) -> None:
 
 
 def _node_id(node: Node) -> bytes:
-    from swarm.net.identity import NodeKey
+    from swarm.net.security.identity import NodeKey
 
     return NodeKey((node.home.root / "node.key").read_bytes()).node_id

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from swarm.net.invitation import new_secret
+from swarm.net.security.invitation import new_secret
 from tests.mesh_processes import Node, agreed_leader, finished_json, new_invitation, wait_for
 from tests.netns.lab import Lab, NamespaceHost, needs_lab, start_together
 
@@ -54,9 +54,9 @@ with socket.socket(socket.AF_PACKET, socket.SOCK_RAW, socket.htons(0x0800)) as w
 """
 
 SEALED = """
-from swarm.net.identity import NodeKey
-from swarm.net.keys import MeshKeys
-from swarm.net.seal import Sealer
+from swarm.net.security.identity import NodeKey
+from swarm.net.security.keys import MeshKeys
+from swarm.net.security.seal import Sealer
 from swarm.core.ids import NO_BALLOT
 from swarm.wire.codec import Stamp, pack_frame
 from swarm.wire.messages import HELLO
@@ -97,7 +97,7 @@ print(json.dumps(len(pieces)))
 
 # Shows no certificate, then one of another mesh. TLS 1.3 tells a client so only when it reads.
 STRANGE_TLS = """
-from swarm.net.keys import MeshKeys
+from swarm.net.security.keys import MeshKeys
 without = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
 without.check_hostname = False
 without.verify_mode = ssl.CERT_NONE
@@ -115,7 +115,7 @@ for context in (without, other):
 
 # Holds a client's invitation, so that TLS lets it in; what it then says is no WebSocket, or not for clients.
 BAD_CLIENT = """
-from swarm.net.invitation import Invitation
+from swarm.net.security.invitation import Invitation
 context = Invitation.from_text(given["invitation"]).credentials.client_context("swarm/1")
 def upgraded(path):
     sock = context.wrap_socket(plain())

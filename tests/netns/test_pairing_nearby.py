@@ -16,7 +16,7 @@ needs_nft = needs_lab("nft")
 # Sends calls as a stranger would who wants them answered to somebody, and counts the bytes both ways.
 CALLS = """
 import json, socket, sys, time
-from swarm.net.pairing import Call, new_nonce
+from swarm.net.security.pairing import Call, new_nonce
 given = json.loads(sys.argv[1])
 sent = heard = 0
 with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:

@@ -14,8 +14,8 @@ from pathlib import Path
 
 import pytest
 
-from swarm.exec.android import CHILD_COUNT_MAX
-from swarm.net.invitation import new_secret
+from swarm.exec.isolation.android import CHILD_COUNT_MAX
+from swarm.net.security.invitation import new_secret
 from tests.leaks import assert_no_leaks
 from tests.mesh_processes import (
     Node,

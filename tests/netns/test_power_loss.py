@@ -17,8 +17,8 @@ from typing import Any
 import pytest
 
 from swarm.core.errors import SwarmError
-from swarm.daemon.home import running_pid
-from swarm.net.invitation import new_secret
+from swarm.home.directory import running_pid
+from swarm.net.security.invitation import new_secret
 from tests.chaos.field import Disk
 from tests.chaos.shim import Control, compiler
 from tests.mesh_processes import (
@@ -45,7 +45,7 @@ ENDS_WITHIN_S = 90.0
 PROGRAM = f"""
 import json, sys, time
 import swarm
-from swarm.client.graphs import new_job
+from swarm.client.jobs.graphs import new_job
 
 def square(number, nap_s):
     time.sleep(nap_s)  # the work of a task
@@ -140,7 +140,7 @@ class Mesh:
     def value_of(self, node: Node, told: dict[str, Any]) -> Any:
         """Return the answer of a job as a node tells it when the job is done, None before."""
         from swarm.core.ids import short
-        from swarm.exec.serialize import load_value
+        from swarm.serialization.serialize import load_value
 
         with contextlib.suppress(SwarmError):
             found = node.ask("results", {"job": short(bytes.fromhex(told["job"]))})
@@ -159,7 +159,7 @@ class Mesh:
 GIVEN = """
 import json, sys, time
 import swarm
-from swarm.client.graphs import new_job
+from swarm.client.jobs.graphs import new_job
 
 def length(data, nap_s):
     time.sleep(nap_s)  # the work of a task

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from swarm.core.errors import SwarmError
-from swarm.net.invitation import new_secret
+from swarm.net.security.invitation import new_secret
 from tests.mesh_processes import Node, agreed_leader, finished_json, new_invitation, wait_for
 from tests.netns.lab import Lab, needs_lab, start_together
 

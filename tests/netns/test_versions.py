@@ -17,7 +17,7 @@ from typing import Any
 
 import pytest
 
-from swarm.net.invitation import new_secret
+from swarm.net.security.invitation import new_secret
 from tests.leaks import without_leaks
 from tests.mesh_processes import (
     Node,

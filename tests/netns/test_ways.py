@@ -7,10 +7,10 @@ from typing import Any
 
 import pytest
 
-from swarm.daemon.hearing import QUIET_INTERVALS
-from swarm.daemon.seeking import LOOK_INTERVAL_S
+from swarm.daemon.discovery.peer_scan import LOOK_INTERVAL_S
+from swarm.daemon.discovery.statistics import QUIET_INTERVALS
 from swarm.gossip.config import GossipConfig
-from swarm.net.invitation import new_secret
+from swarm.net.security.invitation import new_secret
 from tests.mesh_processes import (
     Node,
     agreed_leader,

@@ -12,7 +12,7 @@ from swarm.core.rng import Rng
 from swarm.gossip.config import GossipConfig
 from swarm.gossip.core import Gossip
 from swarm.wire.codec import Body, pack, unpack_untrusted
-from tests.unit.gossip_builder import met_before
+from tests.unit.gossip.gossip_builder import met_before
 
 PACKET_MAX_BYTES = 1200
 

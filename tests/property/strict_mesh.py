@@ -12,10 +12,10 @@ from typing import Final
 from swarm.core.effects import Packet, Persist
 from swarm.core.ids import NO_BALLOT, Ballot, NodeId
 from swarm.core.rng import Rng
-from swarm.election.configuration import NO_CONFIGURATION, Configuration
-from swarm.election.ledger import LEDGER_KEY, Ledger, founding_row, unpack_ledger_untrusted
-from swarm.election.strict import StrictElection
-from swarm.election.strict_config import StrictConfig
+from swarm.election.strict.core import StrictElection
+from swarm.election.voters.config import StrictConfig
+from swarm.election.voters.configuration import NO_CONFIGURATION, Configuration
+from swarm.election.voters.ledger import LEDGER_KEY, Ledger, founding_row, unpack_ledger_untrusted
 from swarm.wire.messages import BEAT_REPLY
 from tests.property.mesh_base import MeshBase, MeshNode
 

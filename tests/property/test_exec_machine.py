@@ -15,12 +15,12 @@ from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, pr
 
 from swarm.core.effects import RunTasks
 from swarm.core.ids import AttemptKey
-from swarm.exec.config import ExecConfig
-from swarm.exec.holding import GOES_ON
+from swarm.exec.worker.config import ExecConfig
+from swarm.exec.worker.pause import GOES_ON
 from swarm.wire.facts import Completion, Output, digest_of_inputs
 from swarm.wire.orders import Assignment, InputRef
 from tests.effort import examples
-from tests.unit.exec_harness import JOB, PEER, FakeNode, assignment, brought, held, output_of, promised
+from tests.unit.exec.exec_harness import JOB, PEER, FakeNode, assignment, brought, held, output_of, promised
 
 Wish: TypeAlias = tuple[int, list[tuple[int, str]], float, int, float, int, str, bytes]
 """A task, what it needs and how it gets that, cpus, memory, timeout, function, name, environment."""

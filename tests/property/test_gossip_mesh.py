@@ -7,7 +7,7 @@ import pytest
 from swarm.core.ids import Address
 from swarm.core.rng import Rng
 from swarm.gossip.config import GossipConfig
-from swarm.gossip.rumours import DEAD, make_verdict
+from swarm.gossip.table.rumours import DEAD, make_verdict
 from swarm.wire.messages import RUMOURS
 from tests.property.gossip_mesh import GossipMesh, deaths, started_mesh
 

@@ -7,15 +7,15 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
 from swarm.core.ids import NodeId
-from swarm.scheduler.invariants import check_job
-from swarm.scheduler.jobs import Job
-from swarm.scheduler.ranking import Estimates
-from swarm.scheduler.task_graph import expected_inputs_digest, give_up_outputs
-from swarm.scheduler.task_states import ASSIGNED, CANCELLED, DONE, FAILED, READY, WAITING, Task
+from swarm.scheduler.jobs.job import Job
+from swarm.scheduler.jobs.ranking import Estimates
+from swarm.scheduler.jobs.task_graph import expected_inputs_digest, give_up_outputs
+from swarm.scheduler.jobs.task_states import ASSIGNED, CANCELLED, DONE, FAILED, READY, WAITING, Task
+from swarm.scheduler.leader.invariants import check_job
 from swarm.wire.facts import Completion
 from swarm.wire.job_part import JobPart, TaskSpec
 from tests.effort import examples
-from tests.unit.scheduler_builder import JOB, ONE, THREE, TWO, data, failure_of, output_of, task
+from tests.unit.scheduler.scheduler_builder import JOB, ONE, THREE, TWO, data, failure_of, output_of, task
 
 Nodes = st.sampled_from([ONE, TWO, THREE])
 

@@ -14,12 +14,12 @@ from swarm.core.effects import SendMessage, SendPacket
 from swarm.core.ids import NO_BALLOT
 from swarm.core.rng import Rng
 from swarm.node import Node
-from swarm.node_config import NodeConfig
+from swarm.node.config import NodeConfig
 from swarm.wire import messages
 from swarm.wire.codec import Stamp, pack, pack_frame, unpack_untrusted
 from tests.effort import examples
-from tests.unit.scheduler_builder import JOB, ME, ONE, TWO, bag, chain, data, failed, part, task
-from tests.unit.test_wire_codec import Values
+from tests.unit.scheduler.scheduler_builder import JOB, ME, ONE, TWO, bag, chain, data, failed, part, task
+from tests.unit.wire.test_codec import Values
 
 ADDRESS = ("10.0.0.1", 7117)
 OTHER = ("10.0.0.2", 7117)

@@ -7,9 +7,9 @@ import random
 import pytest
 
 from swarm.core.ids import NodeId
-from swarm.scheduler.jobs import VERDICT_DONE
-from tests.unit.scheduler_builder import JOB, part, task
-from tests.unit.scheduler_env import NODES, Given, SchedulerEnv
+from swarm.scheduler.jobs.job import VERDICT_DONE
+from tests.unit.scheduler.scheduler_builder import JOB, part, task
+from tests.unit.scheduler.scheduler_env import NODES, Given, SchedulerEnv
 
 History = dict[int, bytes]
 """Which result of each task went into a result."""

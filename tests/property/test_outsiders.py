@@ -15,15 +15,15 @@ from hypothesis import strategies as st
 from swarm.core.effects import Effect, SendHello, SendPacket
 from swarm.core.ids import Address
 from swarm.core.rng import Rng
-from swarm.daemon.hearing import FOREIGN_MAX, Hearing
+from swarm.daemon.discovery.statistics import FOREIGN_MAX, Hearing
 from swarm.daemon.inputs import Inputs
 from swarm.net.discovery_sockets import WAYS
-from swarm.net.keys import MeshKeys
-from swarm.net.seal import HEADER_SIZE, OVERHEAD_BYTES, TAG_SIZE, Sealer
+from swarm.net.security.keys import MeshKeys
+from swarm.net.security.seal import HEADER_SIZE, OVERHEAD_BYTES, TAG_SIZE, Sealer
 from swarm.node import Node
-from swarm.node_config import NodeConfig
+from swarm.node.config import NodeConfig
 from tests.effort import examples
-from tests.unit.scheduler_builder import ME, ONE
+from tests.unit.scheduler.scheduler_builder import ME, ONE
 
 KEYS = MeshKeys(bytes(range(32)))
 OTHER_KEYS = MeshKeys(bytes(32))

@@ -9,8 +9,8 @@ from hypothesis import strategies as st
 
 from swarm.core.effects import Erase, Message, Persist
 from swarm.scheduler.config import SchedulerConfig
-from swarm.scheduler.job_facts import JobRecord
-from swarm.scheduler.records import JobRecords
+from swarm.scheduler.records.core import JobRecords
+from swarm.scheduler.records.job_facts import JobRecord
 from swarm.wire.facts import Completion
 from swarm.wire.messages import (
     FACTS,
@@ -26,7 +26,7 @@ from swarm.wire.messages import (
     RECORD_WANT,
     TASK_INTENTS,
 )
-from tests.unit.scheduler_builder import JOB, ME, ONE, OTHER_JOB, TWO, bag, failed, output_of
+from tests.unit.scheduler.scheduler_builder import JOB, ME, ONE, OTHER_JOB, TWO, bag, failed, output_of
 
 BLOBS = [bag(number + 1).to_wire() for number in range(3)]
 Jobs = st.sampled_from([JOB, OTHER_JOB])

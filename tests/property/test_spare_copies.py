@@ -8,11 +8,11 @@ from hypothesis import strategies as st
 from swarm.core.effects import Erase, Message
 from swarm.core.ids import NodeId
 from swarm.scheduler.config import SchedulerConfig
-from swarm.scheduler.giving_up import ANSWER_S, PLEDGE_S
-from swarm.scheduler.records import JobRecords
+from swarm.scheduler.records.core import JobRecords
+from swarm.scheduler.records.replica_eviction import ANSWER_S, PLEDGE_S
 from swarm.wire.messages import RECORD_SPARE, RECORD_STORE
 from tests.effort import examples
-from tests.unit.scheduler_builder import JOB, bag
+from tests.unit.scheduler.scheduler_builder import JOB, bag
 
 NODES: list[NodeId] = [bytes([65 + number]) * 16 for number in range(6)]
 LEADER: NodeId = b"L" * 16

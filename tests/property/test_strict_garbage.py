@@ -9,10 +9,10 @@ from swarm.core.errors import DecodeError
 from swarm.core.ids import NO_BALLOT
 from swarm.core.rng import Rng
 from swarm.election.config import ElectionConfig
-from swarm.election.configuration import Configuration
-from swarm.election.ledger import Ledger, pack_ledger, unpack_ledger_untrusted
-from swarm.election.strict import StrictElection
-from swarm.election.strict_config import StrictConfig
+from swarm.election.strict.core import StrictElection
+from swarm.election.voters.config import StrictConfig
+from swarm.election.voters.configuration import Configuration
+from swarm.election.voters.ledger import Ledger, pack_ledger, unpack_ledger_untrusted
 from swarm.wire.codec import Stamp
 
 A, B, C, D = [bytes([number]) * 16 for number in range(1, 5)]

@@ -6,8 +6,8 @@ from collections.abc import Callable
 
 import pytest
 
-from sims.carrier import STALL_LIMIT_S
 from sims.cluster import Cluster
+from sims.mesh.carrier import STALL_LIMIT_S
 from tests.transport.simulated import SimulatedTransport
 
 SIZE = 200_000_000

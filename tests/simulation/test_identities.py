@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from sims.cluster import Cluster, simple_cluster
-from sims.host import Host
-from sims.observer import Observer
+from sims.mesh.host import Host
+from sims.mesh.observer import Observer
 from swarm.core.effects import Effect, Notify
 from swarm.core.ids import short
 

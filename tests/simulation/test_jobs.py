@@ -7,7 +7,7 @@ import pytest
 from sims.client import SimulatedClient, simulated_task
 from sims.cluster import Cluster, simple_cluster
 from sims.network import NetworkConfig
-from swarm.exec.holding import DRAINING, GOES_ON
+from swarm.exec.worker.pause import DRAINING, GOES_ON
 from swarm.wire.job_part import JobPart, TaskOptions
 from tests.simulation.tree_job import LEVELS, result_digest, tree_job, undisturbed_digest
 

@@ -6,7 +6,7 @@ import pytest
 
 from sims.client import SimulatedClient, simulated_task
 from sims.cluster import Cluster, simple_cluster
-from sims.disk import DESTROYED
+from sims.mesh.disk import DESTROYED
 from swarm.wire.job_part import JobPart, TaskOptions
 
 LARGE = 200_000

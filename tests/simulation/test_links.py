@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from sims import streams
 from sims.client import SimulatedClient, simulated_task
 from sims.cluster import Cluster, simple_cluster
+from sims.mesh import streams
+from sims.mesh.settings import HostSpec, NodeSettings
+from sims.mesh.trace import Trace
 from sims.network import Network, NetworkConfig
 from sims.network.topology import Topology
-from sims.settings import HostSpec, NodeSettings
-from sims.trace import Trace
 from swarm.core.effects import SendMessage
 from swarm.core.rng import Rng
 from swarm.version import is_compiled

@@ -10,8 +10,8 @@ import sys
 import pytest
 
 from sims.cluster import Cluster, simple_cluster
+from sims.mesh.trace import Trace
 from sims.network import NetworkConfig
-from sims.trace import Trace
 
 LARGE = 200
 LOST = 20

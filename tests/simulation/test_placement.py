@@ -8,9 +8,9 @@ import pytest
 
 from sims.client import SimulatedClient, simulated_task
 from sims.cluster import Cluster
+from sims.mesh.settings import HostSpec, NodeSettings
+from sims.mesh.trace import Trace
 from sims.network import Network, NetworkConfig
-from sims.settings import HostSpec, NodeSettings
-from sims.trace import Trace
 from swarm.core.rng import Rng
 from swarm.wire.job_part import JobPart, TaskOptions, TaskSpec
 

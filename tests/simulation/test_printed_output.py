@@ -7,7 +7,7 @@ import pytest
 from sims.client import SimulatedClient, simulated_task
 from sims.cluster import Cluster, simple_cluster
 from sims.network import NetworkConfig
-from swarm.client.job import Printed
+from swarm.client.jobs.job import Printed
 from swarm.core.ids import NO_BALLOT
 from swarm.wire.codec import Body, Stamp, pack_frame, unpack_frame_untrusted
 from swarm.wire.executor_frames import OUTPUT

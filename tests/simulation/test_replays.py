@@ -1,7 +1,7 @@
 """An hour of everything that five nodes send, sent again by somebody else: nothing changes, nothing grows.
 
-The seal of a datagram (`swarm.net.seal`) is no part of the simulator, so the replayer here does what it
-leaves him: each node is sent what it has not heard, which is genuine and fresh to it, from his address.
+The seal of a datagram (`swarm.net.security.seal`) is no part of the simulator, so the replayer here does what
+it leaves him: each node is sent what it has not heard, which is genuine and fresh to it, from his address.
 """
 
 from __future__ import annotations
@@ -9,16 +9,16 @@ from __future__ import annotations
 import pytest
 
 from sims.cluster import Cluster
-from sims.host import Host
+from sims.mesh.host import Host
+from sims.mesh.observer import PACKET, Observer
+from sims.mesh.settings import HostSpec, NodeSettings
+from sims.mesh.trace import Trace
 from sims.network import Network, NetworkConfig
-from sims.observer import PACKET, Observer
-from sims.settings import HostSpec, NodeSettings
-from sims.trace import Trace
 from swarm.core.effects import Effect, SendHello, SendPacket
 from swarm.core.ids import Address
 from swarm.core.rng import Rng
 from swarm.gossip.paths import CHALLENGES_PER_S
-from swarm.net.seal import OVERHEAD_BYTES
+from swarm.net.security.seal import OVERHEAD_BYTES
 
 COUNT = 5
 HOUR_S = 3600.0

@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from sims import Scenario, read_scenario, run
-from sims.outcome import LEFT, Outcome
+from sims.runs.outcome import LEFT, Outcome
 from sims.scenario import stored_names, with_settings
 
 SHORT_S = {

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from sims.cluster import Cluster, simple_cluster
+from sims.mesh.settings import NodeSettings
 from sims.network import NetworkConfig
-from sims.settings import NodeSettings
 
 
 def run(is_sharing: bool, seed: str) -> Cluster:

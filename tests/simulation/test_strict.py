@@ -10,14 +10,15 @@ from sims.checkers.base import Violation
 from sims.checkers.strict import can_elect, ledger_of
 from sims.client import SimulatedClient
 from sims.cluster import Cluster, simple_cluster
-from sims.disk import DESTROYED
-from sims.settings import NodeSettings
+from sims.mesh.disk import DESTROYED
+from sims.mesh.settings import NodeSettings
 from sims.trials.case import Event, JobPlan
 from sims.trials.drawing import draw
 from sims.trials.jobs import parts_of
-from sims.trials.run import Trial
+from sims.trials.run import run_trial
+from sims.trials.trial import Trial
 from swarm.core.rng import Rng
-from swarm.election.ledger import LEDGER_KEY, founding_row
+from swarm.election.voters.ledger import LEDGER_KEY, founding_row
 
 PLAN = JobPlan(at_s=0.0, host=0, shape="bag", width=2, task_s=0.1, size_bytes=10)
 
@@ -114,7 +115,7 @@ def test_a_strict_mesh_that_lost_a_majority_of_its_ledgers_stays_still_and_nothi
     case = replace(draw(1, "strict"), events=(), jobs=(), faults_s=30.0)
     lost = (Event(at_s=25.0, kind="destroy", targets=tuple(range(len(case.hosts)))),)
     trial = Trial(replace(case, events=lost))
-    trial.run()
+    run_trial(trial)
     assert not can_elect(trial.cluster.hosts)
     assert trial.cluster.leaders() == []
 
@@ -126,7 +127,7 @@ def test_a_second_founding_is_caught() -> None:
     other = trial.cluster.hosts[1]
     other.disk.tables = {"node": dict(_founded_by(trial, 1))}
     with pytest.raises(Violation) as caught:
-        trial.run()
+        run_trial(trial)
     assert caught.value.checker in ("S4", "S12")
 
 

@@ -16,14 +16,15 @@ from pathlib import Path
 import pytest
 
 from sims import soak
-from sims.host import Host
-from sims.observer import Observer
+from sims.mesh.host import Host
+from sims.mesh.observer import Observer
 from sims.trials.case import Event, from_json, to_json
 from sims.trials.drawing import BEGIN_S, PROFILES, draw
 from sims.trials.faults import FAULTS
 from sims.trials.jobs import SHAPES, answers, parts_of
-from sims.trials.run import Trial, Verdict, run_case
+from sims.trials.run import Verdict, run_case, run_trial
 from sims.trials.shrink import shrink
+from sims.trials.trial import Trial
 from swarm.core.effects import Effect
 from swarm.core.errors import ConfigError
 from swarm.version import is_compiled
@@ -100,7 +101,7 @@ def test_jobs_of_every_shape_give_the_answer_computed_elsewhere(shape: str) -> N
         case.jobs[0], at_s=8.0, shape=shape, width=3, cancel_s=0.0, fails=False, is_random=False, task_s=0.01
     )
     trial = Trial(replace(case, events=(), jobs=(plan,), faults_s=20.0))
-    trial.run()
+    run_trial(trial)
     _, client = trial.clients[0]
     assert client.state == "done"
     wanted = answers(plan, client.job)
@@ -129,7 +130,7 @@ def test_tasks_that_wait_for_others_leave_their_cores_to_them(seed: int) -> None
             most = max(most, len(busy) - int(host.spec.cores))
 
     trial.cluster.observers.append(Look())
-    trial.run()
+    run_trial(trial)
     assert most > 0
 
 
@@ -157,7 +158,7 @@ def test_a_clone_is_there_for_a_while_and_promises_nothing() -> None:
     trial = Trial(case)
     hosts = trial.cluster.hosts
     before = [host.node_id for host in hosts]
-    trial.run()
+    run_trial(trial)
     assert list(trial.truth.forgot) == [before[1], before[0], before[4], before[3]]
     assert not trial.truth.clones
     assert hosts[0].node_id == before[0]

@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from swarm.core.ids import Address
-from swarm.net.invitation import new_secret
+from swarm.net.security.invitation import new_secret
 from tests.mesh_processes import clean_environment
 from tests.netns.lab import Lab, NamespaceHost
 from tests.transport.networks import REFUSED, SILENT, Heard, Transport

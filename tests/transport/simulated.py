@@ -8,9 +8,9 @@ from __future__ import annotations
 from typing import Final
 
 from sims.cluster import Cluster, simple_cluster
-from sims.host import Host
+from sims.mesh.host import Host
+from sims.mesh.observer import LINK_LOST, MESSAGE, PACKET, PACKET_REFUSED, Observer
 from sims.network import NetworkConfig
-from sims.observer import LINK_LOST, MESSAGE, PACKET, PACKET_REFUSED, Observer
 from swarm.core.effects import Effect, FetchObject, SendHello, SendMessage, SendPacket
 from swarm.core.ids import NodeId, ObjectName
 from tests.transport.networks import Heard, Transport, object_name

@@ -20,19 +20,19 @@ import trio
 
 from swarm.core.effects import FetchObject
 from swarm.core.ids import Address, NodeId, ObjectName, object_path
-from swarm.daemon.hearing import Hearing
+from swarm.daemon.backend import MeshWorld
+from swarm.daemon.discovery.statistics import Hearing
 from swarm.daemon.inputs import Inputs
-from swarm.daemon.store_room import StoreRoom
-from swarm.daemon.world import MeshWorld
-from swarm.net.http import ObjectServer
-from swarm.net.identity import NodeKey
-from swarm.net.keys import MeshKeys
-from swarm.net.object_client import ObjectClient
+from swarm.daemon.storage.store_quota import StoreRoom
 from swarm.net.peers import PeerLinks
-from swarm.net.seal import Sealer
+from swarm.net.security.identity import NodeKey
+from swarm.net.security.keys import MeshKeys
+from swarm.net.security.seal import Sealer
 from swarm.net.server import Server
 from swarm.net.session import Sessions
 from swarm.net.sockets import open_sockets
+from swarm.net.transfer.object_client import ObjectClient
+from swarm.net.transfer.object_server import ObjectServer
 from swarm.net.udp import UdpEndpoint
 
 STORE_BYTES_MAX: Final = 1 << 30

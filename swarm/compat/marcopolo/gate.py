@@ -22,7 +22,7 @@ from typing import Final, final
 from swarm.compat.marcopolo.messages import Question, question_untrusted
 from swarm.core.errors import DecodeError
 from swarm.core.ids import Address
-from swarm.gossip.limits import TokenBucket
+from swarm.gossip.table.limits import TokenBucket
 
 BYTES_PER_S: Final = 2048
 BURST_BYTES: Final = 16384

@@ -11,7 +11,7 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Final
 
-from swarm.net.invitation import new_secret
+from swarm.net.security.invitation import new_secret
 from tests.bench.failover.tasks import TASK_S, TASKS, Ran
 from tests.mesh_processes import (
     Node,

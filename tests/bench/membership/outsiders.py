@@ -7,9 +7,9 @@ import statistics
 import time
 from collections.abc import Sequence
 
-from swarm.net.invitation import new_secret
-from swarm.net.keys import MeshKeys
-from swarm.net.seal import OVERHEAD_BYTES, SENDER_AT, BadSeal, Sealer
+from swarm.net.security.invitation import new_secret
+from swarm.net.security.keys import MeshKeys
+from swarm.net.security.seal import OVERHEAD_BYTES, SENDER_AT, BadSeal, Sealer
 
 _SOURCE = ("10.93.0.9", 7117)
 _PAYLOAD = bytes(60)

@@ -20,9 +20,9 @@ from typing import Final
 
 import trio
 
-from swarm.net.identity import NodeKey
-from swarm.net.invitation import Invitation, new_secret
-from swarm.net.keys import ALPN_HTTP, Credentials, MeshKeys
+from swarm.net.security.identity import NodeKey
+from swarm.net.security.invitation import Invitation, new_secret
+from swarm.net.security.keys import ALPN_HTTP, Credentials, MeshKeys
 
 PIECE_SIZE: Final = 1024 * 1024
 PLAIN: Final = "plain TCP"

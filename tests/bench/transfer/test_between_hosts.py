@@ -17,7 +17,7 @@ import pytest
 
 pytest.importorskip("numpy", reason="arrays are moved, and numpy is not installed")
 
-from swarm.net.invitation import new_secret
+from swarm.net.security.invitation import new_secret
 from tests.bench.transfer.engines import PLACES
 from tests.bench.transfer.raw import BLOCKING_TLS, TRIO_TLS
 from tests.mesh_processes import finished_json, new_invitation

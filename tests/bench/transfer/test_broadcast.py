@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from swarm.net.invitation import new_secret
+from swarm.net.security.invitation import new_secret
 from tests.bench.transfer.raw import raw_copies
 from tests.mesh_processes import Node, finished_json, new_invitation
 from tests.netns.lab import Lab, needs_lab, start_together

@@ -10,14 +10,14 @@ import pytest
 
 from sims import Fault, Scenario, ScenarioError, Workload, load_graph, run
 from sims.__main__ import main
-from sims.comparing import compare, variants_of
 from sims.lab.ideal import IdealRun
 from sims.lab.policies import make_policy
 from sims.lab.policy import PolicyError
 from sims.lab.problem import Problem, Worker
 from sims.network import NetworkConfig
+from sims.runs.comparing import compare, variants_of
+from sims.runs.sweeping import cases_of, sweep
 from sims.scenario import read_scenario, with_settings
-from sims.sweeping import cases_of, sweep
 from sims.workload.graph import GraphBuilder
 from sims.workload.graph_file import graph_of_document
 from swarm.core.errors import ConfigError, GraphError

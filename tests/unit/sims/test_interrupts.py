@@ -1,4 +1,4 @@
-"""Work over processes, and Ctrl-C held back; tests/integration/test_sim_interrupts.py presses a real one."""
+"""Work over processes, and Ctrl-C held back; tests/integration/sims/test_interrupts.py presses a real one."""
 
 from __future__ import annotations
 

@@ -6,8 +6,8 @@ import pytest
 
 from sims import Scenario
 from sims.cluster import Cluster
-from sims.host import Host
-from sims.observer import MESSAGE, PACKET
+from sims.mesh.host import Host
+from sims.mesh.observer import MESSAGE, PACKET
 from sims.recording.excuses import GRACE_S, Excuses
 from sims.recording.leaders import LeaderRecorder, time_by_leaders_s
 from sims.recording.membership import MembershipRecorder

@@ -162,7 +162,7 @@ def test_a_run_that_is_interrupted_leaves_no_half_trace(
     def interrupt(*_: object, **__: object) -> None:
         raise KeyboardInterrupt
 
-    monkeypatch.setattr("sims.running.run", interrupt)
+    monkeypatch.setattr("sims.runs.running.run", interrupt)
     out = tmp_path / "out"
     with pytest.raises((KeyboardInterrupt, click.Abort)):
         sim("run", file, "--out", str(out), "--trace", "csv")
@@ -172,14 +172,14 @@ def test_a_run_that_is_interrupted_leaves_no_half_trace(
 def test_a_run_that_breaks_an_invariant_can_be_run_again(
     file: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    from sims.running import InvariantBroken
+    from sims.runs.running import InvariantBroken
 
     def broken(*_: object, **__: object) -> None:
         raise InvariantBroken("cut, seed 1: broken at 4.0 s: I1")
 
     out = tmp_path / "out"
     sim("run", file, "--out", str(out), "--seed", "5")
-    monkeypatch.setattr("sims.running.run", broken)
+    monkeypatch.setattr("sims.runs.running.run", broken)
     with pytest.raises(InvariantBroken):
         sim("run", file, "--out", str(out), "--trace", "csv")
     assert sorted(path.name for path in out.iterdir()) == ["scenario.toml", "trace.csv"]
@@ -197,8 +197,8 @@ def test_a_scenario_that_no_run_has_left_is_not_replaced(file: str, tmp_path: Pa
 def test_what_cannot_be_written_is_told_before_the_runs(
     file: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("sims.running.run", None)
-    monkeypatch.setattr("sims.shrinking.shrink_scenario", None)
+    monkeypatch.setattr("sims.runs.running.run", None)
+    monkeypatch.setattr("sims.runs.shrinking.shrink_scenario", None)
     (tmp_path / "file").touch()
     out = tmp_path / "file" / "out"
     with pytest.raises(OutputError, match="cannot be written: Not a directory"):
@@ -341,7 +341,7 @@ def test_a_failing_trial_is_shrunk_and_written(tmp_path: Path, monkeypatch: pyte
             virtual_s=0,
         )
 
-    monkeypatch.setattr("sims.shrinking.run_case", verdict)
+    monkeypatch.setattr("sims.runs.shrinking.run_case", verdict)
     monkeypatch.setattr(shrink_module, "run_case", verdict)
     (tmp_path / "case.json").write_text(to_json(case))
     done = sim("shrink", str(tmp_path / "case.json"), "--out", str(tmp_path / "small.json"))
@@ -360,7 +360,7 @@ def test_a_failing_scenario_is_shrunk_and_written(
     def broken(scenario: Scenario) -> str:
         return "I1" if scenario.faults else ""
 
-    monkeypatch.setattr("sims.shrinking.broken_assertion", broken)
+    monkeypatch.setattr("sims.runs.shrinking.broken_assertion", broken)
     done = sim("shrink", file, "--out", str(tmp_path / "small.toml"))
     assert done.return_value == 0
     assert "1 faults and jobs before, 1 now" in done.stderr
@@ -417,14 +417,14 @@ def test_the_module_is_the_command(capsys: pytest.CaptureFixture[str], file: str
 def test_the_module_ends_with_1_for_broken_invariants_and_130_for_interrupts(
     capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch, file: str
 ) -> None:
-    from sims.running import InvariantBroken
+    from sims.runs.running import InvariantBroken
 
     for error, code in ((InvariantBroken("I1"), 1), (KeyboardInterrupt(), 130)):
 
         def fail(*_: object, _error: BaseException = error, **__: object) -> None:
             raise _error
 
-        monkeypatch.setattr("sims.running.run", fail)
+        monkeypatch.setattr("sims.runs.running.run", fail)
         assert module.main(["run", file]) == code
         assert capsys.readouterr().err == f"swarm: {'interrupted' if code == 130 else 'I1'}\n"
 

@@ -1,0 +1,1 @@
+"""Running, sweeping, comparing and saving scenarios."""

@@ -1,0 +1,71 @@
+"""Module paths of earlier releases, which programs import and which stored pickles name."""
+
+from __future__ import annotations
+
+import importlib
+import sys
+from importlib.machinery import ModuleSpec
+from types import ModuleType
+from typing import Final
+
+MOVED: Final = {
+    "sims.comparing": "sims.runs.comparing",
+    "sims.outcome": "sims.runs.outcome",
+    "sims.output": "sims.runs.output",
+    "sims.replaying": "sims.runs.replaying",
+    "sims.running": "sims.runs.running",
+    "sims.settings": "sims.mesh.settings",
+    "sims.sweeping": "sims.runs.sweeping",
+    "sims.trace": "sims.mesh.trace",
+    "swarm.client.futures": "swarm.client.jobs.futures",
+    "swarm.client.options": "swarm.client.specs.options",
+    "swarm.client.own_calls": "swarm.client.specs.external_calls",
+    "swarm.client.tasks": "swarm.client.specs.tasks",
+    "swarm.daemon.key_service": "swarm.daemon.discovery.key_service",
+    "swarm.exec.bare_classes": "swarm.serialization.bare_classes",
+    "swarm.exec.buffers": "swarm.serialization.buffers",
+    "swarm.exec.by_value": "swarm.serialization.by_value",
+    "swarm.exec.class_fields": "swarm.serialization.class_fields",
+    "swarm.exec.core": "swarm.exec.worker.core",
+    "swarm.exec.directories": "swarm.serialization.directories",
+    "swarm.exec.instances": "swarm.serialization.instances",
+    "swarm.exec.labels": "swarm.serialization.labels",
+    "swarm.exec.leftovers": "swarm.exec.runtime.leak_check",
+    "swarm.exec.overlooked": "swarm.serialization.hidden_globals",
+    "swarm.exec.reckoning": "swarm.exec.runtime.usage_check",
+    "swarm.exec.serialize": "swarm.serialization.serialize",
+    "swarm.exec.sources": "swarm.serialization.sources",
+    "swarm.exec.staging": "swarm.exec.runtime.staging",
+    "swarm.exec.stand_ins": "swarm.serialization.stand_ins",
+    "swarm.exec.telling": "swarm.exec.runtime.progress_reporting",
+    "swarm.exec.this_task": "swarm.exec.runtime.this_task",
+    "swarm.exec.unfinished": "swarm.serialization.deferred_state",
+    "swarm.gossip.suspicion": "swarm.gossip.table.suspicion",
+    "swarm.net.blocks": "swarm.net.transfer.blocks",
+    "swarm.node_stream": "swarm.node.leader_stream",
+    "swarm.scheduler.custody": "swarm.scheduler.replication.record_replicas",
+    "swarm.scheduler.giving_up": "swarm.scheduler.records.replica_eviction",
+    "swarm.scheduler.graph_import": "swarm.client.jobs.graph_import",
+    "swarm.scheduler.lost_clients": "swarm.scheduler.recovery.lost_clients",
+    "swarm.scheduler.node_deaths": "swarm.scheduler.placement.node_deaths",
+    "swarm.scheduler.outdated": "swarm.scheduler.jobs.invalidation",
+    "swarm.scheduler.quarantine": "swarm.scheduler.placement.quarantine",
+    "swarm.scheduler.safekeeping": "swarm.scheduler.replication.result_durability",
+    "swarm.scheduler.task_intents": "swarm.scheduler.leader.task_intents",
+}
+"""Where each module is now. A released path is never taken out."""
+
+
+class AliasFinder:
+    """The finder and loader of the paths in `MOVED`: an old path gives the very module of the new one."""
+
+    def find_spec(self, name: str, path: object = None, target: object = None) -> ModuleSpec | None:
+        """Return a spec for an old path, None for any other."""
+        return ModuleSpec(name, self) if name in MOVED else None  # type: ignore[arg-type]  # importlib.abc is slow to load
+
+    def create_module(self, spec: ModuleSpec) -> None:
+        """Let Python make the placeholder that `exec_module` replaces."""
+
+    def exec_module(self, module: ModuleType) -> None:
+        """Put the moved module in the placeholder's place."""
+        sys.modules[module.__name__] = importlib.import_module(MOVED[module.__name__])

@@ -1,0 +1,97 @@
+"""Having the node of this machine started by itself: service install, remove."""
+
+from __future__ import annotations
+
+import os
+import time
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import click
+
+from swarm.cli.shared import home_option, json_option, print_json
+
+if TYPE_CHECKING:
+    from swarm.home.directory import Home
+
+_POLL_S = 0.1
+
+name_option = click.option(
+    "--name", default="", metavar="NAME", help="Tells the nodes of one user apart; none is needed for one."
+)
+
+
+@click.command("install")
+@name_option
+@click.option("--print", "is_print", is_flag=True, help="Show what would be written, and do nothing.")
+@home_option
+@json_option
+def install_command(name: str, is_print: bool, home: Path | None, as_json: bool) -> None:
+    """Have this node started with the machine, and again when it died.
+
+    By a unit of the user's systemd, or by termux-services on a phone, where the node also holds a wake lock
+    while it runs. It comes back in its mesh with the options of the last `swarm join`; a node that runs is
+    stopped and started anew.
+    """
+    from swarm.core.errors import ConfigError
+    from swarm.home.directory import Home, default_home, running_pid
+    from swarm.home.launch import stop_daemon
+    from swarm.home.supervisors import find_supervisor
+
+    place = Home(home or default_home())
+    supervisor = find_supervisor(name, place, os.environ)
+    files = {str(path): text for path, text in supervisor.files().items()}
+    if is_print:
+        if as_json:
+            print_json(files)
+        else:
+            click.echo("\n".join([f"# {path}\n{text}" for path, text in files.items()]), nl=False)
+        return
+    if not place.mesh.exists():
+        raise ConfigError(f"the node in {place.root} has no mesh yet; start it once with `swarm join`")
+    supervisor.write()
+    if running_pid(place) is not None:
+        stop_daemon(place)
+    supervisor.start()
+    ready = _wait_ready(place)
+    if as_json:
+        print_json({**ready, "files": list(files)})
+    else:
+        click.echo(f"node {ready['name']} is ready at {ready['host']}:{ready['port']}\n{supervisor.advice()}")
+
+
+@click.command("remove")
+@name_option
+@home_option
+@json_option
+def remove_command(name: str, home: Path | None, as_json: bool) -> None:
+    """Stop this node and have it started by nobody any more; its home stays, and `swarm join` starts it."""
+    from swarm.core.errors import ConfigError
+    from swarm.home.directory import Home, default_home
+    from swarm.home.supervisors import find_supervisor
+
+    supervisor = find_supervisor(name, Home(home or default_home()), os.environ)
+    files = [str(path) for path in supervisor.files()]
+    if not supervisor.is_installed():
+        raise ConfigError(f"no such service is installed: {files[0]} does not exist")
+    supervisor.remove()
+    if as_json:
+        print_json({"removed": files})
+    else:
+        click.echo("the node has stopped and is not started by itself any more; `swarm join` starts it")
+
+
+def _wait_ready(home: Home) -> dict[str, object]:
+    """Return what the node says of itself when it is ready.
+
+    Raises:
+        StartFailed: it is not in time.
+    """
+    from swarm.home.launch import START_TIMEOUT_S, StartFailed, ready_of
+
+    give_up = time.monotonic() + START_TIMEOUT_S
+    while (ready := ready_of(home)) is None:
+        if time.monotonic() > give_up:
+            raise StartFailed(1, f"the service is installed, but its node is not ready; see {home.log}")
+        time.sleep(_POLL_S)  # another program started it; nothing tells when
+    return ready

@@ -1,0 +1,340 @@
+"""Becoming a node and ceasing to be one: join, up, login, leave, stop, invite."""
+
+from __future__ import annotations
+
+import signal
+import sys
+import threading
+import time
+import types
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from swarm.cli.shared import home_option, json_option, print_json, size_option, size_text
+
+if TYPE_CHECKING:
+    from swarm.home.directory import Home
+    from swarm.home.launch import Started
+    from swarm.home.options import DaemonOptions
+
+MEETING_S = 3.0
+"""How long `swarm join INVITATION` waits for another node of the mesh before it says that none answers."""
+MEETING_PAUSE_S = 0.1
+
+
+@click.command("join")
+@click.argument("invitation", default="")
+@home_option
+@json_option
+@click.option(
+    "--pair", is_flag=True, help="Ask to be admitted, even when no mesh is heard nearby: shows a code."
+)
+@click.option(
+    "--wait",
+    type=click.FloatRange(min=0, max=3600),
+    default=600.0,
+    show_default=True,
+    help="Seconds to wait for being admitted; 0: do not ask (exit code 4 when a mesh is near).",
+)
+@click.option(
+    "--quorum",
+    metavar="KIND",
+    help="With --new: strict founds a mesh in which only a majority of voters dispatches and others wait;"
+    " available (default) goes on with whatever is left.",
+)
+@click.option("--new", is_flag=True, help="Found a new mesh, even when one is heard nearby.")
+@click.option("--name", help="What the node is called (default: the host's name).")
+@click.option(
+    "--port", type=click.IntRange(1, 65535), help="TCP and UDP port (default: 7117 or the next free)."
+)
+@click.option("--listen", metavar="HOST", help="Address to listen on (default: all).")
+@click.option("--peer", multiple=True, metavar="HOST:PORT", help="A node to try; may be repeated.")
+@click.option("--no-multicast", is_flag=True, help="Reach others by addresses only.")
+@click.option("--scan", is_flag=True, help="Ask every host of the own /24 too (private networks only).")
+@click.option("--interface", multiple=True, metavar="NAME", help="Interface for discovery; may be repeated.")
+@click.option(
+    "--preset",
+    metavar="NAME",
+    help="Times that suit the network: lan (default), local, wan or phone (see docs/NETWORKS.md).",
+)
+@click.option(
+    "--cores",
+    metavar="N",
+    help="How many cores the mesh may use (default: one for each 384 MiB of memory, if there are as many; on"
+    " a phone one).",
+)
+@size_option("--memory", "How much memory the mesh may use: 2G is 2 GB, 2Gi is 2 GiB.")
+@size_option("--disk", "How much disk the mesh's objects may take, written likewise or as 10%.")
+@click.option(
+    "--tag", multiple=True, metavar="KEY=VALUE", help="A word that tasks can ask for; may be repeated."
+)
+@click.option(
+    "--resource",
+    multiple=True,
+    metavar="NAME=UNITS",
+    help="What one task at a time may hold, such as gpu=1 or gpio:17=1; may be repeated.",
+)
+@click.option(
+    "--services", metavar="DIR", help="Folder of this machine's service files (default: /etc/swarm/services)."
+)
+@click.option(
+    "--marcopolo", is_flag=True, help="Also answer and ask in MarcoPolo's way (see docs/SERVICES.md)."
+)
+@click.option(
+    "--sandbox",
+    metavar="LEVEL",
+    help="How tasks are kept in bounds: none, limits (default) or isolated (see docs/LIMITS.md).",
+)
+@click.option(
+    "--ready-file", type=click.Path(dir_okay=False, path_type=Path), help="Written when ready (JSON)."
+)
+@click.option("--foreground", is_flag=True, help="Stay, and say on stderr what happens.")
+@click.option("--log-json", is_flag=True, help="With --foreground: say it as JSON lines.")
+@click.option("--record", is_flag=True, help="Keep a file of every input in the home, for developers.")
+def join_command(
+    invitation: str,
+    home: Path | None,
+    as_json: bool,
+    peer: tuple[str, ...],
+    interface: tuple[str, ...],
+    tag: tuple[str, ...],
+    pair: bool,
+    wait: float,
+    **settings: Any,
+) -> None:
+    """Start this node in the background, in the mesh of INVITATION.
+
+    Without an invitation: in the mesh that this home already belongs to; else, when a mesh is heard nearby,
+    show a code and wait until `swarm admit CODE` on one of its nodes lets this one in; else in a new mesh,
+    whose invitation is printed. A home remembers the options of its last start: what is not given now stays
+    as it was, unless swarm.toml in the home says otherwise, such as `scan = false`.
+    """
+    from swarm.client.connection.locate import parse_address
+    from swarm.home.launch import run_in_foreground
+    from swarm.home.options import DaemonOptions
+
+    for address in peer:
+        parse_address(address)
+    options = DaemonOptions(
+        home=home, invitation=invitation, peer=peer, interface=interface, tag=tag, **settings
+    )
+    options = _paired(options, pair, wait, as_json)
+    if options.foreground:
+        run_in_foreground(options)
+    started = _start(options, wait, as_json)
+    if started.damage:
+        click.echo(f"swarm: {started.damage}", err=True)
+    printed = _invitation(started.home.root, False) if started.is_founded else ""
+    if as_json:
+        founded = {"invitation": printed} if printed else {}
+        print_json({**started.ready, "mesh": started.mesh, "founded": started.is_founded, **founded})
+        return
+    ready = started.ready
+    click.echo(f"node {ready['name']} is ready in mesh {started.mesh} at {ready['host']}:{ready['port']}")
+    if printed:
+        click.echo(f"\nThis founded the mesh. On every other computer run:\n\n  swarm join {printed}\n")
+        click.echo("Whoever has this invitation belongs to the mesh: pass it on like a password.")
+    elif invitation and _is_alone(started.home):
+        click.echo(
+            f"swarm: no other node of mesh {started.mesh} answers yet; this one goes on looking. "
+            "If one runs, the invitation may be another mesh's, or the network at fault: see `swarm doctor`",
+            err=True,
+        )
+
+
+def _is_alone(home: Home) -> bool:
+    """Return whether a node that has just started meets nobody of its mesh for `MEETING_S`."""
+    from swarm.core.errors import SwarmError
+    from swarm.home.api_client import call_local
+
+    until = time.monotonic() + MEETING_S
+    while True:
+        try:
+            if call_local(home, "status")["members"]["alive"] > 1:
+                return False
+        except SwarmError:
+            return False  # it has stopped again: there are other things to say
+        if time.monotonic() >= until:
+            return True
+        time.sleep(MEETING_PAUSE_S)  # a daemon answers questions and tells nothing by itself
+
+
+def _paired(options: DaemonOptions, pair: bool, wait_s: float, as_json: bool) -> DaemonOptions:
+    """Return options with the invitation of the mesh that admits this device, if it has to ask at once."""
+    from dataclasses import replace
+
+    from swarm.cli.node.pairing import is_mesh_near, wait_for_admission
+    from swarm.home.directory import Home, default_home
+
+    if pair and (options.invitation or options.new or Home(options.home or default_home()).mesh.exists()):
+        raise click.UsageError("--pair is for a device without a mesh: leave out the invitation and --new")
+    if pair or (options.foreground and wait_s > 0 and is_mesh_near(options)):
+        return replace(options, invitation=wait_for_admission(options, wait_s, as_json))
+    return options
+
+
+def _start(options: DaemonOptions, wait_s: float, as_json: bool) -> Started:
+    """Start a node; when it finds a mesh nearby that it was not told of, ask to be admitted to it."""
+    from dataclasses import replace
+
+    from swarm.cli.node.pairing import wait_for_admission
+    from swarm.home.launch import StartFailed, start_daemon
+
+    try:
+        return start_daemon(options)
+    except StartFailed as error:
+        if not error.mesh_is_near or not wait_s:
+            raise
+    return start_daemon(replace(options, invitation=wait_for_admission(options, wait_s, as_json)))
+
+
+@click.command("up")
+@click.option("--nodes", type=click.IntRange(1, 64), default=2, show_default=True, help="How many nodes.")
+@click.option("--cores", type=click.FloatRange(min=0, min_open=True), help="Cores of each (default: shared).")
+@click.option("--tag", multiple=True, metavar="KEY=VALUE", help="A tag for every node; may be repeated.")
+@json_option
+def up_command(nodes: int, cores: float | None, tag: tuple[str, ...], as_json: bool) -> None:
+    """Run a mesh of N nodes on this host, for trying things; gone when interrupted."""
+    from swarm.client.local import LocalNodes
+
+    ended = threading.Event()
+
+    def on_signal(_number: int, _frame: types.FrameType | None) -> None:
+        ended.set()
+
+    before = {number: signal.signal(number, on_signal) for number in (signal.SIGINT, signal.SIGTERM)}
+    local = LocalNodes(nodes, cores, tag)
+    try:
+        local.start()
+        text = local.invitation.to_text()
+        if as_json:
+            print_json({"invitation": text, "mesh": local.invitation.mesh, "nodes": local.ready})
+        elif not ended.is_set():
+            click.echo(f"{nodes} nodes are up in mesh {local.invitation.mesh}; in another terminal:\n")
+            click.echo(f"  export SWARM_MESH={text}\n  swarm nodes\n  swarm submit job.py\n")
+            click.echo("Interrupt (Ctrl-C) to end it.")
+        sys.stdout.flush()
+        while not ended.wait(1.0):
+            continue
+    finally:
+        local.stop()
+        for number, handler in before.items():
+            signal.signal(number, handler)
+    raise KeyboardInterrupt
+
+
+@click.command("login")
+@click.argument("invitation")
+@home_option
+@json_option
+def login_command(invitation: str, home: Path | None, as_json: bool) -> None:
+    """Keep INVITATION for later commands on this computer, which does not become a node."""
+    from swarm.client.connection.locate import keep_login
+
+    kept = keep_login(invitation, home)
+    if as_json:
+        print_json({"mesh": kept.mesh, "client": kept.is_client})
+    else:
+        click.echo(f"commands on this computer now talk to mesh {kept.mesh}")
+
+
+@click.command("leave")
+@home_option
+@json_option
+@click.option(
+    "--timeout",
+    type=click.FloatRange(0, 1e9),
+    default=3600.0,
+    show_default=True,
+    help="Seconds that running tasks, and copying results to others, may take.",
+)
+def leave_command(home: Path | None, as_json: bool, timeout: float) -> None:
+    """Let running tasks end, take no more, then stop this node.
+
+    It stays until others have what it alone holds of ended jobs, as long as that goes on, and says what they
+    could not get.
+    """
+    _stop(home, as_json, True, timeout)
+
+
+@click.command("stop")
+@home_option
+@json_option
+def stop_command(home: Path | None, as_json: bool) -> None:
+    """Stop this node at once; its tasks run again elsewhere."""
+    from swarm.home.launch import STOP_TIMEOUT_S
+
+    _stop(home, as_json, False, STOP_TIMEOUT_S)
+
+
+def _stop(home: Path | None, as_json: bool, drain: bool, timeout_s: float) -> None:
+    from swarm.home.directory import Home, default_home
+    from swarm.home.launch import stop_daemon
+
+    place = Home(home or default_home())
+    pid = stop_daemon(place, drain, timeout_s)
+    kept = _only_there(place, pid) if drain else {}
+    if as_json:
+        print_json({"pid": pid, "stopped": True, **({"only_here": kept} if kept else {})})
+        return
+    click.echo(f"the node (pid {pid}) has {'left' if drain else 'stopped'}")
+    if kept and "results" not in kept:
+        click.echo("no leader was there to say whether others have the results that are on its disk")
+    elif kept:
+        click.echo(
+            f"only on its disk, until it is back: results of ended jobs: {kept['results']} "
+            f"({size_text(kept['bytes'])}), records of jobs: {kept['records']}"
+        )
+
+
+def _only_there(home: Home, pid: int) -> dict[str, Any]:
+    """Return what a node that left could not hand on: counts of results, their bytes, and records; or {}.
+
+    Where no leader was there to say it, it is {"unknown": True}.
+    """
+    from swarm.home.log_reading import events_in
+
+    kept: dict[str, Any] = {}
+    for event in events_in(home.log):
+        if event["event"] == "left_only_here" and event.get("pid") == pid:
+            kept = {str(key): event[key] for key in ("results", "bytes", "records") if key in event}
+            kept = kept or {"unknown": True}
+    return kept
+
+
+@click.command("invite")
+@click.option(
+    "--client", is_flag=True, help="For somebody who only submits; see above what that does not protect."
+)
+@click.option("--qr", is_flag=True, help="Also as a QR code, for a phone's camera.")
+@home_option
+@json_option
+def invite_command(client: bool, qr: bool, home: Path | None, as_json: bool) -> None:
+    """Print an invitation to the mesh of this node.
+
+    With --client it is for somebody who submits and is no node. That is no protection unless all nodes
+    joined with --sandbox isolated: tasks run as the user of the nodes, so whoever submits can read what that
+    user can read, this mesh's secret too. Give either kind only to people you trust.
+    """
+    from swarm.home.directory import default_home
+
+    text = _invitation(home or default_home(), client)
+    if as_json:
+        print_json({"invitation": text, "client": client})
+        return
+    click.echo(text)
+    if qr:
+        try:
+            import segno
+        except ImportError:
+            raise click.UsageError("--qr needs the package segno; install it, or copy the text") from None
+        segno.make(text.upper()).terminal(compact=True)
+
+
+def _invitation(root: Path, client: bool) -> str:
+    from swarm.home.api_client import call_local
+    from swarm.home.directory import Home
+
+    return str(call_local(Home(root), "invite", {"client": client})["invitation"])

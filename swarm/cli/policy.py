@@ -1,0 +1,167 @@
+"""What the owner of a machine says to its node: pause, resume, policy."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+from typing import Any
+
+import click
+
+from swarm.cli.shared import home_option, json_option, print_json, print_table
+
+_TIME = re.compile(r"(\d{1,7}(?:\.\d+)?)\s*([smhd])")
+_COMPUTING = ("mode", "until", "reason")
+_SECONDS = {"s": 1.0, "m": 60.0, "h": 3600.0, "d": 86_400.0}
+
+
+def _seconds(_ctx: click.Context, _parameter: click.Parameter, value: str | None) -> float:
+    """Return the seconds that ``90s``, ``30m``, ``1h`` or ``2d`` mean, 0 for nothing."""
+    if value is None:
+        return 0.0
+    match = _TIME.fullmatch(value.strip().lower())
+    if match is None:
+        raise click.BadParameter(
+            f"{value!r} is no length of time; write for example 30m, 1h or 2d. "
+            "(Jobs stand still and go on by `swarm suspend ID` and `swarm continue ID`.)"
+        )
+    return float(match.group(1)) * _SECONDS[match.group(2)]
+
+
+_network_option = click.option(
+    "--network", is_flag=True, help="Only about copying objects to and from other hosts, not computing."
+)
+
+
+@click.command("pause")
+@click.argument("time", required=False, metavar="[TIME]", callback=_seconds)
+@click.option("--finish", is_flag=True, help="Let running tasks end; only take no more.")
+@_network_option
+@home_option
+@json_option
+def pause_command(time: float, finish: bool, network: bool, home: Path | None, as_json: bool) -> None:
+    """Let this node compute nothing, for TIME (30m, 1h, 2d) or until `swarm resume`.
+
+    Running tasks stand still at once. After a minute (rule frozen_s of `swarm policy`) other nodes get them.
+    The node stays a member: what it stores can be had, and it may go on leading. A restart does not end it.
+
+    With --network it goes on computing what needs no copies of results and inputs over 64 KiB, and gives
+    none to others.
+    """
+    if finish and network:
+        raise click.UsageError("--finish is about tasks, and --network lets them run: give one of them")
+    _say(_call("pause", {"seconds": time, "finish": finish, "network": network}, home), as_json, network)
+
+
+@click.command("resume")
+@click.argument("time", required=False, metavar="[TIME]", callback=_seconds)
+@click.option(
+    "--always",
+    is_flag=True,
+    help="Ignore the rules, for TIME or for good, except about heat and memory.",
+)
+@_network_option
+@home_option
+@json_option
+def resume_command(time: float, always: bool, network: bool, home: Path | None, as_json: bool) -> None:
+    """Let this node compute again, or copy again (--network), as the rules of `swarm policy` say."""
+    if time and not always:
+        raise click.UsageError("TIME says for how long the rules are ignored: give --always as well")
+    _say(_call("resume", {"seconds": time, "always": always, "network": network}, home), as_json, network)
+
+
+@click.group("policy", invoke_without_command=True)
+@home_option
+@json_option
+@click.pass_context
+def policy_command(ctx: click.Context, home: Path | None, as_json: bool) -> None:
+    """Show when this node computes: every rule, what it reads now, and the one that holds.
+
+    Rules stand in the table [policy] of swarm.toml, or are changed at run time with `swarm policy set`. What
+    cannot be read on this machine breaks no rule. `transfers=free` concerns the copying of objects (results
+    and inputs over 64 KiB): messages between nodes, some hundred bytes a second, go on over any network.
+    """
+    if ctx.invoked_subcommand is None:
+        _show(_call("policy", {}, home), as_json)
+
+
+def _ask_policy(op: str, args: dict[str, Any], home: Path | None, as_json: bool) -> None:
+    """Do what a word behind `swarm policy` says, with the options that stand before it, too."""
+    ctx = click.get_current_context()
+    assert ctx.parent is not None, "it is called by the group"
+    if ctx.get_parameter_source("home") is not click.core.ParameterSource.COMMANDLINE:
+        home = ctx.parent.params["home"]
+    _show(_call(op, args, home), as_json or ctx.parent.params["as_json"])
+
+
+@policy_command.command("set")
+@click.argument("rules", nargs=-1, required=True, metavar="KEY=VALUE...")
+@home_option
+@json_option
+def set_command(rules: tuple[str, ...], home: Path | None, as_json: bool) -> None:
+    """Change rules of the running node, and remember them; KEY= goes back to swarm.toml's or the default.
+
+    For example: swarm policy set battery=no charge_min=50 "hours=mon-fri 18:00-08:00, sat sun"
+    """
+    changes: dict[str, str] = {}
+    for rule in rules:
+        key, sign, value = rule.partition("=")
+        if not sign or not key:
+            raise click.UsageError(f"{rule!r} is no rule; write KEY=VALUE, for example battery=no")
+        changes[key.strip()] = value.strip()
+    _ask_policy("policy_set", {"rules": changes}, home, as_json)
+
+
+@policy_command.command("reload")
+@home_option
+@json_option
+def reload_command(home: Path | None, as_json: bool) -> None:
+    """Read the rules in swarm.toml again."""
+    _ask_policy("policy_reload", {}, home, as_json)
+
+
+def _call(op: str, args: dict[str, Any], home: Path | None) -> dict[str, Any]:
+    from swarm.home.api_client import call_local
+    from swarm.home.directory import Home, default_home
+
+    return dict(call_local(Home(home or default_home()), op, args))
+
+
+def _say(view: dict[str, Any], as_json: bool, is_about_network: bool = False) -> None:
+    """Say whether the node computes, or whether it copies objects."""
+    names = ("transfers_mode", "transfers_until", "transfers") if is_about_network else _COMPUTING
+    reason = view[names[2]]
+    if as_json:
+        print_json(dict(zip(_COMPUTING, [view[name] for name in names], strict=True)))
+    elif is_about_network:
+        click.echo(f"this node copies no objects: {reason}" if reason else "this node copies objects")
+    else:
+        click.echo(f"this node computes nothing: {reason}" if reason else "this node computes")
+
+
+def _show(view: dict[str, Any], as_json: bool) -> None:
+    if as_json:
+        print_json(view)
+        return
+    _say(view, False)
+    if view["mode"] == "always":
+        until = f" until {view['until']}" if view["until"] else ""
+        click.echo(f"its owner has it ignore the rules{until}")
+    if view["transfers"]:
+        click.echo(f"it copies no objects: {view['transfers']}")
+    elif view["transfers_mode"] == "always":
+        until = f" until {view['transfers_until']}" if view["transfers_until"] else ""
+        click.echo(f"its owner has it ignore the rules about copying{until}")
+    print_table(("rule", "value", "now", ""), [_row(rule) for rule in view["rules"]])
+
+
+def _row(rule: dict[str, Any]) -> tuple[str, ...]:
+    value = rule["value"]
+    text = ("yes" if value else "no") if isinstance(value, bool) else str(value) or "-"
+    if value and rule["rule"].endswith("_rate"):
+        text = f"{value / 1_000_000:g}M"
+    if "reading" not in rule:
+        return (rule["rule"], text, "", "")
+    if rule["reading"] is None:
+        return (rule["rule"], text, "unknown", "ignored")
+    return (rule["rule"], text, rule["reading"], "broken" if rule["reason"] else "kept")

@@ -1,0 +1,263 @@
+"""`swarm run`: a command on chosen nodes at once, their output side by side."""
+
+from __future__ import annotations
+
+import contextlib
+import signal
+import threading
+from collections.abc import Callable
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from swarm.cli.jobs.follow import while_read, write_stream
+from swarm.cli.shared import connect, json_option, mesh_options, print_json
+from swarm.client.task_output import LineCutter
+from swarm.core.machines import machine_tags, usual_tag
+
+if TYPE_CHECKING:
+    from swarm.client.jobs.job import ClientJob
+    from swarm.core.errors import SwarmError
+
+CANCEL_TIMEOUT_S = 5.0
+ASK_TIMEOUT_S = 2.0
+
+
+@click.command("run")
+@click.option("--all", "everywhere", is_flag=True, help="On every living node.")
+@click.option(
+    "--on", "selected", multiple=True, metavar="SEL", help="Names, ids or tags key=value, with commas."
+)
+@click.option(
+    "--timeout", type=click.FloatRange(min=0), default=0.0, help="Seconds that it may take on a node."
+)
+@mesh_options
+@json_option
+@click.option(
+    "--events", "as_events", is_flag=True, help="Tell what happens as lines of JSON: start, output, exit."
+)
+@click.argument("command", metavar="-- COMMAND...", nargs=-1, type=click.UNPROCESSED)
+def run_command(
+    everywhere: bool,
+    selected: tuple[str, ...],
+    timeout: float,
+    home: Path | None,
+    mesh: str,
+    as_json: bool,
+    as_events: bool,
+    command: tuple[str, ...],
+) -> int:
+    """Run COMMAND on chosen nodes now; each line of output begins with the node's name.
+
+    What did not end well is named with its exit code or signal.
+
+    The exit code is the worst of all.
+    """
+    if not command:
+        raise click.UsageError("name a command after --, for example: swarm run --all -- uptime")
+    if everywhere == bool(selected):
+        raise click.UsageError("choose nodes: either --all, or --on NAME")
+    from swarm.client.jobs.graphs import new_job
+    from swarm.client.specs.tasks import program
+    from swarm.core.errors import SwarmError
+
+    with connect(home, mesh, "swarm run") as opened:
+        nodes = choose_nodes(opened.nodes(), selected)
+        job = new_job(opened, f"run {command[0]}", is_session=False, on_error="continue")
+        names: dict[int, str] = {}
+        held = []
+        for node in nodes:
+            tags = (f"id={node['id']}",)
+            built = program(list(command), stream=True, cpus=0, timeout_s=timeout, tags=tags)
+            future = job.builder.add_task(built)
+            held.append(future)
+            names[future.task] = str(node["name"])
+        job.is_complete = True
+        printer: PrefixPrinter | EventPrinter = PrefixPrinter(names, as_json)
+        if as_events:
+            printer = EventPrinter(names)
+        job.on_output.append(while_read(printer.take))
+        opened.start_job(job, with_output=True)
+
+        def ask() -> list[dict[str, Any]]:
+            with contextlib.suppress(SwarmError, TimeoutError):  # a new leader may not know the job yet
+                return list(opened.call("job", {"job": job.job}, ASK_TIMEOUT_S)["tasks_detail"])
+            return []
+
+        def look(_job: ClientJob) -> bool:
+            if isinstance(printer, EventPrinter):
+                printer.look(ask)
+            return False
+
+        try:
+            opened.follow(job, look)
+        except KeyboardInterrupt:
+            with contextlib.suppress(SwarmError, TimeoutError):
+                opened.call("cancel", {"job": job.job}, CANCEL_TIMEOUT_S)
+            raise
+        printer.finish()
+        return _report(job, names, {future.task: future.failure() for future in held}, as_json, printer)
+
+
+def choose_nodes(rows: list[dict[str, Any]], selected: tuple[str, ...]) -> list[dict[str, Any]]:
+    """Return the living nodes that are meant, each once; all of them for no selection.
+
+    Args:
+        rows: the answer to "nodes".
+        selected: names, beginnings of ids, or tags; several in one text with commas.
+
+    Raises:
+        ConnectFailed: one that is meant is not alive, or nobody is.
+        UsageError: a word matches no node.
+    """
+    from swarm.core.errors import ConnectFailed
+
+    living = [row for row in rows if row.get("state") in ("alive", "suspect")]
+    if not selected:
+        if not living:
+            raise ConnectFailed("no node of the mesh is alive; see `swarm nodes`")
+        return living
+    chosen: dict[str, dict[str, Any]] = {}
+    for word in [part.strip() for text in selected for part in text.split(",") if part.strip()]:
+        meant = [row for row in rows if _matches(row, word)]
+        if not meant:
+            known = ", ".join([str(row.get("name")) for row in living])
+            raise click.UsageError(
+                f"no node is called {word!r}, has such an id or such a tag; there are {known}"
+            )
+        found = [row for row in meant if row in living]
+        if not found:
+            raise ConnectFailed(f"node {word!r} is {meant[0].get('state')}; see `swarm nodes`")
+        chosen.update({str(row["id"]): row for row in found})
+    return list(chosen.values())
+
+
+def _matches(row: dict[str, Any], word: str) -> bool:
+    if "=" in word:
+        tags = [str(tag) for tag in row.get("tags") or []]
+        tags += machine_tags(row)
+        return usual_tag(word) in tags or word in (f"node={row.get('name')}", f"id={row.get('id')}")
+    return word == row.get("name") or (len(word) >= 4 and str(row.get("id", "")).startswith(word.lower()))
+
+
+class PrefixPrinter:
+    """Prints output of several nodes line by line, each with its node's name.
+
+    Args:
+        names: of the node for each task.
+        to_stderr: keep stdout for JSON.
+    """
+
+    def __init__(self, names: dict[int, str], to_stderr: bool = False) -> None:
+        self._names = names
+        self._width = max([len(name) for name in names.values()], default=0)
+        self._to_stderr = to_stderr
+        self._cutter = LineCutter(self._print)
+
+    def take(self, task: int, attempt: int, stream: int, data: bytes) -> None:
+        """Print the whole lines of new output."""
+        self._cutter.take(task, attempt, stream, data)
+
+    def finish(self) -> None:
+        """Print what did not end with a newline."""
+        self._cutter.finish()
+
+    def _print(self, task: int, stream: int, line: bytes) -> None:
+        name = self._names.get(task, "?").ljust(self._width)
+        write_stream(2 if self._to_stderr else stream, f"{name} | ".encode() + line + b"\n")
+
+
+class EventPrinter:
+    """Prints what the command does on each node as lines of JSON; bytes that are no text are base64.
+
+    Each process has one start, then its output, and one exit. It has begun when the mesh says that it runs,
+    or at the latest when it says something or ends; a node where none began has an exit only.
+
+    Args:
+        names: of the node for each task.
+    """
+
+    def __init__(self, names: dict[int, str]) -> None:
+        self._names = names
+        self._waiting = dict(names)
+        self._lock = threading.Lock()  # output comes in the session's thread
+
+    def start(self, task: int) -> None:
+        """Print that the command runs, if that was not said yet."""
+        with self._lock:
+            name = self._waiting.pop(task, None)
+            if name is not None:
+                print_json({"event": "start", "node": name})
+
+    def look(self, ask: Callable[[], list[dict[str, Any]]]) -> None:
+        """Print where the command has begun, by the mesh's rows about tasks; ask only while that is open."""
+        if self._waiting:
+            for row in ask():
+                if row["state"] == "running":
+                    self.start(row["task"])
+
+    def take(self, task: int, _attempt: int, stream: int, data: bytes) -> None:
+        """Print new output."""
+        self.start(task)
+        print_json({"event": "output", "node": self._names.get(task, "?"), "stream": stream, "data": data})
+
+    def finish(self) -> None:
+        """Nothing is held back."""
+
+    def end(self, task: int, error: SwarmError | None, row: dict[str, object]) -> None:
+        """Print how the command ended on a node."""
+        if error is None or _signal_of(error) is not None or _exit_code_of(error) is not None:
+            self.start(task)  # it surely ran
+        print_json({"event": "exit", **row})
+
+
+def exit_code_of(error: SwarmError) -> int:
+    """Return the exit code of a failed program, as shells have it: 128 and its number for a signal.
+
+    It is 1 when the program ended in another way.
+    """
+    name = _signal_of(error)
+    if name is not None:
+        number = name.removeprefix("signal ")  # some have no name
+        return 128 + (int(number) if number.isdecimal() else int(getattr(signal, name, 0)))
+    return min(_exit_code_of(error) or 1, 255)
+
+
+def _how_ended(error: SwarmError) -> str:
+    """Return in a line how a program ended, or why there is no such thing to tell."""
+    if _signal_of(error) is not None:
+        return f"was killed by {_signal_of(error)}"
+    code = _exit_code_of(error)
+    return str(error).partition("\n")[0] if code is None else f"exited with {code}"
+
+
+def _signal_of(error: SwarmError | None) -> str | None:
+    return getattr(error, "signal", None)
+
+
+def _exit_code_of(error: SwarmError) -> int | None:
+    return getattr(error, "exit_code", None)
+
+
+def _report(
+    job: ClientJob,
+    names: dict[int, str],
+    errors: dict[int, SwarmError | None],
+    as_json: bool,
+    printer: PrefixPrinter | EventPrinter,
+) -> int:
+    worst = 1 if job.state == "cancelled" else 0
+    rows: list[dict[str, object]] = []
+    for task, name in names.items():
+        error = errors[task]
+        code = 0 if error is None else exit_code_of(error)
+        worst = max(worst, code)
+        rows.append({"node": name, "code": code, "signal": _signal_of(error)})
+        if isinstance(printer, EventPrinter):
+            printer.end(task, error, rows[-1])
+        elif error is not None:
+            click.echo(f"swarm: {name}: {_how_ended(error)}", err=True)
+    if as_json and isinstance(printer, PrefixPrinter):
+        print_json({"state": job.state, "code": worst, "nodes": rows})
+    return worst

@@ -1,0 +1,63 @@
+"""`swarm events`: what a node has noted in its log, for people and for programs that ask again and again."""
+
+from __future__ import annotations
+
+import json
+import re
+from pathlib import Path
+from typing import Any
+
+import click
+
+from swarm.cli.shared import home_option, json_option, print_json
+
+_MOMENT = re.compile(r"\d{4}-\d\d-\d\d(T\d\d:\d\d(:\d\d(\.\d{3})?)?)?")
+
+
+def _moment(_ctx: click.Context, _parameter: click.Parameter, value: str | None) -> str:
+    """Return a moment so that events after it have greater texts, "" for none."""
+    if value is None:
+        return ""
+    text = value.strip().removesuffix("Z")
+    if _MOMENT.fullmatch(text) is None:
+        raise click.BadParameter(
+            f"{value!r} is no moment; write it in UTC as events have it, for example 2026-01-31T18:05:00Z"
+        )
+    return f"{text}Z" if "." in text else text
+
+
+@click.command("events")
+@click.option(
+    "--count", "-n", type=click.IntRange(min=1), default=50, show_default=True, help="How many at most."
+)
+@click.option("--after", metavar="TIME", callback=_moment, help="Only those after this moment, in UTC.")
+@home_option
+@json_option
+def events_command(count: int, after: str, home: Path | None, as_json: bool) -> None:
+    """Show what this node has noted lately, the latest last, also when it does not run.
+
+    A program that wants each event once gives the time of the last one that it has seen. With --json each
+    event is a line of its own.
+    """
+    from swarm.core.errors import ConnectFailed
+    from swarm.home.directory import Home, default_home
+    from swarm.home.log_reading import last_events
+
+    place = Home(home or default_home())
+    if not place.log.exists():
+        raise ConnectFailed(f"no node has run in {place.root}; start one with `swarm join`")
+    for event in last_events(place.log, count, after):
+        if as_json:
+            print_json(event)
+        else:
+            click.echo(_line(event))
+
+
+def _line(event: dict[str, Any]) -> str:
+    """Return an event as people read it; what others made up in it cannot move the cursor."""
+    words = [str(event.get("time", "")), event["event"]]
+    for key, value in event.items():
+        if key not in ("time", "event", "node", "incarnation"):
+            is_plain = isinstance(value, str) and value.isprintable()
+            words.append(f"{key}={value if is_plain else json.dumps(value)}")
+    return " ".join(words)

@@ -1,0 +1,1 @@
+"""The client's session with a node, and its reconnection."""

@@ -1,0 +1,479 @@
+"""Keeps a session connected: dials, reads, writes, and goes on through another node when one dies.
+
+One trio task dials and serves one connection after the other. Inside a connection a reader feeds the
+session and a writer sends what the session and the jobs have; both end with the connection. Whoever adds
+work calls :meth:`Engine.wake`, from any thread: everything added by then leaves as one part for each job.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import random
+import threading
+from collections.abc import Iterator, Sequence
+from typing import Any, Final, final
+
+import trio
+
+from swarm.client.connection.large_results import LargeResults
+from swarm.client.connection.session import Session, is_welcome
+from swarm.client.connection.transport import Link, Transport
+from swarm.client.jobs.job import ClientJob
+from swarm.client.specs.parts import PART_TASKS_MAX, Part, Upload
+from swarm.core.errors import (
+    ConfigError,
+    ConnectFailed,
+    ConnectionLost,
+    StorageError,
+    SwarmError,
+    TransportError,
+)
+from swarm.core.ids import Address, JobId
+
+WELCOME_TIMEOUT_S: Final = 5.0
+GIVE_UP_S: Final = 120.0
+"""How long an attached client looks for any node of its mesh before its futures fail."""
+STAGGER_S: Final = 0.2
+RETRY_MAX_S: Final = 2.0
+PARTS_IN_FLIGHT_MAX: Final = 8
+TICK_S: Final = 1.0
+ASK_AFTER_S: Final = 10.0
+"""A node that something is awaited of, and that has said nothing for so long, is asked for its status."""
+MUTE_S: Final = 10.0
+"""A node that does not even answer that is left: its process stands still, or its disk, and the link does not
+tell. Longer than any single write on a worn SD card."""
+
+
+@final
+class Engine:
+    """The trio side of a client.
+
+    Args:
+        session: what the client wants.
+        transport: the network.
+        addresses: nodes to try first.
+        mesh: what the mesh is called in messages.
+        give_up_s: how long to look for a node after a connection was lost.
+    """
+
+    def __init__(
+        self,
+        session: Session,
+        transport: Transport,
+        addresses: Sequence[Address],
+        mesh: str,
+        give_up_s: float = GIVE_UP_S,
+    ) -> None:
+        self.session: Final = session
+        self._transport = transport
+        self._known = list(addresses)
+        self._mesh = mesh
+        self._give_up_s = give_up_s
+        self._jobs: dict[JobId, ClientJob] = {}
+        self.results: Final = LargeResults(
+            session, transport, self.call, lambda: self._address, self._is_going_on
+        )
+        self._unwatched: dict[JobId, bool] = {}
+        self._token: trio.lowlevel.TrioToken | None = None
+        self._is_waking = False
+        self._is_urgent = False
+        self._bunching: list[int] = []
+        self._work = trio.Event()
+        self._address: Address = ("", 0)
+        self._changed = trio.Event()
+        self._heard_at = 0.0
+        self._asked_at: float | None = None
+        self._is_uploading = False
+        self._error: SwarmError | None = None
+
+    async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
+        """Connect, say so, and stay connected until cancelled or no node is found any more.
+
+        Raises:
+            ConnectFailed: no node could be reached at the start.
+        """
+        self._token = trio.lowlevel.current_trio_token()
+        is_first = True
+        try:
+            while True:
+                try:
+                    link = await self._connect(0.0 if is_first else self._give_up_s)
+                except ConnectFailed as error:
+                    if is_first:
+                        raise
+                    self._error = ConnectionLost(f"the connection to the mesh was lost: {error}")
+                    return
+                self._forget_why()
+                self.session.on_connected()
+                self._notify()
+                if is_first:
+                    is_first = False
+                    task_status.started()
+                await self._serve(link)
+                self.session.on_disconnected()
+        except SwarmError:
+            raise
+        except Exception as error:  # whatever it is, those who wait for results have to hear of it
+            cause = single_error(error)
+            self._error = ConnectionLost(f"this session ended by an error of its own: {cause!r}")
+            self._error.__cause__ = cause
+            raise
+        finally:
+            self._error = self._error or ConnectionLost("this session is closed")
+            for job in self._jobs.values():
+                job.fail(self._error)
+            self.session.fail(self._error)
+            self._notify()
+            with trio.CancelScope(shield=True):
+                await self._transport.aclose()
+
+    def wake(self) -> None:
+        """Have jobs looked at soon; from any thread, cheap when that is under way already."""
+        is_held = bool(self._bunching) and threading.get_ident() in self._bunching
+        if not self._is_waking and self._token is not None and not is_held:
+            self._is_waking = True
+            try:
+                self._token.run_sync_soon(self._on_wake)
+            except BaseException as error:  # also an interrupt, after which nobody would be woken any more
+                self._is_waking = False
+                if not isinstance(error, trio.RunFinishedError):
+                    raise
+
+    @contextlib.contextmanager
+    def bunch(self) -> Iterator[None]:
+        """Let what this thread adds leave together; what another one adds takes along what is there."""
+        own = threading.get_ident()
+        self._bunching.append(own)
+        try:
+            yield
+        finally:
+            self._bunching.remove(own)
+            self.wake()
+
+    def add_job(self, job: ClientJob, with_output: bool = False) -> None:
+        """Send a job's parts from now on, and follow it from the first one (trio thread)."""
+        if self._takes(job):
+            self._unwatched[job.job] = with_output
+            self._work.set()
+
+    def follow_job(self, job: ClientJob) -> None:
+        """Follow a job that somebody else submitted, with its output (trio thread)."""
+        if self._takes(job):
+            self.session.watch(job.job, True, job)
+            self._work.set()
+
+    def _takes(self, job: ClientJob) -> bool:
+        """Keep a job and return True; tell it instead when the session has ended."""
+        if self._error is not None:
+            job.fail(self._error)
+            return False
+        self._jobs[job.job] = job
+        return True
+
+    def want_output(self, job: ClientJob) -> None:
+        """Have what the tasks of a followed job say sent here too, now and from now on (trio thread)."""
+        if job.job in self._unwatched:
+            self._unwatched[job.job] = True
+        elif job.job in self._jobs and not job.is_finished():
+            self.session.watch(job.job, True, job)
+            self._work.set()
+
+    async def call(self, op: str, args: dict[str, object]) -> Any:
+        """Return the mesh's answer to a question, asked again through another node when one dies.
+
+        Raises:
+            Refused: the mesh says no.
+            ConnectionLost: the session has ended.
+        """
+        if self._error is not None:
+            raise self._error.with_traceback(None)
+        answered = trio.Event()
+        answers: list[object] = []
+
+        def on_reply(value: object) -> None:
+            answers.append(value)
+            answered.set()
+
+        request = self.session.call(op, args, on_reply)
+        self._work.set()
+        try:
+            await answered.wait()
+        finally:
+            self.session.forget_call(request)
+        if isinstance(answers[0], SwarmError):
+            raise answers[0]
+        return answers[0]
+
+    def _is_going_on(self, job: JobId) -> bool:
+        """Return whether a job is followed here and has not ended."""
+        followed = self._jobs.get(job)
+        return followed is not None and not followed.is_finished()
+
+    async def wait_finished(self, job: ClientJob) -> None:
+        """Wait until a job has ended."""
+        while not job.is_finished():
+            await self._changed.wait()
+
+    def unaccepted_jobs(self) -> list[ClientJob]:
+        """Return the jobs of which something is not on the disks of its keepers yet (trio thread)."""
+        return [job for job in self._jobs.values() if not job.is_finished() and not self._is_accepted(job)]
+
+    def _is_accepted(self, job: ClientJob) -> bool:
+        return not job.builder.has_pending() and not self.session.unacknowledged_count(job.job)
+
+    async def wait_accepted(self, job: ClientJob) -> None:
+        """Wait until every part of a complete job is on the disks of its keepers, or the job has ended."""
+        while not job.is_finished() and not self._is_accepted(job):
+            await self._changed.wait()
+
+    # Connection
+
+    async def _connect(self, give_up_s: float) -> Link:
+        """Return a connection whose welcome has been taken.
+
+        Raises:
+            ConnectFailed: nobody answered; the message says who was asked and why it failed.
+        """
+        give_up_at = trio.current_time() + give_up_s
+        wait_s = 0.05
+        dead = self._address
+        while True:
+            failures: list[str] = []
+            link = await self._race(self._candidates(dead), failures)
+            if link is None:
+                await self._say_why(failures)
+                link = await self._race(await self._discover(failures), failures)
+            if link is not None:
+                return link
+            if trio.current_time() >= give_up_at:
+                raise ConnectFailed(
+                    f"no node of mesh {self._mesh!r} can be reached ({'; '.join(dict.fromkeys(failures))}):"
+                    " start one with `swarm join`, or get an invitation with its present address"
+                )
+            await trio.sleep(wait_s * random.uniform(0.7, 1.3))  # noqa: S311 - only spreads retries
+            wait_s = min(2 * wait_s, RETRY_MAX_S)
+
+    async def _say_why(self, failures: list[str]) -> None:
+        """Tell the jobs that wait why they do; adds to `failures` what the own node says about itself."""
+        away = await self._transport.why_own_node_is_away()
+        if away:
+            failures.insert(0, away)
+        for job in self._jobs.values():
+            if not job.is_finished():
+                job.reason = away or f"no node of mesh {self._mesh!r} can be reached"
+        self._tell_standstills()
+
+    def _forget_why(self) -> None:
+        """Take that a node answers: the mesh tells its reasons anew, but none of a job without tasks."""
+        for job in self._jobs.values():
+            if not job.is_finished():
+                job.reason = ""
+
+    def _tell_standstills(self) -> None:
+        for job in self._jobs.values():
+            job.standstill.look("" if job.is_finished() else job.reason)
+
+    async def _discover(self, failures: list[str]) -> list[Address]:
+        """Return addresses found nearby that were not known; adds to `failures` when there is nobody."""
+        try:
+            found = await self._transport.discover()
+        except ConnectFailed as error:
+            failures.append(str(error))
+            return []
+        if not found:
+            failures.append("nobody answers a call on the local network")
+        return [address for address in found if address not in self._known]
+
+    def _candidates(self, dead: Address) -> list[Address]:
+        """Return whom to dial: where we were told to go first, the one just lost last.
+
+        A node that starts again may have another port; that of the own home says which.
+        """
+        peers = [peer.address for peer in self.session.peers]
+        random.shuffle(peers)
+        candidates = dict.fromkeys([*peers, *self._transport.node_addresses(), *self._known])
+        candidates.pop(dead, None)
+        return [*candidates, dead] if dead[0] else list(candidates)
+
+    async def _race(self, candidates: Sequence[Address], failures: list[str]) -> Link | None:
+        """Return the first connection that works, dialling one more candidate every `STAGGER_S`."""
+        winner: list[tuple[Link, list[bytes]]] = []
+        ended = [trio.Event() for _ in candidates]
+
+        async def attempt(number: int, address: Address) -> None:
+            if number:
+                with trio.move_on_after(STAGGER_S * number):
+                    await ended[number - 1].wait()
+            try:
+                opened = await self._open(address)
+            except TransportError as error:
+                failures.append(str(error))
+                ended[number].set()
+                return
+            if winner:
+                await opened[0].aclose()
+            else:
+                winner.append(opened)
+                self._address = address
+                scope.cancel()
+
+        async with trio.open_nursery() as nursery:
+            scope = nursery.cancel_scope
+            for number, address in enumerate(candidates):
+                nursery.start_soon(attempt, number, address)
+        if not winner:
+            return None
+        link, frames = winner[0]
+        for frame in frames:
+            self.session.receive_frame_untrusted(frame)
+        return link
+
+    async def _open(self, address: Address) -> tuple[Link, list[bytes]]:
+        """Return a connection and its first frames, which begin with a welcome."""
+        link, _ = await self._transport.dial(address)
+        try:
+            with trio.move_on_after(WELCOME_TIMEOUT_S):
+                frames = await link.receive_messages()
+                if is_welcome(frames[0]):
+                    return link, frames
+            raise ConnectFailed(
+                f"{address[0]} port {address[1]}: connected, but the node does not say welcome"
+            )
+        except BaseException:
+            with trio.CancelScope(shield=True):
+                await link.aclose()
+            raise
+
+    async def _serve(self, link: Link) -> None:
+        """Read and write until the connection ends."""
+        try:
+            async with trio.open_nursery() as nursery:
+                nursery.start_soon(self._read, link, nursery.cancel_scope)
+                nursery.start_soon(self._write, link, nursery.cancel_scope)
+                nursery.start_soon(self._tick, nursery.cancel_scope)
+        finally:
+            with trio.CancelScope(shield=True):
+                await link.aclose()
+
+    async def _read(self, link: Link, scope: trio.CancelScope) -> None:
+        try:
+            while True:
+                frames = await link.receive_messages()
+                self._heard_at, self._asked_at = trio.current_time(), None
+                for frame in frames:
+                    self.session.receive_frame_untrusted(frame)
+                for job in self._jobs.values():
+                    if job.needs_whole():
+                        self.session.want_whole(job.job)
+                self._work.set()
+                self._notify()
+        except SwarmError:
+            scope.cancel()
+
+    async def _write(self, link: Link, scope: trio.CancelScope) -> None:
+        try:
+            while True:
+                self._collect()
+                frames: list[bytes] = []
+                for item in self.session.take_outgoing():
+                    if isinstance(item, bytes):
+                        frames.append(item)
+                        continue
+                    if frames:
+                        await link.send_messages(frames)
+                        frames = []
+                    await self._upload(*item)
+                if frames:
+                    await link.send_messages(frames)
+                else:
+                    await self._work.wait()
+                    self._work = trio.Event()
+        except SwarmError:
+            scope.cancel()
+
+    async def _upload(self, job: JobId, upload: Upload) -> None:
+        self._is_uploading = True
+        try:
+            await self._transport.put(self._address, (job, upload.task, 0), upload.data, upload.encoding)
+        except StorageError as error:
+            if not self.session.is_awaited(job, upload):
+                return  # the mesh has the part and its arguments; this was one more copy
+            followed = self._jobs.pop(job, None)
+            self.session.unwatch(job)
+            if followed is not None:
+                followed.fail(StorageError(f"node {self.session.node_name} cannot keep an argument: {error}"))
+            self._notify()
+        finally:
+            self._is_uploading = False
+
+    async def _tick(self, scope: trio.CancelScope) -> None:
+        self._heard_at, self._asked_at = trio.current_time(), None
+        while True:
+            await trio.sleep(TICK_S)
+            if self._is_mute():
+                scope.cancel()
+                return
+            self.session.retry_watches()
+            self._tell_standstills()
+            self._work.set()
+
+    def _is_mute(self) -> bool:
+        """Return whether the attached node answers nothing any more; ask it when that is to be found out."""
+        now = trio.current_time()
+        if self._is_uploading:  # no question leaves before the upload ends; one that stands still ends itself
+            self._heard_at, self._asked_at = now, None
+            return False
+        if self._asked_at is not None:
+            return now - self._asked_at >= MUTE_S
+        if now - self._heard_at >= ASK_AFTER_S and self.session.is_waiting():
+            self._asked_at = now
+            self.session.call("status", {}, _ignore)
+        return False
+
+    def _collect(self) -> None:
+        """Turn what was added to the jobs into parts, and what was dropped into releases."""
+        is_held, self._is_urgent = bool(self._bunching) and not self._is_urgent, False
+        for job in list(self._jobs.values()):
+            if is_held and job.builder.pending_count() < PART_TASKS_MAX:
+                continue
+            open_parts = self.session.unacknowledged_count(job.job)
+            while open_parts < PARTS_IN_FLIGHT_MAX and (part := self._take_part(job)) is not None:
+                self.session.submit(job.job, part)
+                open_parts += 1
+                if job.job in self._unwatched:
+                    self.session.watch(job.job, self._unwatched.pop(job.job), job)
+            if not open_parts:
+                self.session.release(job.job, job.table.take_released(), job.builder.parts_taken)
+            if job.is_finished():
+                self.session.unwatch(job.job)
+                if not job.table.has_kept():
+                    self._jobs.pop(job.job, None)
+
+    def _take_part(self, job: ClientJob) -> Part | None:
+        """Return the next part of a job, None for none; a job whose part cannot be written ends alone."""
+        try:
+            return job.builder.take_part(job.is_complete)
+        except (ValueError, OverflowError, TypeError) as error:
+            self._jobs.pop(job.job, None)
+            job.fail(ConfigError(f"a task of this job cannot be sent: {error}"))
+            self._notify()
+            return None
+
+    def _on_wake(self) -> None:
+        self._is_waking, self._is_urgent = False, True
+        self._work.set()
+
+    def _notify(self) -> None:
+        changed, self._changed = self._changed, trio.Event()
+        changed.set()
+
+
+def single_error(error: BaseException) -> BaseException:
+    """Return the one error in a group of one, which is what trio's nurseries raise."""
+    while isinstance(error, BaseExceptionGroup) and len(error.exceptions) == 1:
+        error = error.exceptions[0]
+    return error
+
+
+def _ignore(_answer: object) -> None:
+    """Take an answer that is good for nothing but having come."""

@@ -1,0 +1,154 @@
+"""Brings large results to the client: from the nodes that hold them, else through the attached one.
+
+Who holds a result can give it at once, and several holders give the pieces of a very large one. The attached
+node would have to copy it into its own store first, which may be full; it is asked when no holder can be
+reached from here.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Awaitable, Callable
+from types import NoneType
+from typing import Final, NamedTuple, TypeAlias, final
+
+import trio
+
+from swarm.client.connection.session import Session
+from swarm.client.connection.transport import Transport
+from swarm.client.errors import CODE_NO_MESH, Refused
+from swarm.core.errors import ConnectionLost, TransportError
+from swarm.core.ids import DIGEST_SIZE, Address, JobId, NodeId, ObjectName
+
+PAUSE_S: Final = 1.0
+PATIENCE_S: Final = 10.0
+TRIES_MIN: Final = 4
+"""So long and so often a result of a job that has ended is asked for, while nobody gives it."""
+APART_FIRST_S: Final = 60.0
+APART_MAX_S: Final = 3600.0
+"""So long no holder is asked after none was reached, for that may cost seconds each time: doubles up to the
+second."""
+
+Ask: TypeAlias = Callable[[str, dict[str, object]], Awaitable[object]]
+
+
+class _Found(NamedTuple):
+    """What the mesh tells of a result; small ones come along."""
+
+    size: int
+    digest: bytes
+    encoding: int
+    data: bytes | None
+    holders: list[NodeId]
+
+
+@final
+class LargeResults:
+    """Fetches results for one client.
+
+    Args:
+        session: knows the nodes.
+        transport: the network.
+        ask: asks the mesh a question (`Engine.call`).
+        attached: returns the address of the attached node.
+        is_coming: returns whether a job that this client follows goes on, so that its results may still come.
+    """
+
+    def __init__(
+        self,
+        session: Session,
+        transport: Transport,
+        ask: Ask,
+        attached: Callable[[], Address],
+        is_coming: Callable[[JobId], bool],
+    ) -> None:
+        self._session = session
+        self._transport = transport
+        self._ask = ask
+        self._attached = attached
+        self._is_coming = is_coming
+        self._apart_s = APART_FIRST_S
+        self._apart_until_s = -math.inf
+
+    async def fetch(self, job: JobId, task: int, output: int) -> tuple[bytes, int]:
+        """Return (bytes, encoding) of a large result.
+
+        Where the node that had it is gone while its job goes on, it is made again, and waited for.
+
+        Raises:
+            Refused: the mesh does not have it, or it cannot be brought here.
+            ConnectionLost: the session has ended.
+        """
+        name = (job, task, output)
+        give_up_at = trio.current_time() + PATIENCE_S
+        tries = 0
+        while True:
+            tries += 1
+            try:
+                return await self._fetch_direct(name) or await self._fetch_attached(name)
+            except Refused as error:
+                is_late = trio.current_time() >= give_up_at and tries >= TRIES_MIN
+                if error.code != CODE_NO_MESH or (is_late and not self._is_coming(job)):
+                    raise
+            await trio.sleep(PAUSE_S)
+
+    async def _fetch_direct(self, name: ObjectName) -> tuple[bytes, int] | None:
+        """Return a result from the nodes that have it, None when none of them gives it to this client."""
+        if trio.current_time() < self._apart_until_s:
+            return None
+        found = await self._ask_for("locate", name)
+        if found.data is not None:
+            return found.data, found.encoding
+        places = {peer.node: peer.address for peer in self._session.peers}
+        places[self._session.node] = self._attached()
+        holders = sorted(found.holders, key=lambda node: node != self._session.node)
+        sources = [(node, [places[node]]) for node in holders if node in places]
+        if not sources:
+            return None
+        is_here = False
+        try:
+            data = await self._transport.fetch(name, found.digest, found.size, sources)
+            is_here = True
+        except TransportError:
+            return None
+        finally:  # who gives up waiting has not reached them either
+            self._note_reach(is_here)
+        return data, found.encoding
+
+    def _note_reach(self, is_here: bool) -> None:
+        """Take whether holders can be reached from here."""
+        if is_here:
+            self._apart_s = APART_FIRST_S
+        else:
+            self._apart_until_s = trio.current_time() + self._apart_s
+            self._apart_s = min(2 * self._apart_s, APART_MAX_S)
+
+    async def _fetch_attached(self, name: ObjectName) -> tuple[bytes, int]:
+        """Return a result that the attached node has brought into its store."""
+        try:
+            found = await self._ask_for("fetch", name)
+        except Refused:
+            self._apart_until_s = -math.inf  # it may have no room
+            raise
+        if found.data is not None:
+            return found.data, found.encoding
+        sources = [(self._session.node, [self._attached()])]
+        try:
+            return await self._transport.fetch(name, found.digest, found.size, sources), found.encoding
+        except TransportError as error:
+            raise Refused(f"the result of task {name[1]} cannot be fetched: {error}", CODE_NO_MESH) from error
+
+    async def _ask_for(self, question: str, name: ObjectName) -> _Found:
+        job, task, output = name
+        return _found(await self._ask(question, {"job": job, "task": task, "output": output}))
+
+
+def _found(answer: object) -> _Found:
+    fields = answer if isinstance(answer, dict) else {}
+    size, digest, encoding = fields.get("size"), fields.get("digest"), fields.get("encoding")
+    data, holders = fields.get("data"), fields.get("holders") or []
+    if isinstance(size, int) and isinstance(encoding, int) and isinstance(digest, bytes):
+        if len(digest) == DIGEST_SIZE and isinstance(holders, list) and isinstance(data, (bytes, NoneType)):
+            nodes = [node for node in holders if isinstance(node, bytes)]
+            return _Found(size, digest, encoding, data, nodes)
+    raise ConnectionLost(f"the attached node describes a result as {answer!r}")

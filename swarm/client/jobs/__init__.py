@@ -1,0 +1,1 @@
+"""A job on the client: building its parts and settling its futures."""

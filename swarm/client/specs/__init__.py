@@ -1,0 +1,1 @@
+"""Descriptions of work that is not submitted yet: calls, programs and their options."""

@@ -1,0 +1,299 @@
+"""What tasks need besides the nodes' Python, from a mapping of the user to the inputs of tasks.
+
+An environment is a mapping with some of these keys::
+
+    requirements    lines as in pip's requirements files, or the path of such a file
+    py_modules      modules and packages: paths, or modules that are imported here
+    working_dir     a folder; functions run in a copy of it, and can import what is in it
+    env_vars        variables
+
+Folders are packed when the environment is first named, at most once for each session or program. Left out are
+``.git`` and the like, caches, virtual environments, and what the patterns in a file ``.swarmignore`` name.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import sys
+from collections.abc import Callable, Iterator, Mapping
+from fnmatch import fnmatchcase
+from pathlib import Path
+from types import ModuleType
+from typing import Any, Final
+
+from swarm.client.specs.parts import Data, PendingTask
+from swarm.client.specs.sendable import checked_text
+from swarm.core.errors import ConfigError
+from swarm.core.machines import TRANSFERS_TAG
+from swarm.exec.runtime.environments import INHERITED_VARIABLE, Description, collect_wheels, described
+from swarm.serialization.archives import packed_files
+from swarm.serialization.serialize import dump_function, dump_plain_call
+from swarm.wire.job_part import TaskOptions
+from swarm.wire.messages import ENCODING_PICKLE, ENCODING_RAW, KIND_PYTHON
+
+KEYS: Final = ("requirements", "py_modules", "working_dir", "env_vars")
+SIZE_MAX: Final = 256 * 1024 * 1024
+"""Bytes of the files of a working directory, or of one module; data belongs into `mesh.put` and inputs."""
+IGNORE_FILE: Final = ".swarmignore"
+
+_NEVER: Final = (
+    ".git",
+    ".hg",
+    ".svn",
+    "__pycache__",
+    ".mypy_cache",
+    ".pytest_cache",
+    ".ruff_cache",
+    "node_modules",
+)
+_COLLECTOR_OPTIONS: Final = TaskOptions(1.0, 0, 0, 0.0, (TRANSFERS_TAG,), "")
+
+_archives: Final[dict[bytes, list[Data]]] = {}
+_known: Final[dict[str, bytes]] = {}
+
+
+def packed_environment(environment: Mapping[str, Any] | None) -> bytes:
+    """Return an environment as `TaskOptions.environment` has it, b"" for none.
+
+    Args:
+        environment: see the module's text.
+
+    Raises:
+        ConfigError: names the faulty value.
+    """
+    if not environment:
+        return b""
+    if not isinstance(environment, Mapping):
+        raise ConfigError(f"an environment is a mapping with {', '.join(KEYS)}, not {environment!r}")
+    unknown = [key for key in environment if key not in KEYS]
+    if unknown:
+        raise ConfigError(f"an environment has no {unknown[0]!r}; it has {', '.join(KEYS)}")
+    text = f"{Path.cwd()}\0{json.dumps(dict(environment), sort_keys=True, default=repr)}"
+    if text not in _known:
+        _known[text] = _pack(environment)
+    return _known[text]
+
+
+def anchored(environment: Mapping[str, Any], folder: Path) -> dict[str, Any]:
+    """Return an environment whose relative paths begin at a folder: that of the workflow it stands in."""
+    found = dict(environment)
+    for key in ("requirements", "working_dir"):
+        if isinstance(found.get(key), str):
+            found[key] = str(folder / found[key])
+    if isinstance(found.get("py_modules"), (list, tuple)):
+        found["py_modules"] = [str(folder / str(path)) for path in found["py_modules"]]
+    return found
+
+
+def forget_environments() -> None:
+    """Read folders again when they are next named."""
+    _known.clear()
+
+
+def inherited_environment() -> bytes:
+    """Return the environment that this script inside the mesh was submitted with, b"" for none."""
+    folder = os.environ.get(INHERITED_VARIABLE, "")
+    if not folder:
+        return b""
+    packed = Path(folder, "description").read_bytes()
+    count = described(packed).input_count()
+    _archives[packed] = [
+        Data(Path(folder, str(i)).read_bytes(), ENCODING_RAW, "environment") for i in range(count)
+    ]
+    return packed
+
+
+def _pack(environment: Mapping[str, Any]) -> bytes:
+    archives: list[Data] = []
+    working_dir = b""
+    if environment.get("working_dir"):
+        if not isinstance(environment["working_dir"], (str, os.PathLike)):
+            raise ConfigError(f"working_dir is the path of a folder, not {environment['working_dir']!r}")
+        root = Path(environment["working_dir"]).expanduser().resolve()
+        if not root.is_dir():
+            raise ConfigError(f"working_dir {str(root)!r} is no folder")
+        archives.append(_packed_tree(root, "", "working_dir"))
+        working_dir = archives[0].key[:-1]
+    for module in _list_of(environment, "py_modules"):
+        archives.append(_packed_module(module))
+    modules = [archive.key[:-1] for archive in archives[bool(working_dir) :]]
+    variables = environment.get("env_vars") or {}
+    if not isinstance(variables, Mapping):
+        raise ConfigError(f"env_vars are a mapping of names to texts, not {variables!r}")
+    for key, value in variables.items():
+        if not str(key) or "=" in str(key) or "\0" in f"{key}{value}":
+            raise ConfigError(
+                f"env_vars has {key!r}: {value!r}; names have letters and no '=', values no zero byte"
+            )
+    checked = {
+        checked_text(str(key), "the variable"): checked_text(str(value), f"the variable {key!r} is")
+        for key, value in variables.items()
+    }
+    packed = Description(checked, working_dir, modules, _requirements(environment)).packed()
+    _archives[packed] = archives
+    return packed
+
+
+def _list_of(environment: Mapping[str, Any], key: str) -> list[Any]:
+    value = environment.get(key) or []
+    if not isinstance(value, (list, tuple)):
+        raise ConfigError(f"{key} is a list, not {value!r}")
+    return list(value)
+
+
+# Requirements
+
+
+def _requirements(environment: Mapping[str, Any]) -> list[str]:
+    given = environment.get("requirements") or []
+    if isinstance(given, (str, Path)):
+        path = Path(given).expanduser()
+        try:
+            given = path.read_text(encoding="utf-8").splitlines()
+        except (OSError, UnicodeDecodeError) as error:
+            raise ConfigError(f"cannot read the requirements {str(path)!r}: {error}") from None
+    elif not isinstance(given, (list, tuple)):
+        raise ConfigError(f"requirements are a list such as ['numpy==2.1'] or a file, not {given!r}")
+    lines = [checked_text(str(line), "the requirement").partition(" #")[0].strip() for line in given]
+    lines = [line for line in lines if line and not line.startswith("#")]
+    for line in lines:
+        if line.startswith(("-r", "-c", "--requirement", "--constraint")) and "://" not in line:
+            raise ConfigError(f"the requirement {line!r} is a file of this computer; write its lines instead")
+        if line.startswith((".", "/", "~", "-e", "--editable")):
+            raise ConfigError(f"the requirement {line!r} is a file of this computer; name it in py_modules")
+    return lines
+
+
+# Files
+
+
+def _packed_module(module: object) -> Data:
+    if isinstance(module, ModuleType):
+        path = _place_of(module)
+    elif isinstance(module, (str, Path)):
+        path = Path(module).expanduser()
+    else:
+        raise ConfigError(f"py_modules are paths or modules, not {module!r}")
+    if path.is_dir():
+        return _packed_tree(path.resolve(), f"{path.resolve().name}/", "the module")
+    if path.suffix != ".py" or not path.is_file():
+        raise ConfigError(f"py_modules names {str(module)!r}, which is neither a .py file nor a folder")
+    return Data(packed_files([(checked_text(path.name, "the module"), path)]), ENCODING_RAW, path.name)
+
+
+def _place_of(module: ModuleType) -> Path:
+    """Return the file of a module, or the folder of its outermost package: it is imported through that."""
+    outermost = sys.modules.get(module.__name__.partition(".")[0], module)
+    places = list(dict.fromkeys(getattr(outermost, "__path__", ()))) or [getattr(module, "__file__", None)]
+    if len(places) != 1 or places[0] is None:
+        raise ConfigError(
+            f"py_modules names the module {module.__name__!r}, which has no .py file or single folder; "
+            f"name paths instead"
+        )
+    return Path(places[0])
+
+
+def _packed_tree(root: Path, prefix: str, what: str) -> Data:
+    """Return the archive of a folder.
+
+    Raises:
+        ConfigError: it is too large, or cannot be read.
+    """
+    files: list[tuple[str, Path]] = []
+    largest = (0, "")
+    size = 0
+    try:
+        for path in _files_of(root, _patterns(root)):
+            name = checked_text(path.relative_to(root).as_posix(), "the file")
+            own = path.stat().st_size
+            largest = max(largest, (own, name))
+            size += own
+            if size > SIZE_MAX:
+                raise ConfigError(
+                    f"{what} {str(root)!r} has more than {SIZE_MAX >> 20} MiB ({largest[1]!r} alone has "
+                    f"{largest[0] >> 20}); name what tasks do not need in {IGNORE_FILE}"
+                )
+            files.append((prefix + name, path))
+        return Data(packed_files(files), ENCODING_RAW, checked_text(root.name, "the folder"))
+    except OSError as error:
+        raise ConfigError(f"cannot read {what} {str(root)!r}: {error}") from None
+
+
+def _files_of(root: Path, patterns: list[str]) -> Iterator[Path]:
+    for folder, names, files in os.walk(root):
+        here = Path(folder)
+        names[:] = sorted(
+            [
+                name
+                for name in names
+                if name not in _NEVER
+                and not (here / name / "pyvenv.cfg").exists()
+                and not _is_ignored((here / name).relative_to(root).as_posix(), True, patterns)
+            ]
+        )
+        for name in sorted(files):
+            path = here / name
+            if path.is_file() and not _is_ignored(path.relative_to(root).as_posix(), False, patterns):
+                yield path
+
+
+def _patterns(root: Path) -> list[str]:
+    file = root / IGNORE_FILE
+    if not file.is_file():
+        return []
+    lines = [line.strip() for line in file.read_text(encoding="utf-8", errors="replace").splitlines()]
+    return [line for line in lines if line and not line.startswith("#")]
+
+
+def _is_ignored(path: str, is_folder: bool, patterns: list[str]) -> bool:
+    """Return whether a pattern names a path: its last part, or all of it where the pattern has a slash."""
+    for pattern in patterns:
+        if pattern.endswith("/") and not is_folder:
+            continue
+        wanted = pattern.rstrip("/")
+        if fnmatchcase(path if "/" in wanted else path.rpartition("/")[2], wanted.lstrip("/")):
+            return True
+    return False
+
+
+# Inputs
+
+
+class JobEnvironments:
+    """What the tasks of one job need for their environments, each brought or made once.
+
+    Args:
+        append_data: adds bytes that the client brings, and returns their task.
+        append: adds a task and returns its number.
+    """
+
+    def __init__(
+        self, append_data: Callable[[Data, bool], int], append: Callable[[PendingTask], int]
+    ) -> None:
+        self._append_data = append_data
+        self._append = append
+        self._inputs: dict[bytes, list[int]] = {}
+
+    def inputs_of(self, environment: bytes) -> list[int]:
+        """Return the inputs that a task in this environment has besides its own, as (task, output), flat."""
+        known = self._inputs.get(environment)
+        if known is None:
+            known = self._inputs[environment] = self._make(environment)
+        return known
+
+    def _make(self, environment: bytes) -> list[int]:
+        archives = _archives[environment]
+        inputs: list[int] = []
+        for archive in archives:
+            inputs += (self._append_data(archive, False), 0)
+        description = described(environment)
+        if len(archives) < description.input_count():
+            function = self._append_data(
+                Data(dump_function(collect_wheels)[0], ENCODING_PICKLE, "wheels"), True
+            )
+            payload = dump_plain_call((description.requirements,), {})
+            assert payload is not None, "a list of texts can be pickled"
+            wheels = PendingTask(KIND_PYTHON, "wheels", function, payload, [], 1, _COLLECTOR_OPTIONS, False)
+            inputs += (self._append(wheels), 0)
+        return inputs

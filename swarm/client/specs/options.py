@@ -1,0 +1,211 @@
+"""What a task may ask for, as people write it, turned into :class:`TaskOptions`."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Mapping
+from functools import lru_cache
+from typing import Any, Final
+
+from swarm.client.specs.sendable import INTEGER_MAX, checked_text, shown
+from swarm.core.errors import ConfigError
+from swarm.core.machines import usual_tag
+from swarm.core.resources import Resources, resources_of
+from swarm.core.sizes import size_of
+from swarm.wire.job_part import TaskOptions
+
+WISHES: Final = (
+    "cpus",
+    "memory",
+    "disk",
+    "retries",
+    "timeout_s",
+    "tags",
+    "python",
+    "replicas",
+    "environment",
+    "resources",
+)
+"""What :func:`make_options` takes."""
+OPTION_NAMES: Final = frozenset({*WISHES, "name", "outputs"})
+"""Keywords that `submit`, `map`, `task` and `remote` keep for themselves."""
+
+RETRIES_MAX: Final = 1_000
+REPLICAS_MAX: Final = 16
+
+
+def size_bytes(text: str | int, what: str = "memory") -> int:
+    """Return the bytes that a size means: ``1000``, ``"100M"``, ``"1.5Gi"``, ``"64 MB"``.
+
+    Args:
+        text: bytes, or a text as :func:`swarm.core.sizes.size_of` reads it.
+        what: the name of the setting, for the message.
+
+    Raises:
+        ConfigError: not a size, negative, or more than any computer has.
+    """
+    size = _size_of(text, what)
+    if size > INTEGER_MAX:
+        raise ConfigError(f"{what} {shown(text)} is more than any computer has; write for example 2G")
+    return size
+
+
+def _size_of(text: str | int, what: str) -> int:
+    if isinstance(text, int) and not isinstance(text, bool) and text >= 0:
+        return text
+    size = size_of(text) if isinstance(text, str) else -1.0
+    if not 0 <= size < math.inf:
+        raise ConfigError(f"{what} {text!r} is not a size; write for example 100M or 1.5Gi")
+    return int(size)
+
+
+def tags_of(tags: object) -> tuple[str, ...]:
+    """Return tags as sorted ``key=value`` words, from a mapping or from such words.
+
+    Raises:
+        ConfigError: a word without a key or a value.
+    """
+    if isinstance(tags, str):
+        tags = (tags,)
+    if isinstance(tags, Mapping):
+        words = [f"{key}={value}" for key, value in tags.items()]
+    elif isinstance(tags, (list, tuple, set, frozenset)):
+        words = [str(word) for word in tags]
+    else:
+        raise ConfigError(f"tags {tags!r} are a mapping or a list of 'key=value' words")
+    for word in words:
+        key, equals, value = word.partition("=")
+        if not key or not equals or not value:
+            raise ConfigError(f"the tag {word!r} is not of the form key=value")
+        checked_text(word, "the tag")
+    return tuple(sorted({usual_tag(word) for word in words}))
+
+
+def make_options(
+    cpus: float = 1.0,
+    memory: str | int = 0,
+    retries: int = 0,
+    timeout_s: float = 0.0,
+    tags: object = (),
+    python: str = "",
+    disk: str | int = 0,
+    replicas: int = 1,
+    environment: Mapping[str, Any] | None = None,
+    resources: object = (),
+) -> TaskOptions:
+    """Return checked options; equal arguments give the same object.
+
+    Args:
+        cpus: cores that the task may use, >= 0; a part of one slows it down, and occupies a whole one.
+        memory: what it may use, as :func:`size_bytes` reads it; 0 for no limit of its own.
+        retries: further attempts after an error of its own, 0 to 1000.
+        timeout_s: how long one attempt may run, seconds, 0 for ever.
+        tags: what its node must have, as :func:`tags_of` reads it.
+        python: the minor version that its node must run, such as "3.11"; "" for any.
+        disk: what it may write, read as `memory`; 0 for the limit of its node.
+        replicas: nodes that are to have each large output while the job runs, 1 to 16.
+        environment: what it needs besides the node's Python; see `swarm.client.specs.environments`.
+        resources: units that it holds alone while it runs: ``{"gpu": 1}`` or ``["gpu=1"]``.
+
+    Raises:
+        ConfigError: names the faulty value.
+    """
+    words = () if tags == () else tags_of(tags)
+    packed = environment_bytes(environment)
+    held = () if resources == () else resources_of(resources, "resources")
+    try:
+        return _options(cpus, memory, retries, timeout_s, words, python, disk, replicas, packed, held)
+    except TypeError:
+        raise ConfigError(
+            f"options of a task are plain values, not {(cpus, memory, retries, timeout_s, replicas)}"
+        ) from None
+
+
+@lru_cache(maxsize=256, typed=True)  # else True passes once 1 has
+def _options(
+    cpus: object,
+    memory: str | int,
+    retries: object,
+    timeout_s: object,
+    tags: tuple[str, ...],
+    python: object,
+    disk: str | int,
+    replicas: object,
+    environment: bytes,
+    resources: Resources,
+) -> TaskOptions:
+    if isinstance(retries, bool) or not isinstance(retries, int) or not 0 <= retries <= RETRIES_MAX:
+        raise ConfigError(f"retries is a whole number from 0 to {RETRIES_MAX}, not {retries!r}")
+    if not isinstance(python, str) or (python and not all(part.isdecimal() for part in python.split("."))):
+        raise ConfigError(f"python is a version such as '3.11', not {python!r}")
+    if isinstance(replicas, bool) or not isinstance(replicas, int) or not 1 <= replicas <= REPLICAS_MAX:
+        raise ConfigError(f"replicas is a whole number from 1 to {REPLICAS_MAX}, not {replicas!r}")
+    return TaskOptions(
+        _number("cpus", cpus),
+        size_bytes(memory),
+        retries,
+        _number("timeout_s", timeout_s),
+        tags,
+        python,
+        size_bytes(disk, "disk"),
+        replicas,
+        environment,
+        resources,
+    )
+
+
+def environment_bytes(environment: Mapping[str, Any] | None) -> bytes:
+    """Return an environment as `TaskOptions` has it; see `swarm.client.specs.environments`.
+
+    Raises:
+        ConfigError: names the faulty value.
+    """
+    if not environment:
+        return b""
+    from swarm.client.specs.environments import packed_environment  # most programs name none
+
+    return packed_environment(environment)
+
+
+def _number(name: str, value: object) -> float:
+    if isinstance(value, bool) or not isinstance(value, (int, float)) or not 0 <= value < math.inf:
+        raise ConfigError(f"{name} is a number, at least 0, not {value!r}")
+    try:
+        return float(value)
+    except OverflowError:
+        raise ConfigError(f"{name} is a number that a computer can count, not {shown(value)}") from None
+
+
+@lru_cache(maxsize=256)
+def pinned_to_python(options: TaskOptions, version: str) -> TaskOptions:
+    """Return the same options for a node of one minor version of Python, unless they name one already."""
+    return options if options.python else _changed(options, version, options.environment)
+
+
+@lru_cache(maxsize=256)
+def in_environment(options: TaskOptions, environment: bytes) -> TaskOptions:
+    """Return the same options for an environment."""
+    return _changed(options, options.python, environment)
+
+
+@lru_cache(maxsize=256)
+def with_tag(options: TaskOptions, tag: str) -> TaskOptions:
+    """Return the same options with one more tag."""
+    return _changed(options, options.python, options.environment, (tag,))
+
+
+def _changed(
+    options: TaskOptions, python: str, environment: bytes, more_tags: tuple[str, ...] = ()
+) -> TaskOptions:
+    return TaskOptions(
+        options.cpus,
+        options.memory_bytes,
+        options.retries,
+        options.timeout_s,
+        tuple(sorted({*options.tags, *more_tags})),
+        python,
+        options.disk_bytes,
+        options.replicas,
+        environment,
+        options.resources,
+    )

@@ -1,0 +1,484 @@
+"""Work that has not been submitted yet: calls and programs.
+
+A :class:`Task` may be an argument of another task, at any depth, and so may one of its outputs; submitting
+the outer one submits the inner ones first, each once.
+"""
+
+from __future__ import annotations
+
+import functools
+import shlex
+from collections import Counter
+from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
+from typing import TYPE_CHECKING, Any, Final, TypeAlias, final
+
+from swarm.client.specs.options import OPTION_NAMES, make_options
+from swarm.client.specs.parts import Data
+from swarm.client.specs.sendable import checked_text
+from swarm.client.specs.signatures import check_call
+from swarm.core.errors import ConfigError
+from swarm.serialization.serialize import FileOf, Reference, dump_value, function_name
+
+if TYPE_CHECKING:
+    from swarm.client.jobs.futures import BaseFuture
+    from swarm.client.task_streams import TaskStream
+    from swarm.wire.job_part import TaskOptions
+
+Content: TypeAlias = "bytes | str | Reference"
+"""What a file has in it, or a reference to that."""
+
+OUTPUTS_MAX: Final = 10_000
+
+
+class _Work(Reference):
+    """What calls and programs have in common: their outputs can be arguments before there are futures."""
+
+    __slots__ = ()
+    __iter__ = None  # else the method below would make it look like a sequence
+
+    def __getitem__(self, which: str | int) -> OutputOf:
+        """Return an output by name or number, as an argument for other tasks.
+
+        Raises:
+            KeyError: there is no such output; the message lists those there are.
+        """
+        assert isinstance(self, (Task, Program)), "there are no others"
+        return OutputOf(self, position_of(self.output_names(), which, self.name))
+
+
+class Task(_Work):
+    """A call of a function that has not been submitted; see :func:`task`.
+
+    Attributes:
+        function: what is called on a node.
+        args, kwargs: its arguments, with tasks, futures and references anywhere inside.
+        options: what it asks for.
+        name: for people.
+        outputs: names of the values that the function returns, each a future of its own; none for one result.
+        future: of the submission, None before; it keeps the result wanted while the task is held.
+    """
+
+    __slots__ = ("args", "function", "future", "kwargs", "name", "options", "outputs")
+
+    def __init__(
+        self,
+        function: Callable[..., Any],
+        args: tuple[Any, ...],
+        kwargs: dict[str, Any],
+        options: TaskOptions,
+        name: str,
+        outputs: tuple[str, ...] = (),
+    ) -> None:
+        self.function: Final = function
+        self.args: Final = args
+        self.kwargs: Final = kwargs
+        self.options: Final = options
+        self.name: Final = name
+        self.outputs: Final = outputs
+        self.future: BaseFuture[Any] | None = None
+
+    def output_names(self) -> tuple[str, ...]:
+        """Return the names of the values that the function returns, () for one result."""
+        return self.outputs
+
+    def stream(self) -> TaskStream:
+        """Return the items of a generator as an argument: the function gets an iterator of them.
+
+        The function submits the task when it asks for the first item, and gives its own cores back then. Each
+        item comes soon after it was made (:meth:`swarm.Future.stream`). A task that is not through when the
+        function ends is cancelled. Each function that is given the stream runs the generator for itself.
+
+        Raises:
+            ConfigError: the task has several outputs, an environment of its own, or takes a file.
+        """
+        from swarm.client.task_streams import stream_of  # it needs this module and the whole client
+
+        return stream_of(self)
+
+    def __repr__(self) -> str:
+        return f"<task {self.name}, not submitted>"
+
+
+@final
+class Program(_Work):
+    """A run of a program that has not been submitted; see :func:`program`.
+
+    Attributes:
+        argv: words; a reference among them becomes the path of a file with that result.
+        inputs: path in the scratch directory: bytes, or a reference to a result.
+        outputs: name: path in the scratch directory, in the order of the task's outputs.
+        stdin: what the program reads, None for nothing.
+        is_streamed: standard output goes to the job's log and is no result.
+        writable: paths among the inputs that it may write to.
+        executor: of an own executor, its name or a reference to its program: then the words are a method and
+            its arguments. None for a program.
+        future: of the submission, None before; it keeps the result wanted while the program is held.
+    """
+
+    __slots__ = (
+        "argv",
+        "env",
+        "executor",
+        "future",
+        "inputs",
+        "is_streamed",
+        "name",
+        "options",
+        "outputs",
+        "shell",
+        "stdin",
+        "writable",
+    )
+
+    def __init__(
+        self,
+        argv: Sequence[str | bytes | Reference],
+        inputs: dict[str, bytes | Reference],
+        outputs: dict[str, str],
+        stdin: bytes | Reference | None,
+        env: dict[str, str],
+        shell: bool,
+        is_streamed: bool,
+        options: TaskOptions,
+        name: str,
+        writable: Sequence[str] = (),
+        executor: str | Reference | None = None,
+    ) -> None:
+        self.is_streamed: Final = is_streamed
+        self.writable: Final = writable
+        self.executor: Final = executor
+        self.argv: Final = argv
+        self.inputs: Final = inputs
+        self.outputs: Final = outputs
+        self.stdin: Final = stdin
+        self.env: Final = env
+        self.shell: Final = shell
+        self.options: Final = options
+        self.name: Final = name
+        self.future: BaseFuture[Any] | None = None
+
+    def __call__(self, /, **inputs: Content | Mapping[str, Any]) -> Program:
+        """Return the same program with other inputs, given by the paths that it has them at.
+
+        Paths that are no names are given as ``build(**{"src/main.c": source})``. A directory is replaced as a
+        whole. `stdin` is what the program reads from standard input, unless an input has that path.
+
+        Raises:
+            TypeError: it has no such input, or what is given is no content of a file.
+            ConfigError: a new path is wrong, or one is gone that the program may write to.
+        """
+        stdin, content = self.stdin, self.inputs
+        for path, value in inputs.items():
+            kept = {known: old for known, old in content.items() if not f"{known}/".startswith(f"{path}/")}
+            if len(kept) < len(content):
+                content = {**kept, **_files({path: value})}
+            elif path == "stdin" and self.executor is None:
+                stdin = _content(value, "stdin")
+            else:
+                known = ", ".join(content) or "none"
+                raise TypeError(f"program {self.name!r} has no input {path!r}; it has {known}")
+        _check_writable(self.writable, content)
+        return Program(
+            self.argv,
+            content,
+            self.outputs,
+            stdin,
+            self.env,
+            self.shell,
+            self.is_streamed,
+            self.options,
+            self.name,
+            self.writable,
+            self.executor,
+        )
+
+    def output_names(self) -> tuple[str, ...]:
+        """Return "stdout", unless it is streamed, and the names of the files."""
+        if self.executor is not None or (self.is_streamed and self.outputs):
+            return (*self.outputs,)
+        return ("stdout", *self.outputs)
+
+    def __repr__(self) -> str:
+        return f"<program {self.name}, not submitted>"
+
+
+@final
+class OutputOf(Reference):
+    """An output of work that has not been submitted: ``swarm.program(…, outputs=["a.o"])["a.o"]``.
+
+    Attributes:
+        work: the task or program.
+        position: which of its outputs, from 0.
+    """
+
+    __slots__ = ("position", "work")
+
+    def __init__(self, work: Task | Program, position: int) -> None:
+        self.work: Final = work
+        self.position: Final = position
+
+    def __repr__(self) -> str:
+        return f"<output {self.work.output_names()[self.position]!r} of {self.work!r}>"
+
+
+def position_of(names: tuple[str, ...], which: str | int, task: str) -> int:
+    """Return the number of an output by its name or number.
+
+    Args:
+        names: of all outputs of the task, () when there is only the result.
+        which: the one.
+        task: name of the task, for the error.
+
+    Raises:
+        KeyError: there is no such output; the message lists those there are.
+    """
+    if which in names:
+        return names.index(str(which))
+    if isinstance(which, int) and 0 <= which < len(names):
+        return which
+    raise KeyError(f"task {task!r} has no output {which!r}; it has {', '.join(names) or 'only its result'}")
+
+
+@final
+class ResultOf(Reference):
+    """In the arguments of a graph's node: the result of another node; see :func:`result_of`."""
+
+    __slots__ = ("node", "output")
+
+    def __init__(self, node: Hashable, output: str) -> None:
+        self.node: Final = node
+        self.output: Final = output
+
+    def __repr__(self) -> str:
+        return f"<result of {self.node!r}{'/' if self.output else ''}{self.output}>"
+
+
+def task(function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Task:
+    """Return a call to be submitted later, or to be the attribute "task" of a graph's node.
+
+    The keywords `cpus`, `memory`, `disk`, `resources`, `retries`, `timeout_s`, `tags`, `python`,
+    `environment`, `name` and `outputs` say what the task asks for (see
+    :func:`swarm.client.specs.options.make_options`); all others go to the function. A function with such a
+    parameter of its own takes it by position.
+
+    `outputs` is how many values the function returns, each with a future of its own. Or it is a list of their
+    names: then the function may also return a mapping with these names.
+
+    Raises:
+        ConfigError: names the faulty option.
+        TypeError: an argument is too many; the message names it. One that is missing may still come from the
+            edges of a graph; else whoever submits the task is told.
+    """
+    chosen: dict[str, Any] = {}
+    if not OPTION_NAMES.isdisjoint(kwargs):
+        chosen = {name: kwargs.pop(name) for name in list(kwargs) if name in OPTION_NAMES}
+    check_call(function, args, kwargs, is_whole=False)
+    if chosen:
+        return task_of(function, args, kwargs, chosen)
+    return Task(function, args, kwargs, make_options(), function_name(function))
+
+
+def task_of(
+    function: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any], chosen: Mapping[str, Any]
+) -> Task:
+    """Return a call with options given apart from its keywords.
+
+    Raises:
+        ConfigError: names the faulty option.
+    """
+    outputs, name, options = split_options(chosen)
+    return Task(function, args, kwargs, options, name or function_name(function), outputs)
+
+
+def split_options(chosen: Mapping[str, Any]) -> tuple[tuple[str, ...], str, TaskOptions]:
+    """Return (names of outputs, name, the rest as checked options) of the keywords of :func:`task`.
+
+    There are no names of outputs when the result is one value.
+
+    Raises:
+        ConfigError: an unknown name or a faulty value.
+    """
+    rest = dict(chosen)
+    outputs, name = rest.pop("outputs", 1), rest.pop("name", "")
+    unknown = [key for key in rest if key not in OPTION_NAMES]
+    if unknown:
+        raise ConfigError(f"unknown option {unknown[0]!r}; known are {', '.join(sorted(OPTION_NAMES))}")
+    return _output_names(outputs), checked_text(str(name or ""), "the name"), make_options(**rest)
+
+
+def _output_names(outputs: object) -> tuple[str, ...]:
+    if isinstance(outputs, int) and not isinstance(outputs, bool) and 1 <= outputs <= OUTPUTS_MAX:
+        return numbered(outputs) if outputs > 1 else ()
+    names = tuple(outputs) if isinstance(outputs, (list, tuple)) else ()
+    if not all([name and isinstance(name, str) for name in names]) or not 1 <= len(names) <= OUTPUTS_MAX:
+        raise ConfigError(
+            f"outputs is a whole number from 1 to {OUTPUTS_MAX}, or a list of names, not {outputs!r}"
+        )
+    if len(set(names)) < len(names):
+        raise ConfigError(f"two of the outputs {', '.join(names)} have the same name")
+    return tuple([checked_text(name, "the output") for name in names])
+
+
+@functools.lru_cache(maxsize=64)
+def numbered(count: int) -> tuple[str, ...]:
+    """Return the names of outputs that have none: their numbers."""
+    return tuple([str(number) for number in range(count)])
+
+
+def program(
+    argv: Sequence[str | Reference] | str,
+    *,
+    inputs: Mapping[str, Content | Mapping[str, Any]] | None = None,
+    outputs: Mapping[str, str] | Sequence[str] = (),
+    stdin: bytes | str | Reference | None = None,
+    env: Mapping[str, str] | None = None,
+    shell: bool = False,
+    stream: bool = False,
+    write: Sequence[str] = (),
+    **options: Any,
+) -> Program:
+    """Return a run of an external program, to be submitted later or to be a graph's node.
+
+    Its result is what it wrote to standard output, as bytes; ``future["name"]`` is the file `outputs`
+    calls so. It runs in an empty directory; an exit code other than 0 fails it. Called with other inputs by
+    name, or another `stdin`, the program that is returned makes another: ``build(source=text)``.
+
+    Args:
+        argv: the program and its arguments; a future or task among them becomes a file's path. A text is
+            split into words as a shell does.
+        inputs: files put there before it starts: path: content, or the future of one. A mapping from path to
+            content, or a directory made by another program, becomes a directory.
+        outputs: files and directories taken when it has ended: name: path, or only paths.
+        stdin: what it reads from standard input.
+        env: variables added to its environment.
+        shell: `argv` is one line of shell.
+        stream: standard output is shown while it runs, in the job's log, and is not the result.
+        write: paths among the inputs that the program may write to, as copies of its own; the others are
+            read-only.
+        options: cpus, memory, disk, retries, timeout_s, tags, name as for :func:`task`.
+
+    Raises:
+        ConfigError: names the faulty value.
+        TypeError: what an input should have in it is nothing that a file can hold.
+    """
+    words: list[str | Reference] = list(argv)
+    if isinstance(argv, str):
+        words = [argv] if shell else _split(argv)
+    if not words or not all(isinstance(word, (str, Reference)) for word in words):
+        raise ConfigError(f"argv is a list of words such as ['cc', '-c', 'a.c'], not {argv!r}")
+    for word in words:
+        if isinstance(word, str):
+            checked_text(word, "the word of argv")
+    named = dict(outputs) if isinstance(outputs, Mapping) else {path: path for path in outputs}
+    content = _files(inputs or {})
+    _check_paths(named.values())
+    twice = [path for path, count in Counter(named.values()).items() if count > 1]
+    if twice:
+        raise ConfigError(f"two outputs have the path {twice[0]!r}; name it once, and use its future twice")
+    _, name, checked = split_options(options)
+    _check_writable(write, content)
+    return Program(
+        words,
+        content,
+        named,
+        None if stdin is None else _content(stdin, "stdin"),
+        {
+            checked_text(str(key), "the variable"): checked_text(str(value), f"the variable {key!r} is")
+            for key, value in (env or {}).items()
+        },
+        shell,
+        stream,
+        checked,
+        name or str(words[0]).rpartition("/")[2],
+        tuple(write),
+    )
+
+
+def _split(line: str) -> list[str | Reference]:
+    try:
+        return [*shlex.split(line)]
+    except ValueError as error:
+        raise ConfigError(f"argv {line!r} cannot be split into words: {error}") from None
+
+
+def _flat(inputs: Mapping[str, Any], folder: str = "") -> dict[str, Any]:
+    """Return inputs by path, with the files of mappings among them; an empty directory is ``{}``."""
+    found: dict[str, Any] = {}
+    for path, value in inputs.items():
+        if isinstance(value, Mapping):
+            found.update(_flat(value, f"{folder}{path}/") or {f"{folder}{path}": {}})
+        else:
+            found[f"{folder}{path}"] = value
+    return found
+
+
+def _files(inputs: Mapping[str, Any]) -> dict[str, bytes | Reference]:
+    """Return what the inputs of a program have in them, by path, with the files of mappings among them."""
+    given = _flat(inputs)
+    _check_paths(given)
+    return {
+        path: Data(*dump_value({})[:2]) if isinstance(value, dict) else _content(value, f"the input {path!r}")
+        for path, value in given.items()
+    }
+
+
+def _content(value: object, what: str) -> bytes | Reference:
+    if isinstance(value, str):
+        return checked_text(value, f"{what} is").encode()
+    if isinstance(value, (bytes, bytearray, memoryview)):
+        return bytes(value)
+    if isinstance(value, Reference):
+        return value
+    raise TypeError(f"{what} is bytes, text, or a future or task that gives them, not {value!r:.100}")
+
+
+def _check_paths(paths: Iterable[str]) -> None:
+    for path in paths:
+        if not checked_text(path, "the path") or path.startswith("/") or ".." in path.split("/"):
+            raise ConfigError(f"the path {path!r} must be relative and stay inside the program's directory")
+
+
+def _check_writable(paths: Sequence[str], inputs: Mapping[str, object]) -> None:
+    unknown = [path for path in paths if path not in inputs]
+    if unknown:
+        raise ConfigError(
+            f"write names {unknown[0]!r}, which is no input; there are {', '.join(inputs) or 'none'}"
+        )
+
+
+def as_file(value: Reference | bytes | str | Mapping[str, Any], *, write: bool = False) -> FileOf:
+    """Return an argument that the function gets as the path of a file, and not as a value in its memory.
+
+    ::
+
+        mesh.submit(count_frames, swarm.as_file(film))      # def count_frames(path): …
+
+    What is a mapping from path to bytes, or a directory made by a program, becomes a directory. The file is
+    there while the function runs.
+
+    Args:
+        value: the future of bytes or text, or these themselves.
+        write: the function may change the file: it is a copy. Without it the file is read-only.
+
+    Raises:
+        ConfigError: it is nothing that a file can hold.
+    """
+    if isinstance(value, Mapping):
+        files = _flat(value)
+        value = {path: data.encode() if isinstance(data, str) else data for path, data in files.items()}
+    elif not isinstance(value, (Reference, bytes, str)):
+        raise ConfigError(f"a file holds bytes or text, not a {type(value).__name__}")
+    if isinstance(value, Reference):
+        return FileOf(value, write)
+    data, encoding, _ = dump_value(value, "the content of a file")
+    return FileOf(Data(data, encoding), write)
+
+
+def result_of(node: Hashable, output: str = "") -> ResultOf:
+    """Return a reference to the result of another node of the same graph.
+
+    Args:
+        node: its key in the graph.
+        output: name of a program's output file; "" for the result itself.
+    """
+    return ResultOf(node, output)

@@ -1,0 +1,78 @@
+"""What the tasks of a program print, shown beside what the program prints itself.
+
+It appears on standard error, each line behind the name of its task, so that standard output stays the
+program's own. `swarm submit` asks the scripts that it sends for it by ``SWARM_OUTPUT=1``, which any program
+may be started with.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import sys
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Final, final
+
+if TYPE_CHECKING:
+    from swarm.client.jobs.job import ClientJob
+
+OUTPUT_VARIABLE: Final = "SWARM_OUTPUT"
+LINE_SIZE_MAX: Final = 65_536
+"""A longer line is shown in pieces."""
+
+
+def is_shown(output: bool | None) -> bool:
+    """Return whether output is shown: as a program says, by default as the environment does."""
+    return os.environ.get(OUTPUT_VARIABLE) == "1" if output is None else output
+
+
+def say(text: str) -> None:
+    """Write to standard error, if there is one and somebody reads it; the session goes on in any case."""
+    if sys.stderr is not None:
+        with contextlib.suppress(OSError, ValueError):
+            sys.stderr.write(text)
+
+
+@final
+class LineCutter:
+    """Cuts printed output into lines, for each stream of each run by itself.
+
+    Args:
+        on_line: called with task, stream and a line without its end.
+    """
+
+    def __init__(self, on_line: Callable[[int, int, bytes], object]) -> None:
+        self._on_line: Final = on_line
+        self._rest: dict[tuple[int, int, int], bytes] = {}
+
+    def take(self, task: int, attempt: int, stream: int, data: bytes) -> None:
+        """Hand on the whole lines of new output."""
+        key = (task, attempt, stream)
+        lines = (self._rest.pop(key, b"") + data).split(b"\n")
+        if 0 < len(lines[-1]) < LINE_SIZE_MAX:
+            self._rest[key] = lines.pop()
+        elif not lines[-1]:
+            lines.pop()
+        for line in lines:
+            self._on_line(task, stream, line)
+
+    def finish(self) -> None:
+        """Hand on what did not end with a newline."""
+        rest, self._rest = self._rest, {}
+        for (task, _, stream), line in rest.items():
+            self._on_line(task, stream, line)
+
+
+def show_output(job: ClientJob) -> None:
+    """Show what the tasks of a job print from now on."""
+
+    def on_line(task: int, _stream: int, line: bytes) -> None:
+        say(f"{job.task_name(task)} | {line.decode('utf-8', 'replace')}\n")
+
+    def on_change(changed: ClientJob) -> None:
+        if changed.is_finished():
+            cutter.finish()
+
+    cutter = LineCutter(on_line)
+    job.on_output.append(cutter.take)
+    job.on_change.append(on_change)

@@ -1,0 +1,1 @@
+"""The local API of a daemon and its operations."""

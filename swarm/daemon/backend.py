@@ -1,0 +1,257 @@
+"""The world of a node: the sockets, sessions, executors and objects on which its effects are performed.
+
+The other way round, what happens in the world becomes inputs of the driver. Nothing here decides anything.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Callable
+from pathlib import Path
+from typing import Final, Protocol, final
+
+import trio
+
+from swarm.core.effects import NOT_KEPT, FetchObject, RecallTasks, RunTasks
+from swarm.core.errors import TransportError
+from swarm.core.ids import Address, NodeId, ObjectName, object_path
+from swarm.daemon.api.server import LocalApi
+from swarm.daemon.driver import Driver
+from swarm.daemon.storage.kept_objects import KeptObjects
+from swarm.daemon.storage.result_keeper import ResultKeeper
+from swarm.daemon.storage.store_quota import StoreRoom
+from swarm.exec.pool.executors import ExecutorPool
+from swarm.home.logs import Log
+from swarm.net.object_files import open_in_store, sync_file
+from swarm.net.peers import PeerLinks
+from swarm.net.security.seal import Sealer
+from swarm.net.session import Sessions
+from swarm.net.transfer.object_client import FetchFailed, ObjectClient
+from swarm.net.transfer.partial_downloads import delete_draft, has_place
+from swarm.net.udp import UdpEndpoint
+
+FETCH_COUNT_MAX: Final = 8
+"""Objects copied at the same time; others wait their turn."""
+UNWANTED_S: Final = 3
+"""A copy that nobody here has wanted for so long is given up; a task that is taken back may come again."""
+
+
+class Transfers(Protocol):
+    """Who says when objects may be copied."""
+
+    async def wait_for_transfers(self) -> str:
+        """Wait until they may; return why they still may not after a while, "" when they may."""
+        ...
+
+
+@final
+class MeshWorld:
+    """Performs the effects of one node.
+
+    Args:
+        node_id: the own one.
+        store: directory of the objects.
+        kept: drops objects, and notes about them.
+        sealer, udp, links, sessions, objects, pool, api: what effects are performed on.
+        driver: gets the answers.
+        room: makes room for copies.
+        results: brings objects onto the disk, copies that have come among them.
+        log: gets what goes wrong.
+        owner: says when objects may be copied; None: always.
+        is_wanted: returns whether somebody here still needs an object.
+    """
+
+    def __init__(
+        self,
+        *,
+        node_id: NodeId,
+        store: Path,
+        kept: KeptObjects,
+        sealer: Sealer,
+        udp: UdpEndpoint,
+        links: PeerLinks,
+        sessions: Sessions,
+        objects: ObjectClient,
+        pool: ExecutorPool,
+        api: LocalApi,
+        driver: Driver,
+        room: StoreRoom,
+        results: ResultKeeper,
+        log: Log,
+        owner: Transfers | None = None,
+        is_wanted: Callable[[ObjectName], bool] = lambda _name: True,
+    ) -> None:
+        self._node_id = node_id
+        self._store = store
+        self._kept = kept
+        self._sealer = sealer
+        self._udp = udp
+        self._links = links
+        self._sessions = sessions
+        self._objects = objects
+        self._pool = pool
+        self._api = api
+        self._driver = driver
+        self._owner = owner
+        self._is_wanted = is_wanted
+        self._room = room
+        self._results = results
+        self._log = log
+        self._fetches: trio.Nursery | None = None
+        self._fetch_limit = trio.CapacityLimiter(FETCH_COUNT_MAX)
+        self._under_way: dict[ObjectName, trio.Event] = {}
+        self._counts = {"objects_fetched": 0, "objects_missing": 0, "objects_given_up": 0}
+
+    async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
+        """Give a home to the copying of objects, until cancelled."""
+        async with trio.open_nursery() as nursery:
+            self._fetches = nursery
+            task_status.started()
+            await trio.sleep_forever()
+
+    def statistics(self) -> dict[str, int]:
+        """Return counters."""
+        return {**self._counts, **self._room.counts}
+
+    def send_packet(self, destination: Address, payload: bytes) -> None:
+        """Seal and send one datagram."""
+        self._udp.send_nowait(destination, self._sealer.seal(payload))
+
+    def send_hello(self, payload: bytes) -> None:
+        """Seal and send one datagram by every means of discovery."""
+        self._udp.send_everywhere_nowait(self._sealer.seal(payload))
+
+    def send_message(self, peer: NodeId, addresses: list[Address], payload: bytes) -> None:
+        """Queue a message for a peer's stream."""
+        self._links.send_nowait(peer, addresses, payload)
+
+    def send_to_client(self, session: int, payload: bytes) -> None:
+        """Queue a frame for a session of the network or of the local API."""
+        if self._api.owns(session):
+            self._api.deliver(session, payload)
+        else:
+            self._sessions.send_nowait(session, payload)
+
+    def fetch_object(self, effect: FetchObject) -> None:
+        """Begin to copy an object into the store."""
+        assert self._fetches is not None, "objects are fetched while the world runs"
+        self._fetches.start_soon(self._fetch_in_turn, effect)
+
+    def keep_object(self, name: ObjectName, digest: bytes) -> None:
+        """Begin to bring an object of the store onto the disk."""
+        self._results.keep_soon(name, digest)
+
+    def spill_object(self, name: ObjectName, data: bytes) -> None:
+        """Write a small object into the store; a store that is full says so in the log."""
+        target = self._store / object_path(name)
+        fresh = target.with_name(f".spill-{target.name}")
+        try:
+            with open_in_store(fresh, "wb") as file:
+                file.write(data)
+            fresh.replace(target)
+        except OSError as error:
+            with contextlib.suppress(OSError):
+                fresh.unlink(missing_ok=True)
+            self._log.event("object_not_spilled", {"object": object_path(name), "error": str(error)})
+
+    def drop_object(self, name: ObjectName) -> None:
+        """Delete an object of the own store, and what was noted about it."""
+        self._kept.drop(name)
+
+    def spawn_executor(self, executor: int) -> None:
+        """Begin to start an executor."""
+        self._pool.spawn_nowait(executor)
+
+    def run_tasks(self, effect: RunTasks) -> None:
+        """Queue tasks for an executor."""
+        for task in effect.tasks:
+            self._results.check_inputs(task)
+        self._pool.run_nowait(effect.executor, effect.tasks)
+
+    def recall_tasks(self, effect: RecallTasks) -> None:
+        """Take back tasks that an executor has not begun."""
+        self._pool.recall_nowait(effect.executor, effect.handles)
+
+    def kill_executor(self, executor: int, reason: str) -> None:
+        """Kill an executor."""
+        self._pool.kill_nowait(executor, reason)
+
+    def freeze_executors(self, is_frozen: bool) -> None:
+        """Let all executors stand still, or go on."""
+        self._pool.freeze_nowait(is_frozen)
+
+    async def _fetch_in_turn(self, effect: FetchObject) -> None:
+        """Let an object that a task and the record of its job both want come once: the second finds it."""
+        while effect.name in self._under_way:
+            await self._under_way[effect.name].wait()
+        self._under_way[effect.name] = trio.Event()
+        try:
+            while not await self._fetch_while_wanted(effect):
+                if not self._is_awaited(effect.name):  # else somebody came while the transfer was ended
+                    self._counts["objects_given_up"] += 1
+                    delete_draft(self._store, object_path(effect.name), effect.digest)
+                    self._driver.on_object_missing(effect.name, [self._node_id])
+                    return
+        finally:
+            self._under_way.pop(effect.name).set()
+
+    async def _fetch_while_wanted(self, effect: FetchObject) -> bool:
+        """Return whether the node was told how a fetch has ended; False when nobody wanted it any more."""
+        is_told = False
+        async with trio.open_nursery() as nursery:
+            if effect.kept_encoding == NOT_KEPT:  # others may be for the record of a job
+                nursery.start_soon(self._cancel_unwanted, effect.name, nursery.cancel_scope)
+            await self._fetch(effect)
+            is_told = True
+            nursery.cancel_scope.cancel()
+        return is_told
+
+    async def _cancel_unwanted(self, name: ObjectName, scope: trio.CancelScope) -> None:
+        unwanted_s = 0
+        while unwanted_s < UNWANTED_S:
+            await trio.sleep(1)  # the core has no effect that says when its last user goes
+            unwanted_s = 0 if self._is_awaited(name) else unwanted_s + 1
+        scope.cancel()
+
+    def _is_awaited(self, name: ObjectName) -> bool:
+        """Return whether the node wants an object that is under way, or another fetch waits for it."""
+        return self._is_wanted(name) or self._under_way[name].statistics().tasks_waiting > 0
+
+    async def _fetch(self, effect: FetchObject) -> None:
+        async with self._fetch_limit:
+            try:
+                is_placed = has_place(self._store, object_path(effect.name), effect.digest, effect.size)
+                if not is_placed and not await self._room.make_room(effect.size):
+                    self._refuse(effect, "the store has no room for it")
+                    return
+                refusal = await self._owner.wait_for_transfers() if self._owner is not None else ""
+                if refusal:
+                    self._refuse(effect, f"its owner lets this node copy nothing now: {refusal}")
+                    return
+                path = await self._objects.fetch_object(
+                    effect.name, effect.digest, effect.size, effect.sources, self._store
+                )
+                if effect.kept_encoding != NOT_KEPT:
+                    await trio.to_thread.run_sync(sync_file, path, abandon_on_cancel=True)
+                    self._kept.note(effect.name, effect.digest, effect.size, effect.kept_encoding)
+            except FetchFailed as error:
+                self._missing(effect, error.failed, error)
+            except OSError as error:
+                self._refuse(effect, f"the store cannot be written: {error.strerror}")
+            except TransportError as error:
+                self._missing(effect, [node for node, _ in effect.sources], error)
+            else:
+                self._counts["objects_fetched"] += 1
+                self._driver.on_object_fetched(effect.name, effect.kept_encoding != NOT_KEPT)
+                self._results.look_soon()
+
+    def _refuse(self, effect: FetchObject, reason: str) -> None:
+        """Say that this node, and no holder, is the reason why an object does not come."""
+        self._room.counts["objects_refused"] += 1
+        self._log.event("object_refused", {"object": object_path(effect.name), "error": reason})
+        self._driver.on_object_missing(effect.name, [self._node_id])
+
+    def _missing(self, effect: FetchObject, failed: list[NodeId], error: Exception) -> None:
+        self._counts["objects_missing"] += 1
+        self._log.event("object_missing", {"object": object_path(effect.name), "error": str(error)})
+        self._driver.on_object_missing(effect.name, failed)

@@ -1,0 +1,68 @@
+"""What the driver asks of the world: one method for each effect that leaves the node.
+
+Named here so that the driver can be tested with a world that only notes; the real one is
+`swarm.daemon.backend`.
+"""
+
+from __future__ import annotations
+
+from typing import Protocol
+
+from swarm.core.effects import FetchObject, RecallTasks, RunTasks
+from swarm.core.ids import Address, NodeId, ObjectName
+
+
+class World(Protocol):
+    """What performs the effects that leave the node; nothing here may await or raise."""
+
+    def send_packet(self, destination: Address, payload: bytes) -> None:
+        """Send one datagram."""
+        ...
+
+    def send_hello(self, payload: bytes) -> None:
+        """Send one datagram by every means of discovery."""
+        ...
+
+    def send_message(self, peer: NodeId, addresses: list[Address], payload: bytes) -> None:
+        """Queue a message for a peer's stream."""
+        ...
+
+    def send_to_client(self, session: int, payload: bytes) -> None:
+        """Queue a frame for a client's session."""
+        ...
+
+    def fetch_object(self, effect: FetchObject) -> None:
+        """Begin to copy an object; answered by `on_object_fetched` or `on_object_missing`."""
+        ...
+
+    def keep_object(self, name: ObjectName, digest: bytes) -> None:
+        """Begin to bring an object onto the disk; see `swarm.core.effects.KeepObject`."""
+        ...
+
+    def spill_object(self, name: ObjectName, data: bytes) -> None:
+        """Write a small object into the own store at once."""
+        ...
+
+    def drop_object(self, name: ObjectName) -> None:
+        """Delete an object of the own store."""
+        ...
+
+    def spawn_executor(self, executor: int) -> None:
+        """Begin to start an executor."""
+        ...
+
+    def run_tasks(self, effect: RunTasks) -> None:
+        """Queue tasks for an executor."""
+        ...
+
+    def recall_tasks(self, effect: RecallTasks) -> None:
+        """Take back tasks that an executor has not begun; answered by a frame `RECALLED`."""
+        ...
+
+    def kill_executor(self, executor: int, reason: str) -> None:
+        """Kill an executor."""
+        ...
+
+    def freeze_executors(self, is_frozen: bool) -> None:
+        """Let all executors stand still, or go on."""
+        ...

@@ -1,0 +1,1 @@
+"""Settings of a node, from options, the environment and ``swarm.toml``."""

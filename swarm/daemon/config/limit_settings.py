@@ -1,0 +1,87 @@
+"""The owner's word on tasks: the setting ``sandbox`` and the table ``[limits]`` of swarm.toml."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Final
+
+from swarm.core.errors import ConfigError
+from swarm.exec.isolation import sandbox
+from swarm.exec.isolation.limits import (
+    ISOLATED,
+    LEVELS,
+    OPEN_FILES_DEFAULT,
+    OUTPUT_DEFAULT,
+    PROCESSES_DEFAULT,
+    Limits,
+)
+
+_COUNTS: Final = {"processes": (1, PROCESSES_DEFAULT), "open_files": (64, OPEN_FILES_DEFAULT)}
+"""The smallest value that makes sense, and the default one."""
+_SIZES: Final = ("file_size", "disk", "disk_free", "output")
+_COUNT_MAX: Final = 10_000_000
+
+
+def limits_of(
+    level: tuple[str, str],
+    table: dict[str, object],
+    where: str,
+    read_size: Callable[[str, str], int],
+    *,
+    memory_bytes: int,
+    disk_bytes: int,
+) -> Limits:
+    """Return the limits of a node.
+
+    Args:
+        level: the sandbox, "" for the default one, and where that was said.
+        table: the table ``[limits]``.
+        where: what the table is called in messages.
+        read_size: turns a text and where it was said into bytes.
+        memory_bytes: for all tasks together.
+        disk_bytes: for what one task may write when the table does not say.
+
+    Raises:
+        ConfigError: names the faulty value, or what the kernel lacks.
+    """
+    chosen, said_at = level
+    if chosen and chosen not in LEVELS:
+        raise ConfigError(
+            f"{said_at} is {chosen!r}; a sandbox is one of {', '.join(LEVELS)} (docs/LIMITS.md)"
+        )
+    values = {key.replace("-", "_"): value for key, value in table.items()}
+    bubblewrap = values.pop("bubblewrap", False)
+    if not isinstance(bubblewrap, bool):
+        raise ConfigError(f"bubblewrap of {where} is {bubblewrap!r}; write true or false")
+    refusal = sandbox.refusal(bubblewrap) if chosen == ISOLATED else ""
+    if refusal:
+        raise ConfigError(f"{said_at} is {chosen!r}, but {refusal}")
+    for key in values:
+        if key not in _COUNTS and key not in _SIZES:
+            known = ", ".join([name.replace("_", "-") for name in (*_COUNTS, *_SIZES, "bubblewrap")])
+            raise ConfigError(f"{where} sets {key!r}, which is unknown; known are {known}")
+    counts = {key: _count(key, values, where) for key in _COUNTS}
+    sizes = {"file_size": 0, "disk": disk_bytes, "disk_free": 0, "output": OUTPUT_DEFAULT}
+    for key in _SIZES:
+        if key in values:
+            sizes[key] = read_size(str(values[key]), f"{key.replace('_', '-')} of {where}")
+    return Limits(
+        sandbox=chosen or Limits().sandbox,
+        processes=counts["processes"],
+        open_files=counts["open_files"],
+        file_bytes=sizes["file_size"],
+        disk_bytes=sizes["disk"],
+        memory_bytes=memory_bytes,
+        bubblewrap=bubblewrap and chosen == ISOLATED,
+        free_bytes_min=sizes["disk_free"],
+        output_bytes=sizes["output"],
+    )
+
+
+def _count(key: str, values: dict[str, object], where: str) -> int:
+    least, default = _COUNTS[key]
+    value = values.get(key, default)
+    if isinstance(value, bool) or not isinstance(value, int) or not least <= value <= _COUNT_MAX:
+        shown = key.replace("_", "-")
+        raise ConfigError(f"{shown} of {where} is {value!r}; write a whole number from {least} on")
+    return value

@@ -1,0 +1,1 @@
+"""Finding peers, pairing and key distribution."""

@@ -1,0 +1,1 @@
+"""The owner's policy, applied to the running node."""

@@ -1,0 +1,1 @@
+"""Readings of the host: load, memory, battery, temperature and speed."""

@@ -1,0 +1,1 @@
+"""What a node keeps on disk: the journal and the object store."""

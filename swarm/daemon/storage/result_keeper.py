@@ -1,0 +1,270 @@
+"""Bringing large results onto the disk, so that they outlive a restart and a power loss.
+
+An executor, or a copy from another node, leaves an object as a file in the store. While its job runs, a lost
+one is made again; when the job has ended, nobody makes it again. So whatever lies in the store for a moment
+is synced, then noted in the journal (`swarm.daemon.storage.kept_objects`), and found again by the next start.
+What is released within that moment, as most intermediate results are, costs nothing. Results for which
+the end of a job waits (`swarm.scheduler.replication.result_durability`) are synced at once.
+
+Syncs go in steps with pauses: on a slow disk a long one would hold up the journal, and with it the node.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import mmap
+import os
+import stat
+import threading
+import time
+from collections.abc import Callable
+from pathlib import Path
+from typing import Final, Protocol, TypeAlias, final
+
+import trio
+
+from swarm.core.effects import ExecutorTask
+from swarm.core.ids import JobId, NodeId, ObjectName, object_path, parse_object_path
+from swarm.daemon.storage.kept_objects import KeptObjects
+from swarm.daemon.storage.store_quota import StoreRoom
+from swarm.home.logs import Log
+from swarm.net.object_files import open_no_link, sync_folder
+from swarm.net.transfer.partial_downloads import DRAFT_AGE_MAX_S, DRAFT_PREFIX, is_stale
+from swarm.wire.facts import Output
+from swarm.wire.messages import INLINE_SIZE_MAX
+
+SETTLE_S: Final = 0.5
+"""How old a file has to be: others are often released at once."""
+STEP_SIZE: Final = 8 * 1024 * 1024
+"""Bytes synced in one step; a multiple of every page size."""
+REST_SHARE: Final = 0.5
+"""Pause after a step, as a share of the time that it took: the disk is for others, too."""
+LOOK_SHARE: Final = 20.0
+"""Pause after a look at the store, as a multiple of the time that it took."""
+
+_OPENING: Final = threading.Lock()
+"""Two threads may sync one file, and each makes it writable for a moment."""
+_PID_DIGITS_MAX: Final = 9
+OUTPUT_DOTS: Final = 4
+
+TakeFrames: TypeAlias = Callable[[int, list[list[object]]], None]
+
+
+class Answers(Protocol):
+    """The inputs of `swarm.daemon.driver.Driver` that answer a `swarm.core.effects.KeepObject`."""
+
+    def on_object_kept(self, name: ObjectName, digest: bytes) -> None: ...
+
+    def on_object_missing(self, name: ObjectName, failed: list[NodeId]) -> None: ...
+
+
+@final
+class ResultKeeper:
+    """Syncs and notes the large objects of a store.
+
+    Args:
+        store: directory of the objects.
+        kept: takes the notes.
+        find: returns what the node knows of an object that is here.
+        room: is asked to keep some free after each change.
+        answers: is told what became of an object that was to be kept at once.
+        log: gets what goes wrong.
+    """
+
+    def __init__(
+        self,
+        store: Path,
+        kept: KeptObjects,
+        find: Callable[[ObjectName], Output | None],
+        room: StoreRoom,
+        answers: Answers,
+        log: Log,
+    ) -> None:
+        self._store = store
+        self._kept = kept
+        self._find = find
+        self._room = room
+        self._answers = answers
+        self._log = log
+        self._urgent: dict[JobId, dict[ObjectName, bytes]] = {}
+        self._nursery: trio.Nursery | None = None
+        self._changed = trio.Event()
+        self._counts = {"results_kept": 0, "results_not_kept": 0}
+
+    def statistics(self) -> dict[str, int]:
+        """Return counters."""
+        return dict(self._counts)
+
+    def look_soon(self) -> None:
+        """Take that there may be new objects in the store."""
+        self._changed.set()
+
+    def keep_soon(self, name: ObjectName, digest: bytes) -> None:
+        """Have an object kept at once, and answer when it is; no job waits for the files of another."""
+        assert self._nursery is not None, "objects are kept while the keeper runs"
+        if name[0] not in self._urgent:
+            self._nursery.start_soon(self._keep_urgent, name[0])
+        self._urgent.setdefault(name[0], {})[name] = digest
+
+    def check_inputs(self, task: ExecutorTask) -> None:
+        """Give up large objects of a task whose files are gone or have another size: they are got anew.
+
+        Such a file is deleted at once, so that the task does not begin with it before it is taken back.
+        """
+        for value in [*task.inputs, task.function]:
+            known = self._find(value.name) if value is not None and value.data is None else None
+            if value is None or known is None or known.size <= INLINE_SIZE_MAX:
+                continue
+            if _is_damaged(self._store / object_path(value.name), known.size):
+                self._log.event("object_damaged", {"object": object_path(value.name)})
+                self._kept.drop(value.name)
+                self._answers.on_object_missing(value.name, [])
+
+    def watching(self, receive: TakeFrames) -> TakeFrames:
+        """Return a function that passes on what executors say and then has the store looked at."""
+
+        def take(executor: int, frames: list[list[object]]) -> None:
+            receive(executor, frames)
+            self._changed.set()
+
+        return take
+
+    async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
+        """Keep what comes into the store, until cancelled."""
+        async with trio.open_nursery() as nursery:
+            self._nursery = nursery
+            task_status.started()
+            await self._keep_fresh()
+
+    async def _keep_urgent(self, job: JobId) -> None:
+        waiting = self._urgent[job]
+        while waiting:
+            name = next(iter(waiting))
+            digest = waiting.pop(name)
+            if await self._keep(name) == digest:
+                self._answers.on_object_kept(name, digest)
+        del self._urgent[job]
+
+    async def _keep_fresh(self) -> None:
+        while True:
+            with trio.move_on_after(DRAFT_AGE_MAX_S):
+                await self._changed.wait()
+            self._changed = trio.Event()
+            await trio.sleep(SETTLE_S)
+            started_s = trio.current_time()
+            fresh: list[ObjectName] = []
+            try:
+                fresh = await trio.to_thread.run_sync(self._fresh_objects)
+                await self._room.keep_spare()
+            except OSError as error:
+                self._log.event("store_not_read", {"error": str(error)})
+            looked_s = trio.current_time() - started_s
+            for name in fresh:
+                await self._keep(name)
+            await trio.sleep(LOOK_SHARE * looked_s)
+
+    def _fresh_objects(self) -> list[ObjectName]:
+        """Return the large objects that are not noted as they are, oldest first; delete what nobody ends.
+
+        Those are forgotten drafts, and outputs that an executor was writing when it was killed. Tasks may
+        have left other things in the store.
+        """
+        found: list[tuple[int, ObjectName]] = []
+        with os.scandir(self._store) as entries:
+            for entry in entries:
+                if entry.name.startswith("."):
+                    is_draft = entry.name.startswith(DRAFT_PREFIX)
+                    if is_stale(Path(entry.path)) if is_draft else _is_of_the_dead(entry.name):
+                        with contextlib.suppress(OSError):  # a task may have made a folder of that name
+                            Path(entry.path).unlink()
+                    continue
+                with contextlib.suppress(OSError, ValueError):  # it was dropped meanwhile, or is no object
+                    about = entry.stat(follow_symlinks=False)
+                    is_large = about.st_size > INLINE_SIZE_MAX and stat.S_ISREG(about.st_mode)
+                    if is_large and not self._kept.is_noted(entry.name, about.st_mtime_ns):
+                        found.append((about.st_mtime_ns, parse_object_path(entry.name)))
+        return [name for _, name in sorted(found)]
+
+    async def _keep(self, name: ObjectName) -> bytes:
+        """Sync an object and note it; return its digest, b"" when it fails, goes or changes meanwhile."""
+        path = self._store / object_path(name)
+        before = self._find(name)
+        if before is None or before.data is not None:
+            return b""  # its executor has not said yet what it is, and wakes us when it does
+        try:
+            modified_ns = await trio.to_thread.run_sync(self._sync_once, path, abandon_on_cancel=True)
+        except FileNotFoundError:
+            if self._find(name) == before:  # else nobody needs it any more
+                self._answers.on_object_missing(name, [])
+            return b""
+        except (OSError, ValueError) as error:
+            self._counts["results_not_kept"] += 1
+            self._log.event("result_not_kept", {"object": path.name, "error": str(error)})
+            return b""
+        if self._find(name) != before:
+            self.look_soon()
+            return b""
+        if not self._kept.is_noted(path.name, modified_ns):
+            self._kept.note_result(name, before.digest, before.size, before.encoding, modified_ns)
+            self._counts["results_kept"] += 1
+        return before.digest
+
+    def _sync_once(self, path: Path) -> int:
+        """Sync a file unless it is noted as it is; return when it was modified, in ns. Blocks."""
+        modified_ns = path.lstat().st_mtime_ns
+        return modified_ns if self._kept.is_noted(path.name, modified_ns) else _sync_gently(path)
+
+
+def _is_damaged(path: Path, size: int) -> bool:
+    """Return whether a file is gone, or has not so many bytes; other errors are left to who reads it."""
+    try:
+        return path.lstat().st_size != size
+    except OSError as error:
+        return isinstance(error, FileNotFoundError)
+
+
+def _is_of_the_dead(name: str) -> bool:
+    """Return whether a file is an unfinished output, .JOB.TASK.OUTPUT.PROCESS, whose process is gone."""
+    pid = name.rpartition(".")[2]
+    if name.count(".") != OUTPUT_DOTS or not pid.isdecimal() or len(pid) > _PID_DIGITS_MAX:
+        return False
+    try:
+        os.kill(int(pid), 0)
+    except ProcessLookupError:
+        return True
+    except OSError:
+        pass  # somebody else's
+    return False
+
+
+def _sync_gently(path: Path) -> int:
+    """Bring a file and its name onto the disk in steps; return when it was modified, in ns."""
+    with _OPENING:
+        descriptor = _open_writable(path)
+    try:
+        status = os.fstat(descriptor)
+        for start in range(0, status.st_size, STEP_SIZE):
+            began_s = time.monotonic()
+            size = min(STEP_SIZE, status.st_size - start)
+            with contextlib.suppress(OSError), mmap.mmap(descriptor, size, offset=start) as view:
+                view.flush()  # syncs this range; where files cannot be mapped, the sync below does it all
+            time.sleep(REST_SHARE * (time.monotonic() - began_s))  # in a thread of its own
+        os.fsync(descriptor)
+    finally:
+        os.close(descriptor)
+    sync_folder(path.parent)
+    return status.st_mtime_ns
+
+
+def _open_writable(path: Path) -> int:
+    """Return a descriptor that may be mapped for writing, although objects are read-only files."""
+    looking = open_no_link(path, os.O_RDONLY)
+    mode = os.fstat(looking).st_mode & 0o777
+    try:
+        if not mode & 0o200:
+            os.fchmod(looking, mode | 0o200)
+        return open_no_link(path, os.O_RDWR)
+    finally:
+        if not mode & 0o200:
+            os.fchmod(looking, mode)
+        os.close(looking)

@@ -1,0 +1,75 @@
+"""The bound of a store: copies that nobody needs go first, then what is to come is refused.
+
+Everything in the folder counts: results, what clients brought, copies, and what is still being received. What
+executors write is bounded where they write it (`swarm.exec.ipc.store_quota`), by the same number.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from pathlib import Path
+from typing import Final, final
+
+import trio
+
+from swarm.core.ids import NodeId, ObjectName
+from swarm.exec.ipc.store_quota import bound_of, store_size
+
+SPARE_SHARE: Final = 0.1
+"""Share of the bound that is kept free as long as there are copies to drop."""
+
+
+@final
+class StoreRoom:
+    """Makes room in a store.
+
+    Args:
+        store: the folder.
+        bytes_max: see `swarm.exec.ipc.store_quota.bound_of`.
+        spare_copies: returns (name, bytes) of files that nobody here needs and others have, oldest first.
+        drop: takes away such a file and tells the mesh, as if it had been lost.
+        free_bytes_min: what has to stay free on the disk.
+
+    Attributes:
+        counts: copies dropped, and objects refused.
+    """
+
+    def __init__(
+        self,
+        store: Path,
+        bytes_max: int,
+        spare_copies: Callable[[], list[tuple[ObjectName, int]]],
+        drop: Callable[[ObjectName, list[NodeId]], None],
+        free_bytes_min: int = 0,
+    ) -> None:
+        self._free_bytes_min = free_bytes_min
+        self._store = store
+        self._bytes_max = bytes_max
+        self._spare_copies = spare_copies
+        self._drop = drop
+        self.counts: Final = {"copies_dropped": 0, "objects_refused": 0}
+
+    async def make_room(self, size: int) -> bool:
+        """Return whether so many bytes fit, after dropping copies where that helps."""
+        excess = await trio.to_thread.run_sync(self._excess, size, 0.0)
+        if excess > sum([length for _, length in self._spare_copies()]):
+            return False
+        self._drop_some(excess)
+        return True
+
+    async def keep_spare(self) -> None:
+        """Drop copies until executors, too, have some room."""
+        self._drop_some(await trio.to_thread.run_sync(self._excess, 0, SPARE_SHARE))
+
+    def _excess(self, size: int, share: float) -> int:
+        """Return how many bytes are too many when so many come, and a share of the bound; blocks."""
+        used = store_size(self._store)
+        bound = bound_of(self._store, self._bytes_max, used, self._free_bytes_min)
+        return used + size + int(share * bound) - bound
+
+    def _drop_some(self, excess: int) -> None:
+        for name, length in self._spare_copies() if excess > 0 else []:
+            if excess > 0:
+                self._drop(name, [])
+                self.counts["copies_dropped"] += 1
+                excess -= length

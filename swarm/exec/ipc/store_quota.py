@@ -1,0 +1,73 @@
+"""How large the node's store may be, and how much executors may still write into it.
+
+The node tells the setting `disk` in the environment of its executors. Whoever is about to keep a large output
+looks how full the store is; what several write in the same moment may go beyond the bound by as much.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import errno
+import os
+import shutil
+import time
+from pathlib import Path
+from typing import Final
+
+from swarm.exec.ipc.variables import FREE_MIN_VARIABLE, STORE_MAX_VARIABLE
+
+HALF: Final = 0
+"""The setting `disk` of who set none: half of what is free without the store, at any time."""
+_FRESH_S: Final = 1.0
+
+_seen: dict[Path, tuple[float, int]] = {}
+
+
+def bound_of(store: Path, setting: int, used: int, free_bytes_min: int = 0) -> int:
+    """Return how many bytes may be in a store.
+
+    Args:
+        store: the folder.
+        setting: bytes, or `HALF`.
+        used: how many there are; with `HALF` they may stay, however full others make the disk.
+        free_bytes_min: what has to stay free on the disk, whatever the setting.
+    """
+    if setting != HALF and not free_bytes_min:
+        return setting
+    free = 0
+    with contextlib.suppress(OSError):  # then what comes fails anyway
+        free = shutil.disk_usage(store).free
+    bound = max((free + used) // 2, used) if setting == HALF else setting
+    return min(bound, max(0, used + free - free_bytes_min))
+
+
+def check_room(store: Path, size: int) -> None:
+    """Make sure that an output of `size` bytes fits into the store.
+
+    Raises:
+        OSError: it does not; ENOSPC.
+    """
+    setting = os.environ.get(STORE_MAX_VARIABLE, "")
+    if not setting.isdecimal():
+        return
+    since_s, used = _seen.get(store, (-_FRESH_S, 0))
+    now_s = time.monotonic()
+    free_bytes_min = int(os.environ.get(FREE_MIN_VARIABLE, "0"))
+    bound = bound_of(store, int(setting), used, free_bytes_min)
+    if now_s - since_s >= _FRESH_S or used + size > bound:
+        since_s, used = now_s, store_size(store)
+        bound = bound_of(store, int(setting), used, free_bytes_min)
+    if used + size > bound:
+        free = max(bound - used, 0)
+        raise OSError(errno.ENOSPC, f"it has {size} bytes, and the store of this node room for {free}")
+    _seen[store] = (since_s, used + size)
+
+
+def store_size(store: Path) -> int:
+    """Return the bytes in a store, beginnings included; of one that is not there, 0."""
+    size = 0
+    with contextlib.suppress(FileNotFoundError), os.scandir(store) as entries:
+        for entry in entries:
+            with contextlib.suppress(OSError):
+                size += entry.stat(follow_symlinks=False).st_size
+    return size

@@ -1,0 +1,97 @@
+"""Killing what a process started, also when it multiplies: a fork bomb, or daemons that left their group.
+
+Who is still below its starter is found by that. When the starter itself was killed, its orphans belong to
+nobody; they are found by a *mark* among the variables that they were started with.
+"""
+
+from __future__ import annotations
+
+import os
+import signal
+import time
+from collections.abc import Callable, Container
+from contextlib import suppress
+from typing import Final
+
+from swarm.exec.isolation.usage import children_of, process_tree, started_with
+
+_PATIENCE_S: Final = 5.0
+_PAUSE_S: Final = 0.001
+"""For somebody who was killed to die."""
+
+
+def kill_children(spared: Container[int]) -> int:
+    """Kill and reap all that descends from this process, but `spared` children and what is below them.
+
+    Everybody is stopped first, until a look finds nobody new: who is stopped has no more children, so that
+    this ends however fast they fork. Works where orphans become children of this process (Linux); elsewhere
+    only children are found.
+
+    Returns:
+        How many processes that were.
+    """
+    doomed = _kill_trees(lambda: _children(spared))
+    give_up = time.monotonic() + _PATIENCE_S
+    while doomed and time.monotonic() < give_up:
+        children = _children(spared)
+        if not children:
+            break
+        for pid in children:  # those of one that was reaped are ours now
+            _send(pid, signal.SIGKILL)
+            with suppress(ChildProcessError):
+                if os.waitpid(pid, os.WNOHANG)[0] == 0:  # it dies soon, or waits for a disk
+                    time.sleep(_PAUSE_S)
+    return len(doomed)
+
+
+def kill_marked(mark: str) -> int:
+    """Kill all that was started with `mark`, as ``NAME=VALUE``, in its environment, and what is below it.
+
+    This process and those above it are spared. Finds nobody where there is no /proc, and nobody who was
+    started with an empty environment by somebody who has gone.
+
+    Returns:
+        How many processes that were.
+    """
+    return len(_kill_trees(lambda: started_with(mark)))
+
+
+def _kill_trees(find: Callable[[], list[int]]) -> list[int]:
+    """Stop whoever is found, and all below, until a look finds nobody new; then kill them and say who."""
+    doomed: dict[int, None] = {}
+    give_up = time.monotonic() + _PATIENCE_S
+    while time.monotonic() < give_up:
+        fresh: list[int] = []
+        for root in find():
+            fresh += [pid for pid in process_tree(root) if pid not in doomed]
+        if not fresh:
+            break
+        for pid in fresh:
+            _send(pid, signal.SIGSTOP)
+            doomed[pid] = None
+    for pid in doomed:
+        _send(pid, signal.SIGKILL)
+    return list(doomed)
+
+
+def _children(spared: Container[int]) -> list[int]:
+    return [pid for pid in children_of(os.getpid()) if pid not in spared]
+
+
+def _send(pid: int, number: signal.Signals) -> None:
+    with suppress(OSError):
+        os.kill(pid, number)
+
+
+def reason_of_end(status: int) -> str:
+    """Return how a process ended, in words."""
+    code = os.waitstatus_to_exitcode(status)
+    if code >= 0:
+        return f"exited with {code}"
+    try:
+        name = signal.Signals(-code).name
+    except ValueError:
+        name = f"signal {-code}"
+    if name == "SIGKILL":
+        return "killed by SIGKILL, from outside or because memory ran out"
+    return f"killed by {name}"

@@ -1,0 +1,1 @@
+"""The node's side of its executors: starts, feeds, watches and kills them."""

@@ -1,0 +1,462 @@
+"""The executors of a node, under trio: starts, feeds, hears and kills them.
+
+The fork server (`swarm.exec.runtime.forkserver`) makes the processes; this module keeps the node's ends.
+Everything the node asks is synchronous and immediate; answers come by callback, from trio tasks, one at a
+time:
+
+* ``on_ready(executor, pid)`` once per successful start;
+* ``on_frame(executor, frames)`` with DONE, FAILED, OUTPUT, LEFT, RECALLED and STOPPED frames, in order;
+* ``on_exit(executor, reason, last_output)`` once per :meth:`ExecutorPool.spawn_nowait`, after everything the
+  executor said, and after its whole process group was killed.
+
+Callbacks may call the pool back. Should the fork server die, its executors are killed with all that their
+tasks started, these tasks fail by the fault of the node, and another server is started. What a node and its
+fork server left that were killed at once goes when the next node of the same home starts.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import signal
+import socket
+import subprocess
+from collections import deque
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any, Final
+
+import trio
+
+from swarm.core.effects import ExecutorTask
+from swarm.core.errors import DecodeError
+from swarm.exec.ipc.server_frames import ENDED, FREEZE, HOLD, KILL, SPAWN, THROTTLE
+from swarm.exec.isolation.killing import kill_marked, reason_of_end
+from swarm.exec.isolation.limits import NONE, Limits, output_offence
+from swarm.exec.isolation.limits import VARIABLE as LIMITS_VARIABLE
+from swarm.exec.isolation.scratch_removal import remove_folder
+from swarm.exec.pool.cgroups import ExecutorGroups, find_groups
+from swarm.exec.pool.link import ExecutorLink
+from swarm.exec.pool.server_process import MARK_VARIABLE, mark_of, start_server, wait_or_kill
+from swarm.exec.pool.watchdog import Watchdog
+from swarm.wire.executor_frames import LEFT, READY, STOPPED, ExecutorFrameReader, pack_executor_frame
+from swarm.wire.facts import Failure
+from swarm.wire.messages import ERROR_NODE, ERROR_TASK
+
+RESTART_DELAY_S: Final = 0.5
+"""Between the death of a fork server and the start of the next."""
+
+_SERVER_LOST: Final = "the fork server of this node was killed, and with it all tasks that ran here"
+
+OnReady = Callable[[int, int], None]
+OnExit = Callable[[int, str, str], None]
+OnFrame = Callable[[int, list[list[object]]], None]
+
+
+class ExecutorPool:
+    """All executors of a node.
+
+    Args:
+        store: folder of the node's objects as files; made when missing.
+        scratch: folder for scratch files of tasks; everything in it is deleted at start and end.
+        environment: variables that executors see besides those of this process.
+        on_ready, on_exit, on_frame: see the top of this module.
+        limits: what tasks may use.
+    """
+
+    def __init__(
+        self,
+        store: Path,
+        scratch: Path,
+        environment: dict[str, str],
+        on_ready: OnReady,
+        on_exit: OnExit,
+        on_frame: OnFrame,
+        limits: Limits | None = None,
+    ) -> None:
+        self._store = store.absolute()
+        self._scratch = scratch.absolute()
+        limits = limits or Limits()
+        self._mark = mark_of(self._scratch)
+        self._environment = {**environment, LIMITS_VARIABLE: limits.to_text(), MARK_VARIABLE: self._mark}
+        self._limits = limits
+        self._groups: ExecutorGroups | None = None
+        self._on_ready = on_ready
+        self._on_exit = on_exit
+        self._on_frame = on_frame
+        self._links: dict[int, ExecutorLink] = {}
+        self._watchdog = Watchdog(limits, self._scratch, self._links.values, self._stop_task, self._hold_task)
+        self._generation = 0
+        self._orders: deque[tuple[bytes, list[int]]] = deque()
+        self._order_given = trio.Event()
+        self._nursery: trio.Nursery | None = None
+        self._cancel = trio.CancelScope()
+        self._finished = trio.Event()
+        self._server: subprocess.Popen[bytes] | None = None
+        self._share = 1.0
+        names = (
+            "spawned",
+            "killed",
+            "recalled",
+            "ended",
+            "queue_full",
+            "bad_frames",
+            "servers",
+            "server_failures",
+            "over_limits",
+        )
+        self._counts = dict.fromkeys(names, 0)
+
+    # What the node asks
+
+    def spawn_nowait(self, executor: int) -> None:
+        """Start executor number `executor`, which must not be running; tasks may be given at once."""
+        assert self._nursery is not None, "the pool is not running"
+        assert executor not in self._links, f"executor {executor} is running"
+        self._generation += 1
+        home = self._scratch / f"{executor}-{self._generation}"
+        try:
+            link = ExecutorLink(
+                executor, self._generation, home, self._deliver, self._limits.held_output_bytes()
+            )
+        except OSError as error:  # out of descriptors
+            reason = f"could not be started: {error}"
+            self._nursery.start_soon(self._tell_exit_soon, executor, reason)
+            return
+        self._links[executor] = link
+        self._counts["spawned"] += 1
+        if self._groups is not None:
+            link.group = self._groups.make(home.name, self._limits)
+        group = "" if link.group is None else str(link.group.place)
+        order = [SPAWN, executor, link.generation, str(self._store), str(home), group]
+        self._order(order, link.take_child_ends())
+        self._nursery.start_soon(self._serve_link, link)
+
+    def run_nowait(self, executor: int, tasks: list[ExecutorTask]) -> None:
+        """Give tasks to a started executor, which runs them one after the other.
+
+        An executor that has just ended takes nothing: `on_exit` tells. One that reads nothing while too
+        much is waiting is killed.
+        """
+        link = self._links.get(executor)
+        if link is None or link.kill_reason:
+            return
+        if link.group is not None:
+            is_made = link.environment == tasks[0].environment  # what makes it may need more than the task
+            link.group.bound(tasks[0].memory_bytes if is_made else 0, tasks[0].cpus)
+            link.environment = tasks[0].environment
+        if not link.send_nowait(tasks):
+            self._counts["queue_full"] += 1
+            self.kill_nowait(executor, "did not take its tasks: too many bytes are waiting")
+        if self._watchdog.is_asleep:
+            self._watchdog.wake()
+
+    def recall_nowait(self, executor: int, handles: list[int]) -> None:
+        """Take back those of the tasks that an executor has not begun; `on_frame` gets RECALLED with them.
+
+        Of an executor that has ended, or is being killed, `on_exit` tells instead.
+        """
+        link = self._links.get(executor)
+        if link is None or link.kill_reason or self._nursery is None:
+            return
+        link.recall(handles)
+        self._counts["recalled"] += 1
+        self._nursery.start_soon(_tell_recalled, link)
+
+    def kill_nowait(self, executor: int, reason: str) -> None:
+        """Kill an executor and everything it started; `on_exit` tells `reason`.
+
+        One that has ended, or is being killed, is no error.
+        """
+        link = self._links.get(executor)
+        if link is None or link.kill_reason:
+            return
+        link.kill_reason = reason
+        self._counts["killed"] += 1
+        self._order([KILL, link.generation], [])
+
+    def freeze_nowait(self, is_frozen: bool) -> None:
+        """Let all executors and everything they started stand still, or go on."""
+        self._watchdog.note_frozen(is_frozen)
+        if self._server is not None:
+            self._order([FREEZE, is_frozen], [])
+
+    def throttle_nowait(self, share: float) -> None:
+        """Let executors run for this share of the time only, above 0 to 1."""
+        if share != self._share:
+            self._share = share
+            if self._server is not None:
+                self._order([THROTTLE, share], [])
+
+    def bound_memory_nowait(self, most_bytes: int) -> None:
+        """Let all tasks together fill no more memory than this, 0 for no bound besides the limits."""
+        self._watchdog.bound_memory(most_bytes)
+
+    def pids(self) -> dict[int, int]:
+        """Return the process ids of the executors that are ready, by number."""
+        return {number: link.pid for number, link in self._links.items() if link.pid}
+
+    def server_pid(self) -> int:
+        """Return the process id of the fork server, 0 while there is none."""
+        return 0 if self._server is None else self._server.pid
+
+    def limits_held(self) -> dict[str, object]:
+        """Return the level of the sandbox, and whether control groups hold the limits, too."""
+        return {"sandbox": self._limits.sandbox, "control_groups": self._groups is not None}
+
+    def statistics(self) -> dict[str, int]:
+        """Return counts of executors, recalls, full queues, bad frames, servers, offences, looks for them."""
+        return {**self._counts, "looks": self._watchdog.look_count}
+
+    # Life
+
+    async def run(self, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
+        """Run until cancelled or :meth:`aclose`; started once executors can be spawned."""
+        self._store.mkdir(parents=True, exist_ok=True)
+        self._scratch.mkdir(parents=True, exist_ok=True)
+        if any(self._scratch.iterdir()):  # the last node here was killed, perhaps with its fork server
+            await trio.to_thread.run_sync(kill_marked, f"{MARK_VARIABLE}={self._mark}")
+        self._remove_scratch()
+        if self._limits.sandbox != NONE:
+            self._groups = await trio.to_thread.run_sync(find_groups)
+        try:
+            with self._cancel:
+                async with trio.open_nursery() as nursery:
+                    self._nursery = nursery
+                    nursery.start_soon(self._watchdog.run)
+                    control: socket.socket | None = self._start_server()
+                    task_status.started()
+                    while True:
+                        if control is not None:
+                            await self._serve(control)
+                        await trio.sleep(RESTART_DELAY_S)
+                        control = self._try_start_server()
+        finally:
+            self._nursery = None
+            for link in self._links.values():
+                link.close()
+            self._links.clear()
+            self._drop_orders()
+            with trio.CancelScope(shield=True):
+                await self._wait_for_server()
+                await trio.to_thread.run_sync(self._remove_scratch)
+                if self._groups is not None:
+                    await trio.to_thread.run_sync(self._groups.close)
+            self._finished.set()
+
+    async def aclose(self) -> None:
+        """Kill all executors and the fork server, and wait until they are gone. Tells no `on_exit`."""
+        self._cancel.cancel()
+        if self._nursery is not None:
+            await self._finished.wait()
+
+    def _start_server(self) -> socket.socket:
+        self._server, ours = start_server(self._limits, self._environment)
+        self._counts["servers"] += 1
+        if self._share < 1.0:
+            self._order([THROTTLE, self._share], [])
+        return ours
+
+    def _try_start_server(self) -> socket.socket | None:
+        """Start the fork server again; None when that fails, and with it every executor that was to start."""
+        try:
+            return self._start_server()
+        except OSError as error:  # out of processes, or an update has taken the interpreter away
+            self._counts["server_failures"] += 1
+            self._drop_orders()
+            for link in list(self._links.values()):
+                self._end(link, f"the fork server does not start: {error}")
+            return None
+
+    async def _serve(self, control: socket.socket) -> None:
+        """Talk with the fork server until it dies; then its executors are told as ended."""
+        try:
+            async with trio.open_nursery() as nursery:
+                nursery.start_soon(self._send_orders, control)
+                await self._hear_server(control)
+                nursery.cancel_scope.cancel()
+        finally:
+            trio.lowlevel.notify_closing(control)
+            control.close()  # whatever happened: this ends the server and all it started
+        await self._wait_for_server()
+        self._drop_orders()
+        for link in self._links.values():
+            if link.pid:
+                with contextlib.suppress(OSError):
+                    os.killpg(link.pid, signal.SIGKILL)
+        await trio.to_thread.run_sync(kill_marked, f"{MARK_VARIABLE}={self._mark}")
+        for link in list(self._links.values()):
+            if link.kill_reason:
+                self._end(link, link.kill_reason)
+            else:
+                link.offence = (link.running()[0], _SERVER_LOST, 0.0, ERROR_NODE)
+                self._end(link, _SERVER_LOST)
+
+    async def _hear_server(self, control: socket.socket) -> None:
+        reader = ExecutorFrameReader()
+        while True:
+            await trio.lowlevel.wait_readable(control)
+            try:
+                data = control.recv(65536)
+            except BlockingIOError:
+                continue
+            except OSError:
+                return
+            if not data:
+                return
+            for frame in reader.feed(data):
+                if frame[0] == ENDED:
+                    self._on_ended(frame)
+
+    async def _send_orders(self, control: socket.socket) -> None:
+        while True:
+            if not self._orders:
+                self._order_given = trio.Event()
+                await self._order_given.wait()
+            await trio.lowlevel.wait_writable(control)
+            while self._orders:
+                data, descriptors = self._orders[0]
+                try:
+                    sent = socket.send_fds(control, [data], descriptors)
+                except BlockingIOError:
+                    break
+                except OSError:
+                    return  # the server died; its reader tells
+                for descriptor in descriptors:
+                    os.close(descriptor)
+                if sent < len(data):
+                    self._orders[0] = (data[sent:], [])
+                    break
+                self._orders.popleft()
+
+    async def _wait_for_server(self) -> None:
+        server = self._server
+        if server is None:
+            return
+        await trio.to_thread.run_sync(wait_or_kill, server)
+        self._server = None
+
+    # Executors
+
+    async def _serve_link(self, link: ExecutorLink) -> None:
+        with link.scope:
+            async with trio.open_nursery() as nursery:
+                nursery.start_soon(_until_closed, link.write)
+                nursery.start_soon(self._hear_output, link, 1)
+                nursery.start_soon(self._hear_output, link, 2)
+                try:
+                    await _until_closed(link.read)
+                except DecodeError as error:
+                    self._counts["bad_frames"] += 1
+                    self.kill_nowait(link.executor, f"sent something that is no frame: {error}")
+                else:
+                    if link.is_open:  # it ended, or its code closed the channel and it cannot be used
+                        self._order([KILL, link.generation], [])
+
+    async def _hear_output(self, link: ExecutorLink, stream: int) -> None:
+        await _until_closed(link.read_output, stream)
+        if link.is_open and link.flooded():
+            self._order([KILL, link.generation], [])
+
+    def _deliver(self, link: ExecutorLink, frames: list[list[object]]) -> None:
+        if self._links.get(link.executor) is not link:
+            return
+        if link.held:
+            self._hold_task(link.executor, link.held)  # its task may have ended meanwhile
+        if frames[0][0] == READY:
+            pid = frames[0][1]
+            assert isinstance(pid, int), "READY names a process"
+            link.pid = pid
+            self._on_ready(link.executor, pid)
+            frames = frames[1:]
+        if frames:
+            self._on_frame(link.executor, frames)
+
+    def _on_ended(self, frame: list[Any]) -> None:
+        _, generation, status, words = frame
+        for link in self._links.values():
+            if link.generation == generation:
+                self._end(link, link.kill_reason or words or reason_of_end(status))
+                return
+
+    def _stop_task(self, executor: int, handle: int, reason: str, seen_s: float, fault: int) -> None:
+        """The task `handle` broke a limit: kill its executor; `_end` tells why. 0 is any task, or none."""
+        link = self._links.get(executor)
+        if link is None:
+            return
+        running = link.running()[0]
+        if not handle and not running:  # only the core knows that no task is on its way there
+            self._on_frame(executor, [[LEFT, 0]])
+        elif handle in (0, running):
+            link.offence = (running, reason, seen_s, fault)
+            self._counts["over_limits"] += 1
+            self.kill_nowait(executor, reason)
+
+    def _hold_task(self, executor: int, handle: int) -> None:
+        """Let an executor stand still if it runs the task `handle`, else let it go on."""
+        link = self._links.get(executor)
+        if link is None:
+            return
+        held = handle if handle == link.running()[0] else 0
+        if held != link.held:
+            link.held = held
+            self._order([HOLD, link.generation, held != 0], [])
+
+    def _end(self, link: ExecutorLink, reason: str) -> None:
+        """Tell of the end of an executor, and of the task for which it was killed, if there is one."""
+        if link.group is not None:
+            why, handle = link.group.offence(), link.running()[0]
+            if why and handle:
+                link.offence = (handle, why, 0.0, ERROR_TASK)
+        if link.flooded() and link.flooded() == link.running()[0]:
+            reason = output_offence(self._limits.output_bytes)
+            link.offence = (link.flooded(), reason, 0.0, ERROR_TASK)
+            self._counts["over_limits"] += 1
+        try:
+            link.finish()
+        except DecodeError:
+            self._counts["bad_frames"] += 1
+        if link.offence is not None and link.offence[0]:
+            handle, why, seen_s, fault = link.offence
+            failure = Failure(fault, "", why, link.last_output(), b"")
+            self._on_frame(link.executor, [[STOPPED, handle, failure.to_wire(), seen_s]])
+        del self._links[link.executor]
+        self._counts["ended"] += 1
+        if self._nursery is not None:
+            self._nursery.start_soon(trio.to_thread.run_sync, _remove_places, link)
+        self._on_exit(link.executor, reason, link.last_output())
+
+    async def _tell_exit_soon(self, executor: int, reason: str) -> None:
+        self._on_exit(executor, reason, "")
+
+    def _order(self, frame: list[object], descriptors: list[int]) -> None:
+        self._orders.append((pack_executor_frame(frame), descriptors))
+        self._order_given.set()
+
+    def _drop_orders(self) -> None:
+        for _, descriptors in self._orders:
+            for descriptor in descriptors:
+                os.close(descriptor)
+        self._orders.clear()
+
+    def _remove_scratch(self) -> None:
+        for place in self._scratch.iterdir():
+            if place.is_dir() and not place.is_symlink():
+                remove_folder(place)
+            else:
+                place.unlink(missing_ok=True)
+
+
+async def _until_closed(work: Callable[..., Any], *args: object) -> None:
+    with contextlib.suppress(trio.ClosedResourceError):
+        await work(*args)
+
+
+async def _tell_recalled(link: ExecutorLink) -> None:
+    link.tell_recalled()
+
+
+def _remove_places(link: ExecutorLink) -> None:
+    if link.group is not None:
+        link.group.remove()
+    remove_folder(link.home)

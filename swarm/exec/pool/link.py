@@ -1,0 +1,386 @@
+"""The node's end of one executor: its channel, its permits, its output pipes, its shared page.
+
+Everything is non-blocking; the tasks that wait for descriptors belong to `swarm.exec.pool.executors`.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import select
+import socket
+import time
+from collections import deque
+from collections.abc import Callable
+from pathlib import Path
+from typing import Final
+
+import trio
+
+from swarm.core.effects import ExecutorTask, InputValue
+from swarm.core.errors import DecodeError
+from swarm.core.ids import object_path, short
+from swarm.exec.ipc.outbox import FloodGauge, OutboxPage, create_page
+from swarm.exec.ipc.permits import PermitPipe
+from swarm.exec.pool.cgroups import ExecutorGroup
+from swarm.exec.pool.watchdog import Asked
+from swarm.exec.worker.function_table import RecentFunctions
+from swarm.wire.executor_frames import (
+    BESIDE,
+    DONE,
+    FAILED,
+    LEFT,
+    OUTPUT,
+    READY,
+    RECALLED,
+    RUN,
+    ExecutorFrameReader,
+    pack_executor_frame,
+)
+from swarm.wire.live import STREAM_ITEMS, STREAM_PROGRESS
+
+RECEIVE_SIZE: Final = 256 * 1024
+RAW_SIZE: Final = 65536
+TAIL_SIZE_MAX: Final = 4096
+"""Bytes of the last output of a run that are told when the executor ends in it."""
+
+BACKLOG_SIZE_MAX: Final = 64 * 1024 * 1024
+"""Bytes that may wait for an executor to read them."""
+
+_READS_MAX: Final = 16
+_ASKED_COUNT_MAX: Final = 256
+
+Deliver = Callable[["ExecutorLink", list[list[object]]], None]
+
+
+class ExecutorLink:
+    """One executor, from the node's side.
+
+    Args:
+        executor: its number.
+        generation: tells this process from earlier ones of the same number.
+        home: its scratch folder.
+        deliver: takes the frames that the executor sent, in order.
+        output_bytes: see `Limits.output_bytes`; counted here is what passes by Python's streams.
+
+    Attributes:
+        group: its control group, None where there are none.
+        environment: of the tasks that it was given.
+        offence: handle of the task for which it is killed, why, seconds it ran, and whose fault that is (one
+            of the ERROR_ kinds).
+        held: handle of the task for which it stands still (`swarm.exec.pool.cpu_throttle`), 0 for none.
+    """
+
+    def __init__(
+        self, executor: int, generation: int, home: Path, deliver: Deliver, output_bytes: int = 0
+    ) -> None:
+        self.executor = executor
+        self.generation = generation
+        self.home = home
+        self.pid = 0
+        self.kill_reason = ""
+        self.is_open = True
+        self.scope = trio.CancelScope()
+        self.held = 0
+        self._deliver = deliver
+        self._gauge = FloodGauge(output_bytes)
+        self._flooded = 0
+        with contextlib.ExitStack() as opened:  # closes everything again when descriptors run out
+            ours, theirs = socket.socketpair()
+            opened.callback(ours.close)
+            opened.callback(theirs.close)
+            out, err = _open_pipe(opened), _open_pipe(opened)
+            page = create_page(home.parent)
+            opened.callback(os.close, page)
+            reader, writer = _open_pipe(opened)
+            theirs_reader = os.dup(reader)
+            opened.callback(os.close, theirs_reader)
+            self._page = OutboxPage(page)
+            opened.pop_all()
+        self._channel = ours
+        self._pipes = (out[0], err[0])
+        self._permits = PermitPipe(reader, writer)
+        self._open_count = 0
+        self._ended: object = 0
+        self._asked: deque[tuple[int, Asked]] = deque([(0, Asked(0, 1.0, 0))], _ASKED_COUNT_MAX)
+        """what tasks asked for, from the handle on with which it changed"""
+        self.group: ExecutorGroup | None = None
+        self.environment = b""
+        self.offence: tuple[int, str, float, int] | None = None
+        self._recalled: list[int] = []
+        self._child_ends = [theirs.detach(), out[1], err[1], page, theirs_reader]
+        self._reader = ExecutorFrameReader()
+        self._received = 0
+        self._functions: RecentFunctions[bool] = RecentFunctions()
+        self._job = (b"", "")
+        self._backlog = bytearray()
+        self._wake = trio.Event()
+        self._tail = b""
+        self._tail_of: object = 0
+        self._channel.setblocking(False)
+        for pipe in (*self._pipes, reader, writer):
+            os.set_blocking(pipe, False)
+        self._printed = select.poll()
+        for pipe in self._pipes:
+            self._printed.register(pipe, select.POLLIN)
+
+    def take_child_ends(self) -> list[int]:
+        """Return the descriptors for the executor; whoever takes them closes them."""
+        ends, self._child_ends = self._child_ends, []
+        return ends
+
+    def is_busy(self) -> bool:
+        """Return whether it has a task, begun or not, and shall go on with it."""
+        return self._open_count > 0 and self.is_open and not self.kill_reason
+
+    def running(self) -> tuple[int, Asked, int, float]:
+        """See `swarm.exec.pool.watchdog.Watched`."""
+        handle = self._page.handle() if self.is_busy() else 0
+        if handle in (0, self._ended):
+            return 0, self._asked[0][1], 0, 0.0
+        while len(self._asked) > 1 and self._asked[1][0] <= handle:
+            self._asked.popleft()
+        return handle, self._asked[0][1], self._page.before_bytes(), self._page.since()
+
+    def flooded(self) -> int:
+        """Return the handle of the task that has printed more than it may, 0 for none."""
+        return self._flooded or self._page.flooded()
+
+    # Sending
+
+    def send_nowait(self, tasks: list[ExecutorTask]) -> bool:
+        """Give tasks to the executor; False when too much is waiting already (nothing is sent then)."""
+        data = b"".join([pack_executor_frame(self._run_frame(task)) for task in tasks])
+        if len(self._backlog) + len(data) > BACKLOG_SIZE_MAX and self._backlog:
+            return False
+        self._permits.give([task.handle for task in tasks])
+        self._open_count += len(tasks)
+        sent = 0
+        if not self._backlog:
+            try:
+                sent = self._channel.send(data)
+            except OSError:
+                sent = 0  # full, or broken: `write` finds out
+        if sent < len(data):
+            self._backlog += memoryview(data)[sent:]
+            self._wake.set()
+        return True
+
+    def recall(self, handles: list[int]) -> None:
+        """Take back those of the tasks that the executor has not begun; see :meth:`tell_recalled`."""
+        self._recalled += self._permits.recall(handles)
+
+    def tell_recalled(self) -> None:
+        """Deliver the frame about the tasks that were recalled."""
+        if self.is_open:
+            recalled, self._recalled = self._recalled, []
+            self._open_count -= len(recalled)
+            self._deliver(self, [[RECALLED, recalled]])
+
+    def _run_frame(self, task: ExecutorTask) -> list[object]:
+        function: list[object] | None = None
+        if task.function is not None:
+            digest = task.function.digest
+            if self._functions.get(digest):
+                function = [digest, task.function.encoding, None, None]
+            else:
+                function = _wire_input(task.function)
+                self._functions.put(digest, True)
+        inputs = [_wire_input(value) for value in task.inputs]
+        if task.job != self._job[0]:
+            self._job = (task.job, short(task.job))
+        stem = f"{self._job[1]}.{task.task}"
+        asked = (task.memory_bytes, task.cpus, task.disk_bytes)
+        if asked != self._asked[-1][1]:
+            self._asked.append((task.handle, Asked(*asked)))
+        frame: list[object] = [
+            RUN,
+            task.handle,
+            task.kind,
+            task.name,
+            function,
+            task.payload,
+            inputs,
+            task.output_count,
+            stem,
+            task.memory_bytes,
+            task.cpus,
+            task.disk_bytes,
+            task.environment,
+            task.attempt,
+        ]
+        if task.units:
+            frame.append(task.units)
+        return frame
+
+    async def write(self) -> None:
+        """Write what did not fit at once, for as long as the executor lives."""
+        while True:
+            if not self._backlog:
+                self._wake = trio.Event()
+                await self._wake.wait()
+            await trio.lowlevel.wait_writable(self._channel)
+            try:
+                with memoryview(self._backlog) as view:
+                    sent = self._channel.send(view[:RECEIVE_SIZE])
+            except BlockingIOError:
+                continue
+            except OSError:
+                return  # its end is told by the fork server
+            del self._backlog[:sent]
+
+    # Receiving
+
+    async def read(self) -> None:
+        """Deliver frames until the executor closes its channel, or has printed too much.
+
+        Raises:
+            DecodeError: what it sent are no frames.
+        """
+        while self.is_open:
+            await trio.lowlevel.wait_readable(self._channel)
+            size = RECEIVE_SIZE
+            while size >= RECEIVE_SIZE // 4 and self.is_open:
+                size = self._receive()
+            if size == 0 or self._flooded:
+                return
+
+    async def read_output(self, stream: int) -> None:
+        """Deliver what the executor's code wrote to descriptor `stream` (1 or 2) past Python's streams.
+
+        Returns at the end of the pipe, and when that was too much: then the task waits for its end.
+        """
+        while self.is_open:
+            await trio.lowlevel.wait_readable(self._pipes[stream - 1])
+            if not self._receive_output(stream):
+                return
+
+    def finish(self) -> None:
+        """The executor has ended: deliver what it left behind and close everything.
+
+        Raises:
+            DecodeError: what it sent are no frames; everything is closed all the same.
+        """
+        try:
+            while self._receive() > 0:
+                pass
+            for stream in (1, 2):
+                self._receive_output(stream)
+            self._hand_over(self._frames_of(self._page.rest(self._received)))
+            self._recalled += self._permits.recall()
+            if self._recalled:
+                self.tell_recalled()
+        finally:
+            self.close()
+
+    def close(self) -> None:
+        """Close every descriptor; twice does no harm."""
+        for descriptor in self.take_child_ends():
+            os.close(descriptor)
+        if not self.is_open:
+            return
+        self.is_open = False
+        self.scope.cancel()
+        trio.lowlevel.notify_closing(self._channel)
+        self._channel.close()
+        for pipe in self._pipes:
+            trio.lowlevel.notify_closing(pipe)
+            os.close(pipe)
+        self._permits.close()
+        self._page.close()
+
+    def last_output(self) -> str:
+        """Return the end of what the run in progress has printed."""
+        return self._tail.decode(errors="replace")
+
+    def _receive(self) -> int:
+        """Deliver what is there; returns its size in bytes, 0 at the end of the stream, -1 when none."""
+        try:
+            data = self._channel.recv(RECEIVE_SIZE)
+        except BlockingIOError:
+            return -1
+        except OSError:
+            return 0
+        self._received += len(data)
+        frames = self._frames_of(data)
+        if self._printed.poll(0):  # what was printed before a result is told before it
+            for stream in (1, 2):
+                self._receive_output(stream)
+        self._hand_over(frames)
+        return len(data)
+
+    def _frames_of(self, data: bytes) -> list[list[object]]:
+        """Return the frames that are complete with `data`. A task can write into the channel what it likes.
+
+        Raises:
+            DecodeError: one is nothing that an executor says, or not now.
+        """
+        frames = self._reader.feed(data)
+        for frame in frames:
+            kind, size = frame[0], len(frame)
+            if kind == READY:
+                is_known = size == 2 and self.pid == 0 and frame is frames[0]
+                lowest = 2  # process 1 is everybody's parent, and signals to 0 reach the node itself
+            else:
+                is_short = kind in (BESIDE, LEFT)
+                is_known = size == 2 if is_short else size == 4 and kind in (DONE, FAILED, OUTPUT)
+                lowest = 0
+            if not is_known or not isinstance(frame[1], int) or frame[1] < lowest:
+                raise DecodeError(f"kind {kind} with {size} fields")
+        return frames
+
+    def _receive_output(self, stream: int) -> bool:
+        for _ in range(_READS_MAX):
+            if not self.is_open or self._flooded:
+                return False
+            handle = self._page.handle()
+            try:
+                data = os.read(self._pipes[stream - 1], RAW_SIZE)
+            except BlockingIOError:
+                return True
+            if not data:
+                return False
+            if self._gauge.is_over(handle, len(data), time.monotonic()) and handle == self.running()[0]:
+                self._flooded = handle
+            if handle:
+                self._hand_over([[OUTPUT, handle, stream, data]])
+            else:
+                self._remember(handle, data)
+        return True
+
+    def _hand_over(self, frames: list[list[object]]) -> None:
+        for frame in frames:
+            kind = frame[0]
+            if kind in (DONE, FAILED):
+                self._open_count -= 1
+                self._ended = frame[1]
+                if frame[1] == self._flooded:  # its very last bytes were too many: nobody else shall pay
+                    self._flooded = 0
+                if frame[1] == self._tail_of:
+                    self._tail = b""
+            elif kind == OUTPUT and frame[2] not in (STREAM_PROGRESS, STREAM_ITEMS):
+                self._remember(frame[1], frame[3])
+        if frames:
+            self._permits.push()
+            self._deliver(self, frames)
+
+    def _remember(self, handle: object, data: object) -> None:
+        """Keep the end of what the run `handle` has printed, and forget that of an earlier one."""
+        if handle != self._tail_of:
+            self._tail = b""
+            self._tail_of = handle
+        if isinstance(data, bytes):
+            self._tail = (self._tail + data)[-TAIL_SIZE_MAX:]
+
+
+def _open_pipe(opened: contextlib.ExitStack) -> tuple[int, int]:
+    """Return the reading and the writing end of a pipe, to be closed with `opened`."""
+    ends = os.pipe()
+    for end in ends:
+        opened.callback(os.close, end)
+    return ends
+
+
+def _wire_input(value: InputValue) -> list[object]:
+    name = object_path(value.name) if value.data is None else None
+    return [value.digest, value.encoding, value.data, name]

@@ -1,0 +1,100 @@
+"""How an attempt fails: errors as they travel to whoever waits for the task."""
+
+from __future__ import annotations
+
+import pickle
+import traceback
+from pathlib import Path
+from types import TracebackType
+from typing import Final
+
+from swarm.serialization.serialize import dump_value
+from swarm.wire.facts import Failure
+from swarm.wire.messages import ERROR_NODE, ERROR_TASK
+
+MESSAGE_SIZE_MAX: Final = 2000
+TRACEBACK_SIZE_MAX: Final = 32_768
+PICKLED_ERROR_SIZE_MAX: Final = 32_768
+_OWN_FOLDERS: Final = tuple([str(Path(__file__).parents[2] / name) for name in ("exec", "serialization")])
+
+
+class AttemptFailed(Exception):
+    """An attempt ended without outputs; `failure` says why."""
+
+    def __init__(self, failure: Failure) -> None:
+        super().__init__(failure.message)
+        self.failure = failure
+
+
+def failure_of(error: BaseException, kind: int = ERROR_TASK, prefix: str = "") -> Failure:
+    """Return an exception as a failure: its traceback shows the user's frames only."""
+    text = " ".join(_text_of(error).splitlines())
+    if prefix:
+        text = f"{prefix}{type(error).__name__}: {text}" if text else f"{prefix}{type(error).__name__}"
+    return Failure(
+        kind,
+        sendable(_type_name(error)),
+        sendable(text[:MESSAGE_SIZE_MAX]),
+        sendable(_traceback_text(error)),
+        _pickled_error(error, kind),
+    )
+
+
+def sendable(text: str) -> str:
+    """Return a text with lone surrogates written as escapes: a frame holds UTF-8 only."""
+    return text if text.isascii() else text.encode("utf-8", "backslashreplace").decode()
+
+
+def missing_object(path: Path) -> Failure:
+    """Return that the node's store lost a file: not the task's fault."""
+    return node_failure(f"object {path.name} is not in the node's store")
+
+
+def node_failure(message: str) -> Failure:
+    """Return a failure for which another node is tried."""
+    return Failure(ERROR_NODE, "", message, "", b"")
+
+
+def _text_of(error: BaseException) -> str:
+    try:
+        return str(error)
+    except Exception:  # the user's own `__str__` raises what it likes
+        return ""
+
+
+def _type_name(error: BaseException) -> str:
+    kind = type(error)
+    is_plain = kind.__module__ in ("builtins", "__main__")
+    return kind.__qualname__ if is_plain else f"{kind.__module__}.{kind.__qualname__}"
+
+
+def _traceback_text(error: BaseException) -> str:
+    try:
+        lines = traceback.format_exception(type(error), error, _user_frames(error.__traceback__))
+    except Exception:  # likewise, of any error in the chain
+        return f"{_type_name(error)}: its traceback cannot be printed\n"
+    text = "".join(lines)
+    if len(text) <= TRACEBACK_SIZE_MAX:
+        return text
+    half = TRACEBACK_SIZE_MAX // 2
+    return f"{text[:half]}\n  [... {len(text) - 2 * half} characters ...]\n{text[-half:]}"
+
+
+def _user_frames(frames: TracebackType | None) -> TracebackType | None:
+    """Return the traceback behind the leading frames that are swarm's or pickle's."""
+    while frames is not None and frames.tb_frame.f_code.co_filename.startswith(_OWN_FOLDERS):
+        frames = frames.tb_next
+    return frames
+
+
+def _pickled_error(error: BaseException, kind: int) -> bytes:
+    """Return the exception as bytes that surely load again, b"" when there are none."""
+    if kind != ERROR_TASK or isinstance(error, (MemoryError, RecursionError)):
+        return b""
+    try:
+        data, _, _ = dump_value(error)
+        if len(data) <= PICKLED_ERROR_SIZE_MAX and isinstance(pickle.loads(data), BaseException):
+            return data
+    except Exception:  # pickling runs the user's code; the text of the error travels anyway
+        return b""
+    return b""

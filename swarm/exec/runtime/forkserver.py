@@ -1,0 +1,271 @@
+"""The fork server: a small process, started early, that makes executors by forking itself.
+
+A daemon full of threads, sockets and buffers is never forked. The fork server inherits nothing but one
+socket; through it the node asks for executors (their descriptors ride along) and for their death, and is
+told of every end. The server is the parent of all executors, so it alone kills and reaps them: a process
+number can never be mistaken. Each executor leads a process group, killed as a whole, and what escaped its
+group is adopted and killed as well where the system allows it.
+
+When the socket closes, the node has ended, in whatever way: every executor and everything it started is
+killed, and the server ends. One that has had no executor for a while begins anew, as the small program that
+waits for an order (`swarm.exec.pool.server_process`): what it had loaded would stay in memory for nothing.
+
+Frames as in `swarm.exec.ipc.server_frames`.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import gc
+import os
+import select
+import signal
+import socket
+import sys
+import time
+from collections import deque
+from pathlib import Path
+from typing import Any, Final, NoReturn
+
+from swarm.exec.ipc.server_frames import DESCRIPTOR_COUNT, ENDED, FREEZE, HOLD, KILL, SPAWN, THROTTLE
+from swarm.exec.ipc.variables import PRIORITY_VARIABLE
+from swarm.exec.isolation import priority
+from swarm.exec.isolation.freezing import Freezer
+from swarm.exec.isolation.killing import kill_children
+from swarm.exec.isolation.limits import VARIABLE, Fence, Limits
+from swarm.exec.isolation.usage import is_ending
+from swarm.exec.runtime.external_executors import keep_commands
+from swarm.exec.runtime.programs import keep_node_home
+from swarm.exec.runtime.runner import run_executor
+from swarm.exec.runtime.this_task import keep_guest_home
+from swarm.serialization import serialize
+from swarm.wire.executor_frames import ExecutorFrameReader, pack_executor_frame
+
+REST_S: Final = 60.0
+"""Without an executor, until the server begins anew."""
+
+_DESCRIPTORS_MAX: Final = 64
+_FAREWELL_S: Final = 5.0
+
+
+class ForkServer:
+    """Serves one node.
+
+    Args:
+        control: stream socket to the node.
+        wakeup: where signals make themselves felt, readable when a child ended.
+        alarm: its other end.
+        fence: what tasks may use.
+        environment: with which the server begins anew.
+    """
+
+    def __init__(
+        self,
+        control: socket.socket,
+        wakeup: socket.socket,
+        alarm: socket.socket,
+        fence: Fence,
+        environment: dict[str, str],
+    ) -> None:
+        self._control = control
+        self._wakeup = wakeup
+        self._alarm = alarm
+        self._fence = fence
+        self._environment = environment
+        self._executors: dict[int, int] = {}
+        """generation by process id"""
+        self._killed: dict[int, str] = {}
+        """why, if the node gives no reason of its own, by process id"""
+        self._descriptors: deque[int] = deque()
+        self._is_prepared = False
+        self._freezer = Freezer(lambda: list(self._executors))
+
+    def serve(self) -> None:
+        """Work until the node ends, then kill everything."""
+        reader = ExecutorFrameReader()
+        while True:
+            is_idle = not self._executors and self._freezer.is_open
+            wait_s = REST_S if is_idle else self._freezer.wait_s()
+            ready, _, _ = select.select([self._control, self._wakeup], [], [], wait_s)
+            if is_idle and not ready:
+                self._begin_anew()
+            if self._wakeup in ready:
+                self._wakeup.recv(4096)
+                self._reap()
+            if self._control in ready:
+                data = self._receive()
+                if not data:
+                    break
+                for frame in reader.feed(data):
+                    self._obey(frame)
+            self._freezer.turn()
+        self._kill_all()
+
+    def _begin_anew(self) -> NoReturn:
+        """Replace this program by a fresh one with the same socket, in which orders may wait by then."""
+        self._control.set_inheritable(True)
+        os.execve(sys.executable, sys.orig_argv, self._environment)  # noqa: S606 - no shell is wanted
+
+    def _receive(self) -> bytes:
+        """Return what the node has sent, b"" at its end; keep the descriptors that came along."""
+        try:
+            data, descriptors, _, _ = socket.recv_fds(self._control, 65536, _DESCRIPTORS_MAX)
+        except OSError:
+            return b""
+        for descriptor in descriptors:
+            os.set_inheritable(descriptor, False)
+        self._descriptors.extend(descriptors)
+        return data
+
+    def _obey(self, frame: list[Any]) -> None:
+        if frame[0] == SPAWN:
+            self._spawn(*frame[1:6])
+        elif frame[0] == KILL:
+            for pid, generation in self._executors.items():
+                if generation == frame[1]:
+                    if not is_ending(pid):
+                        self._killed[pid] = "killed, because it closed its connection to the node"
+                    _kill_group(pid)
+        elif frame[0] == FREEZE:
+            self._freezer.freeze(frame[1])
+        elif frame[0] == THROTTLE:
+            self._freezer.limit(frame[1])
+        elif frame[0] == HOLD:
+            for pid, generation in self._executors.items():
+                if generation == frame[1]:
+                    self._freezer.hold(pid, frame[2])
+
+    def _spawn(self, executor: int, generation: int, store: str, home: str, group: str) -> None:
+        descriptors = [self._descriptors.popleft() for _ in range(DESCRIPTOR_COUNT)]
+        self._prepare()
+        server = os.getpid()
+        try:
+            pid = os.fork()
+        except OSError as error:
+            self._tell([ENDED, generation, 0, f"could not be started: {error}"])
+            pid = -1
+        if pid == 0:
+            self._become_executor(server, descriptors, executor, store, home, group)
+        for descriptor in descriptors:
+            os.close(descriptor)
+        if pid > 0:
+            with contextlib.suppress(OSError):
+                os.setpgid(pid, pid)
+            self._executors[pid] = generation
+
+    def _prepare(self) -> None:
+        """Load what nearly every executor needs, once, so that they share its memory."""
+        if self._is_prepared:
+            return
+        self._is_prepared = True
+        serialize.prepare()  # not before the first executor: an idle node stays small
+        gc.collect()
+        gc.freeze()
+
+    def _become_executor(
+        self, server: int, descriptors: list[int], executor: int, store: str, home: str, group: str
+    ) -> None:
+        """Turn this fresh copy of the server into an executor; never returns."""
+        code = 1
+        try:
+            signal.set_wakeup_fd(-1)
+            signal.signal(signal.SIGINT, signal.default_int_handler)
+            for number in (signal.SIGCHLD, signal.SIGTERM, signal.SIGHUP):
+                signal.signal(number, signal.SIG_DFL)
+            with contextlib.suppress(OSError):
+                os.setpgid(0, 0)
+            priority.die_with_parent()
+            for own in (self._control, self._wakeup, self._alarm):
+                own.close()
+            for descriptor in self._descriptors:
+                os.close(descriptor)
+            if os.getppid() == server:  # else the server ended before it could be our bane
+                if os.environ.get(PRIORITY_VARIABLE) != "normal":
+                    priority.lower_priority()
+                if group:
+                    with contextlib.suppress(OSError):  # then the watchdog does alone
+                        Path(group, "cgroup.procs").write_text("0", encoding="ascii")
+                gc.enable()
+                run_executor(descriptors, executor, store, home, self._fence)
+            code = 0
+        except BaseException:
+            sys.excepthook(*sys.exc_info())
+        finally:
+            os._exit(code)
+
+    def _reap(self) -> None:
+        """Tell the node of the executors that ended; kill what they left."""
+        ended: list[tuple[int, int, str]] = []
+        while (child := _next_ended()) is not None:
+            pid, status = child
+            generation = self._executors.pop(pid, None)
+            if generation is not None:
+                ended.append((generation, status, self._killed.pop(pid, "")))
+        if ended:
+            kill_children(self._executors)  # what left its group
+        for generation, status, words in ended:
+            self._tell([ENDED, generation, status, words])
+
+    def _tell(self, frame: list[object]) -> None:
+        with contextlib.suppress(OSError):
+            self._control.sendall(pack_executor_frame(frame))
+
+    def _kill_all(self) -> None:
+        for pid in self._executors:
+            _kill_group(pid)
+        deadline = time.monotonic() + _FAREWELL_S
+        while self._executors and time.monotonic() < deadline:
+            child = _next_ended()
+            if child is None:
+                select.select([self._wakeup], [], [], 0.05)
+            else:
+                self._executors.pop(child[0], None)
+        self._executors.clear()
+        kill_children(())
+
+
+def _next_ended() -> tuple[int, int] | None:
+    """Reap one child and kill its group; (process id, wait status), or None when none has ended."""
+    try:
+        if hasattr(os, "waitid"):  # look before reaping, while the number cannot be anybody else's
+            seen = os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOHANG | os.WNOWAIT)
+            if seen is None:
+                return None
+            _kill_group(seen.si_pid)
+            return os.waitpid(seen.si_pid, 0)
+        pid, status = os.waitpid(-1, os.WNOHANG)
+    except ChildProcessError:
+        return None
+    if pid == 0:
+        return None
+    _kill_group(pid)
+    return pid, status
+
+
+def _kill_group(pid: int) -> None:
+    with contextlib.suppress(OSError):
+        os.killpg(pid, signal.SIGKILL)
+    with contextlib.suppress(OSError):
+        os.kill(pid, signal.SIGKILL)  # it may not lead its group yet
+
+
+def main(descriptor: int) -> None:
+    """Be the fork server of the node at the other end of the socket `descriptor`."""
+    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+        signal.signal(number, signal.SIG_IGN)  # the node decides, by closing the socket
+    wakeup, alarm = socket.socketpair()
+    wakeup.setblocking(False)
+    alarm.setblocking(False)
+    signal.signal(signal.SIGCHLD, lambda _number, _frame: None)
+    signal.set_wakeup_fd(alarm.fileno(), warn_on_full_buffer=False)
+    gc.disable()
+    environment = dict(os.environ)
+    priority.set_process_name("swarm-fork")
+    keep_node_home()
+    keep_guest_home()
+    keep_commands()
+    if os.environ.get(PRIORITY_VARIABLE) != "normal":
+        priority.lower_session_priority()
+    priority.adopt_orphans()
+    fence = Fence(Limits.from_text(os.environ.pop(VARIABLE, "")))
+    ForkServer(socket.socket(fileno=descriptor), wakeup, alarm, fence, environment).serve()

@@ -1,0 +1,427 @@
+"""Running programs and scripts inside an executor, each in a scratch folder of its own.
+
+A program's payload is a msgpack map; all keys but argv may be left out:
+
+* ``argv``: list of text; an item ``{"input": i}`` becomes the path of input i as a file;
+* ``stdin``: the input that is its standard input;
+* ``inputs``, ``outputs``: maps from a path in the scratch folder to the index of an input or output;
+* ``write``: paths among the inputs that the program may write to; they are copies of its own;
+* ``stdout``: the output that takes its standard output: 0 unless a file is output 0; None streams it;
+* ``env``: variables besides the node's; ``shell``: argv[0] is a command line for the shell;
+  ``python``: argv[0] is replaced by the Python of this node.
+
+A script's payload is a map with ``name``, ``source``, ``args``, ``env`` and ``files`` (path to bytes).
+What a program prints and nobody takes as an output is streamed; a program that ends badly fails the
+attempt with the last it said. What it left running is killed.
+"""
+
+from __future__ import annotations
+
+import os
+import resource
+import selectors
+import signal
+import subprocess
+import sys
+from collections.abc import Callable, Iterable
+from contextlib import ExitStack, suppress
+from pathlib import Path, PurePosixPath
+from typing import IO, Any, Final
+
+from swarm.core.errors import DecodeError
+from swarm.exec.isolation.killing import kill_children
+from swarm.exec.isolation.scratch_removal import remove_folder
+from swarm.exec.isolation.usage import children_of
+from swarm.exec.runtime.failures import AttemptFailed
+from swarm.exec.runtime.files import InputFiles, inside, keep_place, making, wrong
+from swarm.exec.runtime.start_errors import is_shortage, why_not_started
+from swarm.exec.runtime.task_data import OutputWriter, TaskInput
+from swarm.wire.codec import unpack_untrusted
+from swarm.wire.facts import Failure, Output
+from swarm.wire.messages import ENCODING_RAW, ERROR_TASK
+
+TAIL_SIZE_MAX: Final = 4096
+"""Bytes of the last output that a failure shows."""
+
+_STDOUT_SUFFIX: Final = ".stdout"
+"""Standard output that is a result gathers beside the program's folder, which has the program's files."""
+_PIECE_SIZE: Final = 65536
+READS_MAX: Final = 16
+"""Pieces that are read of a pipe at its end: it holds no more, and somebody may print into it for ever."""
+_POLL_S: Final = 0.1
+
+HOME_VARIABLE: Final = "SWARM_HOME"
+_script_variables: Final[dict[str, str]] = {}
+_beside: Final[list[Path]] = []
+
+Stream = Callable[[int, bytes], None]
+"""Takes what a program printed: 1 (stdout) or 2 (stderr), and the bytes."""
+Settle = Callable[[resource.struct_rusage | None], None]
+"""Takes what a program used that ended well, and may fail it; see `swarm.exec.runtime.usage_check`."""
+
+
+def run_program(
+    payload: bytes,
+    inputs: list[TaskInput],
+    output_count: int,
+    folder: Path,
+    writer: OutputWriter,
+    stream: Stream,
+    settle: Settle | None = None,
+) -> list[Output]:
+    """Run the program that `payload` describes in `folder`, an existing empty one, and return its outputs.
+
+    Raises:
+        AttemptFailed: it could not be started, ended badly, or did not make its outputs.
+    """
+    order = _ProgramOrder(map_of(payload), output_count)
+    files = InputFiles(inputs, folder)
+    for path, index in order.inputs.items():
+        files.put(index, path, path in order.writable)
+    argv = [_word(item, files, folder) for item in order.argv]
+    if order.is_python:
+        argv = [sys.executable, *argv[1:]]
+    for path in order.outputs:
+        with making(path):
+            inside(folder, path).parent.mkdir(parents=True, exist_ok=True)
+    stdin = None if order.stdin is None else files.place(order.stdin)
+    stdout = None if order.stdout is None else folder.with_name(f"{folder.name}{_STDOUT_SUFFIX}")
+    _link_beside(folder, order.outputs)
+    label = f"program {order.label!r}"
+    if stdin is not None and stdin.is_dir():
+        raise wrong(f"the stdin of {label} is a directory; give it one file")
+    environment = {**os.environ, **order.environment}
+    try:
+        _Run(label, argv, folder, environment, order.is_shell, stdin, stdout, stream).finish(settle)
+        written = files.written()
+        if written:
+            raise wrong(f"{label} wrote into its input {written!r}, which is read-only; name it in write=[…]")
+        return _collect(order, label, output_count, folder, stdout, writer)
+    finally:
+        files.close()
+        if stdout is not None:
+            stdout.unlink(missing_ok=True)
+
+
+def keep_node_home() -> None:
+    """Take the node's home out of the environment: only scripts get it."""
+    home = os.environ.pop(HOME_VARIABLE, None)
+    if home is not None:
+        _script_variables[HOME_VARIABLE] = home
+
+
+def tell_scripts(variable: str, value: str) -> None:
+    """Give scripts a variable that programs do not get."""
+    _script_variables[variable] = value
+
+
+def work_beside(working_dir: Path) -> None:
+    """Let programs and scripts find the files of a working directory in their folders from now on."""
+    _beside[:] = [working_dir]
+
+
+def _link_beside(folder: Path, outputs: Iterable[str]) -> None:
+    """Link what a working directory has and the folder has not, outputs to come left out."""
+    taken = {PurePosixPath(path).parts[0] for path in outputs}
+    for path in _beside[0].iterdir() if _beside else ():
+        place = folder / path.name
+        if path.name not in taken and not place.exists():
+            place.symlink_to(path)
+
+
+def run_script(
+    payload: bytes, job: str, folder: Path, writer: OutputWriter, stream: Stream, settle: Settle | None = None
+) -> list[Output]:
+    """Run the Python script in `payload` in `folder`; its one output is empty.
+
+    Args:
+        job: short form of the job's id; the script finds it in SWARM_JOB, and the node's home in SWARM_HOME.
+            A process is the script itself, and no child of it, if SWARM_SCRIPT_PARENT is its parent.
+
+    Raises:
+        AttemptFailed: it could not be started or ended badly.
+    """
+    order = map_of(payload)
+    name, source = _text(order, "name", "script.py"), _text(order, "source", "")
+    for path, data in _text_map(order, "files").items():
+        _write(inside(folder, path), data if isinstance(data, bytes) else str(data).encode())
+    script = inside(folder, name)
+    _write(script, source.encode())
+    _link_beside(folder, ())
+    words = order.get("args") or []
+    if not isinstance(words, list):
+        raise wrong("'args' of a script are a list")
+    args = [str(word) for word in words]
+    variables = {key: str(value) for key, value in _text_map(order, "env").items()}
+    # Equal hashes in every life, so that what it submits again is written in the same order.
+    environment = {"PYTHONHASHSEED": "0", **os.environ, **_script_variables, **variables}
+    environment.update({"SWARM_JOB": job, "SWARM_SCRIPT_PARENT": str(os.getpid())})
+    argv = [sys.executable, "-u", name, *args]
+    _Run(f"script {name!r}", argv, folder, environment, False, None, None, stream).finish(settle)
+    return [writer.keep(0, ENCODING_RAW, b"")]
+
+
+# The description
+
+
+class _ProgramOrder:
+    """A checked payload of a program."""
+
+    def __init__(self, order: dict[str, Any], output_count: int) -> None:
+        argv = order.get("argv") or []
+        if not isinstance(argv, list) or not argv:
+            raise wrong("a program without argv")
+        self.argv: list[Any] = argv
+        self.inputs = _index_map(order, "inputs")
+        self.outputs = _index_map(order, "outputs")
+        self.writable = order.get("write") or []
+        if not isinstance(self.writable, list):
+            raise wrong(f"'write' of a program is a list of paths, not {self.writable!r}")
+        self.stdin = None if order.get("stdin") is None else _index(order["stdin"], "stdin")
+        by_default = None if 0 in self.outputs.values() else 0
+        stdout = order.get("stdout", by_default)
+        self.stdout = None if stdout is None else _index(stdout, "stdout")
+        self.environment = {key: str(value) for key, value in _text_map(order, "env").items()}
+        self.is_shell = bool(order.get("shell"))
+        self.is_python = bool(order.get("python"))
+        first = self.argv[0]
+        self.label = "python" if self.is_python else first if isinstance(first, str) else "an input"
+        taken = list(self.outputs.values()) + ([] if self.stdout is None else [self.stdout])
+        if len(set(taken)) != len(taken):
+            raise wrong(f"program {self.label!r} names an output twice")
+        for index in range(output_count):
+            if index not in taken and (index > 0 or taken):
+                raise wrong(f"output {index} of program {self.label!r} is neither a file nor its stdout")
+
+
+def map_of(payload: bytes) -> dict[str, Any]:
+    """Return the map in the payload of a task; raises AttemptFailed when there is none."""
+    try:
+        order = unpack_untrusted(payload)
+    except DecodeError as error:
+        raise wrong(f"the description of the program cannot be read: {error}") from None
+    if not isinstance(order, dict):
+        raise wrong("the description of the program is no map")
+    return order
+
+
+def _text_map(order: dict[str, Any], key: str) -> dict[str, Any]:
+    value = order.get(key) or {}
+    if not isinstance(value, dict) or not all(isinstance(name, str) for name in value):
+        raise wrong(f"{key!r} of a program is a map with text keys")
+    return value
+
+
+def _index_map(order: dict[str, Any], key: str) -> dict[str, int]:
+    return {name: _index(value, key) for name, value in _text_map(order, key).items()}
+
+
+def _index(value: object, what: str) -> int:
+    if not isinstance(value, int):
+        raise wrong(f"{what!r} of a program is the number of an input or output, not {value!r}")
+    return value
+
+
+def _text(order: dict[str, Any], key: str, default: str) -> str:
+    value = order.get(key, default)
+    if not isinstance(value, str):
+        raise wrong(f"{key!r} of a script is text")
+    return value
+
+
+# Files
+
+
+def _write(path: Path, data: bytes) -> None:
+    path.parent.mkdir(parents=True, exist_ok=True)
+    path.write_bytes(data)
+
+
+def _word(item: Any, files: InputFiles, folder: Path) -> str:
+    if isinstance(item, str):
+        return item
+    if isinstance(item, dict) and set(item) == {"input"}:
+        return f"./{files.place(_index(item['input'], 'argv')).relative_to(folder)}"
+    raise wrong(f"an item of argv is text or {{'input': index}}, not {item!r}")
+
+
+def _collect(
+    order: _ProgramOrder,
+    label: str,
+    output_count: int,
+    folder: Path,
+    stdout: Path | None,
+    writer: OutputWriter,
+) -> list[Output]:
+    paths = {index: path for path, index in order.outputs.items()}
+    writer.expect([folder / path for path in order.outputs])
+    outputs: list[Output] = []
+    for index in range(output_count):
+        if index == order.stdout and stdout is not None:
+            outputs.append(keep_place(stdout, index, label, "stdout", writer))
+        elif index not in paths:
+            outputs.append(writer.keep(index, ENCODING_RAW, b""))
+        else:
+            path = paths[index]
+            outputs.append(keep_place(inside(folder, path), index, label, path, writer))
+    return outputs
+
+
+# The process
+
+
+class _Run:
+    """One run of a program: starts it, passes on what it prints, and waits for its end."""
+
+    def __init__(
+        self,
+        label: str,
+        argv: list[str],
+        folder: Path,
+        environment: dict[str, str],
+        is_shell: bool,
+        stdin: Path | None,
+        stdout: Path | None,
+        stream: Stream,
+    ) -> None:
+        self._label = label
+        self._stream = stream
+        self._tail = {1: b"", 2: b""}
+        self._stdout = stdout
+        self._used: resource.struct_rusage | None = None
+        self._siblings = children_of(os.getpid())
+        with ExitStack() as files:
+            source: int | IO[bytes] = subprocess.DEVNULL
+            target: int | IO[bytes] = subprocess.PIPE
+            if stdin is not None:
+                source = files.enter_context(stdin.open("rb"))
+            if stdout is not None:
+                target = files.enter_context(stdout.open("wb"))
+            try:
+                self._process = subprocess.Popen(
+                    argv,
+                    cwd=folder,
+                    env=environment,
+                    shell=is_shell,
+                    stdin=source,
+                    stdout=target,
+                    stderr=subprocess.PIPE,
+                )
+            except (OSError, ValueError) as error:
+                if is_shortage(error):
+                    raise
+                is_there = "/" in argv[0] and (folder / argv[0]).exists()  # what it needs is missing then
+                if isinstance(error, FileNotFoundError) and not is_there:
+                    raise wrong(f"{label} was not found on this node") from None
+                why = why_not_started(error, argv[0], folder)
+                raise wrong(f"{label} cannot be started: {why}") from None
+
+    def finish(self, settle: Settle | None = None) -> None:
+        """Wait for the end; raises AttemptFailed when it was a bad one."""
+        process = self._process
+        with selectors.DefaultSelector() as selector:
+            for number, pipe in ((1, process.stdout), (2, process.stderr)):
+                if pipe is not None:
+                    os.set_blocking(pipe.fileno(), False)
+                    selector.register(pipe, selectors.EVENT_READ, number)
+            self._pass_on(selector)
+        self._reap(0)
+        status = process.wait()
+        kill_children(self._siblings)  # what it left running
+        for pipe in (process.stdout, process.stderr):
+            if pipe is not None:
+                pipe.close()
+        if status:
+            words, ended = verdict(self._label, status), status_text(status)
+            raise AttemptFailed(Failure(ERROR_TASK, "", words, self._last_words(), b"", ended))
+        if settle is not None:
+            settle(self._used)
+
+    def _reap(self, options: int) -> bool:
+        """Return whether the program has ended, and note what it used: `subprocess` throws that away."""
+        process = self._process
+        if process.returncode is None:
+            try:
+                pid, status, used = os.wait4(process.pid, options)
+            except ChildProcessError:  # an earlier task has had SIGCHLD ignored
+                return True
+            if pid:
+                process.returncode, self._used = os.waitstatus_to_exitcode(status), used
+        return process.returncode is not None
+
+    def _pass_on(self, selector: selectors.BaseSelector) -> None:
+        """Stream until the pipes end, or the program does while something it left behind holds them."""
+        wait_s = 0.001
+        left = READS_MAX
+        while selector.get_map():
+            is_over = self._reap(os.WNOHANG)
+            events = selector.select(0 if is_over else wait_s)
+            wait_s = min(2 * wait_s, _POLL_S)
+            for key, _ in events:
+                data = os.read(key.fd, _PIECE_SIZE)
+                if data:
+                    self._tail[key.data] = (self._tail[key.data] + data)[-TAIL_SIZE_MAX:]
+                    self._stream(key.data, data)
+                else:
+                    selector.unregister(key.fileobj)
+            left -= is_over
+            if is_over and (not events or left == 0):
+                return
+
+    def _last_words(self) -> str:
+        tail = self._tail[2] or self._tail[1]
+        if not tail and self._stdout is not None and self._stdout.is_file():
+            with self._stdout.open("rb") as file:
+                file.seek(max(0, self._stdout.stat().st_size - TAIL_SIZE_MAX))
+                tail = file.read()
+        return tail.decode(errors="replace")
+
+
+def verdict(label: str, status: int) -> str:
+    """Return how a process ended, in words; `status` as subprocess has it."""
+    return f"{label} {'exited with' if status >= 0 else 'was killed by'} {status_text(status)}"
+
+
+def status_text(status: int) -> str:
+    """Return the exit code of a process, or the name of the signal that killed it; see `Failure.status`."""
+    if status >= 0:
+        return str(status)
+    with suppress(ValueError):
+        return signal.Signals(-status).name
+    return f"signal {-status}"
+
+
+class WorkFolder:
+    """The current directory of Python tasks: each finds it empty, and leaves nothing behind.
+
+    Tiny tasks pay for this, so it goes by a descriptor: that costs a third of what paths do.
+
+    Args:
+        folder: where; made when it is missing.
+    """
+
+    def __init__(self, folder: Path) -> None:
+        self._folder = folder
+        self._descriptor = -1
+        self._made_at = 0.0
+
+    def __enter__(self) -> None:
+        try:
+            os.fchdir(self._descriptor)
+        except (ValueError, OSError):  # there is none yet, or a task closed it
+            remove_folder(self._folder)
+            self._folder.mkdir(parents=True)
+            os.utime(self._folder, (0, 0))  # long ago: whatever is made in it changes that
+            self._descriptor = os.open(self._folder, os.O_RDONLY)
+            self._made_at = os.fstat(self._descriptor).st_mtime
+            os.fchdir(self._descriptor)
+
+    def __exit__(self, *_error: object) -> None:
+        with suppress(OSError):
+            status = os.fstat(self._descriptor)
+            if status.st_mtime == self._made_at and status.st_nlink:
+                return
+            os.close(self._descriptor)
+        self._descriptor = -1
+        os.chdir(self._folder.parent)
+        remove_folder(self._folder)

@@ -1,0 +1,167 @@
+"""What a Python task tells while it runs: its progress, the items of its generator, and what it notes.
+
+There is one teller in each executor; everywhere else :func:`progress` does nothing.
+"""
+
+from __future__ import annotations
+
+import os
+import threading
+import time
+from typing import Final
+
+from swarm.exec.ipc.outbox import OUTPUT_DELAY_S, Outbox
+from swarm.wire.executor_frames import BESIDE, OUTPUT, pack_executor_frame
+from swarm.wire.live import (
+    NOTES_SIZE_MAX,
+    PIECE_SIZE_MAX,
+    STREAM_ITEMS,
+    STREAM_NOTES,
+    STREAM_PROGRESS,
+    pack_item,
+    pack_progress,
+)
+
+PROGRESS_INTERVAL_S: Final = 0.3
+"""Between two words of a task about its progress; what comes sooner is replaced by what comes last."""
+
+ITEM_DELAY_S: Final = 0.005
+"""How long an item waits for others when one has just left."""
+
+ITEMS_ROW_MAX: Final = PIECE_SIZE_MAX + 1000
+"""Bytes of items that leave as one row."""
+
+_teller: list[Teller] = []
+
+
+def progress(fraction: float, text: str = "") -> None:
+    """Tell how far the present task is; to be called inside a task, as often as one likes.
+
+    `swarm job ID`, the bar of `swarm submit` and :attr:`Future.progress` show it. A few times a second the
+    newest leaves the node. Outside of a task, and in processes that a task started, nothing happens.
+
+    Args:
+        fraction: of the work that is done, from 0 to 1.
+        text: what it does now, one short line.
+    """
+    if _teller:
+        _teller[0].tell_progress(float(fraction), str(text))
+
+
+def note(text: str) -> None:
+    """Note a line about the present task; see `swarm.exec.runtime.this_task`."""
+    if _teller:
+        _teller[0].tell_note(text)
+
+
+def step_aside() -> None:
+    """Tell that the present task waits for others of the mesh; whoever waits calls it, as often as it likes.
+
+    The node is told once, and gives the cores of the task to others for the rest of its life. Outside of a
+    task, and in processes that a task started, nothing happens.
+    """
+    if _teller:
+        _teller[0].tell_beside()
+
+
+class Teller:
+    """Sends what the task in progress tells.
+
+    Args:
+        outbox: of this executor.
+
+    Attributes:
+        notes: what the task in progress noted.
+    """
+
+    def __init__(self, outbox: Outbox) -> None:
+        self.notes: Final[list[str]] = []
+        self._noted_bytes = 0
+        self._outbox = outbox
+        self._pid = os.getpid()
+        self._beside = 0
+        self._waiting = b""
+        self._told_at = 0.0
+        self._items: list[bytes] = []
+        self._items_bytes = 0
+        self._items_at = 0.0
+        self._gathering = threading.RLock()
+        outbox.add_stream(self)
+
+    def install(self) -> None:
+        """Be the one that :func:`progress` speaks to."""
+        _teller[:] = [self]
+
+    def finish(self) -> None:
+        """Tell what waits, because the task has ended."""
+        if self._waiting or self._items:
+            self._told_at = 0.0
+            self.push()
+        self.notes.clear()
+        self._noted_bytes = 0
+
+    def tell_note(self, text: str) -> None:
+        """Tell a line that the task notes, while there is room for more."""
+        if os.getpid() != self._pid:
+            return
+        data = f"{text}\n".encode("utf-8", "replace")
+        if self._noted_bytes + len(data) > NOTES_SIZE_MAX:
+            return
+        self._noted_bytes += len(data)
+        self.notes.append(text)
+        self._put(STREAM_NOTES, data)
+        self._outbox.flush_within(OUTPUT_DELAY_S)
+
+    def tell_beside(self) -> None:
+        """Tell once that the task in progress waits for others, at once."""
+        handle = self._outbox.handle
+        if handle != self._beside and os.getpid() == self._pid:
+            self._beside = handle
+            self._outbox.put(pack_executor_frame([BESIDE, handle]))
+            self._outbox.flush()
+
+    def tell_progress(self, fraction: float, text: str) -> None:
+        """Tell how far the task is, soon."""
+        if os.getpid() != self._pid:
+            return
+        self._waiting = pack_progress(fraction, text)
+        self.push()
+
+    def tell_item(self, number: int, encoding: int, data: bytes) -> None:
+        """Tell an item of the task's generator: at once, or with those that follow at the same moment."""
+        for piece in pack_item(number, encoding, data):
+            with self._gathering:
+                if self._items_bytes + len(piece) > ITEMS_ROW_MAX:
+                    self._push_items()
+                self._items.append(piece)
+                self._items_bytes += len(piece)
+        if time.monotonic() - self._items_at >= ITEM_DELAY_S:
+            self._push_items()
+            self._outbox.flush()
+        else:
+            self._outbox.flush_within(ITEM_DELAY_S)
+
+    def push(self) -> None:
+        """Send what waits, if it may leave already; the outbox calls this whenever it is emptied."""
+        self._push_items()
+        if not self._waiting:
+            return
+        left_s = self._told_at + PROGRESS_INTERVAL_S - time.monotonic()
+        if left_s > 0:
+            self._outbox.flush_within(left_s)
+            return
+        self._told_at = time.monotonic()
+        data, self._waiting = self._waiting, b""
+        self._put(STREAM_PROGRESS, data)
+        self._outbox.flush_within(ITEM_DELAY_S)
+
+    def _push_items(self) -> None:
+        with self._gathering:
+            if self._items:
+                self._items_at = time.monotonic()
+                self._put(STREAM_ITEMS, b"".join(self._items))
+                self._items.clear()
+                self._items_bytes = 0
+
+    def _put(self, stream: int, data: bytes) -> None:
+        self._outbox.put(pack_executor_frame([OUTPUT, self._outbox.handle, stream, data]))

@@ -1,0 +1,96 @@
+"""From what a function returned to its result: coroutines are awaited under trio, generators are run through.
+
+A generator's result is the list of its items. Each item is also told when it is made, as it was then: what
+the generator does with it later changes neither.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncGenerator, Callable, Coroutine, Generator
+from contextlib import suppress
+from types import AsyncGeneratorType, CoroutineType, GeneratorType
+from typing import Any, Final
+
+from swarm.serialization.serialize import dump_value, load_value
+
+TellItem = Callable[[int, int, bytes], None]
+"""Takes the number of an item, its encoding and its bytes."""
+
+_UNCHANGING: Final = (bytes, str, int, float, bool, type(None))
+
+
+def unfold(result: Any, name: str, tell_item: TellItem | None) -> Any:
+    """Return the result of a call that returned `result`.
+
+    Args:
+        result: anything; all but generators and coroutines stays as it is.
+        name: of the task, for messages.
+        tell_item: called for each item of a generator; None for a task with several outputs: its generator
+            stays as it is, an async one becomes the list of its items.
+
+    Raises:
+        SerializationError: an item cannot travel.
+        BaseException: whatever the function raises while it goes on.
+    """
+    if isinstance(result, CoroutineType):
+        return _run(result)
+    if isinstance(result, AsyncGeneratorType):
+        return _run(_run_through_slowly(result, name, tell_item))
+    if isinstance(result, GeneratorType) and tell_item is not None:
+        return _run_through(result, name, tell_item)
+    return result
+
+
+class _Items:
+    def __init__(self, name: str, tell_item: TellItem) -> None:
+        self._name = name
+        self._tell_item = tell_item
+        self.found: list[Any] = []
+
+    def add(self, item: Any) -> None:
+        number = len(self.found)
+        data, encoding, _ = dump_value(item, f"item {number} of {self._name!r}")
+        self._tell_item(number, encoding, data)
+        self.found.append(item if type(item) in _UNCHANGING else load_value(data, encoding))
+
+
+def _run_through(generator: Generator[Any], name: str, tell_item: TellItem) -> list[Any]:
+    items = _Items(name, tell_item)
+    for item in generator:
+        items.add(item)
+    return items.found
+
+
+async def _run_through_slowly(
+    generator: AsyncGenerator[Any], name: str, tell_item: TellItem | None
+) -> list[Any]:
+    if tell_item is None:
+        return [item async for item in generator]
+    items = _Items(name, tell_item)
+    async for item in generator:
+        try:
+            items.add(item)
+        except Exception:  # pickling runs the code of the user; it is raised again
+            with suppress(Exception, BaseExceptionGroup):  # a nursery wraps the GeneratorExit
+                await generator.aclose()  # else trio blames the nurseries that it has open
+            raise
+    return items.found
+
+
+def _run(coroutine: Coroutine[Any, Any, Any]) -> Any:
+    """Run a coroutine to its end under trio, and raise its error without the frames of trio."""
+    import trio
+
+    errors: list[BaseException] = []
+
+    async def run() -> Any:
+        try:
+            return await coroutine
+        except BaseException as error:  # raised again below
+            errors.append(error)
+            return None
+
+    value = trio.run(run)
+    if errors:
+        raise errors[0]
+    return value

@@ -1,0 +1,316 @@
+"""The life of an executor: take a frame and its permit, run the task, say how it went.
+
+One thread, so that a task has the main thread as in any script. Results of tiny tasks leave together: when
+nothing is queued, or a millisecond after the first, even while the next task runs (see
+`swarm.exec.ipc.outbox`).
+"""
+
+from __future__ import annotations
+
+import errno
+import faulthandler
+import os
+import select
+import socket
+import sys
+import time
+from collections import deque
+from collections.abc import Sequence
+from contextlib import suppress
+from pathlib import Path
+from typing import Any, Final
+
+from swarm.core.errors import DecodeError
+from swarm.exec.ipc.outbox import UNCOUNTED, Outbox, TaskStream, TaskText, wait_until_read
+from swarm.exec.ipc.permits import Permits
+from swarm.exec.isolation import priority
+from swarm.exec.isolation.limits import Fence
+from swarm.exec.isolation.sandbox import TEMPORARY, keep_temporary_files
+from swarm.exec.isolation.scratch_removal import remove_folder
+from swarm.exec.isolation.usage import children_of, is_ending
+from swarm.exec.runtime.environments import ExecutorEnvironment
+from swarm.exec.runtime.external_executors import OwnExecutors
+from swarm.exec.runtime.failures import AttemptFailed, failure_of
+from swarm.exec.runtime.functions import PythonRunner
+from swarm.exec.runtime.leak_check import Leftovers
+from swarm.exec.runtime.programs import Settle, WorkFolder, run_program, run_script
+from swarm.exec.runtime.progress_reporting import Teller
+from swarm.exec.runtime.task_data import OutputWriter, TaskInput
+from swarm.exec.runtime.this_task import enter_task
+from swarm.exec.runtime.usage_check import Reckoning
+from swarm.wire.executor_frames import (
+    DONE,
+    FAILED,
+    LEFT,
+    READY,
+    RUN,
+    ExecutorFrameReader,
+    pack_executor_frame,
+)
+from swarm.wire.facts import Output
+from swarm.wire.messages import (
+    ERROR_EXECUTOR_DIED,
+    ERROR_NODE,
+    KIND_FOREIGN,
+    KIND_PROGRAM,
+    KIND_PYTHON,
+    KIND_SCRIPT,
+)
+
+RESULT_DELAY_S: Final = 0.001
+"""How long a finished result waits for others before it leaves."""
+
+LEFT_S: Final = 10.0
+"""How long an executor has nothing to do before it tells of processes and temporary files that its tasks
+left, such as a pool of workers that the next task may use."""
+
+RECEIVE_SIZE: Final = 256 * 1024
+_RAW_PATIENCE_S: Final = 0.05
+_RAW: Final = (1, 2)
+
+
+class Runner:
+    """Serves one executor's channel until the node closes it.
+
+    Args:
+        channel: stream socket to the node.
+        page: descriptor of the page of memory shared with the node.
+        permits: descriptor of the pipe that says which tasks to begin.
+        store: where the node keeps objects as files.
+        home: this executor's scratch folder; made here, removed by the node.
+        fence: what tasks may use.
+    """
+
+    def __init__(
+        self, channel: socket.socket, page: int, permits: int, store: Path, home: Path, fence: Fence
+    ) -> None:
+        self._channel = channel
+        self._arrived = select.poll()
+        self._arrived.register(channel, select.POLLIN)
+        self._permits = Permits(permits)
+        self._reader = ExecutorFrameReader()
+        self._frames: deque[list[Any]] = deque()
+        self._outbox = Outbox(channel, page, lambda: os._exit(0), fence.limits.held_output_bytes())
+        self._store = store
+        self._home = home
+        self._fence = fence
+        self._teller = Teller(self._outbox)
+        self._teller.install()
+        self._work = WorkFolder(home / "work")
+        self._python = PythonRunner(self._teller.tell_item, self._teller.notes)
+        self._own = OwnExecutors(home, self._teller.tell_progress)
+        self._environment = ExecutorEnvironment(home, store.parent)
+        self._streams = (TaskStream(self._outbox, 1), TaskStream(self._outbox, 2))
+        self._texts = (TaskText(self._streams[0]), TaskText(self._streams[1]))
+        self._temporary = str(home / TEMPORARY)
+        self._leftovers = Leftovers(fence, home / TEMPORARY)
+        self._has_high_peak = False
+
+    def serve(self) -> None:
+        """Run tasks until the node hangs up, or this executor is spent."""
+        self._home.mkdir(parents=True, exist_ok=True)
+        os.chdir(self._home)
+        self._take_over_streams()
+        self._outbox.put(pack_executor_frame([READY, os.getpid()]))
+        self._outbox.flush()
+        while (frame := self._next_frame()) is not None:
+            self._run(frame)
+            is_due = frame[9] or frame[11] or time.perf_counter() >= self._leftovers.glance_due
+            if is_due and self._is_spent(frame[11]):
+                self._outbox.flush()
+                return
+
+    def _is_spent(self, disk_bytes: int) -> bool:
+        """Return whether tasks have left so much that the next one needs a fresh executor."""
+        leftovers = self._leftovers
+        if self._has_high_peak or leftovers.lacks_descriptors():
+            return True
+        if time.perf_counter() >= leftovers.due:
+            self._outbox.flush()  # no result waits for the measuring
+        elif not disk_bytes:
+            return False
+        return leftovers.is_too_much(disk_bytes)
+
+    def _next_frame(self) -> list[Any] | None:
+        """Return the frame of the task to run next, skipping recalled ones; None when the node hung up."""
+        permitted = 0
+        while True:
+            while self._frames:
+                frame = self._frames.popleft()
+                if frame[0] != RUN:
+                    continue
+                if frame[4] is not None:  # tasks behind it may name its function without the bytes
+                    self._python.note_function(TaskInput(frame[4], self._store))
+                permitted = permitted or self._take_permit()
+                if permitted < 0:
+                    return None
+                if frame[1] == permitted:
+                    return frame
+            data = self._receive()
+            if not data:
+                return None
+            try:
+                self._frames.extend(self._reader.feed(data))
+            except DecodeError:
+                return None
+
+    def _take_permit(self) -> int:
+        """Return the handle of the next task, waiting when all in hand were recalled; -1 at the end."""
+        while (handle := self._permits.take()) == 0:
+            self._outbox.flush()
+            self._permits.wait()
+        return handle
+
+    def _receive(self) -> bytes:
+        """Return what the node has sent, after giving it everything finished when that is nothing yet."""
+        if not self._outbox.is_empty():
+            try:
+                return self._channel.recv(RECEIVE_SIZE, socket.MSG_DONTWAIT)
+            except (BlockingIOError, InterruptedError):
+                self._outbox.flush()
+        while not self._arrived.poll(LEFT_S * 1000.0):
+            self._tell_left()
+        try:
+            return self._channel.recv(RECEIVE_SIZE)
+        except OSError:
+            return b""
+
+    def _tell_left(self) -> None:
+        """Tell the node of processes and files of ended tasks: it ends this executor, and they go with it."""
+        kept = self._own.pids()
+        left = [pid for pid in children_of(os.getpid()) if pid not in kept and not is_ending(pid)]
+        if left or self._leftovers.temporary_bytes():
+            self._outbox.put(pack_executor_frame([LEFT, len(left)]))
+            self._outbox.flush()
+
+    def _take_over_streams(self) -> None:
+        faulthandler.enable(file=2, all_threads=False)
+        sys.stdout, sys.stderr = self._texts
+        os.register_at_fork(after_in_child=self._on_forked)
+
+    def _take_back_streams(self) -> None:
+        """Have the next task print where this one began to, after what waits in streams that it put there."""
+        for stream in (sys.stdout, sys.stderr):
+            if stream is not self._texts[0] and stream is not self._texts[1]:
+                with suppress(Exception):  # it may be closed, or no stream at all
+                    stream.flush()
+        sys.stdout, sys.stderr = self._texts
+
+    def _on_forked(self) -> None:
+        for stream in self._streams:
+            stream.renew_lock()
+        self._outbox.disown()
+
+    def _run(self, frame: list[Any]) -> None:
+        handle, memory_bytes, disk_bytes = frame[1], frame[9], frame[11]
+        enter_task(frame)
+        wait_until_read(_RAW, _RAW_PATIENCE_S)
+        if frame[12]:
+            self._outbox.begin(handle, UNCOUNTED, UNCOUNTED)
+        else:
+            self._begin(frame)
+        has_time = self._outbox.is_empty()  # else tiny tasks follow each other
+        if not has_time:
+            self._outbox.flush_within(RESULT_DELAY_S)
+        start = time.perf_counter()
+        try:
+            if has_time and not os.access(self._temporary, os.F_OK):  # an earlier task deleted it
+                Path(self._temporary).mkdir(parents=True, exist_ok=True)
+            inputs = [TaskInput(fields, self._store) for fields in frame[6]]
+            if frame[12]:
+                inputs = self._environment.enter(frame[12], inputs)
+                self._begin(frame)
+            if (memory_bytes > 0 or disk_bytes > 0) and self._fence.is_on:
+                outputs = self._outputs_within_limits(frame, inputs)
+            else:
+                outputs = self._outputs_of(frame, inputs)
+        except AttemptFailed as error:
+            failure = self._fence.explained(error.failure, memory_bytes, disk_bytes)
+            self._finish([FAILED, handle, failure.to_wire(), time.perf_counter() - start])
+        except OSError as error:
+            if error.errno == errno.EFBIG:  # an input that had to be copied is larger than the task's disk
+                failure = self._fence.explained(failure_of(error), memory_bytes, disk_bytes)
+            else:  # a fault of the node: the disk is full, or there are no descriptors
+                failure = failure_of(error, ERROR_NODE, "the node could not run the task: ")
+            self._finish([FAILED, handle, failure.to_wire(), time.perf_counter() - start])
+        except BaseException as error:  # a fault of swarm, or an end that somebody asked for
+            failure = failure_of(error, ERROR_EXECUTOR_DIED, "the executor could not run the task: ")
+            self._finish([FAILED, handle, failure.to_wire(), time.perf_counter() - start])
+        else:
+            wire = [output.to_wire() for output in outputs]
+            self._finish([DONE, handle, wire, time.perf_counter() - start])
+
+    def _begin(self, frame: list[Any]) -> None:
+        """Let what is taken from now on count as the task's own."""
+        leftovers = self._leftovers
+        if frame[9] > 0:
+            leftovers.measure_memory()
+        before_bytes = leftovers.own_bytes
+        if frame[2] != KIND_FOREIGN:  # what is kept warm, or earlier tasks left, such as a pool of workers
+            before_bytes += leftovers.children_bytes
+        self._outbox.begin(frame[1], before_bytes, time.time_ns())
+
+    def _finish(self, frame: list[object]) -> None:
+        priority.flush_c_streams()
+        self._take_back_streams()
+        for stream in self._streams:
+            stream.push()
+        self._teller.finish()
+        self._outbox.put(pack_executor_frame(frame))
+
+    def _outputs_within_limits(self, frame: list[Any], inputs: list[TaskInput]) -> list[Output]:
+        reckoning = Reckoning(frame[9], frame[11], self._home)
+        try:
+            with self._fence.around(frame[2], frame[9], frame[11]):
+                return self._outputs_of(frame, inputs, reckoning.settle)
+        finally:
+            # Where it cannot be forgotten, it would hide that of the next attempt.
+            self._has_high_peak = reckoning.took_too_much_memory
+
+    def _outputs_of(
+        self, frame: list[Any], inputs: list[TaskInput], settle: Settle | None = None
+    ) -> list[Output]:
+        _, _, kind, name, function, payload, _, output_count, stem, _ = frame[:10]
+        writer = OutputWriter(self._store, stem)
+        if kind == KIND_PYTHON:
+            with self._work:
+                if self._environment.folder is not None:
+                    os.chdir(self._environment.folder)
+                return self._python.run(name, function[0], payload, inputs, output_count, writer, settle)
+        os.chdir(self._home)
+        folder = self._home / f"{stem}.{frame[1]}"
+        folder.mkdir()
+        try:
+            if kind == KIND_PROGRAM:
+                return run_program(payload, inputs, output_count, folder, writer, self._say, settle)
+            if kind == KIND_FOREIGN:
+                return self._own.run(payload, inputs, output_count, folder, writer, self._say)
+            assert kind == KIND_SCRIPT, f"an executor runs no task of kind {kind}"
+            return run_script(payload, stem.partition(".")[0], folder, writer, self._say, settle)
+        finally:
+            remove_folder(folder)
+
+    def _say(self, stream: int, data: bytes) -> None:
+        self._outbox.say(stream, data)
+        self._outbox.flush()
+
+
+def run_executor(descriptors: Sequence[int], executor: int, store: str, home: str, fence: Fence) -> None:
+    """Be executor number `executor` until the node hangs up; returns then.
+
+    Args:
+        descriptors: the channel, the pipes that become standard output and error, the shared page, permits.
+        executor: number of this executor, for its process name.
+        store, home, fence: see :class:`Runner`.
+    """
+    channel, stdout, stderr, page, permits = descriptors
+    os.dup2(stdout, 1)
+    os.dup2(stderr, 2)
+    os.close(stdout)
+    os.close(stderr)
+    priority.set_process_name(f"swarm-exec-{executor}")
+    priority.adopt_orphans()
+    priority.forbid_core_dumps()
+    keep_temporary_files(Path(home))
+    fence.enter(Path(store), Path(home))
+    Runner(socket.socket(fileno=channel), page, permits, Path(store), Path(home), fence).serve()

@@ -1,0 +1,193 @@
+"""What a task is given and what it leaves: inputs and outputs in messages or in the node's store."""
+
+from __future__ import annotations
+
+import contextlib
+import errno
+import io
+import os
+from collections import Counter
+from collections.abc import Sequence
+from pathlib import Path
+from typing import IO, Any, NoReturn
+
+from swarm.core.ids import DIGEST_ATTRIBUTE, DIGEST_SIZE, OBJECT_MODE
+from swarm.exec.ipc.store_quota import check_room
+from swarm.exec.isolation.usage import folder_bytes
+from swarm.exec.runtime.failures import AttemptFailed, failure_of, missing_object, node_failure
+from swarm.serialization.buffers import Piece, write_with_digest
+from swarm.serialization.directories import pack_directory
+from swarm.serialization.serialize import load_value, load_value_file
+from swarm.wire.facts import Output, digest_of
+from swarm.wire.messages import ENCODING_DIRECTORY, ENCODING_RAW, INLINE_SIZE_MAX
+
+
+class TaskInput:
+    """An input or a function as a frame has it: ``[digest, encoding, data | nil, file name | nil]``."""
+
+    def __init__(self, fields: Sequence[Any], store: Path) -> None:
+        self.digest: bytes = fields[0]
+        self.encoding: int = fields[1]
+        self.data: bytes | None = fields[2]
+        self.path: Path | None = None if fields[3] is None else store / fields[3]
+
+    def load(self) -> object:
+        """Return the value.
+
+        Raises:
+            AttemptFailed: the node's store lost the file (the node's fault, not the task's).
+        """
+        try:
+            if self.data is not None:
+                return load_value(self.data, self.encoding)
+            assert self.path is not None, "an input comes with data or a file"
+            return load_value_file(self.path, self.encoding)
+        except FileNotFoundError as error:
+            if self.path is not None and error.filename == str(self.path):
+                raise AttemptFailed(missing_object(self.path)) from None
+            raise
+
+    def read(self, size: int = -1) -> bytes:
+        """Return the bytes as they are, or the first `size`; raises as :meth:`load`."""
+        if self.data is not None:
+            return self.data if size < 0 else self.data[:size]
+        assert self.path is not None, "an input comes with data or a file"
+        try:
+            with self.path.open("rb") as file:
+                return file.read(size)
+        except FileNotFoundError:
+            raise AttemptFailed(missing_object(self.path)) from None
+
+    def open(self) -> IO[bytes]:
+        """Return the bytes as a file; raises as :meth:`load`."""
+        if self.data is not None:
+            return io.BytesIO(self.data)
+        assert self.path is not None, "an input comes with data or a file"
+        try:
+            return self.path.open("rb")
+        except FileNotFoundError:
+            raise AttemptFailed(missing_object(self.path)) from None
+
+
+class OutputWriter:
+    """Makes outputs of one attempt: small ones inline, others as files in the node's store."""
+
+    def __init__(self, store: Path, stem: str) -> None:
+        self._store = store
+        self._stem = stem
+        self._staying: set[Path] = set()
+
+    def expect(self, places: Sequence[Path]) -> None:
+        """Take the places of all outputs before any is kept: a file that several have is not moved away."""
+        counts = Counter([Path(os.path.realpath(place)) for place in places] if len(places) > 1 else [])
+        self._staying = {
+            place
+            for place, count in counts.items()
+            if count > 1 or not counts.keys().isdisjoint(place.parents)
+        }
+
+    def keep(self, index: int, encoding: int, data: bytes) -> Output:
+        """Return output number `index`; raises AttemptFailed when the store cannot take it."""
+        return self.keep_pieces(index, encoding, [data])
+
+    def keep_pieces(self, index: int, encoding: int, pieces: Sequence[Piece]) -> Output:
+        """Do what :meth:`keep` does, with bytes that lie in several places."""
+        size = sum([len(piece) for piece in pieces])
+        if size <= INLINE_SIZE_MAX:
+            data = b"".join(pieces)
+            return Output(digest_of(data), size, encoding, data)
+        temporary = self.temporary_path(index)
+        try:
+            check_room(self._store, size)
+            digest = write_with_digest(temporary, pieces)
+            self._publish(temporary, index, digest)
+        except OSError as error:
+            self._give_up(temporary, error)
+        return Output(digest, size, encoding, None)
+
+    def keep_path(self, index: int, path: Path) -> Output:
+        """Return output number `index` made of a file, which is moved, or of a directory, which is packed.
+
+        It is packed into the store: in the folder of the task it would count as the task's, once again.
+
+        Raises:
+            ValueError: it, or something in the directory, cannot travel.
+        """
+        try:
+            os.close(os.open(path, os.O_RDONLY | os.O_NONBLOCK))  # modes do not tell what a sandbox forbids
+        except PermissionError:
+            raise ValueError("it may not be read") from None
+        if not path.is_dir():
+            return self.keep_file(index, ENCODING_RAW, path)
+        packed = self.temporary_path(index)
+        try:
+            check_room(self._store, folder_bytes(path))
+            pack_directory(path, packed)
+            size = packed.stat().st_size
+            if size <= INLINE_SIZE_MAX:
+                return self.keep(index, ENCODING_DIRECTORY, packed.read_bytes())
+            digest = _move_with_digest(packed, packed)
+            self._publish(packed, index, digest)
+        except OSError as error:
+            self._give_up(packed, error)
+        finally:
+            packed.unlink(missing_ok=True)
+        return Output(digest, size, ENCODING_DIRECTORY, None)
+
+    def keep_file(self, index: int, encoding: int, path: Path) -> Output:
+        """Return output number `index` made of a file, which is moved."""
+        size = path.stat().st_size
+        if size <= INLINE_SIZE_MAX:
+            return self.keep(index, encoding, path.read_bytes())
+        temporary = self.temporary_path(index)
+        try:
+            check_room(self._store, size)
+            stays = bool(self._staying) and Path(os.path.realpath(path)) in self._staying
+            digest = _move_with_digest(path, temporary, stays)
+            self._publish(temporary, index, digest)
+        except OSError as error:
+            self._give_up(temporary, error)
+        return Output(digest, size, encoding, None)
+
+    def temporary_path(self, index: int) -> Path:
+        """Return where output `index` is written before it gets its name."""
+        return self._store / f".{self._stem}.{index}.{os.getpid()}"
+
+    def _publish(self, temporary: Path, index: int, digest: bytes) -> None:
+        with contextlib.suppress(OSError, AttributeError):  # not every file system has attributes, nor system
+            os.setxattr(temporary, DIGEST_ATTRIBUTE, digest)
+        temporary.chmod(OBJECT_MODE)
+        temporary.replace(self._store / f"{self._stem}.{index}")
+
+    def _give_up(self, temporary: Path, error: OSError) -> NoReturn:
+        with contextlib.suppress(OSError):
+            temporary.unlink(missing_ok=True)
+        if error.errno == errno.EFBIG:  # the task's own limit
+            raise AttemptFailed(failure_of(error)) from None
+        raise AttemptFailed(node_failure(f"the node could not store an output: {error}")) from None
+
+
+def _move_with_digest(source: Path, target: Path, stays: bool = False) -> bytes:
+    """Move a file of a task to `target` and return its digest.
+
+    One that `stays`, a link, or one of several names, is copied.
+    """
+    from hashlib import blake2b
+
+    digest = blake2b(digest_size=DIGEST_SIZE)
+    is_movable = not stays and not source.is_symlink() and source.stat().st_nlink == 1
+    if is_movable:
+        try:
+            source.rename(target)
+        except OSError:
+            is_movable = False
+    if is_movable:
+        with target.open("rb") as file:
+            while block := file.read(1 << 20):
+                digest.update(block)
+        return digest.digest()
+    with source.open("rb") as file, target.open("wb") as copy:
+        while block := file.read(1 << 20):
+            digest.update(block)
+            copy.write(block)
+    return digest.digest()

@@ -1,0 +1,112 @@
+"""What a Python task can find out about itself while it runs, and note for whoever looks at it later."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+from typing import Any, Final, final
+
+from swarm.core.resources import GPU
+from swarm.exec.ipc.variables import CUDA_VARIABLE, GUESTS_VARIABLE, NODE_VARIABLE
+from swarm.exec.runtime import progress_reporting
+
+RESOURCES_VARIABLE: Final = "SWARM_RESOURCES"
+"""In the environment of a task that holds units of resources: which, as ``gpu=0,1 licence=3``."""
+UNITS_FIELD: Final = 14
+"""Where the frame of a task has its units, if it holds any."""
+
+_frames: Final[list[list[Any]]] = []
+"""The frame of the task in progress; empty outside of executors."""
+
+_homes: Final[list[Path]] = []
+
+
+@final
+class RunningTask:
+    """The task that calls :func:`this_task`.
+
+    Attributes:
+        name: what people call it; "" outside of a task.
+        job: short id of its job.
+        number: its place in the job, for `swarm job ID` and `swarm logs ID NUMBER`.
+        attempt: 1 for the first run; more when a node died, or it failed and has retries.
+        node: name of the node that runs it.
+        cpus: cores that it asked for.
+        memory_bytes, disk_bytes: what it asked for, 0 for nothing.
+        resources: the units that it holds alone, by name, numbered from 0: ``{"gpu": [1]}``.
+    """
+
+    __slots__ = (
+        "attempt",
+        "cpus",
+        "disk_bytes",
+        "job",
+        "memory_bytes",
+        "name",
+        "node",
+        "number",
+        "resources",
+    )
+
+    def __init__(self, frame: list[Any]) -> None:
+        """Take the frame by which an executor was given the task, [] for none."""
+        job, _, number = frame[8].partition(".") if frame else ("", "", "0")
+        self.name: Final[str] = frame[3] if frame else ""
+        self.job: Final[str] = job
+        self.number: Final = int(number)
+        self.attempt: Final[int] = frame[13] if frame else 1
+        self.node: Final = os.environ.get(NODE_VARIABLE, "")
+        self.cpus: Final[float] = frame[10] if frame else 1.0
+        self.memory_bytes: Final[int] = frame[9] if frame else 0
+        self.disk_bytes: Final[int] = frame[11] if frame else 0
+        held = frame[UNITS_FIELD] if len(frame) > UNITS_FIELD else []
+        self.resources: Final[dict[str, list[int]]] = {name: list(numbers) for name, numbers in held}
+
+    def note(self, text: str, *values: object) -> None:
+        """Note a line about this run; ``%`` in the text stands for values, as in `logging`.
+
+        `swarm job ID NUMBER` shows the lines, :meth:`swarm.Mesh.info` has them, and when the task fails they
+        stand below its traceback. 64 kB of them are kept. Outside of a task nothing happens.
+        """
+        progress_reporting.note(text % values if values else text)
+
+    def __repr__(self) -> str:
+        return f"<task {self.name!r}, number {self.number} of job {self.job}, on {self.node}>"
+
+
+def this_task() -> RunningTask:
+    """Return what the running task knows about itself.
+
+    Outside of a task it has an empty name, so that functions can be tried without a mesh.
+    """
+    return RunningTask(_frames[0] if _frames else [])
+
+
+def keep_guest_home() -> None:
+    """Take the home for functions out of the environment, which programs see, and remember it."""
+    home = os.environ.pop(GUESTS_VARIABLE, "")
+    _homes[:] = [Path(home)] if home else []
+
+
+def guest_home() -> Path | None:
+    """Return where a function finds the login to the mesh that runs it; None outside of executors."""
+    return _homes[0] if _homes else None
+
+
+def enter_task(frame: list[Any]) -> None:
+    """Let the task of a frame be the one in progress in this executor."""
+    _frames[:] = [frame]
+    if len(frame) > UNITS_FIELD:
+        _show_units(frame[UNITS_FIELD])
+
+
+def _show_units(held: list[Any]) -> None:
+    """Tell the task, and all that it starts, which units are its own; its executor runs no other one."""
+    os.environ[RESOURCES_VARIABLE] = " ".join(
+        [f"{name}={','.join([str(number) for number in numbers])}" for name, numbers in held]
+    )
+    for name, numbers in held:
+        if name == GPU:
+            known = [word for word in os.environ.get(CUDA_VARIABLE, "").split(",") if word]
+            own = [known[number] if number < len(known) else str(number) for number in numbers]
+            os.environ[CUDA_VARIABLE] = ",".join(own)

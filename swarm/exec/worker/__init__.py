@@ -1,0 +1,1 @@
+"""The pure execution core of a node: attempts, slots and dispatch to executors."""

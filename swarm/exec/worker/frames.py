@@ -1,0 +1,46 @@
+"""From the frames of an executor to the inputs of the execution core."""
+
+from __future__ import annotations
+
+from swarm.core.errors import DecodeError
+from swarm.exec.worker.core import ExecCore
+from swarm.wire.codec import Body
+from swarm.wire.executor_frames import BESIDE, DONE, FAILED, LEFT, OUTPUT, RECALLED, STOPPED
+from swarm.wire.facts import failure_untrusted, outputs_untrusted
+from swarm.wire.messages import ERROR_NODE
+
+
+def take_executor_frame(core: ExecCore, executor: int, fields: list[object], now: float) -> None:
+    """Give one frame of an executor to the core.
+
+    Raises:
+        DecodeError: this is no frame of an executor; nothing was changed.
+    """
+    body = Body(fields)
+    kind = body.take_int()
+    if kind == RECALLED:
+        handles = [Body([item]).take_int() for item in body.take_list()]
+        core.on_tasks_recalled(executor, handles, now)
+        return
+    handle = body.take_int()
+    if kind == DONE:
+        outputs = outputs_untrusted(body.take_list())
+        core.on_task_done(executor, handle, outputs, body.take_number(), now)
+    elif kind in (FAILED, STOPPED):
+        failure = failure_untrusted(body.take_list())
+        # Who could not run a task may lack what an earlier one deleted: a fresh executor takes over.
+        stops = kind == STOPPED or failure.kind == ERROR_NODE
+        core.on_task_failed(executor, handle, failure, body.take_number(), now, stops)
+    elif kind == BESIDE:
+        refusal = core.beside.take(executor, handle)
+        if refusal is not None:
+            core.on_task_failed(executor, handle, refusal, 0.0, now, True)
+        core.is_dirty = core.may_report = True
+    elif kind == LEFT:
+        core.retire(executor)
+        core.is_dirty = True
+    elif kind == OUTPUT:
+        stream = body.take_int()
+        core.on_task_output(executor, handle, stream, body.take_bytes(), now)
+    else:
+        raise DecodeError(f"an executor sends no frames of kind {kind}")

@@ -1,0 +1,1 @@
+"""The member table and what changes it: rumours, suspicions and local health."""

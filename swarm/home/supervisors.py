@@ -1,0 +1,296 @@
+"""Having a node started with the machine, and again when it died: by systemd or by termux-services.
+
+Both start the process of the node itself, in the home that `swarm join` has made, so that it comes back with
+the options it had. Both let it rest when it was stopped on purpose (exit code 0), when its options are wrong
+(2), or when its mesh does not want it any more (4); after anything else they start it again.
+
+Sources: systemd.service(5), systemd.syntax(7), runsv(8), and termux-services for where its folders are.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import re
+import shlex
+import shutil
+import subprocess
+import sys
+import time
+from collections.abc import Iterator, Mapping
+from pathlib import Path
+from typing import Final, Protocol, final
+
+from swarm.core.errors import ConfigError, StorageError, SwarmError
+from swarm.home.directory import Home
+
+SERVICE: Final = "swarm"
+COMMAND_TIMEOUT_S: Final = 60.0
+NOTICE_TIMEOUT_S: Final = 12.0
+"""For termux-services to see a new folder; it looks every five seconds."""
+
+_RESTING_CODES: Final = (0, 2, 4)
+_NAME: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9_-]{0,40}")
+_POLL_S: Final = 0.1
+
+
+class Supervisor(Protocol):
+    """Something that keeps one node running."""
+
+    def files(self) -> dict[Path, str]:
+        """Return what is written for it, by path."""
+        ...
+
+    def is_installed(self) -> bool:
+        """Return whether it keeps the node already."""
+        ...
+
+    def write(self) -> None:
+        """Write the files and have them noticed; nothing is started, and nothing stays when it fails."""
+        ...
+
+    def start(self) -> None:
+        """Start the node, now and from now on."""
+        ...
+
+    def remove(self) -> None:
+        """Stop the node and take away what was written."""
+        ...
+
+    def advice(self) -> str:
+        """Return what is left to do for people, in a few lines."""
+        ...
+
+
+def find_supervisor(name: str, home: Home, environment: Mapping[str, str]) -> Supervisor:
+    """Return what can keep a node running on this machine.
+
+    Args:
+        name: tells several nodes of one user apart, "" for the only one.
+        home: of the node.
+        environment: the variables of this process.
+
+    Raises:
+        ConfigError: the name cannot be, or nothing here can do it; says what helps.
+    """
+    if name and not _NAME.fullmatch(name):
+        raise ConfigError(f"--name is {name!r}; write letters, digits, '-' and '_', at most 41")
+    service = f"{SERVICE}-{name}" if name else SERVICE
+    prefix = environment.get("PREFIX", "")
+    if "TERMUX_VERSION" in environment or "com.termux" in prefix:
+        if shutil.which("sv") is None:
+            raise ConfigError(
+                "termux-services is missing: `pkg install termux-services`, close Termux and open it again"
+            )
+        return TermuxService(service, home, Path(prefix))
+    if shutil.which("systemctl") is None:
+        raise ConfigError(
+            "neither systemd nor termux-services is here: let what starts programs on this machine run"
+            f" `{shlex.join(node_command(home))}`"
+        )
+    own = environment.get("XDG_CONFIG_HOME")
+    return SystemdUnit(service, home, Path(own) if own else Path.home() / ".config")
+
+
+def node_command(home: Home) -> list[str]:
+    """Return the command that is the node of a home, in the mesh and with the options that the home knows."""
+    return [sys.executable, "-P", "-m", "swarm.daemon", "--home", str(home.root.absolute())]
+
+
+@final
+class SystemdUnit(Supervisor):
+    """A unit of the user's own systemd: no root is needed, and none is had.
+
+    Args:
+        service: name of the unit.
+        home: of the node.
+        configuration: folder of the user's configuration.
+    """
+
+    def __init__(self, service: str, home: Home, configuration: Path) -> None:
+        self._unit: Final = f"{service}.service"
+        self._home: Final = home
+        self._path: Final = configuration.absolute() / "systemd/user" / self._unit
+
+    def files(self) -> dict[Path, str]:
+        program, *words = node_command(self._home)
+        command = " ".join(
+            [_systemd_word(program), *[_systemd_word(word).replace("$", "$$") for word in words]]
+        )
+        source = _source_folder()
+        lines = [
+            "[Unit]",
+            f"Description=swarm node in {str(self._home.root).replace('%', '%%')}",
+            "StartLimitIntervalSec=0",
+            "",
+            "[Service]",
+            f"ExecStart={command}",
+            *([f"Environment={_systemd_word(f'PYTHONPATH={source}')}"] if source else []),
+            "WorkingDirectory=/",
+            "Restart=on-failure",
+            "RestartSec=5",
+            f"RestartPreventExitStatus={' '.join([str(code) for code in _RESTING_CODES[1:]])}",
+            "Delegate=yes",  # so that the node can bound its tasks by control groups
+            "KillMode=mixed",
+            "TimeoutStopSec=20",
+            "",
+            "[Install]",
+            "WantedBy=default.target",
+        ]
+        return {self._path: "\n".join(lines) + "\n"}
+
+    def is_installed(self) -> bool:
+        return self._path.exists()
+
+    def write(self) -> None:
+        before = self._path.read_text(encoding="utf-8") if self.is_installed() else None
+        _write_all(self.files())
+        try:
+            _run("systemctl", "--user", "daemon-reload")
+        except SwarmError as error:
+            if before is None:
+                self._path.unlink(missing_ok=True)
+            else:
+                self._path.write_text(before, encoding="utf-8")
+            raise StorageError(f"{error}; log in as this user, not by su or sudo, and repeat it") from None
+
+    def start(self) -> None:
+        _run("systemctl", "--user", "enable", self._unit)
+        _run("systemctl", "--user", "restart", self._unit)
+
+    def remove(self) -> None:
+        _run("systemctl", "--user", "disable", "--now", self._unit)
+        self._path.unlink(missing_ok=True)
+        _run("systemctl", "--user", "daemon-reload")
+
+    def advice(self) -> str:
+        return (
+            f"systemd starts it when you log in (`systemctl --user status {self._unit}`).\n"
+            "To have it run with nobody logged in, from the start of the machine on: `loginctl enable-linger`"
+            "\n(where that is denied: `sudo loginctl enable-linger $USER`)"
+        )
+
+
+@final
+class TermuxService(Supervisor):
+    """A folder of termux-services, which are runit's, and the wake lock that keeps the phone computing.
+
+    Args:
+        service: name of the folder.
+        home: of the node.
+        prefix: of Termux.
+    """
+
+    def __init__(self, service: str, home: Home, prefix: Path) -> None:
+        self._home: Final = home
+        self._prefix: Final = prefix
+        self._folder: Final = prefix / "var/service" / service
+        self._down: Final = self._folder / "down"
+
+    def files(self) -> dict[Path, str]:
+        shell = f"#!{self._prefix}/bin/sh"
+        source = _source_folder()
+        run = [
+            shell,
+            "exec 2>&1",
+            "command -v termux-wake-lock >/dev/null && termux-wake-lock",
+            *([f"export PYTHONPATH={shlex.quote(source)}"] if source else []),
+            "cd /",
+            f"exec {shlex.join(node_command(self._home))}",
+        ]
+        finish = [
+            shell,
+            "command -v termux-wake-unlock >/dev/null && termux-wake-unlock",
+            f'case "$1" in {"|".join([str(code) for code in _RESTING_CODES])}) sv down "$PWD" ;; esac',
+        ]
+        logger = self._prefix / "share/termux-services/svlogger"
+        log = [shell, f'exec {shlex.quote(str(logger))} "$@"']
+        texts = {"run": run, "finish": finish, "log/run": log}
+        return {self._folder / name: "\n".join(lines) + "\n" for name, lines in texts.items()}
+
+    def is_installed(self) -> bool:
+        return (self._folder / "run").exists()
+
+    def write(self) -> None:
+        was_installed = self.is_installed()
+        with _explained(self._folder):
+            self._folder.mkdir(parents=True, exist_ok=True)
+            if not was_installed:
+                self._down.touch()
+        _write_all(self.files(), mode=0o700)
+        give_up = time.monotonic() + NOTICE_TIMEOUT_S
+        while not (self._folder / "supervise/ok").exists():
+            if time.monotonic() > give_up:
+                if not was_installed:
+                    shutil.rmtree(self._folder)
+                raise ConfigError(
+                    "termux-services does not run: close Termux, open it again, and repeat this"
+                )
+            time.sleep(_POLL_S)  # another program makes the file; nothing tells when
+
+    def start(self) -> None:
+        self._down.unlink(missing_ok=True)
+        _run("sv", "up", str(self._folder))
+
+    def remove(self) -> None:
+        _run("sv", "-w", "20", "stop", str(self._folder))
+        with _explained(self._folder):
+            shutil.rmtree(self._folder)
+
+    def advice(self) -> str:
+        return (
+            f"termux-services starts it with Termux; it has a wake lock (`sv status {self._folder.name}`).\n"
+            "To have it run from the start of the phone: the app Termux:Boot (docs/PLATFORMS.md)"
+        )
+
+
+def _source_folder() -> str:
+    """Return the folder of swarm's sources where it is not installed, else ""."""
+    root = str(Path(__file__).resolve().parents[2])
+    return "" if "site-packages" in root else root
+
+
+def _systemd_word(text: str) -> str:
+    """Return a word as a unit file has it: in quotes, without any meaning of its own."""
+    escaped = text.replace("\\", "\\\\").replace('"', '\\"').replace("\n", "\\n").replace("%", "%%")
+    return f'"{escaped}"'
+
+
+def _write_all(files: Mapping[Path, str], mode: int = 0o600) -> None:
+    for path, text in files.items():
+        with _explained(path):
+            path.parent.mkdir(parents=True, exist_ok=True)
+            draft = path.with_name(f".{path.name}.{os.getpid()}")
+            draft.write_text(text, encoding="utf-8")
+            draft.chmod(mode)
+            draft.replace(path)
+
+
+@contextlib.contextmanager
+def _explained(path: Path) -> Iterator[None]:
+    try:
+        yield
+    except OSError as error:
+        raise StorageError(f"cannot write {path}: {error.strerror}") from None
+
+
+def _run(*words: str) -> None:
+    """Run a command of the supervisor.
+
+    Raises:
+        StorageError: it failed; its own first line says why.
+    """
+    try:
+        done = subprocess.run(
+            words,
+            capture_output=True,
+            text=True,
+            timeout=COMMAND_TIMEOUT_S,
+            check=False,
+            stdin=subprocess.DEVNULL,
+        )
+    except (OSError, subprocess.TimeoutExpired) as error:
+        raise StorageError(f"`{shlex.join(words)}` failed: {error}") from None
+    if done.returncode:
+        said = (done.stderr or done.stdout).strip().splitlines() or [f"exit code {done.returncode}"]
+        raise StorageError(f"`{shlex.join(words)}` failed: {said[0]}")

@@ -1,0 +1,1 @@
+"""WebSocket, HTTP and bulk bytes on TLS streams."""

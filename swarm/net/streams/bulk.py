@@ -1,0 +1,463 @@
+"""Many bytes between a file, or memory, and a TLS stream at once, in a worker thread.
+
+`trio.SSLStream` hands over one record of 16 KiB at a time and schedules its task for each; a hundred
+megabytes so cost more in scheduling than in cryptography. Here a thread reads or writes the socket in large
+pieces and has the same TLS object decrypt or encrypt them, while the stream itself rests. Nobody else may use
+it meanwhile. Pieces are small enough to stay in a processor's cache on their way. Threads are few, so one
+whose other side is silent gives itself back, and trio waits in its place. A stream without such parts
+(a release of trio may call them otherwise) moves the same bytes by its own methods, slower.
+
+A taker is mostly faster than what comes. Woken for every packet, it would spend much of its time on falling
+asleep and waking up; so it lets bytes gather in the socket first.
+
+A thread stops, too, when the owner's limit (`swarm.net.streams.rates`) lets nothing more pass for the moment.
+That is no silence of the other side. Nor is it one when that side has a limit of its own, and takes minutes
+to read what is in buffers of some megabytes, while nothing new fits into them.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import fcntl
+import os
+import select
+import ssl
+import sys
+import termios
+from collections.abc import Callable
+from typing import Final, cast, final
+
+import trio
+
+from swarm.core.errors import ConnectionLost
+from swarm.net.object_files import read_at
+from swarm.net.streams.rates import Pace, RateLimit
+from swarm.net.streams.websocket import TlsStream
+
+PIECE_SIZE: Final = 256 * 1024
+RAW_SIZE: Final = 128 * 1024
+"""Bytes taken from a socket at once; a connection that is kept holds a buffer of this size."""
+GATHER_SIZE: Final = 1024 * 1024
+GATHER_S: Final = 0.01
+"""A taker with nothing to do sleeps until `GATHER_SIZE` bytes are there, but no longer than this."""
+THREAD_COUNT_MAX: Final = 32
+PATIENCE_S: Final = 1.0
+"""How long a thread waits for the other side before trio does."""
+
+_RECORD_SIZE: Final = 16 * 1024
+_PARTS: Final = ("_ssl_object", "_incoming", "_outgoing")
+_threads: Final = trio.CapacityLimiter(THREAD_COUNT_MAX)
+
+
+async def receive_file(
+    stream: TlsStream,
+    first: bytes,
+    size: int,
+    descriptor: int,
+    start: int,
+    stall_s: float,
+    limit: RateLimit,
+    note_written: Callable[[int], None] = lambda _end: None,
+) -> None:
+    """Write the next `size` bytes of a stream into a file.
+
+    Args:
+        stream: open, and used by nobody else.
+        first: those of the bytes that have been read already, at most `size`.
+        size: how many, > 0.
+        descriptor: of the file.
+        start: where in it they go.
+        stall_s: how long no byte may come.
+        limit: how fast they may come.
+        note_written: is told up to which byte the file is written, from any thread.
+
+    Raises:
+        ConnectionLost: the stream ended, broke or stalled.
+        OSError: the file cannot be written.
+    """
+    await _receive(stream, first, size, _FileSink(descriptor, start, note_written), stall_s, limit)
+
+
+async def receive_bytes(
+    stream: TlsStream, first: bytes, size: int, stall_s: float, limit: RateLimit
+) -> bytes:
+    """Return the next `size` bytes of a stream; as :func:`receive_file`."""
+    sink = _MemorySink()
+    await _receive(stream, first, size, sink, stall_s, limit)
+    return b"".join(sink.pieces)
+
+
+async def _receive(
+    stream: TlsStream,
+    first: bytes,
+    size: int,
+    sink: _FileSink | _MemorySink,
+    stall_s: float,
+    limit: RateLimit,
+) -> None:
+    pace = Pace(limit)
+    if _has_parts(stream):
+        await _run(_Taker(stream, first, size, sink, stall_s, pace))
+        await pace.wait(0)
+        return
+    left, data = size, first
+    while True:
+        sink.write(memoryview(data))
+        left -= len(data)
+        pace.note(len(data))
+        await pace.wait(left)
+        if not left:
+            return
+        try:
+            with trio.fail_after(stall_s):
+                data = bytes(await stream.receive_some(min(left, PIECE_SIZE)))
+        except (trio.BrokenResourceError, trio.TooSlowError) as error:
+            raise ConnectionLost(f"the connection to the node broke or stalled: {error}") from None
+        if not data:
+            raise ConnectionLost("the node ended the connection in the middle of an object")
+
+
+def _has_parts(stream: TlsStream) -> bool:
+    return all(hasattr(stream, part) for part in _PARTS)
+
+
+@final
+class FilePiece:
+    """Bytes that are to be sent: stands for them in an `h11.Data`, which asks for the length only.
+
+    Args:
+        source: descriptor of a file, open until they are sent, or memory.
+        start, size: which bytes.
+        stall_s: how long none may leave.
+        limit: how fast they may leave.
+        note_silence: is told when the other side takes nothing for a while, and when it does again.
+    """
+
+    def __init__(
+        self,
+        source: int | bytes,
+        start: int,
+        size: int,
+        stall_s: float,
+        limit: RateLimit,
+        note_silence: Callable[[bool], None] = lambda _is_silent: None,
+    ) -> None:
+        self._source = source
+        self._start = start
+        self._size = size
+        self._stall_s = stall_s
+        self._pace = Pace(limit)
+        self._note_silence = note_silence
+
+    def __len__(self) -> int:
+        return self._size
+
+    async def send(self, stream: TlsStream) -> None:
+        """Send them; raises trio.BrokenResourceError when the connection breaks or stalls."""
+        if not _has_parts(stream):
+            await self._send_plainly(stream)
+            return
+        sender = _Sender(stream, self._source, self._start, self._size, self._stall_s, self._pace)
+        try:
+            await _run(sender, self._note_silence)
+        except ConnectionLost as error:
+            raise trio.BrokenResourceError(str(error)) from None
+
+    async def _send_plainly(self, stream: TlsStream) -> None:
+        at, end = self._start, self._start + self._size
+        space = memoryview(bytearray(min(PIECE_SIZE, self._size)))
+        while at < end:
+            await self._pace.wait(end - at)
+            room = self._pace.room(min(len(space), end - at))
+            count = await trio.to_thread.run_sync(_read, self._source, space[:room], at)
+            if not count:
+                raise trio.BrokenResourceError("an object became shorter while it was sent")
+            try:
+                with trio.fail_after(self._stall_s):
+                    await stream.send_all(bytes(space[:count]))
+            except trio.TooSlowError:
+                raise trio.BrokenResourceError("the other side takes nothing") from None
+            self._pace.note(count)
+            at += count
+
+
+def _read(source: int | bytes, space: memoryview, start: int) -> int:
+    """Fill the beginning of `space` with bytes from `start` on; return how many, 0 at the end."""
+    if isinstance(source, int):
+        return read_at(source, space, start)
+    piece = memoryview(source)[start : start + len(space)]
+    space[: len(piece)] = piece
+    return len(piece)
+
+
+async def _run(
+    mover: _Taker | _Sender, note_silence: Callable[[bool], None] = lambda _is_silent: None
+) -> None:
+    """Let a thread move everything; without one, wait for a turn, or for a silent other side."""
+    while not await _run_thread(mover):
+        if mover.is_held:
+            mover.is_held = False
+            await mover.pace.wait(mover.left())
+            continue
+        note_silence(True)
+        await _wait_for_other_side(mover)
+        note_silence(False)
+
+
+async def _wait_for_other_side(mover: _Taker | _Sender) -> None:
+    """Wait until something can be moved; raise ConnectionLost when that takes too long."""
+    before = mover.count_untaken()
+    while True:
+        with trio.move_on_after(max(mover.stall_s - PATIENCE_S, 0)):
+            await mover.wait()
+            return
+        untaken = mover.count_untaken()
+        if untaken >= before:
+            raise ConnectionLost(f"the node made no progress for {mover.stall_s:g} s")
+        before = untaken
+
+
+async def _run_thread(mover: _Taker | _Sender) -> bool:
+    """Let a thread work, and return its answer; a cancellation cuts the connection, which ends it."""
+    ends: list[bool | Exception] = []
+
+    def move() -> None:
+        try:
+            ends.append(mover.move())
+        except (ConnectionLost, OSError) as error:
+            ends.append(error)
+
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(mover.cut_when_cancelled, ends)
+        await trio.to_thread.run_sync(move, limiter=_threads)
+        nursery.cancel_scope.cancel()
+    end = ends[0]
+    if isinstance(end, Exception):
+        raise end
+    return end
+
+
+class _FileSink:
+    def __init__(self, descriptor: int, start: int, note_written: Callable[[int], None]) -> None:
+        self._descriptor = descriptor
+        self._at = start
+        self._note_written = note_written
+
+    def write(self, piece: memoryview) -> None:
+        while piece:
+            count = os.pwrite(self._descriptor, piece, self._at)
+            self._at += count
+            piece = piece[count:]
+        self._note_written(self._at)
+
+
+class _MemorySink:
+    def __init__(self) -> None:
+        self.pieces: list[bytes] = []
+
+    def write(self, piece: memoryview) -> None:
+        self.pieces.append(bytes(piece))
+
+
+class _Mover:
+    """What runs in the thread, with the parts of which trio's stream consists.
+
+    The stream has no other way to move more than a record at once.
+    """
+
+    def __init__(self, stream: TlsStream, events: int, stall_s: float, pace: Pace) -> None:
+        self._tls: ssl.SSLObject = stream._ssl_object  # noqa: SLF001 - see above
+        self._socket = stream.transport_stream.socket
+        self._poll = select.poll()
+        self._poll.register(self._socket.fileno(), events)
+        self.stall_s = stall_s
+        self.pace = pace
+        self.is_held = False  # it stopped because `pace` lets nothing more pass
+
+    async def cut_when_cancelled(self, ends: list[bool | Exception]) -> None:
+        """Wait; on a cancellation before the thread has ended, wake it by the end of its connection."""
+        try:
+            await trio.sleep_forever()
+        finally:
+            if not ends:
+                with contextlib.suppress(OSError):  # it is broken already, which serves as well
+                    self._socket.shutdown(trio.socket.SHUT_RDWR)
+
+    def _is_silent(self) -> bool:
+        """Wait for the other side, and return whether that was in vain."""
+        return not self._poll.poll(1000 * min(self.stall_s, PATIENCE_S))
+
+
+@final
+class _Sender(_Mover):
+    """Sends bytes of a file, or of memory."""
+
+    def __init__(
+        self, stream: TlsStream, source: int | bytes, start: int, size: int, stall_s: float, pace: Pace
+    ) -> None:
+        super().__init__(stream, select.POLLOUT, stall_s, pace)
+        self._outgoing: ssl.MemoryBIO = stream._outgoing  # noqa: SLF001 - as above
+        self._source = source
+        self._at = start
+        self._left = size
+        self._sealed = memoryview(b"")  # encrypted, but not sent yet
+
+    async def wait(self) -> None:
+        """Wait until the other side takes something."""
+        await trio.lowlevel.wait_writable(self._socket)
+
+    def left(self) -> int:
+        """Return how many bytes are still to be read from the source."""
+        return self._left
+
+    def count_untaken(self) -> int:
+        """Return how many bytes have left for the other side, which has not taken them; 0 when unknown."""
+        try:
+            answer = fcntl.ioctl(self._socket.fileno(), termios.TIOCOUTQ, bytes(4))
+        except OSError:  # not every system tells
+            return 0
+        return int.from_bytes(answer, sys.byteorder)
+
+    def move(self) -> bool:
+        """Move on; return whether everything has left. Raises ConnectionLost or OSError."""
+        space = memoryview(bytearray(min(PIECE_SIZE, self._left)))
+        while self._send():
+            if not self._left:
+                return True
+            room = self.pace.room(min(len(space), self._left))
+            if not room:
+                self.is_held = True
+                return False
+            count = _read(self._source, space[:room], self._at)
+            if not count:
+                raise ConnectionLost("an object became shorter while it was sent")
+            self._at += count
+            self._left -= count
+            self.pace.note(count)
+            self._tls.write(cast(bytes, space[:count]))
+            self._sealed = memoryview(self._outgoing.read())
+        return False
+
+    def _send(self) -> bool:
+        """Send what is encrypted; return False when the other side takes nothing for a while."""
+        while self._sealed:
+            try:
+                self._sealed = self._sealed[os.write(self._socket.fileno(), self._sealed) :]
+            except BlockingIOError:
+                if self._is_silent():
+                    return False
+            except OSError as error:
+                raise ConnectionLost(f"the connection to the node broke: {error.strerror}") from None
+        return True
+
+
+@final
+class _Taker(_Mover):
+    """Takes bytes."""
+
+    def __init__(
+        self,
+        stream: TlsStream,
+        first: bytes,
+        size: int,
+        sink: _FileSink | _MemorySink,
+        stall_s: float,
+        pace: Pace,
+    ) -> None:
+        assert len(first) <= size, "what is behind the body belongs to the stream"
+        super().__init__(stream, select.POLLIN, stall_s, pace)
+        self._incoming: ssl.MemoryBIO = stream._incoming  # noqa: SLF001 - as above
+        self._sink = sink
+        self._left = size
+        self._raw = memoryview(bytearray(RAW_SIZE))
+        self._piece = memoryview(bytearray(max(min(PIECE_SIZE, size), len(first))))
+        self._piece[: len(first)] = first
+        self._filled = len(first)
+        pace.note(len(first))
+
+    async def wait(self) -> None:
+        """Wait until the other side gives something."""
+        await trio.lowlevel.wait_readable(self._socket)
+
+    def left(self) -> int:
+        """Return how many bytes have not been taken."""
+        return self._left - self._filled
+
+    def count_untaken(self) -> int:
+        """Return 0: nobody knows what the other side is about to send."""
+        return 0
+
+    def move(self) -> bool:
+        """Move on; return whether everything has come. Raises ConnectionLost or OSError."""
+        while self._left:
+            wanted = min(self._left, len(self._piece))
+            before = self._filled
+            is_filled = self._fill(before + self.pace.room(wanted - before))
+            self.pace.note(self._filled - before)
+            if not is_filled:
+                return False
+            if self._filled < wanted:
+                self.is_held = True
+                return False
+            self._sink.write(self._piece[:wanted])
+            self._left -= wanted
+            self._filled = 0
+        return True
+
+    def _fill(self, end: int) -> bool:
+        """Fill the piece up to `end`; return False when nothing comes for a while."""
+        while self._filled < end:
+            count = self._read(self._piece[self._filled : end])
+            if not count:
+                return False
+            self._filled += count
+        return True
+
+    def _read(self, space: memoryview) -> int:
+        """Fill the beginning of `space`; return how much of it, 0 when nothing comes for a while."""
+        while True:
+            try:
+                count = cast(int, self._tls.read(len(space), space))
+            except ssl.SSLWantReadError:
+                if not self._refill():
+                    return 0
+                continue
+            except ssl.SSLError as error:
+                raise ConnectionLost(f"the connection to the node broke: {error.reason}") from None
+            if not count:
+                raise ConnectionLost("the node ended the connection in the middle of an object")
+            return count
+
+    def _refill(self) -> bool:
+        """Take what has come for the TLS object; return False when that is nothing for a while."""
+        has_gathered = False
+        while True:
+            try:
+                count = os.readv(self._socket.fileno(), [self._raw])
+            except BlockingIOError:
+                if not has_gathered:
+                    has_gathered = True
+                    self._gather()
+                elif self._is_silent():
+                    return False
+                continue
+            except OSError as error:
+                raise ConnectionLost(f"the connection to the node broke: {error.strerror}") from None
+            if not count:
+                raise ConnectionLost("the connection to the node broke")
+            self._incoming.write(self._raw[:count])
+            return True
+
+    def _gather(self) -> None:
+        """Wait a moment for many bytes, but never for more than can come."""
+        sock = self._socket
+        with contextlib.suppress(OSError):  # not every system can; a broken connection shows when it is read
+            # Half of a socket's buffer may go to bookkeeping, and the TLS object may hold most of a record.
+            room = sock.getsockopt(trio.socket.SOL_SOCKET, trio.socket.SO_RCVBUF) // 4
+            size = min(GATHER_SIZE, room, self.left() - _RECORD_SIZE)
+            if size > 0:
+                sock.setsockopt(trio.socket.SOL_SOCKET, trio.socket.SO_RCVLOWAT, size)
+                try:
+                    self._poll.poll(1000 * GATHER_S)
+                finally:
+                    sock.setsockopt(trio.socket.SOL_SOCKET, trio.socket.SO_RCVLOWAT, 1)

@@ -1,0 +1,1 @@
+"""Object transfer between nodes and clients."""

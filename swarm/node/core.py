@@ -1,0 +1,772 @@
+"""One node: gossip, election, job records, scheduler, gateway and execution, composed.
+
+Pure: the daemon and the simulator drive this same object through its inputs, one deadline and one list
+of effects, and nothing else. What the parts say to each other (inner effects) is routed here, until
+nothing is left to route; everything else is handed out, oldest first. Heavy work (a scheduling pass, the
+council, the lists of peers) is done once per batch, when the effects are taken.
+
+Every frame sent is stamped with this node's fence and the beat it knows; of every frame received the stamp
+goes to election before its body goes anywhere. Orders below the fence are refused with the fence; facts
+never are.
+
+Invariants besides those of the parts:
+
+N1 Routing ends: a batch causes a bounded number of rounds.
+N2 A node gives orders only while it leads.
+N3 Time never goes back.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Sequence
+from typing import Final
+
+from swarm.core.effects import (
+    DropObject,
+    Effect,
+    FetchObject,
+    KillExecutor,
+    LeaderChanged,
+    MemberChanged,
+    Message,
+    Packet,
+    SendHello,
+    SendPacket,
+)
+from swarm.core.errors import DecodeError
+from swarm.core.ids import EVERYWHERE, NO_BALLOT, NO_NODE, Address, Ballot, JobId, NodeId, ObjectName
+from swarm.core.quorums import STRICT
+from swarm.core.rng import Rng
+from swarm.core.timers import Timers
+from swarm.election.roster import Roster
+from swarm.exec.worker.core import ExecCore
+from swarm.exec.worker.frames import take_executor_frame
+from swarm.exec.worker.pause import DRAINING
+from swarm.gossip.core import Gossip
+from swarm.node.capacity import COPIES_NOTHING, HELD, REASON, SHARE, STRAIN
+from swarm.node.config import NodeConfig
+from swarm.node.election import Foreigners, make_election, quorum_status, why_no_leader
+from swarm.node.exchange import Brought, pass_on, tell_fetched
+from swarm.node.facts import check_room, fitted, merged
+from swarm.node.handover import Handover
+from swarm.node.members import addresses_of, reachable, tell_election, tell_scheduler, view_of
+from swarm.node.orders import obey
+from swarm.node.reports import Asked, give_back, inventory_body, leadership_news, report_rows
+from swarm.node.restore import remembered_members
+from swarm.node.routing import Router
+from swarm.node.views import has_told, mesh_status, node_row, own_capacity, own_facts, work_status
+from swarm.scheduler.gateway.core import Gateway
+from swarm.scheduler.leader.core import Scheduler
+from swarm.scheduler.leader.invariants import check_scheduler
+from swarm.scheduler.records.core import JobRecords
+from swarm.wire.codec import Body
+from swarm.wire.facts import Output
+from swarm.wire.messages import (
+    CLIENT_HELLO,
+    HELLO,
+    INVENTORY,
+    JOB_ENDED,
+    MORE_FACTS,
+    NEWS_FROM_LEADER,
+    OBJECT_KEPT,
+    ORDERS,
+    PUSH_PULL,
+    RECORD_STORE,
+    REFUSED,
+    RELAY_PACKET,
+    RELAYED_PACKET,
+    RELAYING,
+    REPORT_WANTED,
+    REPORTS_TO_LEADER,
+    RUMOURS,
+    SPARING,
+    STAND,
+    VOTE_REQUEST,
+)
+
+COUNTS: Final = (
+    "malformed",
+    "own_packets",
+    "wrong_sender",
+    "refused",
+    "overtaken",
+    "orders_late",
+    "foreign",
+)
+"""What a node counts itself; the last three: orders that came behind a later question of their leader, those
+that were kept back because no lease covered them any more, and what members of another kind of mesh said."""
+LEAST_WAIT_S: Final = 0.001
+REFRESH_PAUSE_S: Final = 0.02
+
+TIMER_COUNCIL: Final = 1
+TIMER_REPORT: Final = 2
+TIMER_MEMBERS: Final = 3
+TIMER_LEAVE: Final = 4
+REPORT_PAUSE_S: Final = 0.003
+"""How long a node that has more work gathers reports: a chain then costs a message every few hops."""
+ROUNDS_MAX: Final = 10_000
+
+
+class Node:
+    """A member of the mesh; see the module's text. All times are seconds of one clock that counts sleep."""
+
+    def __init__(self, config: NodeConfig, restored: Sequence[tuple[str, bytes, bytes]], rng: Rng) -> None:
+        """Make a node from its settings and what an earlier run persisted.
+
+        Args:
+            config: identity, capacity and settings.
+            restored: rows (table, key, value) of the journal, all of them intact.
+            rng: source of every random choice.
+        """
+        rows = list(restored)
+        self._config: Final = config
+        self._me: Final = config.node_id
+        self._facts = own_facts(config)
+        check_room(self._facts, config.gossip.facts_size_max_bytes)
+        self.counts: dict[str, int] = dict.fromkeys(COUNTS, 0)
+        self.gossip = Gossip(
+            config.gossip,
+            config.node_id,
+            config.name,
+            list(config.addresses),
+            fitted(self._facts, config.gossip.facts_size_max_bytes),
+            config.incarnation,
+            rng,
+            remembered_members(rows),
+            config.interner,
+        )
+        self.roster = Roster(config.election)
+        self.election = make_election(config, rows, rng)
+        self.foreigners: Final = Foreigners(config.quorum)
+        self.records = JobRecords(config.scheduler, config.node_id)
+        self.records.restore(rows)
+        self.scheduler = Scheduler(config.scheduler, config.node_id, self.records)
+        self.gateway = Gateway(config.scheduler, config.node_id, config.name, config.incarnation)
+        self._own: Final[list[Effect]] = []
+        self._router: Final = Router(
+            config, self.gossip, self.election, self.scheduler, self.gateway, self.counts, self._own
+        )
+        self.relays: Final = self._router.relays
+        self.handover = Handover()
+        self.handover.take(config.facts.get(STRAIN))
+        self.exec = ExecCore(config.exec, config.node_id, config.cores, config.memory_bytes, config.resources)
+        self._reported: tuple[Ballot, int] = (NO_BALLOT, 0)
+        self._now = 0.0
+        self._timers = Timers()
+        self._members_changed = True
+        self._is_reach_stale = False
+        self._are_addresses_stale = False
+        self._refreshed_at = -math.inf
+        self._is_scheduler_new = False
+        self._is_leaving = False
+        self._reported_at = -REPORT_PAUSE_S
+        self._out: list[Effect] = []
+        self._inbox: list[tuple[int, list[object]]] = []
+        self._led_ballot: Ballot = NO_BALLOT
+        self._brought: Final = Brought()
+        self._asked: Final = Asked()
+
+    # Life
+
+    def start(self, seeds: Sequence[Address], now: float) -> None:
+        """Join: look for the mesh everywhere and at `seeds`, and stand for election when none leads."""
+        self._advance(now)
+        self.records.start(now)
+        self.gossip.start(seeds, now)
+        self.election.start(now)
+
+    def leave(self, now: float) -> None:
+        """Say goodbye; a `LeaveFinished` effect tells when the driver may stop."""
+        self._advance(now)
+        if not self._is_leaving:
+            self._begin_to_leave()
+
+    def hold_back(self, reason: str, frozen_s: float, now: float) -> None:
+        """Start no more tasks, for a reason, or go on when it is ""; everybody is told.
+
+        Args:
+            reason: for people. `DRAINING` is for good; `is_idle` in :meth:`status` tells when nothing runs.
+            frozen_s: how long running tasks stand still before others get them; `GOES_ON` lets them run.
+            now: the time.
+        """
+        self._advance(now)
+        self._take_holding(reason, frozen_s, self._is_leaving, now)
+        self._members_changed = True
+
+    def wake(self, now: float) -> None:
+        """The clock jumped (the host slept): believe nothing about others' liveness, lead nobody."""
+        self._advance(now)
+        self.gossip.wake(now)
+        self.election.wake(now)
+
+    # Network
+
+    def receive_packet(self, payload: bytes, source: Address, now: float) -> None:
+        """Take a datagram that was sealed with the mesh's key."""
+        self._advance(now)
+        frame = self._router.decode_untrusted(payload)
+        if frame is None:
+            return
+        if frame.stamp.sender == self._me:
+            self.counts["own_packets"] += 1
+            if frame.kind in (HELLO, RUMOURS):
+                self.gossip.receive_packet(self._me, frame.kind, frame.body, source, now)
+            return
+        kind = frame.kind
+        is_foreign = frame.stamp.sender in self.foreigners.ids
+        if kind != CLIENT_HELLO and not is_foreign:
+            self.election.on_stamp(frame.stamp, now)
+        if HELLO <= kind <= CLIENT_HELLO:
+            self.gossip.receive_packet(frame.stamp.sender, kind, frame.body, source, now)
+        elif is_foreign:
+            self.counts["foreign"] += 1
+        elif VOTE_REQUEST <= kind <= STAND:
+            self.election.receive_packet(frame.stamp, kind, frame.body, source, now)
+        elif kind in (RELAY_PACKET, RELAYED_PACKET):
+            self._router.take_relay_packet(frame, now)
+        else:
+            self.counts["malformed"] += 1
+
+    def receive_message(self, peer: NodeId, payload: bytes, now: float) -> None:
+        """Take a message of a peer from its stream."""
+        self._advance(now)
+        frame = self._router.decode_untrusted(payload)
+        if frame is None:
+            return
+        if frame.stamp.sender != peer:
+            self.counts["wrong_sender"] += 1
+            return
+        if peer in self.foreigners.ids and frame.kind != PUSH_PULL:
+            self.counts["foreign"] += 1
+            return
+        self._router.hear(peer, now)
+        self.election.on_stamp(frame.stamp, now)
+        self.relays.on_heard(peer, now)
+        if frame.kind in RELAYING:
+            frame = self._router.take_relaying(peer, frame, now)
+            if frame is None:
+                return
+            peer = frame.stamp.sender
+        if frame.kind in ORDERS and frame.stamp.ballot < self.election.stamp()[0]:
+            self.counts["refused"] += 1
+            fence = self.election.stamp()[0]
+            self._own.append(Message(peer, REFUSED, [fence[0], fence[1]]))
+            return
+        if frame.kind in ORDERS and self._asked.has_overtaken(frame):
+            self.counts["overtaken"] += 1
+            return
+        self._deliver(peer, frame.kind, frame.body, frame.stamp.ballot)
+
+    def on_peer_lost(self, peer: NodeId, was_refused: bool, now: float) -> None:
+        """A stream to a peer broke or could not be opened; `was_refused` proves that its process is gone."""
+        self._advance(now)
+        self._router.lose_peer(peer, was_refused, now)
+
+    def on_packet_refused(self, address: Address, now: float) -> None:
+        """The host at `address` said that nobody listens on that port."""
+        self._advance(now)
+        self.gossip.on_packet_refused(address, now)
+
+    def set_addresses(self, addresses: list[Address], now: float) -> None:
+        """Take where others reach this node now, best first."""
+        self._advance(now)
+        self.gossip.set_addresses(addresses, now)
+        self._members_changed = True
+
+    def update_facts(self, changes: dict[str, object], now: float) -> None:
+        """Take what changed about this machine: the mesh is told, at a bounded rate; see `take_facts`."""
+        self._advance(now)
+        self.take_facts(changes, now)
+        self._members_changed = True
+
+    def greet(self, places: Sequence[Address], now: float) -> None:
+        """Say hello to addresses at which a member may be."""
+        self._advance(now)
+        self.gossip.greet(places, now)
+
+    # Clients
+
+    def on_client_opened(self, session: int, role: str, now: float) -> None:
+        """A client attached itself to this node."""
+        self._advance(now)
+        self._refresh_members()
+        self._tell_view()
+        self.gateway.on_opened(session, now)
+
+    def receive_client(self, session: int, payload: bytes, now: float) -> None:
+        """Take a frame of a client."""
+        self._advance(now)
+        self.gateway.receive(session, payload, now)
+
+    def on_client_closed(self, session: int, now: float) -> None:
+        """A client went away."""
+        self._advance(now)
+        self.gateway.on_closed(session, now)
+
+    # Executors and objects
+
+    def on_executor_ready(self, executor: int, pid: int, now: float) -> None:
+        """An executor runs."""
+        self._advance(now)
+        self.exec.on_executor_ready(executor, pid, now)
+
+    def on_executor_exit(self, executor: int, reason: str, last_output: str, now: float) -> None:
+        """An executor ended, whyever."""
+        self._advance(now)
+        self.exec.on_executor_exit(executor, reason, last_output, now)
+
+    def receive_executor_frames(self, executor: int, frames: list[list[object]], now: float) -> None:
+        """Take what an executor reported; one that talks nonsense is killed."""
+        self._advance(now)
+        for fields in frames:
+            try:
+                take_executor_frame(self.exec, executor, fields, now)
+            except DecodeError as error:
+                self.counts["malformed"] += 1
+                self._out.append(KillExecutor(executor, f"it sent a frame that is none: {error}"))
+                return
+
+    def on_object_fetched(self, name: ObjectName, is_kept: bool, now: float) -> None:
+        """A `FetchObject` ended well; `is_kept`: it was for an object that outlives a restart."""
+        self._advance(now)
+        self.exec.on_object_fetched(name, now)
+        output = self.records.on_object_fetched(name, now) if is_kept else None
+        if output is not None:
+            self._own.extend(self._brought.take(self.exec, name, output, self.election.leader(), now))
+        elif self.exec.find_object(name) is None:
+            self._out.append(DropObject(name))  # given up on its way: nobody else would delete it
+        self.gateway.on_object_here(name)
+
+    def on_object_missing(self, name: ObjectName, failed: list[NodeId], now: float) -> None:
+        """A `FetchObject` failed at these holders."""
+        self._advance(now)
+        self.exec.on_object_missing(name, failed, now)
+        self.records.on_object_missing(name, now)
+
+    def on_object_put(self, name: ObjectName, digest: bytes, size: int, encoding: int, now: float) -> None:
+        """A client put an object into the own store, or one was found there at start."""
+        self._advance(now)
+        output = Output(digest, size, encoding, None)
+        if self.records.verdict(name[0]):
+            self._out.append(DropObject(name))  # and the part that it is for will be refused
+        else:
+            self._own.extend(self._brought.take(self.exec, name, output, self.election.leader(), now))
+        self.gateway.on_object_put(name)
+
+    def on_object_kept(self, name: ObjectName, digest: bytes, now: float) -> None:
+        """A `KeepObject` ended well; a leader that is not the one who asked will ask for itself."""
+        self._advance(now)
+        if self.election.leader():
+            self._own.append(Message(self.election.leader(), OBJECT_KEPT, [[[*name, digest]]]))
+
+    # Time
+
+    def handle_deadline(self, now: float) -> None:
+        """Let everything that is due happen."""
+        self._advance(now)
+        self._handle_parts_deadline(now)
+        self._router.handle_deadline(now)
+        due = self._timers.pop_due(now)
+        while due is not None:
+            if due[0] == TIMER_LEAVE:
+                self.gossip.leave(now)
+            elif due[0] != TIMER_REPORT:
+                self._members_changed = True
+            due = self._timers.pop_due(now)
+
+    def next_deadline(self) -> float:
+        """Return when `handle_deadline` is wanted next, `math.inf` for never."""
+        return min(self._next_parts_deadline(), self._timers.next_deadline(), self._router.next_deadline())
+
+    def take_effects(self) -> list[Effect]:
+        """Finish the batch and return its effects, to be performed in this order."""
+        for _ in range(ROUNDS_MAX):
+            if self._members_changed:
+                self._refresh_members()
+            self._route()
+            self.scheduler.run_pass(self._now)
+            if not self._route() and not self._members_changed:
+                if self._is_free_to_leave():
+                    self.gossip.leave(self._now)
+                    continue
+                if self._is_reach_stale and self.election.wants_members():
+                    self._tell_reach()
+                effects = self._out
+                self._out = []
+                return effects
+        raise AssertionError("N1: routing does not end")
+
+    # Routing
+
+    def _advance(self, now: float) -> None:
+        assert now >= self._now, f"N3: time went back from {self._now} to {now}"
+        self._now = now
+        self._take_election()
+
+    def _take_election(self) -> None:
+        """Let every part know who leads before it takes or says more: an old leader would keep it to itself.
+
+        So what the election persists stands before anything that is stamped with the raised fence.
+        """
+        while self.election.has_effects():
+            for effect in self.election.take_effects():
+                self._route_one(effect)
+
+    def _route(self) -> bool:
+        """Move what the parts have to say, until they are quiet; return whether there was anything."""
+        moved = False
+        for _ in range(ROUNDS_MAX):
+            effects = self._gather()
+            self._send_reports()
+            if not effects and not self._inbox and not self._own:
+                return moved
+            moved = True
+            for effect in effects:
+                self._route_one(effect)
+            if self._inbox:
+                inbox = self._inbox
+                self._inbox = []
+                for kind, body in inbox:
+                    self._deliver(self._me, kind, body, self.election.ballot())
+        raise AssertionError("N1: routing does not end")
+
+    def _gather(self) -> list[Effect]:
+        """Return what the parts want done; of most inputs, most parts want nothing."""
+        self._take_election()
+        effects = self.gossip.take_effects() if self.gossip.has_effects() else []
+        if self._own:
+            effects.extend(self._own)
+            self._own.clear()
+        if self.gateway.has_requests() or self.records.has_news():
+            self._answer_questions(self._now)
+        if self.records.has_effects():
+            effects.extend(self.records.take_effects())
+        if self.scheduler.has_effects():
+            effects.extend(self.scheduler.take_effects())
+        if self.gateway.has_effects():
+            effects.extend(self.gateway.take_effects())
+        if self.exec.is_dirty:
+            if self._are_addresses_stale and len(self.exec.fetches) > 0:
+                self._are_addresses_stale = False
+                self.exec.set_addresses(addresses_of(self.gossip.members()))
+            effects.extend(self.records.keeping.without_drops(self.exec.take_effects()))
+            if self.exec.told:
+                tell_fetched(self.gateway, self.exec)
+                effects.extend(self.gateway.take_effects())
+        return effects
+
+    def _route_one(self, effect: Effect) -> None:
+        if isinstance(effect, Packet):
+            if effect.destination == EVERYWHERE:
+                self._out.append(SendHello(self._router.pack(effect.kind, effect.body)))
+            elif VOTE_REQUEST <= effect.kind <= STAND and self.gossip.go_betweens():
+                self._out.extend(self._router.packets_for(effect))
+            else:
+                self._out.append(SendPacket(effect.destination, self._router.pack(effect.kind, effect.body)))
+        elif isinstance(effect, Message):
+            self._send_message(effect.peer, effect.kind, effect.body)
+        elif isinstance(effect, MemberChanged):
+            self._router.note_way(effect)
+            self._note_members()
+        elif isinstance(effect, LeaderChanged):
+            self._take_leader(effect)
+        elif isinstance(effect, FetchObject):
+            sources = [(node, places or self.gossip.addresses_of(node)) for node, places in effect.sources]
+            kept = effect.kept_encoding
+            self._out.append(FetchObject(effect.name, effect.digest, effect.size, sources, kept))
+        else:
+            self._out.append(effect)
+
+    def _send_message(self, peer: NodeId, kind: int, body: list[object]) -> None:
+        if kind in ORDERS and not self.election.may_order(self._now):
+            self.counts["orders_late"] += 1
+        elif peer == self._me:
+            self._inbox.append((kind, body))
+        else:
+            self._out.append(self._router.message_to(peer, kind, body, self._now))
+
+    def _deliver(self, sender: NodeId, kind: int, body: list[object], ballot: Ballot) -> None:
+        self._take_election()
+        now = self._now
+        if kind == PUSH_PULL:
+            self.gossip.receive_message(sender, kind, body, now)
+        elif RECORD_STORE <= kind <= JOB_ENDED or kind in SPARING or kind in MORE_FACTS:
+            self.records.receive_message(sender, kind, body, now)
+        elif kind in REPORTS_TO_LEADER:
+            self._tell_scheduler_news(now)
+            self.scheduler.receive_message(sender, kind, body, now)
+        elif kind in NEWS_FROM_LEADER:
+            self.gateway.receive_message(sender, kind, body, ballot, now)
+        elif kind in ORDERS or kind == REFUSED:
+            try:
+                self._obey(sender, kind, Body(body))
+            except DecodeError:
+                self.counts["malformed"] += 1
+        else:
+            self.counts["malformed"] += 1
+
+    def _obey(self, sender: NodeId, kind: int, body: Body) -> None:
+        now, ballot = self._now, self.election.ballot()
+        if kind == REFUSED:
+            self.election.observe_ballot(body.take_ballot(), now)
+        elif kind == REPORT_WANTED:
+            self._report(sender, body.take_int(), self.records.take_many_facts(body))
+        else:
+            self._own.extend(obey(self.exec, self.records, self._brought, sender, ballot, kind, body, now))
+
+    # Leadership and members
+
+    def _take_leader(self, change: LeaderChanged) -> None:
+        now = self._now
+        leads = change.leader == self._me
+        if leads and not (self.scheduler.is_leading and change.ballot == self._led_ballot):
+            self._led_ballot = change.ballot
+            self.scheduler.lead(change.ballot, now)
+            self._is_scheduler_new = True
+        elif not leads and self.scheduler.is_leading:
+            self.scheduler.follow(now)
+        if not leads and change.leader != NO_NODE:
+            self.scheduler.forget_output()
+        self._members_changed = True
+        self._out.append(leadership_news(change))
+        self._router.leader_stream.follow(change.leader, now)
+        self._own.extend(self._brought.follow(self.exec, change))
+        self.records.on_leader(change.leader)
+        self.gateway.on_leader(change.leader, now)
+
+    # Members
+
+    def _note_members(self) -> None:
+        """Let the change of a member be seen at the end of the batch, or soon when one was seen just before.
+
+        While a large mesh forms, each of its nodes learns of hundreds of others within a second.
+        """
+        if self._now - self._refreshed_at >= REFRESH_PAUSE_S:
+            self._members_changed = True
+        elif not self._timers.is_set(TIMER_MEMBERS, b""):
+            self._timers.set(TIMER_MEMBERS, b"", self._refreshed_at + REFRESH_PAUSE_S)
+
+    def _refresh_members(self) -> None:
+        """Tell every part who is there; done once per batch."""
+        self._members_changed = False
+        now = self._now
+        self._refreshed_at = now
+        self._timers.cancel(TIMER_MEMBERS, b"")
+        touched = self.gossip.take_touched()
+        if touched:
+            self._is_reach_stale = True
+            self._are_addresses_stale = True
+            self._own.extend(self.foreigners.look(self.gossip, touched))
+        foreign = self.foreigners.ids
+        if self.scheduler.is_leading:
+            whom = None if self._is_scheduler_new else touched
+            tell_scheduler(self.scheduler, self.gossip, whom, foreign, now)
+            self._is_scheduler_new = False
+        grace_s = tell_election(self.roster, self.gossip, touched, foreign, self.election, now)
+        again_s = min(grace_s, self.handover.look(self.election, now))
+        if again_s < math.inf:
+            self._timers.set(TIMER_COUNCIL, b"", now + max(again_s, LEAST_WAIT_S))
+        else:
+            self._timers.cancel(TIMER_COUNCIL, b"")
+        if self.gateway.session_count() > 0 or self.records.acceptances.has_open():
+            self._tell_view()
+
+    def _tell_view(self) -> None:
+        """Tell records and gateway of everybody; only clients need it."""
+        view = view_of(self.gossip.members(), self._me, self.foreigners.ids)
+        self.records.acceptances.on_keepers(view.mine, view.keepers, self._now)
+        self.gateway.set_peers(view.peers, view.names)
+
+    def _tell_reach(self) -> None:
+        """Tell the election where everybody is."""
+        self._is_reach_stale = False
+        self.election.on_members(reachable(self.gossip, self._me, self.foreigners.ids), self._now)
+
+    def _begin_to_leave(self) -> None:
+        """Lead no more, and say goodbye: at once, or as soon as others do without this node's vote.
+
+        Who drained leaves for good; who did not may be back in a minute, and stays a voter of a strict mesh.
+        """
+        self._is_leaving = True
+        self.election.resign(self._now, self._facts.get("draining") is True)
+        wait_s = self._config.strict.leave_wait_s if self.election.is_needed() else 0.0
+        self._timers.set(TIMER_LEAVE, b"", self._now + wait_s)
+
+    def _is_free_to_leave(self) -> bool:
+        """Return whether the goodbye is due: the wait is over, or its reason is."""
+        if not self._timers.is_set(TIMER_LEAVE, b"") or self.election.is_needed():
+            return False
+        self._timers.cancel(TIMER_LEAVE, b"")
+        return True
+
+    # Reports to the leader
+
+    def _report(self, leader: NodeId, request: int, known: dict[JobId, bytes]) -> None:
+        # What has not started goes back: where its inputs are to come from, another leader decided.
+        self._own.extend(give_back(self.exec, leader, self.election.ballot(), self._now))
+        self._tell(leader)  # What has ended is not in the inventory, and would be given out again.
+        self.records.offer(leader, known)
+        self._own.extend(self.records.take_effects())
+        # A leader that believed this node dead has forgotten who watches here, and waits for the inventory.
+        self.gateway.say_watches()
+        self._own.extend(self.gateway.take_effects())
+        self._own.append(Message(leader, INVENTORY, inventory_body(self.exec, request, self._now)))
+
+    def _send_reports(self) -> None:
+        """Tell the leader what happened here: at once, or with the next batch while there is more to do."""
+        leader = self.election.leader()
+        if not leader:
+            return
+        due = self._reported_at + REPORT_PAUSE_S
+        if self._now < due and len(self.exec.attempts) > 0:
+            if not self._timers.is_set(TIMER_REPORT, b""):
+                self._timers.set(TIMER_REPORT, b"", due)
+            return
+        if self.exec.may_report:
+            self._tell(leader)
+
+    def _tell(self, leader: NodeId) -> None:
+        self.exec.printed.follow(self.election.ballot())
+        reports = self.exec.take_reports()
+        if reports.is_empty():
+            return
+        self._reported_at = self._now
+        self._reported = self.election.stamp()
+        if leader != self._me:
+            for job, completion in reports.completions:
+                self.records.add_completion(job, completion)
+        for kind, rows in report_rows(self.exec, reports):
+            self._own.append(Message(leader, kind, [rows]))
+
+    # The parts
+
+    def _take_holding(self, reason: str, frozen_s: float, is_leaving: bool, now: float) -> None:
+        """Let this node start no tasks, or go on; the mesh is told at once unless it has heard a goodbye."""
+        change: dict[str, object] = {"draining": True} if reason == DRAINING else {HELD: reason or None}
+        facts = merged(self._facts, change)
+        if facts != self._facts and not is_leaving:
+            self._facts = facts
+            self.gossip.set_facts(fitted(facts, self._config.gossip.facts_size_max_bytes), now)
+        self.exec.hold_back(reason, frozen_s, now)
+
+    def take_facts(self, changes: dict[str, object], now: float) -> None:
+        """Take what changed about this node: new values by fact, None for those that are no more.
+
+        Raises:
+            ConfigError: the facts could not be told any more; nothing changed.
+        """
+        if self.exec.holding.reason and changes.get(REASON) == self.capacity()[REASON]:
+            changes = merged(changes, {REASON: ""})  # `HELD` says it, and is taken back at once
+        facts = merged(self._facts, changes)
+        self.gossip.update_facts(fitted(facts, self._config.gossip.facts_size_max_bytes), now)
+        self._facts = facts
+        self.handover.take(facts.get(STRAIN))
+        self.exec.copies_nothing = facts.get(COPIES_NOTHING) is True
+        share = facts.get(SHARE, 1.0)
+        if isinstance(share, float):
+            self.exec.holding.throttle(share, now)
+
+    def note_sleep(self, slept_s: float, now: float) -> None:
+        """The host slept until `now`, and its tasks with it: that counts for none of their time limits."""
+        self.exec.holding.note_sleep(slept_s, now)
+
+    def _handle_parts_deadline(self, now: float) -> None:
+        """Let everything that is due in a part happen."""
+        if self.gossip.next_deadline() <= now:
+            self.gossip.handle_deadline(now)
+        if self.election.next_deadline() <= now:
+            self.election.handle_deadline(now)
+        if self.records.next_deadline() <= now:
+            self.records.handle_deadline(now)
+        if self.scheduler.next_deadline() <= now and self.election.is_leader():
+            self._tell_scheduler_news(now)  # who was deposed in this very batch decides nothing more
+            self.scheduler.handle_deadline(now)
+        if self.gateway.next_deadline() <= now:
+            self.gateway.why_no_leader = self.why_no_leader()
+            self.gateway.handle_deadline(now)
+        if self.exec.next_deadline() <= now:
+            self.exec.handle_deadline(now)
+
+    def _next_parts_deadline(self) -> float:
+        """Return when a part wants :meth:`_handle_parts_deadline` next, `math.inf` for never."""
+        first = self.gossip.next_deadline()
+        when = self.election.next_deadline()
+        if when < first:
+            first = when
+        when = self.records.next_deadline()
+        if when < first:
+            first = when
+        when = self.scheduler.next_deadline()
+        if when < first:
+            first = when
+        when = self.gateway.next_deadline()
+        if when < first:
+            first = when
+        when = self.exec.next_deadline()
+        return when if when < first else first
+
+    def _tell_scheduler_news(self, now: float) -> None:
+        """Let the scheduler know what the records know, before it hears anything else.
+
+        A driver may bring many inputs before it takes the effects: the facts of a node, say, and then its
+        report, which may be the last that a new leader waits for.
+        """
+        if self.records.has_news():
+            self._answer_questions(now)
+
+    def _answer_questions(self, now: float) -> None:
+        """Answer what clients ask about this node and its mesh, and pass between the parts what they ask."""
+        for question in self.gateway.take_own_questions():
+            self.gateway.answer(question, self.status() if question.op == "status" else self.node_rows())
+        pass_on(self.gateway, self.records, self.exec, self.scheduler, now)
+
+    def status(self) -> dict[str, object]:
+        """Return what `swarm status --json` shows, without what only the daemon knows."""
+        members = self.gossip.members()
+        value = mesh_status(self._me, self._config.name, members, self.election)
+        value["quorum"] = quorum_status(self.election, self._config.quorum, members, self.foreigners.ids)
+        value.update(work_status(self.scheduler, self.records, self.exec))
+        value.update(self.capacity())
+        value["draining"] = self._facts.get("draining") is True
+        clients = self.gateway.session_count()
+        value["clients"] = clients
+        value["has_told"] = has_told(self.election, self._reported, self.scheduler, self.exec, clients)
+        return value
+
+    def why_no_leader(self) -> str:
+        """Return why nobody dispatches in a strict mesh, "" while somebody does, and in every other mesh."""
+        if self._config.quorum != STRICT:
+            return ""
+        return why_no_leader(self.election, self.gossip.members())
+
+    def node_rows(self) -> list[object]:
+        """Return what `swarm nodes --json` shows, a row for each member."""
+        leader = self.election.leader()
+        return [node_row(member, leader) for member in self.gossip.members()]
+
+    def capacity(self) -> dict[str, object]:
+        """Return what this node could do now, and the reason when it runs nothing; cheap in a large mesh."""
+        return own_capacity(self._facts, self.exec)
+
+    def statistics(self) -> dict[str, object]:
+        """Return the counters of all parts, by part."""
+        return {
+            "node": {**self.counts, **self.relays.counts},
+            "gossip": self.gossip.statistics(),
+            "election": self.election.statistics(),
+            "records": dict(self.records.counts),
+            "scheduler": dict(self.scheduler.counts),
+            "gateway": dict(self.gateway.counts),
+            "exec": self.exec.statistics(),
+        }
+
+    def check_invariants(self) -> None:
+        """Audit every part; raises AssertionError with the number of the broken invariant."""
+        self.gossip.check_invariants()
+        self.election.check_invariants()
+        self.records.check_invariants()
+        check_scheduler(self.scheduler)
+        self.relays.check_invariants()
+        self.exec.check_invariants()
+        assert not self.scheduler.is_leading or self.election.is_leader(), "N2: orders without leadership"

@@ -1,0 +1,99 @@
+"""What gateway, records, execution and scheduler of one node hand to each other."""
+
+from __future__ import annotations
+
+from typing import Final, final
+
+from swarm.core.effects import Effect, LeaderChanged, Message
+from swarm.core.ids import NodeId, ObjectName
+from swarm.exec.worker.core import ExecCore
+from swarm.node.reports import copy_rows
+from swarm.scheduler.gateway.core import Gateway
+from swarm.scheduler.leader.core import Scheduler
+from swarm.scheduler.records.core import JobRecords
+from swarm.scheduler.records.job_facts import NEWS_FORGET
+from swarm.wire.batches import cut_rows
+from swarm.wire.facts import Output
+from swarm.wire.messages import INTENT_CLOSE, OBJECT_COPIED
+
+NAMES_KEPT: Final = 1_000
+"""So many names of objects are kept before those that are gone are looked for."""
+
+
+def pass_on(gateway: Gateway, records: JobRecords, core: ExecCore, scheduler: Scheduler, now: float) -> None:
+    """Pass submissions, fetches, acceptances and news to those they are for."""
+    for submission in gateway.take_submissions():
+        refusal = records.accept(
+            submission.token,
+            submission.job,
+            submission.number,
+            submission.parts_total,
+            submission.blob,
+            submission.part,
+            now,
+        )
+        gateway.on_taken(submission, refusal)
+    for job, parts in gateway.take_closes():
+        records.intend(job, INTENT_CLOSE, parts, now)
+    for name, ref in gateway.take_fetches():
+        if core.fetch_object(name, ref, False, now):
+            gateway.on_object_here(name)
+    gateway.on_accepted(records.acceptances.take_accepted())
+    news = records.take_news()
+    records.note_ends(news, now)
+    for item in news:
+        if item.kind == NEWS_FORGET:
+            core.forget_job(item.job, now)
+            gateway.forget_job(item.job)
+    scheduler.on_news(news, now)
+
+
+def tell_fetched(gateway: Gateway, core: ExecCore) -> None:
+    """Tell the gateway what became of the objects that it had fetched."""
+    for name, is_here in core.told:
+        if is_here:
+            gateway.on_object_here(name)
+        else:
+            gateway.on_object_missing(name)
+    core.told.clear()
+
+
+@final
+class Brought:
+    """Objects that came into the own store without the execution core, and of which the leader is told.
+
+    Who sees no leader tells the next one, which may have asked for everything before the object came.
+
+    They belong to parts of jobs. When a job has ended the leader has them dropped where no copy of its record
+    is. Who keeps one may not have said so yet; without its objects nobody could copy the part any more.
+    """
+
+    def __init__(self) -> None:
+        self._untold: list[ObjectName] = []
+        self._names: dict[ObjectName, bool] = {}
+        self._names_max = NAMES_KEPT
+
+    def take(
+        self, core: ExecCore, name: ObjectName, output: Output, leader: NodeId, now: float
+    ) -> list[Effect]:
+        """Take that an object came; return what the leader is told, NO_NODE for nobody."""
+        core.put_object(name, output, now)
+        self._untold.append(name)
+        self._names[name] = True
+        if len(self._names) > self._names_max:
+            self._names = {known: True for known in self._names if core.find_object(known) is not None}
+            self._names_max = 2 * len(self._names) + NAMES_KEPT
+        return self._tell(core, leader) if leader else []
+
+    def is_part_of(self, records: JobRecords, name: ObjectName) -> bool:
+        """Return whether an object belongs to a part that is on the disk of this node."""
+        record = records.record(name[0]) if name in self._names else None
+        return record is not None and record.is_kept
+
+    def follow(self, core: ExecCore, change: LeaderChanged) -> list[Effect]:
+        """Take who leads; return what it is told."""
+        return self._tell(core, change.leader) if change.leader else []
+
+    def _tell(self, core: ExecCore, leader: NodeId) -> list[Effect]:
+        names, self._untold = self._untold, []
+        return [Message(leader, OBJECT_COPIED, [rows]) for rows in cut_rows(copy_rows(core, names))]

@@ -1,0 +1,139 @@
+"""The members as the parts of a node want to see them.
+
+Election always needs the council, and is told of every change. The other parts need lists of everybody
+only at times (a vote, a client, a fetch): those are made when they are wanted.
+"""
+
+from __future__ import annotations
+
+from typing import Final, final
+
+from swarm.core.hosts import address_for_others
+from swarm.core.ids import Address, NodeId
+from swarm.election.base import ElectionBase
+from swarm.election.council import Candidate
+from swarm.election.roster import Roster
+from swarm.gossip.core import Gossip
+from swarm.gossip.table.members import Member, MemberEntry
+from swarm.gossip.table.rumours import DEAD, STATE_NAMES
+from swarm.scheduler.leader.core import Scheduler
+from swarm.scheduler.records.replica_selection import Keeper
+
+PRESENT: Final = ("alive", "suspect")
+
+
+@final
+class MembersView:
+    """Lists of all members for records and gateway.
+
+    Attributes:
+        mine, keepers: this node, and the other present ones that stay, as keepers of records.
+        names: of all.
+        peers: [node, name, host, port] of the present ones, for clients.
+    """
+
+    def __init__(self, me: NodeId) -> None:
+        self.mine = Keeper(me, b"", 0)
+        self.keepers: list[Keeper] = []
+        self.names: dict[NodeId, str] = {}
+        self.peers: list[list[object]] = []
+
+
+def view_of(members: list[Member], me: NodeId, foreign: dict[NodeId, bool] | None = None) -> MembersView:
+    """Return the lists made from the members that gossip knows, by node `me`, without those in `foreign`."""
+    view = MembersView(me)
+    for member in members:
+        if foreign and member.node_id in foreign:
+            continue
+        host = member.facts.get("host")
+        rack = host if isinstance(host, bytes) else member.node_id
+        keeper = Keeper(member.node_id, rack, _fitness_in(member.facts))
+        view.names[member.node_id] = member.name
+        is_present = member.state in PRESENT
+        if member.node_id == me:
+            view.mine = keeper
+        elif is_present:
+            if member.facts.get("draining") is not True:
+                view.keepers.append(keeper)
+        if is_present and member.addresses:
+            place, port = address_for_others(member.addresses)
+            view.peers.append([member.node_id, member.name, place, port])
+    return view
+
+
+def addresses_of(members: list[Member]) -> dict[NodeId, list[Address]]:
+    """Return where each member can be reached, best first."""
+    addresses: dict[NodeId, list[Address]] = {}
+    for member in members:
+        addresses[member.node_id] = member.addresses
+    return addresses
+
+
+def reachable(gossip: Gossip, me: NodeId, foreign: dict[NodeId, bool]) -> list[tuple[NodeId, Address]]:
+    """Return who is there besides node `me` and those in `foreign`, and where datagrams reach them, by id."""
+    others = [node_id for node_id in gossip.alive_ids() if node_id != me and node_id not in foreign]
+    return [(node_id, gossip.place_of(node_id)) for node_id in others]
+
+
+def tell_election(
+    roster: Roster,
+    gossip: Gossip,
+    touched: list[NodeId],
+    foreign: dict[NodeId, bool],
+    election: ElectionBase,
+    now: float,
+) -> float:
+    """Tell election who forms the council; return the seconds until that changes by itself.
+
+    Args:
+        roster: follows the council.
+        gossip: knows the members.
+        touched: those that changed since the last call.
+        foreign: those that belong to another kind of mesh.
+        election: is told.
+        now: seconds.
+    """
+    for node_id in touched:
+        entry = gossip.entry(node_id)
+        is_candidate = entry is not None and node_id not in foreign
+        roster.take(node_id, _candidate(entry, now) if entry is not None and is_candidate else None, now)
+    leader = election.leader()
+    roster.favour(election.voters())
+    if roster.needs_everybody(leader, now):
+        entries = [entry for entry in gossip.entries() if entry.node_id not in foreign]
+        roster.take_everybody([_candidate(entry, now) for entry in entries], leader)
+    election.on_council(roster.council(), now)
+    return roster.grace_left_s(now)
+
+
+def tell_scheduler(
+    scheduler: Scheduler,
+    gossip: Gossip,
+    touched: list[NodeId] | None,
+    foreign: dict[NodeId, bool],
+    now: float,
+) -> None:
+    """Tell a leader's scheduler of members: of those that changed, or of all (None), by node id."""
+    whom = [entry.node_id for entry in gossip.entries()] if touched is None else touched
+    for node_id in sorted(whom):
+        member = gossip.member(node_id)
+        if member is not None:
+            if member.state == "left":
+                scheduler.on_goodbye(node_id)
+            is_present = member.state in PRESENT and node_id not in foreign
+            scheduler.on_member(node_id, member.name, member.facts, is_present, now)
+        if member is None or member.state == "left":
+            scheduler.lost_clients.find(node_id)
+        elif member.state == "dead":
+            scheduler.lost_clients.lose(node_id)
+
+
+def _candidate(entry: MemberEntry, now: float) -> Candidate:
+    dead_for_s = now - entry.since if entry.state == DEAD else 0.0
+    fitness = _fitness_in(entry.description.facts)
+    return Candidate(entry.node_id, entry.place(), fitness, STATE_NAMES[entry.state], dead_for_s)
+
+
+def _fitness_in(facts: dict[str, object]) -> int:
+    fitness = facts.get("fitness")
+    return fitness if isinstance(fitness, int) else 0

@@ -1,0 +1,1 @@
+"""The gateway: serves the clients attached to a node, whichever node leads."""

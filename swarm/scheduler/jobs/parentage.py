@@ -1,0 +1,33 @@
+"""Which script or function opened a session, read from the metadata of its job (see `reruns`)."""
+
+from __future__ import annotations
+
+from typing import Final, TypeAlias
+
+from swarm.core.ids import JOB_ID_SIZE, AttemptKey, parse_short
+
+Life: TypeAlias = tuple[str, int, int]
+"""The short id of the script's job, which of its sessions, and which job of that session."""
+NO_LIFE: Final[Life] = ("", 0, 0)
+
+
+def life_of(meta: dict[str, object]) -> Life:
+    """Return whose session a job is, from the metadata of its first part; NO_LIFE for nobody's."""
+    parent, session, life = meta.get("parent"), meta.get("session_number"), meta.get("life")
+    if isinstance(parent, str) and isinstance(session, int) and isinstance(life, int):
+        return (parent[:64], session, life)
+    return NO_LIFE
+
+
+def caller_of(meta: dict[str, object]) -> AttemptKey | None:
+    """Return the run of a function that opened a job's session, from the metadata of its first part."""
+    parent, caller = meta.get("parent"), meta.get("caller")
+    if not isinstance(parent, str) or not isinstance(caller, list) or len(caller) != 2:
+        return None
+    task, attempt = caller
+    if not isinstance(task, int) or not isinstance(attempt, int) or task < 0:
+        return None
+    try:
+        return (parse_short(parent, JOB_ID_SIZE), task, attempt)
+    except ValueError:
+        return None

@@ -1,0 +1,1 @@
+"""The leader's scheduler core and the handlers of its inputs."""

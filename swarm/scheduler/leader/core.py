@@ -1,0 +1,876 @@
+"""The leader's scheduler: a view over job facts, rebuilt by every new leader, and the orders it gives.
+
+It lives in every node and works only in the one that leads. `lead` starts from nothing: it asks every
+node for its records, facts and inventory (REPORT_WANTED), waits until all that seem alive have
+answered, at most `collect_s`, adopts what runs and what is held, and only then gives orders. `follow`
+forgets everything. Facts that arrive while it collects are held back and taken successes first, so that
+the outcome does not depend on their order.
+
+Timers: the end of the collection; reports asked again, each time later; retries whose back-off is over;
+ended jobs that expire, or whose records are compared; sessions whose client is gone. Invariants J1 to J5
+are those of `jobs`, and
+
+K1 Only a leader has jobs, workers or watches.
+K2 An attempt counted at a worker runs in its job on that node, and the other way round.
+K3 No orders are given while collecting, or to a node that has not reported.
+"""
+
+from __future__ import annotations
+
+import math
+from typing import Final
+
+from swarm.core.effects import Effect, Message, Notify
+from swarm.core.errors import DecodeError
+from swarm.core.ids import JOB_ID_SIZE, Ballot, JobId, NodeId, short
+from swarm.core.timers import Timers
+from swarm.scheduler.config import SchedulerConfig
+from swarm.scheduler.jobs.job import Job
+from swarm.scheduler.jobs.reruns import is_caller_gone, is_script_cancelled, may_run_again
+from swarm.scheduler.jobs.task_states import DONE, Task
+from swarm.scheduler.leader.intake import is_coming_back, take_end, take_intent, take_part
+from swarm.scheduler.leader.job_cleanup import ask_for_ends, crowded_out, finish_job, tell_end, ttl_of
+from swarm.scheduler.leader.outcomes import take_failure, take_success
+from swarm.scheduler.leader.queries import CODE_FAILED, answer_question, find_job, why_no_task
+from swarm.scheduler.leader.reports import (
+    completions_untrusted,
+    drop_released,
+    give_back_all,
+    give_back_lost,
+    give_back_missing,
+    take_beside,
+    take_lost,
+    take_output,
+    take_release,
+    take_retracted,
+)
+from swarm.scheduler.leader.subscriptions import Watches
+from swarm.scheduler.leader.suspension import SUSPENDING_OPS, mode_asked, suspend, take_suspension
+from swarm.scheduler.leader.task_intents import heed_task_intents, intend_for_task, is_overruled
+from swarm.scheduler.placement.dispatch import Dispatcher
+from swarm.scheduler.placement.node_deaths import note_death
+from swarm.scheduler.placement.quarantine import Quarantine
+from swarm.scheduler.records.core import JobRecords
+from swarm.scheduler.records.job_facts import (
+    NEWS_COMPLETION,
+    NEWS_FORGET,
+    NEWS_HOLDER,
+    NEWS_INTENT,
+    NEWS_PART,
+    News,
+)
+from swarm.scheduler.recovery.earlier_winners import winners_first
+from swarm.scheduler.recovery.early_reports import Pending
+from swarm.scheduler.recovery.inventory import Found, adopt_found, attempts_untrusted, copies_untrusted
+from swarm.scheduler.recovery.lost_clients import LostClients
+from swarm.scheduler.replication.drain import only_on
+from swarm.scheduler.replication.record_replicas import Custody
+from swarm.scheduler.replication.result_durability import Safekeeping
+from swarm.scheduler.replication.result_replicas import Results
+from swarm.wire.codec import Body
+from swarm.wire.facts import Completion
+from swarm.wire.messages import (
+    ANSWER,
+    ASK,
+    COMPLETIONS,
+    INTENT_CANCEL,
+    INVENTORY,
+    JOB_FORGET,
+    JOB_RELEASE,
+    KIND_DATA,
+    OBJECT_COPIED,
+    OBJECT_KEPT,
+    OBJECT_LOST,
+    REPORT_WANTED,
+    REPORTS_LOST,
+    RETRACTED,
+    TASK_OUTPUT,
+    TASKS_BESIDE,
+    WATCH,
+)
+
+TIMER_COLLECT: Final = 1
+TIMER_REPORT: Final = 2
+TIMER_DELAYED: Final = 3
+TIMER_EXPIRE: Final = 4
+TIMER_ORPHAN: Final = 5
+TIMER_DOUBT: Final = 6
+TIMER_COMPARE: Final = 7
+COMPARE_S: Final = 10.0
+"""So often the records of ended jobs of which there was news are compared with those of their keepers."""
+LOSSES_MAX: Final = 10_000
+"""So many messages about lost objects are kept while a new leader collects."""
+SILENT_MAX_S: Final = 3.0
+QUESTIONS_MAX: Final = 10_000
+
+
+class Scheduler:
+    """The leader's view of all jobs; see the module's text.
+
+    Args:
+        config: settings.
+        node_id: this node.
+        records: the facts that this node holds.
+    """
+
+    def __init__(self, config: SchedulerConfig, node_id: NodeId, records: JobRecords) -> None:
+        self._config = config
+        self._me: Final = node_id
+        self._records = records
+        self.is_leading = False
+        self.is_collecting = False
+        self._order = 0
+        self._report_request = 0
+        self.jobs: dict[JobId, Job] = {}
+        self.dispatcher = Dispatcher(config)
+        self.watches = Watches(config.output_bytes_max)
+        self.names: dict[NodeId, str] = {}
+        self.pending = Pending()
+        self.custody = Custody(config, node_id, records)
+        self.results = Results(config)
+        self.safekeeping = Safekeeping(config)
+        self.quarantine = Quarantine(config)
+        self.lost_clients = LostClients()
+        self._doubtful: dict[JobId, list[Task]] = {}
+        self._questions: list[tuple[NodeId, list[object]]] = []
+        self._losses: list[tuple[NodeId, list[object]]] = []
+        self._touched: dict[JobId, bool] = {}
+        self._uncompared: dict[JobId, bool] = {}
+        self._has_ended = False
+        self._timers = Timers()
+        self._effects: list[Effect] = []
+        self.counts: dict[str, int] = {"malformed": 0, "late": 0, "duplicates": 0, "stale_orders": 0}
+
+    # Leadership
+
+    def lead(self, ballot: Ballot, now: float) -> None:
+        """Start to lead: collect what all nodes know, then schedule."""
+        self.follow(now)
+        self.is_leading = True
+        self.is_collecting = True
+        self._timers.set(TIMER_COLLECT, b"", now + self._config.collect_s)
+
+    def follow(self, now: float) -> None:
+        """Stop to lead: forget everything that only a leader needs."""
+        self._forget_all()
+
+    def on_member(
+        self, node: NodeId, name: str, facts: dict[str, object], is_present: bool, now: float
+    ) -> None:
+        """Take that a member is present (alive or suspect), changed its facts, or is gone."""
+        if not self.is_leading:
+            return
+        self.names[node] = name
+        known = self.dispatcher.workers.get(node)
+        if is_present:
+            if known is not None and known.instance != facts.get("instance"):
+                self._lose(node, now)
+            is_new = node not in self.dispatcher.workers
+            was_barred = known is not None and known.copies_nothing
+            worker = self.dispatcher.update_worker(node, facts)
+            if is_new or worker.is_draining or (was_barred and not worker.copies_nothing):
+                self.custody.note_members(now)
+                self.results.note_members(self.jobs, now)
+            if is_new:
+                self._ask_report(node, now)
+        elif known is not None:
+            self._lose(node, now)
+
+    def on_link_lost(self, node: NodeId, now: float) -> None:
+        """Take that the stream to a node broke: orders on it are lost, so ask what arrived."""
+        if self.is_leading and node in self.dispatcher.workers and node != self._me:
+            self._timers.set(TIMER_REPORT, node, self.dispatcher.workers[node].lose_stream(now))
+
+    def _ask_report(self, node: NodeId, now: float) -> None:
+        self._report_request += 1
+        again_at = self.dispatcher.workers[node].ask(self._report_request, now)
+        self.custody.distrust(node, now)
+        self.results.distrust(node)
+        self.safekeeping.distrust(node)
+        unended = [job.job for job in self.jobs.values() if not job.verdict]
+        self._effects.extend(ask_for_ends(unended, [node], self._me))
+        wanted: list[object] = [self._report_request, self._records.many_facts()]
+        self._effects.append(Message(node, REPORT_WANTED, wanted))
+        self._timers.set(TIMER_REPORT, node, again_at)
+
+    def _lose(self, node: NodeId, now: float) -> None:
+        worker = self.dispatcher.remove_worker(node)
+        self._timers.cancel(TIMER_REPORT, node)
+        self._lose_watcher(node, worker is None or worker.has_reported, now)
+        if worker is None:
+            return
+        self.pending.drop_node(node)
+        self.quarantine.lose(node)
+        self.results.distrust(node)
+        self.safekeeping.distrust(node)
+        self.custody.lose(node, self.jobs, now)
+        note_death(self.jobs, worker, self._me, now)
+        self._touch(give_back_lost(self.jobs, worker))
+        self.results.note_members(self.jobs, now)
+        self._check_collected(now)
+
+    # Facts
+
+    def on_news(self, news: list[News], now: float) -> None:
+        """Take what became known about jobs."""
+        if not self.is_leading:
+            return
+        for item in news:
+            if item.kind == NEWS_FORGET:
+                self._forget(item.job)
+            elif item.kind == NEWS_HOLDER:
+                record = self._records.record(item.job)
+                if record is not None:
+                    self.custody.take_holder(self._job(item.job, now), item.node, item.holding, now)
+                    if self.is_collecting and item.holding is not None:
+                        self.pending.await_parts(item.job, [*item.holding.parts], record.parts)
+            elif item.kind == NEWS_COMPLETION and item.completion is not None:
+                self._take_completion(item.job, item.completion, False, now)
+            elif item.kind == NEWS_INTENT:
+                self._take_intent(item.job, item.number, now)
+            elif item.kind == NEWS_PART:
+                self._take_part(item, now)
+
+    def _take_part(self, item: News, now: float) -> None:
+        record = self._records.record(item.job)
+        if record is None:
+            return
+        job = self._job(item.job, now)
+        if not job.parts_added and not record.is_kept:
+            self._effects.extend(ask_for_ends([item.job], list(self.dispatcher.workers), self._me))
+        self.custody.note_job(item.job, now)
+        if not take_part(job, record, item, self.dispatcher.estimates):
+            self.counts["malformed"] += 1
+        drop_released(job, self.pending)
+        if self.pending.take_part(item.job, item.number):
+            self._check_collected(now)
+        self._watch_orphan(item.job, now, is_found=True)
+
+    def _take_intent(self, job_id: JobId, what: int, now: float) -> None:
+        record = self._records.record(job_id)
+        if record is not None:
+            new_keepers = self.custody.new_keepers(job_id)
+            take_intent(self._job(job_id, now), record, what, self._records, new_keepers)
+
+    def _take_completion(self, job_id: JobId, completion: Completion, is_live: bool, now: float) -> None:
+        job = self.jobs.get(job_id)
+        if self.is_collecting or job is None or completion.task >= len(job.tasks):
+            self.pending.hold(job_id, completion)
+            return
+        self._touched[job_id] = True
+        task = job.tasks[completion.task]
+        key = (job_id, task.index, completion.attempt)
+        if is_live or not self.dispatcher.has_given(completion.node, key):
+            self.dispatcher.end_attempt(completion.node, key)
+        else:  # an earlier leader gave that node the same number: what it has now is of no use
+            self.dispatcher.cancel(job, task.index, completion.attempt, completion.node)
+        job.note_attempt(task, completion.attempt)
+        if is_overruled(job, task, self._records):
+            job.stop(task, completion.attempt, completion.node)
+            job.take_back(task)
+        elif completion.failure is None:
+            was_unsure = task.is_unsure
+            self.quarantine.on_success(job_id, task, completion.node, self.dispatcher, now)
+            doubtful = take_success(job, task, completion, self.dispatcher, is_live)
+            self.results.note_done(job, task, now)
+            if task.is_unsure and not was_unsure:
+                told: dict[str, object] = {"job": short(job_id), "task": task.index, "name": task.spec.name}
+                self._effects.append(Notify("results_differ", told))
+            if doubtful:
+                self._doubtful.setdefault(job_id, []).extend(doubtful)
+                self._timers.set(TIMER_DOUBT, b"", now + self._config.collect_s)
+        else:
+            kind = completion.failure.kind
+            self.quarantine.on_failure(job_id, task, completion.node, kind, self.dispatcher, now)
+            take_failure(job, task, completion, completion.failure, self.dispatcher, self._config, now)
+
+    # Messages
+
+    def receive_message(self, sender: NodeId, kind: int, body: list[object], now: float) -> None:
+        """Take a report or a request for the leader; one that is malformed is counted and dropped.
+
+        So is what comes when this node leads no more: whoever follows another leader says it to that one.
+        """
+        if not self.is_leading:
+            self.counts["late"] += 1
+            return
+        try:
+            self._receive(sender, kind, Body(body), now)
+        except DecodeError:
+            self.counts["malformed"] += 1
+
+    def _receive(self, sender: NodeId, kind: int, body: Body, now: float) -> None:
+        if kind == COMPLETIONS:
+            self._take_completions(sender, body, now)
+        elif kind == INVENTORY:
+            self._take_inventory(sender, body, now)
+        elif kind == RETRACTED:
+            self._touch(take_retracted(self.jobs, self.dispatcher, self.pending, sender, body, now))
+        elif kind == TASK_OUTPUT:
+            take_output(self.jobs, self.watches, sender, body)
+        elif kind == OBJECT_COPIED:
+            self._note_found(copies_untrusted(sender, body))
+            self.results.note_copies(now)
+        elif kind == OBJECT_KEPT:
+            self._touch(self.safekeeping.take_kept(copies_untrusted(sender, body), self.jobs, now))
+        elif kind == OBJECT_LOST:
+            self._take_losses(sender, body.take_list(), now)
+        elif kind == TASKS_BESIDE and self.is_collecting:
+            self._note_found(attempts_untrusted(sender, body, True))
+        elif kind == TASKS_BESIDE:
+            self._note_found(take_beside(self.jobs, self.dispatcher, sender, body))
+        elif kind == REPORTS_LOST:
+            self.on_link_lost(sender, now)
+        else:
+            self._receive_wish(sender, kind, body, now)
+
+    def _receive_wish(self, sender: NodeId, kind: int, body: Body, now: float) -> None:
+        """Take what clients of a node want."""
+        if kind == WATCH:
+            self._take_watch(sender, body.take_id(JOB_ID_SIZE), body.take_bool(), now)
+        elif kind == JOB_RELEASE:
+            self._touch(take_release(self.jobs, self.pending, body))
+        elif kind == ASK:
+            self._take_question(sender, body, now)
+
+    def _take_completions(self, sender: NodeId, body: Body, now: float) -> None:
+        completions = completions_untrusted(body)
+        for job_id, completion in completions:
+            if self._records.add_completion(job_id, completion):
+                is_live = completion.node == sender
+                self._take_completion(job_id, completion, is_live, now)
+                job = self.jobs.get(job_id)
+                if is_live and (job is None or not job.is_final_task(completion.task)):
+                    self.pending.note_outputs(job_id, completion)
+            else:
+                self.counts["duplicates"] += 1
+        if sender == self._me and not self.is_collecting:
+            self.custody.spread_own(completions, self.jobs, self.dispatcher.workers, now)
+
+    def _take_question(self, sender: NodeId, body: Body, now: float) -> None:
+        request, op = body.take_int(), body.take_text()
+        args = body.take_map()
+        if self.is_collecting:
+            if len(self._questions) < QUESTIONS_MAX:
+                self._questions.append((sender, [request, op, args]))
+            return
+        refusal = self._take_wish(op, args, now) if op == "cancel" or op in SUSPENDING_OPS else ""
+        if refusal:
+            told: dict[str, object] = {"code": CODE_FAILED, "message": refusal}
+            self._effects.append(Message(sender, ANSWER, [request, False, told]))
+            return
+        if op == "only_on":
+            alone = only_on(args.get("node"), self.jobs, self.dispatcher.workers)
+            self._effects.append(Message(sender, ANSWER, [request, True, alone]))
+            return
+        is_sure = self.dispatcher.has_all_reports()
+        ok, value = answer_question(
+            self.jobs, self._records, self.watches, self.names, op, args, now, is_sure
+        )
+        self._effects.append(Message(sender, ANSWER, [request, ok, value]))
+
+    def _take_watch(self, node: NodeId, job_id: JobId, is_on: bool, now: float) -> None:
+        if not is_on:
+            if node in self.watches.watchers(job_id):
+                self.watches.unwatch(job_id, node)
+                self._watch_orphan(job_id, now)
+            return
+        self.watches.watch(job_id, node)
+        self._find_client(job_id)
+        job = self.jobs.get(job_id)
+        verdict = self._records.verdict(job_id)
+        if verdict:
+            self.watches.tell_forgotten(job_id, verdict, node)
+        elif job is None:
+            self._effects.extend(ask_for_ends([job_id], list(self.dispatcher.workers), self._me))
+        if not verdict and (job is not None or self.is_collecting):
+            self.watches.owe(job_id, [node])
+
+    # Collecting
+
+    def _take_inventory(self, sender: NodeId, body: Body, now: float) -> None:
+        worker = self.dispatcher.workers.get(sender)
+        if worker is None or not worker.has_asked(body.take_int()):
+            self.counts["late"] += 1
+            return
+        self.dispatcher.now = now
+        attempts, copies = attempts_untrusted(sender, body), copies_untrusted(sender, body)
+        worker.has_reported = True
+        self.lost_clients.find(sender)
+        self.custody.want_spread(now)
+        self.results.note_members(self.jobs, now)
+        self._timers.cancel(TIMER_REPORT, sender)
+        running = [row.key() for row in attempts]
+        self._touch(give_back_missing(self.jobs, self.dispatcher, self.pending, sender, running))
+        self._note_found(attempts + copies)
+        if not self.is_collecting:
+            self._ask_about([row.job for row in attempts + copies])
+        self._check_collected(now)
+
+    def _check_collected(self, now: float) -> None:
+        if self.is_collecting and self.dispatcher.has_all_reports() and not self.pending.awaits_parts():
+            self._end_collection(now)
+
+    def _end_collection(self, now: float) -> None:
+        self.is_collecting = False
+        self._timers.cancel(TIMER_COLLECT, b"")
+        self.dispatcher.now = now
+        self._ask_about(self.pending.jobs())
+        for job_id in self.pending.jobs():
+            self._take_pending(job_id, now)
+        for job in self.jobs.values():
+            self._take_orders(job, now)  # before questions are answered, and losses: what ended stays so
+            self.watches.owe(job.job, self.watches.watchers(job.job))
+            self._watch_orphan(job.job, now, is_found=True)
+        self._take_early_losses(now)
+        questions, self._questions = self._questions, []
+        for sender, question in questions:
+            self._take_question(sender, Body(question), now)
+        self._effects.append(
+            Notify("leading", {"jobs": len(self.jobs), "nodes": len(self.dispatcher.workers)})
+        )
+
+    def _take_pending(self, job_id: JobId, now: float) -> None:
+        """Take what waited for a job: completions first, then what was found of its attempts and objects."""
+        job = self.jobs.get(job_id)
+        if job is None:
+            return
+        for completion in self._take_held(job):
+            self._take_completion(job_id, completion, False, now)
+        self._adopt(job_id)
+
+    def _take_orders(self, job: Job, now: float) -> None:
+        """Take that a job was cancelled or suspended, or ended under an earlier leader."""
+        heed_task_intents(job, self._records, self.dispatcher)
+        if take_end(job, self._records):
+            self.custody.withhold(job, now)
+        take_suspension(job, self._records, self.lost_clients.has_stopped(job.job))
+
+    # Time
+
+    def handle_deadline(self, now: float) -> None:
+        """Let due timers act."""
+        if self.custody.next_deadline() <= now:
+            self.custody.handle_deadline(self.jobs, self.dispatcher.workers, self.is_collecting, now)
+        self.quarantine.handle_deadline(self.dispatcher.workers, now)
+        if self.results.next_deadline() <= now:
+            self.results.handle_deadline(self.jobs, self.dispatcher.workers, now)
+        self._touch(self.safekeeping.take_due(now))
+        while True:
+            due = self._timers.pop_due(now)
+            if due is None:
+                return
+            kind, subject = due
+            if kind == TIMER_COLLECT:
+                self._end_collection(now)
+            elif kind == TIMER_REPORT and subject in self.dispatcher.workers:
+                worker = self.dispatcher.workers[subject]
+                if now - worker.silent_since >= SILENT_MAX_S:
+                    note_death(self.jobs, worker, self._me, now)
+                    self._touch(give_back_all(self.jobs, worker))
+                self._ask_report(subject, now)
+            elif kind == TIMER_EXPIRE and subject in self.jobs:
+                self._records.forget(subject, self.jobs[subject].verdict, now)
+            elif kind == TIMER_ORPHAN:
+                self._end_orphan(subject, now)
+            elif kind == TIMER_DOUBT:
+                self._settle_doubts(now, False)
+            elif kind == TIMER_COMPARE:
+                self._compare_records(now)
+
+    def _forget(self, job_id: JobId) -> None:
+        job = self.jobs.pop(job_id, None)
+        if job is None or not job.verdict:
+            self.watches.tell_end(job_id, self._records.verdict(job_id))
+        if job is not None or self.pending.has(job_id):
+            self._effects.extend(tell_end(job_id, self._records, self.dispatcher, self._me))
+        if job is not None:
+            self.dispatcher.forget_job(job)
+            self.safekeeping.forget_job(job)
+        self.pending.drop_job(job_id)
+        self.custody.forget_job(job_id)
+        self.results.forget_job(job_id)
+        self.quarantine.forget_job(job_id)
+        self.lost_clients.forget_job(job_id)
+        self._doubtful.pop(job_id, None)
+        self.watches.drop_job(job_id)
+        self._timers.cancel(TIMER_ORPHAN, job_id)
+        self._timers.cancel(TIMER_EXPIRE, job_id)
+
+    # Passes
+
+    def run_pass(self, now: float) -> None:
+        """Do the heavy work once for all inputs since the last pass (rule R11)."""
+        if not self.is_leading or self.is_collecting or not (self.jobs or self._touched):
+            return
+        self.dispatcher.now = now
+        for job_id in list(self._touched):
+            if self.pending.has(job_id):
+                self._take_pending(job_id, now)
+            job = self.jobs.get(job_id)
+            if job is not None:
+                self._take_orders(job, now)
+        if self._doubtful:
+            self._settle_doubts(now, True)
+        earliest = self.dispatcher.wake_delayed(now)
+        if earliest < math.inf:
+            self._timers.set(TIMER_DELAYED, b"", earliest)
+        self._settle_jobs(now)
+        self.watches.tell_owed(self.jobs)
+        if self._records.has_fresh():
+            self.custody.want_spread(now)
+        jobs = list(self.jobs.values())
+        self.dispatcher.place(jobs, now)
+        for job in jobs:
+            self._end_uncalled(job, now)
+            if job.changed:
+                self.watches.tell_news(job)
+        self.dispatcher.steal(now)
+        for entry in self.dispatcher.delayed:
+            if entry[0] < earliest:
+                earliest = entry[0]
+                self._timers.set(TIMER_DELAYED, b"", earliest)
+
+    def _settle_jobs(self, now: float) -> None:
+        for job_id in self.custody.take_tellable():
+            if job_id in self.jobs:
+                self.jobs[job_id].is_withheld = False
+                self.jobs[job_id].changed = True
+        touched = list(self._touched)
+        self._touched = {}
+        for job_id in touched:
+            job = self.jobs.get(job_id)
+            if job is None:
+                continue
+            self.dispatcher.cancel_stopped(job)
+            if self._may_end(job, now):
+                self.custody.spread(self.jobs, self.dispatcher.workers, now)
+                keepers = self.custody.new_keepers(job_id)
+                self._effects.extend(finish_job(job, self.dispatcher, self._records, self._me, keepers, now))
+                self.custody.withhold(job, now)
+            if job.verdict and not self._timers.is_set(TIMER_EXPIRE, job_id):
+                self._let_expire(job, now)
+                self.results.note_job(job, now)
+            if job.verdict:
+                self._want_comparison(job_id, now)
+            self.dispatcher.release_idle(job)
+        self._make_room(now)
+
+    def _forget_all(self) -> None:
+        """Forget everything that only a leader needs, but not what tasks printed.
+
+        Nobody else may have that, and this node may be the next leader: see `forget_output`.
+        """
+        self.is_leading = False
+        self.is_collecting = False
+        self.jobs = {}
+        self.dispatcher = Dispatcher(self._config)
+        before, self.watches = self.watches, Watches(self._config.output_bytes_max)
+        for job_id in before.printed_jobs():
+            if self._records.record(job_id) is not None:
+                self.watches.take_output_of(before, job_id)
+        self.pending = Pending()
+        self.custody = Custody(self._config, self._me, self._records)
+        self.results = Results(self._config)
+        self.safekeeping = Safekeeping(self._config)
+        self.quarantine = Quarantine(self._config)
+        self.lost_clients = LostClients()
+        self._doubtful = {}
+        self._questions = []
+        self._losses = []
+        self._touched = {}
+        self._uncompared = {}
+        self._has_ended = False
+        self._timers = Timers()
+
+    def forget_output(self) -> None:
+        """Forget what tasks printed: another node leads, and is told it by those that ran them."""
+        assert not self.is_leading, "a leader keeps the output of its jobs"
+        self.watches = Watches(self._config.output_bytes_max)
+
+    # Jobs
+
+    def _job(self, job_id: JobId, now: float) -> Job:
+        job = self.jobs.get(job_id)
+        if job is None:
+            self._order += 1
+            record = self._records.record(job_id)
+            submitted_at = -1.0 if record is None else record.submitted_at
+            if submitted_at < 0 and not self.is_collecting:
+                submitted_at = now  # A new job of which others keep the record.
+            job = Job(job_id, self._order, submitted_at)
+            self.jobs[job_id] = job
+        self._touched[job_id] = True
+        return job
+
+    def _touch(self, jobs: list[JobId]) -> None:
+        for job_id in jobs:
+            self._touched[job_id] = True
+
+    def _take_wish(self, op: str, args: dict[str, object], now: float) -> str:
+        """Cancel a job or one task of it, suspend it, or let it go on; return why a task cannot be so."""
+        job, index = find_job(self.jobs, args.get("job")), args.get("task")
+        if not isinstance(job, Job):
+            return ""  # the answer says why
+        if index is None and op == "cancel":
+            self._records.intend(job.job, INTENT_CANCEL, 0, now)
+        elif index is None:
+            suspend(self.jobs, job, mode_asked(op, args), self._records, now)
+        elif not isinstance(index, int) or why_no_task(job, index):
+            return why_no_task(job, index)
+        else:
+            refusal = intend_for_task(job, job.tasks[index], op, args, self._records)
+            heed_task_intents(job, self._records, self.dispatcher)
+            self._touched[job.job] = True
+            return refusal
+        return ""
+
+    def _want_comparison(self, job_id: JobId, now: float) -> None:
+        self._uncompared[job_id] = True
+        if not self._timers.is_set(TIMER_COMPARE, b""):
+            self._timers.set(TIMER_COMPARE, b"", now + COMPARE_S)
+
+    def _compare_records(self, now: float) -> None:
+        """Have the keepers of ended jobs see that they have what is here, whatever went astray before."""
+        self.custody.spread(self.jobs, self.dispatcher.workers, now)
+        uncompared, self._uncompared = self._uncompared, {}
+        kept: dict[NodeId, list[JobId]] = {}
+        for job_id in uncompared:
+            job = self.jobs.get(job_id)
+            if job is None or self._records.record(job_id) is None:
+                continue
+            if not self.custody.is_at_rest(job):
+                self._want_comparison(job_id, now)
+                continue
+            for node in job.records:
+                if node != self._me:
+                    kept.setdefault(node, []).append(job_id)
+        for node, jobs in kept.items():
+            self._records.compare(node, jobs)
+
+    def _watch_orphan(self, job_id: JobId, now: float, is_found: bool = False) -> None:
+        """Cancel a job in a while that nobody watches, if only its client can bring it to an end.
+
+        `is_found`: it was just heard of.
+        """
+        job = self.jobs.get(job_id)
+        if job is not None and _needs_client(job) and not self.watches.watchers(job_id):
+            wait_s = self._config.orphan_s if job.is_session else self._config.results_ttl_s
+            self._timers.set(TIMER_ORPHAN, job_id, now + wait_s)
+            if is_found:
+                self.lost_clients.doubt(job_id)
+
+    def _lose_watcher(self, node: NodeId, has_reported: bool, now: float) -> None:
+        """Take that a node went; one that never reported may have clients of which nobody here knows."""
+        for job_id in self.watches.drop_node(node):
+            self.lost_clients.miss(job_id, node)
+            self._watch_orphan(job_id, now)
+        for job in [] if has_reported else list(self.jobs.values()):
+            if _needs_client(job) and not self.watches.watchers(job.job):
+                self.lost_clients.miss(job.job, node)
+
+    def on_goodbye(self, node: NodeId) -> None:
+        """Take that a member leaves of its own accord; to be told before it is gone."""
+        if node in self.dispatcher.workers:
+            self.dispatcher.workers[node].has_left = True
+
+    def _find_client(self, job_id: JobId) -> None:
+        self._timers.cancel(TIMER_ORPHAN, job_id)
+        self.lost_clients.forget_job(job_id)
+        self._touched[job_id] = True
+
+    def _let_expire(self, job: Job, now: float) -> None:
+        """Have an ended job forgotten in a while; where nobody knows when it ended, that counts from now."""
+        if job.ended_at < 0:
+            job.ended_at = now
+        self._timers.set(TIMER_EXPIRE, job.job, now + ttl_of(job, self._config))
+        self._has_ended = True
+
+    def _make_room(self, now: float) -> None:
+        """Have those of the ended jobs forgotten sooner for whose results there is no memory."""
+        if self._has_ended:
+            self._has_ended = False
+            for job in crowded_out(self.jobs, self._config):
+                when = max(now, job.ended_at + self._config.session_ttl_s)
+                self._timers.set(TIMER_EXPIRE, job.job, when)
+
+    def _end_orphan(self, job_id: JobId, now: float) -> None:
+        job = self.jobs.get(job_id)
+        if job is None or not _needs_client(job):
+            return
+        # Nobody knows who watches at a node that has not reported.
+        if may_run_again(self.jobs, job) or not self.dispatcher.has_all_reports():
+            self._watch_orphan(job_id, now)
+            return
+        self._end_unwanted(job_id, now)
+
+    def _end_uncalled(self, job: Job, now: float) -> None:
+        """Cancel a job that a function submitted whose run is over, or a script that was cancelled."""
+        if job.verdict or job.is_cancelled:
+            return
+        if job.life[0] and is_script_cancelled(self.jobs, job):
+            self._end_unwanted(job.job, now, True)
+            return
+        if job.caller is None or not self.dispatcher.has_all_reports():
+            return
+        if is_caller_gone(self.jobs, job.caller) and not self.pending.has(job.caller[0]):
+            is_sure = self.jobs[job.caller[0]].tasks[job.caller[1]].state == DONE
+            self._end_unwanted(job.job, now, is_sure)
+
+    def _end_unwanted(self, job_id: JobId, now: float, is_sure: bool = False) -> None:
+        """Cancel a session whose client is gone, or let it stand still while that is not known."""
+        if is_sure or not self.lost_clients.may_return(job_id):
+            self._effects.append(Notify("session_orphaned", {"job": short(job_id)}))
+            self._records.intend(job_id, INTENT_CANCEL, 0, now)
+            return
+        if self.lost_clients.stop(job_id):
+            self._effects.append(Notify("session_stopped", {"job": short(job_id)}))
+            self._touched[job_id] = True
+        if not self._timers.is_set(TIMER_ORPHAN, job_id):
+            self._watch_orphan(job_id, now)
+
+    def _is_in_doubt(self, job: Job) -> bool:
+        """Return whether results may have to be made again; which of a session's, only its client knows."""
+        return job.job in self._doubtful and (not job.is_session or bool(self.watches.watchers(job.job)))
+
+    def _is_too_early(self, job: Job) -> bool:
+        """Return whether it may turn out yet that results which nobody has are not wanted."""
+        # The client of a session will say which ones it wants.
+        is_unwatched = job.is_session and not self.watches.watchers(job.job)
+        return is_unwatched or is_coming_back(job, self._records)
+
+    def _settle_doubts(self, now: float, is_waiting: bool) -> None:
+        """Let tasks run again whose outputs nobody has, once everybody who might have them has reported.
+
+        What an earlier leader let run again runs on: only now is it known which attempts are of use.
+        """
+        if is_waiting and not self.dispatcher.has_all_reports():
+            return
+        doubtful = self._doubtful
+        self._doubtful = {}
+        self._timers.cancel(TIMER_DOUBT, b"")
+        for job_id, tasks in doubtful.items():
+            job = self.jobs[job_id]
+            if self._is_too_early(job):
+                self._doubtful[job_id] = tasks
+                self._timers.set(TIMER_DOUBT, b"", now + self._config.collect_s)
+                continue
+            for task in tasks:
+                job.revive_if_lost(task)
+            self._adopt(job_id)
+
+    def _may_end(self, job: Job, now: float) -> bool:
+        """Return whether a job gets its verdict now: nothing is left to run, and its results are safe."""
+        if job.verdict or not job.is_complete() or self._is_in_doubt(job):
+            self.safekeeping.forget_job(job)
+            return False
+        was_waiting = job.is_safekeeping
+        may_end = self.safekeeping.may_end(job, self.dispatcher.workers, now)
+        if may_end or not job.is_complete():
+            self.safekeeping.forget_job(job)
+        elif not was_waiting:
+            self.results.note_job(job, now, 0.0)
+        return may_end
+
+    # What nodes were found to run, to hold and to lack
+
+    def _take_losses(self, sender: NodeId, rows: list[object], now: float) -> None:
+        """Take that a node could not get objects; a new leader knows later who waits for them."""
+        if self.is_collecting:
+            if len(self._losses) < LOSSES_MAX:
+                self._losses.append((sender, rows))
+            return
+        for job, task in take_lost(self.jobs, self.dispatcher, sender, rows, now):
+            self._touched[job.job] = True
+            self.results.note_lost(job, task, sender, now)
+            self.safekeeping.note_lost(job.job, task, sender)
+
+    def _take_early_losses(self, now: float) -> None:
+        losses, self._losses = self._losses, []
+        for sender, rows in losses:
+            try:
+                self._take_losses(sender, rows, now)
+            except DecodeError:
+                self.counts["malformed"] += 1
+
+    def _note_found(self, rows: list[Found]) -> None:
+        concerned: dict[JobId, bool] = {}
+        ended: dict[JobId, bool] = {}
+        for found in rows:
+            verdict = self._records.verdict(found.job)
+            if not verdict:
+                self.pending.note(found)
+                concerned[found.job] = True
+            elif found.node != self._me and found.job not in ended:
+                ended[found.job] = True  # it was away when the job was forgotten
+                self._effects.append(Message(found.node, JOB_FORGET, [[[found.job, verdict]]]))
+        if not self.is_collecting:
+            for job_id in concerned:
+                self._adopt(job_id)
+
+    def _ask_about(self, jobs: list[JobId]) -> None:
+        """Ask everybody about jobs that nobody offers: they may have ended before this node joined."""
+        unknown = [job for job in dict.fromkeys(jobs) if job not in self.jobs and self.pending.has(job)]
+        self._effects.extend(ask_for_ends(unknown, list(self.dispatcher.workers), self._me))
+
+    def _take_held(self, job: Job) -> list[Completion]:
+        """Remove and return the completions that waited for a job, those first that are to win."""
+        record = self._records.record(job.job)
+        has_ended = record is not None and record.ended > 0
+        held = self.pending.take_held(job.job)
+        return winners_first(job.tasks, held, self.pending.found(job.job), has_ended)
+
+    def _adopt(self, job_id: JobId) -> None:
+        job = self.jobs.get(job_id)
+        if job is None or not job.tasks:
+            return
+        facts = self._records.facts_of(job_id)
+        found, is_doubted = self.pending.take_found(job_id), job_id in self._doubtful
+        if job.has_brought and any([_is_brought(job, row) for row in found]):
+            self.custody.forgive(job_id)
+        for row in adopt_found(job, found, facts, self.dispatcher, is_doubted):
+            self.pending.note(row)
+        self._touched[job_id] = True
+
+    # Time and outputs
+
+    def next_deadline(self) -> float:
+        """Return when `handle_deadline` is wanted next."""
+        first, second = self._timers.next_deadline(), self.custody.next_deadline()
+        if second < first:
+            first = second
+        second = self.results.next_deadline()
+        if second < first:
+            first = second
+        second = self.safekeeping.next_deadline()
+        if second < first:
+            first = second
+        second = self.quarantine.next_deadline()
+        return second if second < first else first
+
+    def has_effects(self) -> bool:
+        """Return whether `take_effects` would return any."""
+        has_orders = self.dispatcher.has_effects() or self.results.has_effects()
+        has_news = self.watches.has_effects() or self.quarantine.has_effects()
+        return len(self._effects) > 0 or has_orders or has_news or self.safekeeping.has_effects()
+
+    def take_effects(self) -> list[Effect]:
+        """Return and clear the effects, oldest first: messages, orders, then what watchers are told."""
+        effects = self._effects
+        self._effects = []
+        effects.extend(self.dispatcher.take_effects())
+        effects.extend(self.results.take_effects())
+        effects.extend(self.safekeeping.take_effects())
+        effects.extend(self.quarantine.take_effects())
+        effects.extend(self.watches.take_effects())
+        return effects
+
+
+def _needs_client(job: Job) -> bool:
+    """Return whether a job is a session, or of another one parts are still to be brought."""
+    return not job.verdict and job.parts_added > 0 and (job.is_session or not job.has_all_parts())
+
+
+def _is_brought(job: Job, row: Found) -> bool:
+    """Return whether a row is about a copy of what a client brought."""
+    return not row.attempt and row.task < len(job.tasks) and job.tasks[row.task].spec.kind == KIND_DATA

@@ -1,0 +1,118 @@
+"""Parts and intents on their way from the records into the leader's view of a job."""
+
+from __future__ import annotations
+
+from swarm.core.errors import DecodeError
+from swarm.core.ids import NodeId
+from swarm.scheduler.jobs.job import VERDICT_CANCELLED, VERDICT_DONE, VERDICT_FAILED, VERDICTS, Job
+from swarm.scheduler.jobs.ranking import Estimates
+from swarm.scheduler.leader.job_cleanup import bytes_in_memory
+from swarm.scheduler.records.core import JobRecords
+from swarm.scheduler.records.job_facts import JobRecord, News
+from swarm.wire.job_part import job_part_untrusted
+from swarm.wire.messages import INTENT_CANCEL, INTENT_CLOSE, INTENT_END, INTENT_SUSPEND, INTENT_TASKS
+
+
+def take_part(job: Job, record: JobRecord, item: News, estimates: Estimates) -> bool:
+    """Take a part of a job, decoded anew when the news does not bring it; return whether it is one."""
+    part = item.part
+    if part is None:
+        try:
+            part = job_part_untrusted(record.parts[item.number])
+        except DecodeError:
+            return False
+    job.add_part(item.number, part, estimates)
+    _close(job, record.parts_total)
+    return True
+
+
+def _close(job: Job, parts_total: int) -> None:
+    """Take how many parts a job has, 0 for not known; with the last one it is known what nobody needs."""
+    job.parts_total = max(job.parts_total, parts_total)
+    if parts_total > 1 and job.has_all_parts():
+        for task in job.tasks:
+            job.release_if_idle(task)
+
+
+def take_intent(
+    job: Job, record: JobRecord, what: int, records: JobRecords, new_keepers: list[NodeId]
+) -> None:
+    """Take that a job was closed, ended or suspended, and tell the other keepers of its record what is news.
+
+    What a cancel does to the job is left to :func:`take_end`, what a suspension does to `suspending`.
+
+    Args:
+        job: as the leader sees it.
+        record: its facts.
+        what: an INTENT_ of `swarm.wire.messages`; 0 when it is only read again.
+        records: sends the intent.
+        new_keepers: who is being sent the record, and may have been sent all intents before this one.
+    """
+    if job.parts_total < record.parts_total:
+        _close(job, record.parts_total)
+    job.changed = True
+    holders: list[NodeId] = list(dict.fromkeys([*job.records, *new_keepers]))
+    if what == INTENT_CANCEL:
+        records.spread_intent(job.job, INTENT_CANCEL, 0, holders)
+    elif what == INTENT_CLOSE:
+        records.spread_intent(job.job, INTENT_CLOSE, record.parts_total, holders)
+    elif what == INTENT_END:
+        records.spread_intent(job.job, INTENT_END, record.ended, holders)
+    elif what == INTENT_SUSPEND:
+        records.spread_intent(job.job, INTENT_SUSPEND, record.suspensions, holders)
+    elif what == INTENT_TASKS:
+        records.send_task_intents(holders, job.job)
+
+
+def take_end(job: Job, records: JobRecords) -> bool:
+    """Take that a job was cancelled, or ended under an earlier leader, so that nothing of it runs again.
+
+    Called when all that waited for the job was taken: a cancel ends only what has no result yet, waits for
+    the first part and the results that come with it where somebody keeps one, and does nothing to a job that
+    ended otherwise.
+
+    The verdict may have come without the facts behind it, from a keeper that was cut off from the rest or
+    whose other rows were lost. Then it does not count, and the job goes on: who waits gets the results.
+
+    Returns:
+        Whether the job has ended by that.
+    """
+    record = None if job.verdict else records.record(job.job)
+    if record is None or (job.offered and not job.parts_added):
+        return False
+    verdict = VERDICTS[min(record.ended, len(VERDICTS)) - 1] if record.ended else ""
+    if record.is_cancelled and not job.is_cancelled and verdict in ("", VERDICT_CANCELLED):
+        job.cancel("cancelled")
+    if not verdict or not job.parts_added:
+        return False
+    if verdict == VERDICT_FAILED and not job.failed:
+        return False
+    if verdict == VERDICT_DONE and job.failed and not job.is_session:
+        return False  # it is done on the other side of a cut; here it lacks results
+    if verdict == VERDICT_DONE and not _has_all_results(job):
+        return False
+    job.verdict = verdict
+    job.is_reloaded = True
+    job.kept_bytes = bytes_in_memory(job)
+    job.ended_at = max(record.ended_at, job.started_at)
+    job.changed = True
+    for task in job.tasks:
+        job.take_back(task)
+    return True
+
+
+def is_coming_back(job: Job, records: JobRecords) -> bool:
+    """Return whether a job is done by its record, of which parts are still to come from its keepers.
+
+    With the last one :func:`take_end` ends it. What its first parts seem to lack is not to be made again.
+    """
+    record = records.record(job.job)
+    is_done = record is not None and record.ended == VERDICTS.index(VERDICT_DONE) + 1
+    return is_done and not job.verdict and job.parts_added < job.parts_total
+
+
+def _has_all_results(job: Job) -> bool:
+    for task in job.tasks:
+        if task.is_kept and not task.is_final():
+            return False
+    return job.has_all_parts()

@@ -1,0 +1,149 @@
+"""The end of a job: what nobody needs to keep from then on."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from swarm.core.effects import Effect, Message
+from swarm.core.ids import JobId, NodeId
+from swarm.scheduler.config import SchedulerConfig
+from swarm.scheduler.jobs.job import VERDICT_CANCELLED, VERDICT_DONE, VERDICT_FAILED, VERDICTS, Job
+from swarm.scheduler.jobs.task_states import FAILED
+from swarm.scheduler.placement.dispatch import Dispatcher
+from swarm.scheduler.records.core import JobRecords
+from swarm.wire.messages import (
+    ERROR_DEPENDENCY,
+    ERROR_DEPENDENCY_CANCELLED,
+    INTENT_END,
+    JOB_ENDED,
+    JOB_FORGET,
+    KIND_DATA,
+    RECORD_OFFER,
+)
+
+FEW_TASKS: Final = 100
+"""A job of no more takes no memory worth counting: there are never more than `jobs_max` of them."""
+
+
+def finish_job(
+    job: Job, dispatcher: Dispatcher, records: JobRecords, me: NodeId, new_keepers: list[NodeId], now: float
+) -> list[Effect]:
+    """Give a complete job its verdict and free what only its run needed.
+
+    Nodes that keep no record of it are told to forget its completions; the data that the client brought
+    stays with the record only.
+
+    Args:
+        job: complete, without a verdict.
+        dispatcher: takes the orders to release objects.
+        records: keeps the verdict and has the other keepers keep it, so that no later leader runs it again.
+        me: the leader.
+        new_keepers: who is being sent the record, completions first: they are not to forget those.
+        now: seconds.
+
+    Returns:
+        Messages to the nodes.
+    """
+    assert job.is_complete(), "a job ends when all its tasks are final"
+    assert not job.verdict, "a job ends once"
+    if job.failed and not job.is_session:
+        job.verdict = VERDICT_FAILED
+        job.reason = job.reason or why_failed(job)
+    elif job.cancelled or (job.is_cancelled and not job.has_all_parts()):
+        job.verdict = VERDICT_CANCELLED
+    else:
+        job.verdict = VERDICT_DONE
+    job.ended_at = now
+    job.changed = True
+    job.kept_bytes = bytes_in_memory(job)
+    records.intend(job.job, INTENT_END, VERDICTS.index(job.verdict) + 1, now)
+    for task in job.tasks:
+        if task.spec.kind == KIND_DATA and not task.is_kept:
+            drop = [node for node in task.holders if task.has_data() or node not in job.records]
+            dispatcher.release(job, task.index, 1, drop)
+            task.holders = {node: True for node in task.holders if node not in drop}
+    ended: list[object] = [job.job]
+    effects: list[Effect] = []
+    for node in dispatcher.workers:
+        if node not in job.records and node not in new_keepers and node != me:
+            effects.append(Message(node, JOB_ENDED, [ended]))
+    return effects
+
+
+def ask_for_ends(jobs: list[JobId], nodes: list[NodeId], me: NodeId) -> list[Effect]:
+    """Ask nodes whether jobs have ended long ago: who has a tombstone of one answers with it.
+
+    Whoever leads may have been away when a job was forgotten, and so may the keeper that offers its record.
+    """
+    rows: list[object] = [[job, [], 0, False, 0] for job in jobs]
+    effects: list[Effect] = []
+    for node in nodes:
+        if rows and node != me:
+            effects.append(Message(node, RECORD_OFFER, [rows]))
+    return effects
+
+
+def tell_end(job: JobId, records: JobRecords, dispatcher: Dispatcher, me: NodeId) -> list[Effect]:
+    """Tell all nodes that a job has ended long ago: it expired just now, or a tombstone elsewhere says so."""
+    rows: list[object] = [[job, records.verdict(job)]]
+    return [Message(node, JOB_FORGET, [rows]) for node in dispatcher.workers if node != me]
+
+
+def bytes_in_memory(job: Job) -> int:
+    """Return the bytes of a job's results that every keeper of its record holds in memory."""
+    total = 0
+    for task in job.tasks:
+        if task.outputs is not None and not task.is_released:
+            for output in task.outputs:
+                total += 0 if output.data is None else output.size
+    return total
+
+
+def ttl_of(job: Job, config: SchedulerConfig) -> float:
+    """Return how many seconds an ended job stays while there is memory for its results.
+
+    A session's results were for its client alone; a script that runs again wants those of its sessions.
+    """
+    return config.session_ttl_s if job.is_session and not job.life[0] else config.results_ttl_s
+
+
+def crowded_out(jobs: dict[JobId, Job], config: SchedulerConfig) -> list[Job]:
+    """Return the ended jobs for whose small results, or tasks, there is no memory beside those of later ones.
+
+    What stays for a short time only does not count.
+    """
+    order: list[tuple[float, int, JobId]] = []
+    total, tasks = 0, 0
+    for job_id, job in jobs.items():
+        takes_memory = job.kept_bytes > 0 or len(job.tasks) > FEW_TASKS
+        if job.verdict and takes_memory and ttl_of(job, config) > config.session_ttl_s:
+            order.append((-job.ended_at, -job.order, job_id))
+            total += job.kept_bytes
+            tasks += len(job.tasks)
+    if total <= config.ended_bytes_max and tasks <= config.ended_tasks_max:
+        return []
+    order.sort()
+    room, tasks = config.ended_bytes_max, 0
+    crowded: list[Job] = []
+    for _, _, job_id in order:
+        job = jobs[job_id]
+        count = len(job.tasks) if len(job.tasks) > FEW_TASKS else 0
+        is_one_too_many = tasks > 0 and count > 0 and tasks + count > config.ended_tasks_max
+        if job.kept_bytes > room or is_one_too_many:
+            crowded.append(job)
+        else:
+            room -= job.kept_bytes
+            tasks += count
+    return crowded
+
+
+def why_failed(job: Job) -> str:
+    """Return one line about the first task of a job that failed by itself."""
+    for task in job.tasks:
+        failure = task.failure
+        if task.state != FAILED or failure is None:
+            continue
+        if failure.kind not in (ERROR_DEPENDENCY, ERROR_DEPENDENCY_CANCELLED):
+            others = f" ({job.failed} tasks failed)" if job.failed > 1 else ""
+            return f"task {task.spec.name} failed: {failure.message}{others}"
+    return f"{job.failed} tasks failed"

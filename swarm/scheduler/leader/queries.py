@@ -1,0 +1,154 @@
+"""Questions of clients to the leader, through any node: about jobs, what they printed and what they made."""
+
+from __future__ import annotations
+
+from swarm.core.ids import JOB_ID_SIZE, JobId, NodeId, ids_beginning, short
+from swarm.scheduler.jobs.job import Job
+from swarm.scheduler.jobs.reruns import submitted
+from swarm.scheduler.jobs.task_states import DONE
+from swarm.scheduler.leader.resubmit import again
+from swarm.scheduler.leader.subscriptions import Watches, details_of, results_of, summary_of
+from swarm.scheduler.leader.suspension import SUSPENDING_OPS
+from swarm.scheduler.records.core import JobRecords
+from swarm.scheduler.records.job_facts import EXPIRED
+from swarm.wire.live import NO_TASK
+
+CODE_FAILED = 1
+CODE_USAGE = 2
+CODE_NO_MESH = 3
+"""Not at present: whoever asks again later may get an answer."""
+
+
+def answer_question(
+    jobs: dict[JobId, Job],
+    records: JobRecords,
+    watches: Watches,
+    names: dict[NodeId, str],
+    op: str,
+    args: dict[str, object],
+    now: float,
+    is_sure: bool,
+) -> tuple[bool, object]:
+    """Return (ok, value); when not ok the value is a map of code and message.
+
+    `is_sure` says whether all nodes have told what they have: what nobody has named may still be somewhere.
+    """
+    if op == "jobs":
+        rows = [summary_of(job, now) for job in jobs.values() if job.parts_added]
+        return (True, rows)
+    if op == "submitted":
+        return (True, submitted(jobs, args))
+    found = find_job(jobs, args.get("job"))
+    if isinstance(found, str):
+        forgotten = _forgotten(jobs, records, args.get("job"))
+        is_missed = op == "locate" and not is_sure and not forgotten  # who knows it may not have said so yet
+        code = CODE_NO_MESH if is_missed else CODE_FAILED
+        return (False, {"code": code, "message": forgotten or found})
+    if op in SUSPENDING_OPS and found.verdict:
+        message = f"job {short(found.job)} has ended ({found.verdict}): nothing of it can be suspended"
+        return (False, {"code": CODE_FAILED, "message": message})
+    if op == "cancel" or op in SUSPENDING_OPS:
+        return (True, summary_of(found, now))
+    if not found.parts_added and not found.verdict:
+        message = f"what job {short(found.job)} consists of is on its way to a new leader; try again"
+        return (False, {"code": CODE_NO_MESH, "message": message})
+    if op in ("job", "logs"):
+        return _tell_tasks(found, watches, names, op, args.get("task"), now)
+    if op == "results":
+        return (True, {"state": found.state(), "job": found.job, "results": results_of(found)})
+    if op == "locate":
+        return _locate(found, args, is_sure)
+    if op == "again":
+        first = args.get("first")
+        facts = list(records.facts_of(found.job).values())
+        value = again(found, facts, first if isinstance(first, int) and first >= 0 else 0)
+        return (False, {"code": CODE_FAILED, "message": value}) if isinstance(value, str) else (True, value)
+    return (False, {"code": CODE_USAGE, "message": f"unknown question {op!r}"})
+
+
+def find_job(jobs: dict[JobId, Job], wanted: object) -> Job | str:
+    """Return the job named by its id, its short id, a unique beginning of it, or why there is none."""
+    if isinstance(wanted, bytes):
+        job = jobs.get(wanted)
+        return job if job is not None else f"no job {short(wanted)} is known; see `swarm jobs`"
+    if not isinstance(wanted, str) or not wanted:
+        return "name a job; see `swarm jobs`"
+    first, last = ids_beginning(wanted, JOB_ID_SIZE)
+    matches = [job for job_id, job in jobs.items() if first <= job_id <= last]
+    if len(matches) == 1:
+        return matches[0]
+    if not matches:
+        return f"no job {wanted!r} is known; see `swarm jobs`"
+    return f"{wanted!r} is the beginning of {len(matches)} jobs; give more of it"
+
+
+def why_no_task(job: Job, task: object) -> str:
+    """Return that a job has no task of that number, "" when it has."""
+    if isinstance(task, int) and 0 <= task < len(job.tasks):
+        return ""
+    return f"job {short(job.job)} has no task {task!r}; see `swarm job {short(job.job)}`"
+
+
+def _forgotten(jobs: dict[JobId, Job], records: JobRecords, wanted: object) -> str:
+    """Return what is to be said of a job that ended and was forgotten, "" of any other."""
+    found = [wanted] if isinstance(wanted, bytes) else []
+    if isinstance(wanted, str) and wanted:
+        first, last = ids_beginning(wanted, JOB_ID_SIZE)
+        found = [job for job in jobs if first <= job <= last] + records.forgotten(first, last)
+    if len(found) != 1 or not records.verdict(found[0]):
+        return ""
+    return f"job {short(found[0])} has ended ({records.verdict(found[0])}) and {EXPIRED}"
+
+
+def _tell_tasks(
+    job: Job, watches: Watches, names: dict[NodeId, str], op: str, task: object, now: float
+) -> tuple[bool, object]:
+    """Answer "job" and "logs", of one task when it is given."""
+    if task is not None and why_no_task(job, task):
+        return (False, {"code": CODE_FAILED, "message": why_no_task(job, task)})
+    if op == "logs":
+        return (True, _logs(watches, job, task))
+    return (True, details_of(job, now, names, watches, task))
+
+
+def _logs(watches: Watches, job: Job, task: object) -> list[object]:
+    rows: list[object] = []
+    for row in watches.output_rows(job.job):
+        assert isinstance(row, list), "rows of output are lists"
+        if task is None or row[0] in (task, NO_TASK):
+            told: dict[str, object] = {"task": row[0], "attempt": row[1], "stream": row[2], "offset": row[3]}
+            told["data"], told["node"] = row[4], row[5]
+            rows.append(told)
+    return rows
+
+
+def _locate(job: Job, args: dict[str, object], is_sure: bool) -> tuple[bool, object]:
+    index, number = args.get("task"), args.get("output", 0)
+    if not isinstance(index, int) or not isinstance(number, int) or not 0 <= index < len(job.tasks):
+        wanted = f" {index}" if isinstance(index, int) else " of that kind of number"
+        is_to_come = isinstance(index, int) and index >= 0 and not job.has_all_parts() and not job.verdict
+        code = CODE_NO_MESH if is_to_come else CODE_USAGE
+        return (False, {"code": code, "message": f"job {short(job.job)} has no task{wanted}"})
+    task = job.tasks[index]
+    if not task.is_final() and not job.verdict:
+        message = f"task {index} has no output {number} at present: it runs, or is to run; wait for it"
+        return (False, {"code": CODE_NO_MESH, "message": message})
+    if task.state != DONE or task.outputs is None or not 0 <= number < len(task.outputs):
+        return (False, {"code": CODE_FAILED, "message": f"task {index} has no output {number} at present"})
+    output = task.outputs[number]
+    holders = list(task.holders)
+    if output.data is None and not holders and not task.is_released and not (job.verdict and is_sure):
+        message = f"no node is known to hold the result of task {index} at present; try again"
+        return (False, {"code": CODE_NO_MESH, "message": message})
+    if output.data is None and not holders:
+        message = f"the result of task {index} is lost: no node holds it any more"
+        return (False, {"code": CODE_FAILED, "message": message})
+    value: dict[str, object] = {
+        "job": job.job,
+        "digest": output.digest,
+        "size": output.size,
+        "encoding": output.encoding,
+        "data": output.data,
+        "holders": holders,
+    }
+    return (True, value)

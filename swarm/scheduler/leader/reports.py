@@ -1,0 +1,222 @@
+"""What nodes report besides completions: tasks given back, objects lost, printed output, results unwanted."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from swarm.core.ids import JOB_ID_SIZE, NODE_ID_SIZE, AttemptKey, JobId, NodeId
+from swarm.scheduler.jobs.job import Job
+from swarm.scheduler.jobs.task_states import Task
+from swarm.scheduler.leader.subscriptions import Watches
+from swarm.scheduler.placement.dispatch import Dispatcher
+from swarm.scheduler.placement.workers import Worker
+from swarm.scheduler.recovery.early_reports import Pending
+from swarm.scheduler.recovery.inventory import Found, attempts_untrusted
+from swarm.wire.codec import Body
+from swarm.wire.facts import Completion, completion_untrusted
+from swarm.wire.messages import KIND_DATA
+
+
+def completions_untrusted(body: Body) -> list[tuple[JobId, Completion]]:
+    """Return the completions that a node reports; raises DecodeError, and then none counts."""
+    completions: list[tuple[JobId, Completion]] = []
+    for row in body.take_list():
+        entry = Body([row]).take_body()
+        completions.append((entry.take_id(JOB_ID_SIZE), completion_untrusted(entry.take_list())))
+    return completions
+
+
+LOSSES_FREE: Final = 3
+LOSS_PAUSE_S: Final = 0.05
+BESIDE_S: Final = 10.0
+"""How long a task is taken to run that waits for others."""
+
+
+def take_retracted(
+    jobs: dict[JobId, Job], dispatcher: Dispatcher, pending: Pending, sender: NodeId, body: Body, now: float
+) -> list[JobId]:
+    """Take back the attempts that a node gave back; return the jobs concerned.
+
+    A new leader may not have adopted them yet: then they are not to be adopted any more.
+
+    Raises:
+        DecodeError: the body is malformed; nothing was taken.
+    """
+    touched: list[JobId] = []
+    worker = dispatcher.workers.get(sender)
+    if worker is not None:
+        worker.retract_open = False
+    attempts = {found.key(): True for found in attempts_untrusted(sender, body)}
+    pending.drop_attempts(sender, attempts)
+    for job_id, index, attempt in attempts:
+        job = jobs.get(job_id)
+        if job is None or index >= len(job.tasks) or job.tasks[index].running.get(attempt) != sender:
+            continue
+        if worker is not None:
+            worker.take_back((job.job, index, attempt))
+        _pause_if_often_back(job.tasks[index], now)
+        job.tasks[index].retractions += 1
+        job.give_back(job.tasks[index], attempt)
+        dispatcher.recall_ahead(job, job.tasks[index])
+        touched.append(job.job)
+    return touched
+
+
+def _pause_if_often_back(task: Task, now: float) -> None:
+    """Let a task wait, ever longer, that comes back again and again: the reason may be news under way."""
+    if task.retractions >= LOSSES_FREE:
+        pause_s = LOSS_PAUSE_S * 2.0 ** min(task.retractions - LOSSES_FREE, 6)
+        task.not_before = max(task.not_before, now + pause_s)
+
+
+def give_back_all(jobs: dict[JobId, Job], worker: Worker) -> list[JobId]:
+    """Give back all that a node was given, which is gone or silent for long; return the jobs concerned."""
+    touched: list[JobId] = []
+    for key in list(worker.given):
+        worker.take_back(key)
+        job = jobs.get(key[0])
+        if job is not None and job.tasks[key[1]].running.get(key[2]) == worker.node:
+            job.give_back(job.tasks[key[1]], key[2])
+            touched.append(key[0])
+    return touched
+
+
+def give_back_lost(jobs: dict[JobId, Job], worker: Worker) -> list[JobId]:
+    """Give back what a node that is gone was given, and forget what it held; return the jobs concerned."""
+    give_back_all(jobs, worker)
+    for job in jobs.values():
+        job.drop_holder(worker.node)
+    return list(jobs)
+
+
+def give_back_missing(
+    jobs: dict[JobId, Job],
+    dispatcher: Dispatcher,
+    pending: Pending,
+    sender: NodeId,
+    running: list[AttemptKey],
+) -> list[JobId]:
+    """Give back the attempts that a node was given and does not have: the orders were lost on the way.
+
+    Nothing was given to it since its report was asked for, so what it does not name never arrived. What an
+    earlier report of it named, and waits to be adopted, it may have given back on the stream that broke.
+    """
+    worker = dispatcher.workers[sender]
+    worker.retract_open = False
+    if worker.silent_since:
+        pending.drop_attempts(sender)
+    present = dict.fromkeys(running, True)
+    touched: list[JobId] = []
+    for key in list(worker.given):
+        if key in present:
+            continue
+        worker.take_back(key)
+        job = jobs.get(key[0])
+        if job is not None and job.tasks[key[1]].running.get(key[2]) == sender:
+            job.give_back(job.tasks[key[1]], key[2])
+            touched.append(key[0])
+    return touched
+
+
+def take_beside(jobs: dict[JobId, Job], dispatcher: Dispatcher, sender: NodeId, body: Body) -> list[Found]:
+    """Take that attempts of a node wait for other tasks, and leave their cores to these.
+
+    Tasks of their names count as long ones: none is given to a node before it has a free core, so that the
+    newest can go first. A recursion then goes deep before it goes wide, and few of its tasks wait at once.
+
+    Returns:
+        Those of tasks that are not known yet: they are adopted later, and wait for others then.
+
+    Raises:
+        DecodeError: the body is malformed; nothing was taken.
+    """
+    worker = dispatcher.workers.get(sender)
+    unknown: list[Found] = []
+    for found in attempts_untrusted(sender, body, True):
+        job = jobs.get(found.job)
+        if job is None or found.task >= len(job.tasks):
+            unknown.append(found)
+        if worker is not None and worker.set_beside(found.key()):
+            name = jobs[found.job].tasks[found.task].spec.name
+            dispatcher.estimates.observe(name, BESIDE_S, 1.0)
+    return unknown
+
+
+def take_lost(
+    jobs: dict[JobId, Job], dispatcher: Dispatcher, sender: NodeId, rows: list[object], now: float
+) -> list[tuple[Job, int]]:
+    """Take that `sender` could not get objects from their holders; return the tasks that made them.
+
+    The holder is believed to have lost the object, and the attempts that wait for it at `sender` are asked
+    back, to be given out anew: after a pause when that has happened to them before. What runs already has
+    its inputs and goes on. A holder that is there may be one that only opens connections itself: what is
+    made anew is made elsewhere, if it fits elsewhere. What a client brought is never made anew, nor is
+    anything of a job that has ended; there, and where it is about to, only the holder's own word counts.
+
+    Raises:
+        DecodeError: a row is malformed; those before it have been taken.
+    """
+    touched: list[tuple[Job, int]] = []
+    waiting: dict[AttemptKey, bool] = {}
+    for row in rows:
+        entry = Body([row]).take_body()
+        job = jobs.get(entry.take_id(JOB_ID_SIZE))
+        index, _, holder = entry.take_int(), entry.take_int(), entry.take_id(NODE_ID_SIZE)
+        if job is None or index >= len(job.tasks):
+            continue
+        touched.append((job, index))
+        task = job.tasks[index]
+        if holder != sender and holder in dispatcher.workers:
+            task.avoid(holder)
+            dispatcher.note_cut(sender, holder, now)
+        is_remade = not job.verdict and not job.is_safekeeping and task.spec.kind != KIND_DATA
+        if (is_remade or holder == sender) and task.drop_node(holder):
+            job.revive_if_lost(task)
+        for number in task.dependents:
+            dependent = job.tasks[number]
+            for attempt, node in dependent.running.items():
+                if node == sender:
+                    waiting[(job.job, number, attempt)] = True
+                    _pause_if_often_back(dependent, now)
+    dispatcher.retract(sender, list(waiting))
+    return touched
+
+
+def take_output(jobs: dict[JobId, Job], watches: Watches, sender: NodeId, body: Body) -> None:
+    """Keep what tasks printed and pass it on to who watches; of some jobs not known yet as well.
+
+    Raises:
+        DecodeError: the body is malformed; rows before the bad one have been taken.
+    """
+    for row in body.take_list():
+        entry = Body([row]).take_body()
+        job_id = entry.take_id(JOB_ID_SIZE)
+        fields: list[object] = [entry.take_int(), entry.take_int(), entry.take_int(), entry.take_int()]
+        data = entry.take_bytes()
+        fields.append(data)
+        fields.append(sender)
+        if job_id in jobs or watches.has_room_for(job_id, jobs):
+            watches.add_output(job_id, fields, len(data))
+            watches.make_room(jobs)
+
+
+def take_release(jobs: dict[JobId, Job], pending: Pending, body: Body) -> list[JobId]:
+    """Take that a client no longer wants results; return the jobs concerned.
+
+    Raises:
+        DecodeError: the body is malformed; nothing was taken.
+    """
+    job = body.take_id(JOB_ID_SIZE)
+    pending.note_released(job, body.take_list(), body.take_index())
+    return drop_released(jobs.get(job), pending)
+
+
+def drop_released(job: Job | None, pending: Pending) -> list[JobId]:
+    """Give up unwanted results when all parts are here that may need them; return the job, if so."""
+    if job is None:
+        return []
+    dropped = pending.take_released(job.job, job.parts_added)
+    for task in dropped:
+        if task < len(job.tasks):
+            job.unkeep(job.tasks[task])
+    return [job.job] if dropped else []

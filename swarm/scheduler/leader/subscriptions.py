@@ -1,0 +1,351 @@
+"""What the leader tells about its jobs: updates to watching nodes, printed output, answers to questions."""
+
+from __future__ import annotations
+
+from typing import Final, final
+
+from swarm.core.effects import Effect, Message
+from swarm.core.errors import DecodeError
+from swarm.core.ids import JobId, NodeId, short
+from swarm.scheduler.jobs.job import Job
+from swarm.scheduler.jobs.task_graph import told_failure
+from swarm.scheduler.jobs.task_states import DONE, FAILED, STATE_NAMES, Task
+from swarm.scheduler.leader.job_output import ALL_BYTES_MAX, AllOutput
+from swarm.scheduler.records.job_facts import EXPIRED
+from swarm.wire.batches import cut_rows
+from swarm.wire.facts import Completion, data_bytes, without_data
+from swarm.wire.live import progress_untrusted
+from swarm.wire.messages import JOB_UPDATE, KIND_DATA, WATCHED_OUTPUT
+
+DATA_BYTES_MAX: Final = 16 * 1024 * 1024
+"""Bytes of small results that one update brings along; of the others the client is told, and asks."""
+ANSWER_BYTES_MAX: Final = 4 * 1024 * 1024
+"""Of small results in one answer; the client asks for the others one by one."""
+LISTED_BYTES_MAX: Final = 32 * 1024 * 1024
+ROW_BYTES: Final = 128
+"""Of rows about tasks in one answer, about, and of a row without its name and error."""
+UNKNOWN_LOGS_MAX: Final = 64
+"""Jobs that are not known, of which output is kept."""
+
+
+@final
+class Watches:
+    """Who watches which job, and what they have not been told.
+
+    Args:
+        output_bytes_max: printed output kept for one job.
+        all_output_bytes_max: memory for that of all jobs.
+    """
+
+    def __init__(self, output_bytes_max: int, all_output_bytes_max: int = ALL_BYTES_MAX) -> None:
+        self._watchers: dict[JobId, dict[NodeId, bool]] = {}
+        self._owed: dict[JobId, dict[NodeId, bool]] = {}
+        self._output: Final = AllOutput(output_bytes_max, all_output_bytes_max)
+        self._effects: list[Effect] = []
+        self._said = 0
+
+    def take_output_of(self, before: Watches, job: JobId) -> None:
+        """Keep what the tasks of a job said when this node led before; they may tell it again."""
+        log = before._output.of(job)
+        if log is not None:
+            self._output.take_over(job, log)
+
+    def printed_jobs(self) -> list[JobId]:
+        """Return the jobs of whose tasks anything was heard."""
+        return self._output.jobs()
+
+    def watchers(self, job: JobId) -> list[NodeId]:
+        """Return the nodes that watch a job."""
+        return list(self._watchers.get(job, {}))
+
+    def watch(self, job: JobId, node: NodeId) -> None:
+        """Let a node be told of a job from now on; the caller owes it the whole state."""
+        self._watchers.setdefault(job, {})[node] = True
+
+    def owe(self, job: JobId, nodes: list[NodeId]) -> None:
+        """Let watchers be sent the whole state by `tell_owed`, when it is known whether a job ended."""
+        for node in nodes:
+            self._owed.setdefault(job, {})[node] = True
+
+    def tell_owed(self, jobs: dict[JobId, Job]) -> None:
+        """Send the whole state of jobs to whom it is owed; of a job without parts nothing is known yet.
+
+        Watchers may know that a job ended under an earlier leader: they are not told that it runs while its
+        end is withheld.
+        """
+        for job_id, nodes in list(self._owed.items()):
+            job = jobs.get(job_id)
+            if job is not None and (_is_unknown(job) or (job.is_reloaded and job.is_withheld)):
+                continue
+            del self._owed[job_id]
+            if job is not None:
+                for node in nodes:
+                    self.tell_whole(job, node)
+
+    def unwatch(self, job: JobId, node: NodeId) -> None:
+        """Stop telling a node."""
+        watchers = self._watchers.get(job)
+        if watchers is not None:
+            watchers.pop(node, None)
+            self._owed.get(job, {}).pop(node, None)
+            if not watchers:
+                del self._watchers[job]
+
+    def drop_node(self, node: NodeId) -> list[JobId]:
+        """Forget a node; return the jobs it watched."""
+        watched = [job for job, watchers in self._watchers.items() if node in watchers]
+        for job in watched:
+            self.unwatch(job, node)
+        return watched
+
+    def drop_job(self, job: JobId) -> None:
+        """Forget a job."""
+        self._watchers.pop(job, None)
+        self._owed.pop(job, None)
+        self._output.drop(job)
+
+    def tell_whole(self, job: Job, node: NodeId) -> None:
+        """Send the whole state of a job: every kept result and every failure."""
+        completions: list[Completion] = []
+        for task in job.tasks:
+            if task.spec.kind == KIND_DATA:
+                continue
+            known = completion_of(task)
+            if known is not None:
+                completions.append(known)
+        self._tell(job, [node], completions, True)
+        log = self._output.of(job.job)
+        if log is not None:
+            self._effects.append(Message(node, WATCHED_OUTPUT, [job.job, log.all_rows()]))
+
+    def tell_forgotten(self, job: JobId, verdict: str, node: NodeId) -> None:
+        """Send that a job has ended long ago and that its results have expired."""
+        no_counts: list[object] = [0, 0, 0, 0]
+        no_completions: list[object] = []
+        reason = f"it has ended and {EXPIRED}"
+        self._said += 1
+        body: list[object] = [job, verdict, 0, no_counts, no_completions, reason, True, 0, [self._said, 0]]
+        self._effects.append(Message(node, JOB_UPDATE, body))
+
+    def tell_end(self, job: JobId, verdict: str) -> None:
+        """Send to all watchers of a job that it has ended long ago, as was just heard."""
+        for node in self.watchers(job):
+            self.tell_forgotten(job, verdict, node)
+
+    def tell_news(self, job: Job) -> None:
+        """Send what changed since the last time to all watchers who have been sent the whole before."""
+        if _is_unknown(job):
+            return
+        watchers = self._told(job.job)
+        updates = job.updates
+        job.updates = []
+        job.changed = False
+        if watchers:
+            self._tell(job, watchers, updates, False)
+
+    def _tell(self, job: Job, nodes: list[NodeId], completions: list[Completion], is_whole: bool) -> None:
+        rows: list[object] = []
+        room = DATA_BYTES_MAX
+        for completion in completions:
+            rows.append(completion.to_wire() if room > 0 else without_data(completion).to_wire())
+            room -= data_bytes(completion)
+        batches = cut_rows(rows)
+        if not batches:
+            batches.append([])
+        self._said += 1
+        for number, batch in enumerate(batches):
+            is_last = number == len(batches) - 1
+            state = job.state() if is_last else "running"
+            counts = job.counts()
+            for node in nodes:
+                body: list[object] = [job.job, state, job.parts_added, counts, batch, job.told_reason()]
+                body.append(is_whole)
+                body.append(job.attempts)
+                body.append([self._said, number])
+                self._effects.append(Message(node, JOB_UPDATE, body))
+            is_whole = False
+
+    def has_room_for(self, job: JobId, jobs: dict[JobId, Job]) -> bool:
+        """Return whether output of a job may be kept that is not known: a new leader hears of it first."""
+        unknown = [known for known in self._output.jobs() if known not in jobs]
+        return self._output.of(job) is not None or len(unknown) < UNKNOWN_LOGS_MAX
+
+    def add_output(self, job: JobId, row: list[object], size: int) -> None:
+        """Keep a row of what a task said and pass it on to the watchers, unless they were told it before."""
+        if not self._output.add(job, row, size):
+            return
+        rows: list[object] = [row]
+        for node in self._told(job):
+            self._effects.append(Message(node, WATCHED_OUTPUT, [job, rows]))
+
+    def make_room(self, jobs: dict[JobId, Job]) -> None:
+        """Drop output of the jobs that ended first when all together have too much."""
+        self._output.make_room(jobs)
+
+    def _told(self, job: JobId) -> list[NodeId]:
+        owed = self._owed.get(job)
+        return [node for node in self.watchers(job) if owed is None or node not in owed]
+
+    def output_rows(self, job: JobId) -> list[object]:
+        """Return the printed output kept for a job, and before it a row that says so when there was more."""
+        log = self._output.of(job)
+        return [] if log is None else log.text_rows()
+
+    def progress(self, job: JobId, task: int) -> bytes:
+        """Return what a task told last about its progress, packed; b"" for nothing."""
+        log = self._output.of(job)
+        return b"" if log is None else log.progress(task)
+
+    def notes(self, job: JobId, task: int) -> str:
+        """Return the lines that a task noted, "" for none."""
+        log = self._output.of(job)
+        return "" if log is None else log.notes(task)
+
+    def has_effects(self) -> bool:
+        """Return whether `take_effects` would return any."""
+        return len(self._effects) > 0
+
+    def take_effects(self) -> list[Effect]:
+        """Return and clear the effects, oldest first."""
+        effects = self._effects
+        self._effects = []
+        return effects
+
+
+def _is_unknown(job: Job) -> bool:
+    """Return whether no part of a job has come yet, so that it may have ended long ago."""
+    return not job.parts_added and job.state() == "running"
+
+
+def completion_of(task: Task) -> Completion | None:
+    """Return the completion by which a watcher learns of a final task, None when there is none to tell."""
+    if task.state == DONE and task.is_kept and task.outputs is not None:
+        digest, duration_s = task.inputs_digest, task.duration_s
+        return Completion(
+            task.index, max(task.attempts, 1), task.ran_on, digest, duration_s, task.outputs, None
+        )
+    return told_failure(task) if task.state == FAILED else None
+
+
+def shown_state(job: Job) -> str:
+    """Return what people see of a job: its clients are told that one that is suspended is running."""
+    return "suspended" if job.is_suspended and not job.verdict else job.state()
+
+
+def summary_of(job: Job, now: float) -> dict[str, object]:
+    """Return one line of `swarm jobs`.
+
+    How long a job took is None when the leader's node did not keep it when it was submitted, or did not run
+    then or when it ended.
+    """
+    total, done, failed, running = job.counts()
+    end = job.ended_at if job.verdict else now
+    is_timed = job.started_at >= 0 and (not job.is_reloaded or end > job.started_at)
+    return {
+        "job": short(job.job),
+        "name": job.name,
+        "state": shown_state(job),
+        "tasks": {"total": total, "done": done, "failed": failed, "running": running},
+        "submitter": job.submitter,
+        "wall_s": round(end - job.started_at, 3) if is_timed else None,
+        "attempts": job.attempts,
+        "reason": job.told_reason(),
+        "duplicates": job.duplicates,
+        "unsure": job.unsure,
+    }
+
+
+def details_of(
+    job: Job, now: float, names: dict[NodeId, str], watches: Watches | None = None, only: object = None
+) -> dict[str, object]:
+    """Return `swarm job ID`: the summary and one row per task that is not mere data, if there is room.
+
+    Args:
+        job, now, names: which, at what time, and what nodes are called.
+        watches: know how far running tasks are, and what tasks noted.
+        only: number of a task: there is a row for that one alone, data or not, which also has its notes.
+    """
+    details = summary_of(job, now)
+    rows: list[object] = []
+    size = 0
+    for task in job.tasks:
+        is_shown = task.spec.kind != KIND_DATA if only is None else task.index == only
+        if not is_shown:
+            continue
+        error = "" if task.failure is None else task.failure.message
+        size += ROW_BYTES + len(task.spec.name) + len(error)
+        if size > LISTED_BYTES_MAX and only is None:
+            hint = f"`swarm job {short(job.job)} NUMBER` shows one"
+            texts = [job.told_reason(), f"the tasks from {task.index} on are not listed; {hint}"]
+            details["reason"] = "; ".join([text for text in texts if text])
+            break
+        node = next(iter(task.running.values()), task.ran_on)
+        row: dict[str, object] = {
+            "task": task.index,
+            "name": task.spec.name,
+            "state": _shown_task_state(job, task),
+            "attempts": task.attempts,
+            "node": names.get(node, ""),
+            "duration_s": round(task.duration_s, 6),
+            "error": error,
+        }
+        if task.is_unsure:
+            row["digests"] = [output.digest.hex() for output in task.outputs or []]
+            row["other_results"] = _others_of(task, names)
+        told = b"" if watches is None or not task.running else watches.progress(job.job, task.index)
+        if told:
+            row["progress"], row["doing"] = _progress_of(told)
+        if only is not None and watches is not None:
+            row["notes"] = watches.notes(job.job, task.index)
+        rows.append(row)
+    details["tasks_detail"] = rows
+    details["records"] = [names.get(node, short(node)) for node in job.records]
+    return details
+
+
+def _shown_task_state(job: Job, task: Task) -> str:
+    is_held = task.index in job.suspended_tasks and not task.is_final() and not task.running
+    return "suspended" if is_held else STATE_NAMES[task.state]
+
+
+def _progress_of(told: bytes) -> tuple[float, str]:
+    try:
+        return progress_untrusted(told)
+    except DecodeError:
+        return (0.0, "")
+
+
+def _others_of(task: Task, names: dict[NodeId, str]) -> list[object]:
+    """Return what other runs of a task made than the one that won."""
+    rows: list[object] = []
+    for node, attempt, digests in task.others or []:
+        told: list[object] = [digest.hex() for digest in digests]
+        rows.append({"node": names.get(node, short(node)), "attempt": attempt, "digests": told})
+    return rows
+
+
+def results_of(job: Job, bytes_max: int = ANSWER_BYTES_MAX) -> list[object]:
+    """Return the kept outputs of a job: task, output, name, size, encoding, digest, and data of the first.
+
+    Small outputs come along up to `bytes_max` together; the others are asked for one by one.
+    """
+    rows: list[object] = []
+    inline_bytes = 0
+    for task in job.tasks:
+        if task.state != DONE or not task.is_kept or task.outputs is None or task.spec.kind == KIND_DATA:
+            continue
+        for number, output in enumerate(task.outputs):
+            data = output.data if inline_bytes + output.size <= bytes_max else None
+            inline_bytes += 0 if data is None else len(data)
+            rows.append(
+                {
+                    "task": task.index,
+                    "output": number,
+                    "name": task.spec.name,
+                    "size": output.size,
+                    "encoding": output.encoding,
+                    "digest": output.digest,
+                    "data": data,
+                }
+            )
+    return rows

@@ -1,0 +1,104 @@
+"""Jobs that stand still because somebody said so: `swarm suspend` and `swarm continue`.
+
+That is a fact of the job like others: it merges, survives leaders and restarts, and is copied with the
+record. Its value only grows, and the highest one counts: what it leaves when divided by :data:`MODE_COUNT`
+says how things are. Whoever changes that takes the next value that says so. Where two sides of a cut said
+different things, one of them counts for both afterwards.
+
+Running attempts of a job that stands still are taken back, and cost no retry; nothing new is given out. With
+a script the sessions stand still that it has: what it submitted is its work.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from swarm.core.ids import JobId, short
+from swarm.scheduler.jobs.job import Job
+from swarm.scheduler.records.core import JobRecords
+from swarm.scheduler.records.job_facts import JobRecord
+from swarm.wire.messages import INTENT_SUSPEND
+
+GOES_ON: Final = 0
+STANDS_STILL: Final = 1
+FINISHES: Final = 2
+"""What runs may end, and nothing else begins."""
+MODE_COUNT: Final = 3
+
+SUSPENDING_OPS: Final = ("suspend", "continue")
+"""What clients ask of the leader."""
+
+
+def next_value(value: int, mode: int) -> int:
+    """Return the least value from `value` on that stands for a mode."""
+    return value + (mode - value) % MODE_COUNT
+
+
+def mode_asked(op: str, args: dict[str, object]) -> int:
+    """Return the mode that a question of SUSPENDING_OPS is for."""
+    if op == "continue":
+        return GOES_ON
+    return FINISHES if args.get("finish") is True else STANDS_STILL
+
+
+def suspend(jobs: dict[JobId, Job], job: Job, mode: int, records: JobRecords, now: float) -> None:
+    """Let a job, and the sessions of its script if it is one, stand still or go on; one that ended stays so.
+
+    Args:
+        jobs: the leader's.
+        job: one of them.
+        mode: GOES_ON, STANDS_STILL or FINISHES.
+        records: take the fact.
+        now: seconds.
+    """
+    for concerned in with_sessions(jobs, job):
+        record = records.record(concerned.job)
+        if record is None or concerned.verdict:
+            continue
+        value = next_value(record.suspensions, mode)
+        if value != record.suspensions:
+            records.intend(concerned.job, INTENT_SUSPEND, value, now)
+            heed(concerned, record)
+
+
+def with_sessions(jobs: dict[JobId, Job], job: Job) -> list[Job]:
+    """Return a job and those that its script submitted, and their scripts, and so on."""
+    found = [job]
+    seen = 0
+    while seen < len(found):
+        name = short(found[seen].job)
+        found.extend([other for other in jobs.values() if other.life[0] == name and other not in found])
+        seen += 1
+    return found
+
+
+def take_suspension(job: Job, records: JobRecords, is_lost: bool) -> None:
+    """Apply what the record of a job says, be it news, what an earlier leader left, or as before.
+
+    With `is_lost` the job stands still whatever that is: its client is out of reach (`lost_clients`).
+    """
+    record = records.record(job.job)
+    if record is not None and (record.suspensions or job.is_suspended or is_lost):
+        heed(job, record, is_lost)
+
+
+def heed(job: Job, record: JobRecord, is_lost: bool = False) -> None:
+    """Apply what the record says: let the job stand still or go on, and take back what runs of it."""
+    mode = STANDS_STILL if is_lost else record.suspensions % MODE_COUNT
+    is_suspended = mode != GOES_ON and not job.verdict
+    if is_suspended != job.is_suspended:
+        job.is_suspended = is_suspended
+        job.stall = ""
+        job.changed = True
+    if not is_suspended:
+        return
+    name = short(job.job)[:8]
+    job.stall = f"suspended: `swarm continue {name}` lets it go on"
+    if is_lost:
+        job.stall = f"waiting: the node of its client is lost, and may be back; `swarm cancel {name}` ends it"
+    if mode == FINISHES or not job.running:
+        return
+    for task in job.tasks:
+        for attempt, node in list(task.running.items()):
+            job.stopped.append((task.index, attempt, node))
+            job.give_back(task, attempt)

@@ -1,0 +1,352 @@
+"""Choosing the node for a task: earliest estimated finish among the nodes with room.
+
+HEFT's second phase without insertion (Topcuoglu et al. 2002, section 4.3), counting the bytes that
+would have to move: what a node has queued, what it lacks of the inputs, how fast it is.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from swarm.core.ids import NodeId
+from swarm.scheduler.config import SchedulerConfig
+from swarm.scheduler.jobs.job import Job
+from swarm.scheduler.jobs.ranking import Estimates
+from swarm.scheduler.jobs.task_graph import is_available, producers_of
+from swarm.scheduler.jobs.task_states import ASSIGNED, DONE, READY, WAITING, Task
+from swarm.scheduler.placement.workers import Worker
+from swarm.wire.job_part import TaskOptions
+from swarm.wire.messages import KIND_DATA
+from swarm.wire.orders import Assignment, InputRef
+
+NODE_FAULT_PAUSE_S: Final = 10.0
+"""How much longer, with each attempt that failed because of its node, a task waits for one that is no such
+node."""
+RETURNS_MAX: Final = 4
+"""So often a task comes back from nodes before it goes where others of its kind meet, if they do."""
+AHEAD_MOVE_S: Final = 0.02
+"""What copying finished inputs may cost a task that follows another one: the round trip it is spared."""
+
+
+def choose_worker(
+    job: Job, task: Task, workers: list[Worker], estimates: Estimates, config: SchedulerConfig, now: float
+) -> Worker | None:
+    """Return the node that would finish a READY task first, None when none has room.
+
+    Args:
+        job, task: what to place.
+        workers: candidates in a fixed order; ties go to the shorter queue, then to fewer cores, which leaves
+            large nodes to wide tasks, then to the earlier one.
+        estimates: durations by task name.
+        config: window and bandwidth.
+        now: seconds.
+
+    Nodes that lately did not get objects from the only holders of an input are chosen when no other fits,
+    and so are those on which the task has failed and nothing has succeeded since some other tasks failed too.
+    Where nodes were to blame themselves, the task waits longer each time before it goes back to one of them.
+    """
+    place = _gathering_place(job, task, workers, now)
+    if place:
+        workers = place
+    else:
+        # Where the inputs are not to be had nothing can be made, for whomever.
+        workers = _without_cut_off(job, task, workers, now)
+        if task.avoided is not None:
+            workers = reachable_workers(job, task, workers)
+    workers = _without_quarantined(task, workers)
+    if task.failed_on is not None:
+        others = [worker for worker in workers if worker.node not in task.failed_on]
+        elsewhere = _earliest(job, task, others, estimates, config)
+        if elsewhere is not None:
+            return elsewhere
+        if _has_fitting(others, task.spec.options):
+            # Where nothing succeeds any more it would fail again, and soon have no attempt left.
+            # What fails fast has room first, so without a pause it would get all ten attempts of a task.
+            is_dubious = config.quarantine_tasks
+            is_early = task.node_faults > 0 and now < task.not_before + NODE_FAULT_PAUSE_S * task.node_faults
+            workers = [
+                one
+                for one in workers
+                if one.node not in task.failed_on or (one.failing < is_dubious and not is_early)
+            ]
+    return _earliest(job, task, workers, estimates, config)
+
+
+def _without_quarantined(task: Task, workers: list[Worker]) -> list[Worker]:
+    """Return the nodes that are not quarantined, or may have this task as a probe; all when no other fits."""
+    has_quarantined = False
+    for worker in workers:
+        has_quarantined = has_quarantined or worker.quarantine != ""
+    if not has_quarantined:
+        return workers
+    options = task.spec.options
+    if not _has_fitting(workers, options):
+        return workers
+    can_be_retried = task.failures < options.retries
+    return [worker for worker in workers if worker.takes(can_be_retried)]
+
+
+def _has_fitting(workers: list[Worker], options: TaskOptions) -> bool:
+    """Return whether one of these is there, fits, and is not quarantined."""
+    for worker in workers:
+        if not worker.quarantine and worker.could_run(options):
+            return True
+    return False
+
+
+def _earliest(
+    job: Job, task: Task, workers: list[Worker], estimates: Estimates, config: SchedulerConfig
+) -> Worker | None:
+    """Return the node with room that would finish a task first, None when none has room."""
+    options = task.spec.options
+    name = task.spec.name
+    estimate_s = estimates.duration_s(name)
+    is_known = estimates.is_known(name)
+    best: Worker | None = None
+    best_finish = 0.0
+    for worker in workers:
+        if not worker.has_room(options, estimate_s, is_known, config) or worker.why_unfit(options):
+            continue
+        finish = _start_delay_s(worker, options.cpus) + estimate_s / worker.next_speed(options.cpus)
+        finish += missing_bytes(job, task, worker.node) / config.bandwidth_bytes_s
+        if best is None or finish < best_finish or (finish == best_finish and worker.cores < best.cores):
+            best = worker
+            best_finish = finish
+    return best
+
+
+def reachable_workers(job: Job, task: Task, workers: list[Worker]) -> list[Worker]:
+    """Return the nodes from which others may get what a task makes, as far as is known.
+
+    Where a task has found no such node, one node gets all tasks of its job that ask for the same and made
+    something in vain, so that it meets there. It is another one each time that the job has taken four times
+    as many attempts: who needs the outputs may be unable to run on the first.
+    """
+    avoided, options = task.avoided, task.spec.options
+    if avoided is None:
+        return workers
+    if options not in job.gathered:
+        others = [worker for worker in workers if worker.node not in avoided]
+        for worker in others:
+            if worker.could_run(options):
+                return others
+    place = _meeting_place(job, options, workers)
+    if place:
+        job.gathered[options] = True
+    return place or workers
+
+
+def _meeting_place(job: Job, options: TaskOptions, workers: list[Worker]) -> list[Worker]:
+    """Return the one node where tasks of a job that ask for the same meet at present; [] if none fits."""
+    fitting = [worker for worker in workers if worker.could_run(options)]
+    return [fitting[job.attempts.bit_length() // 2 % len(fitting)]] if fitting else []
+
+
+def _gathering_place(job: Job, task: Task, workers: list[Worker], now: float) -> list[Worker]:
+    """Return the one node where a task meets others that ask for the same, [] where it need not or cannot.
+
+    What it lacks there is made there, too; only what came from the client cannot be. A task that has come
+    back often goes there as well: where making its inputs takes long, cuts are forgotten between its tries.
+    """
+    is_free = task.avoided is None and task.retractions <= RETURNS_MAX
+    if is_free or task.spec.options not in job.gathered:
+        return []
+    place = _meeting_place(job, task.spec.options, workers)
+    if place and any([source.spec.kind == KIND_DATA for source in _out_of_reach(job, task, place[0], now)]):
+        return []
+    return place
+
+
+def _without_cut_off(job: Job, task: Task, workers: list[Worker], now: float) -> list[Worker]:
+    """Return the nodes that get all inputs of a task, as far as is known.
+
+    If none does, all, or the one where the others that ask for the same meet: what it lacks is made there.
+    """
+    has_cuts = False
+    for worker in workers:
+        has_cuts = has_cuts or worker.copies_nothing or len(worker.cut_from) > 0
+    if not has_cuts:
+        return workers
+    connected = [worker for worker in workers if not _out_of_reach(job, task, worker, now)]
+    for worker in connected:
+        if worker.could_run(task.spec.options):
+            return connected
+    if task.spec.options in job.gathered:
+        return _meeting_place(job, task.spec.options, workers) or workers
+    return workers
+
+
+def confining_inputs(job: Job, task: Task, workers: list[Worker], now: float) -> list[Task]:
+    """Return the inputs that keep a task on nodes from which others do not get what it makes.
+
+    Made there once more it would be of as little use as before: these inputs have to be made elsewhere, too.
+    None when another node gets all inputs, when no other fits, when what it lacks came from the client, and
+    when one node gets all such tasks.
+    """
+    avoided = task.avoided
+    if avoided is None or task.spec.options in job.gathered:
+        return []
+    fewest: list[Task] = []
+    for worker in workers:
+        if worker.node in avoided or not worker.could_run(task.spec.options):
+            continue
+        lacking = _out_of_reach(job, task, worker, now)
+        if not lacking:
+            return []
+        if worker.copies_nothing:
+            continue  # it will get them later
+        is_remade = not any([source.spec.kind == KIND_DATA for source in lacking])
+        if is_remade and (not fewest or len(lacking) < len(fewest)):
+            fewest = lacking
+    return fewest
+
+
+def _out_of_reach(job: Job, task: Task, worker: Worker, now: float) -> list[Task]:
+    """Return the inputs of a task that a node does not get, as far as is known."""
+    found: list[Task] = []
+    inputs = task.spec.inputs
+    if task.spec.function >= 0:
+        inputs = [*inputs, task.spec.function, 0]
+    for position in range(0, len(inputs), 2):
+        source = job.tasks[inputs[position]]
+        output = inputs[position + 1]
+        if source.has_data() or not source.holders or source.is_at(worker.node, output):
+            continue
+        is_reached = False
+        for holder in source.holders:
+            if not worker.copies_nothing and worker.cut_from.get(holder, now) <= now:
+                is_reached = True
+        if not is_reached:
+            found.append(source)
+    return found
+
+
+def _start_delay_s(worker: Worker, cpus: float) -> float:
+    if worker.cores <= 0 or worker.cpus + cpus <= worker.slots:
+        return worker.backlog_s * 1e-3
+    return worker.backlog_s / worker.cores
+
+
+def lacking_data(job: Job, task: Task) -> int:
+    """Return an input of a task that the client brought and no node has at present, -1 when there is none."""
+    for index in producers_of(task):
+        source = job.tasks[index]
+        if source.spec.kind == KIND_DATA and not is_available(source):
+            return index
+    return -1
+
+
+def why_lacking(job: Job) -> str:
+    """Return what people are told of READY tasks that wait for the client's bytes, "" when there are none."""
+    for index in list(job.lacking):
+        if job.tasks[index].state == READY:
+            lacking = job.lacking[index]
+            return f"waiting: no node has the bytes of task {lacking}, which the client brought"
+        del job.lacking[index]
+    return ""
+
+
+def missing_bytes(job: Job, task: Task, node: NodeId) -> int:
+    """Return how many bytes of a task's inputs are not on a node."""
+    total = 0
+    inputs = task.spec.inputs
+    for position in range(0, len(inputs), 2):
+        source = job.tasks[inputs[position]]
+        output = inputs[position + 1]
+        if source.outputs is not None and not source.is_at(node, output):
+            if output < len(source.outputs):
+                total += source.outputs[output].size
+    return total
+
+
+def choose_ahead(job: Job, task: Task, worker: Worker, config: SchedulerConfig) -> Task | None:
+    """Return the dependent that can follow `task` on the same node before `task` has ended.
+
+    It is the most urgent dependent, when all its unfinished inputs are being made on that node, and the
+    finished ones are there or soon copied: otherwise it had better go where they are.
+    """
+    best: Task | None = None
+    for index in task.dependents:
+        dependent = job.tasks[index]
+        is_better = dependent.state == WAITING and (best is None or dependent.rank > best.rank)
+        if is_better and index not in job.suspended_tasks:
+            best = dependent
+    # What waits for more tasks than are running waits for one that is not being made anywhere; to look at all
+    # inputs for that, each time that one of them is given out, would take minutes when there are 100,000.
+    if best is None or best.waiting_count > job.running or worker.why_unfit(best.spec.options):
+        return None
+    if best.avoided is not None and worker.node in best.avoided:
+        return None
+    if best.spec.function >= 0 and not _is_coming(job.tasks[best.spec.function], worker):
+        return None
+    inputs = best.spec.inputs
+    for position in range(0, len(inputs), 2):
+        if not _is_coming(job.tasks[inputs[position]], worker):
+            return None
+    if missing_bytes(job, best, worker.node) > AHEAD_MOVE_S * config.bandwidth_bytes_s:
+        return None
+    return best
+
+
+def _is_coming(source: Task, worker: Worker) -> bool:
+    if source.state == DONE:
+        return not source.is_released and is_available(source)
+    if source.state != ASSIGNED:
+        return False
+    for node in source.running.values():
+        if node != worker.node:
+            return False
+    return True
+
+
+def make_assignment(job: Job, task: Task, attempt: int, node: NodeId) -> Assignment:
+    """Return the order to run an attempt on a node; small inputs the node lacks ride along.
+
+    The node is noted as a holder of those.
+    """
+    spec = task.spec
+    function = None
+    if spec.function >= 0:
+        function = _refer(job.tasks[spec.function], 0, node)
+    inputs: list[InputRef] = []
+    for position in range(0, len(spec.inputs), 2):
+        inputs.append(_refer(job.tasks[spec.inputs[position]], spec.inputs[position + 1], node))
+    for position in range(0, len(spec.inputs), 2):
+        _note_copy(job.tasks[spec.inputs[position]], spec.inputs[position + 1], node)
+    if spec.function >= 0:
+        _note_copy(job.tasks[spec.function], 0, node)
+    options = spec.options
+    return Assignment(
+        job.job,
+        task.index,
+        attempt,
+        spec.kind,
+        spec.name,
+        function,
+        spec.payload,
+        inputs,
+        spec.output_count,
+        options.cpus,
+        options.memory_bytes,
+        options.timeout_s,
+        options.disk_bytes,
+        options.environment,
+        options.resources,
+    )
+
+
+def _refer(source: Task, output: int, node: NodeId) -> InputRef:
+    if source.state != DONE or source.outputs is None:
+        return InputRef(source.index, output, None, 0, 0, None, [])
+    made = source.outputs[output]
+    has_copy = source.is_at(node, output)
+    holders: list[NodeId] = []
+    if made.data is None:
+        holders = [node] if has_copy else list(source.holders)
+    data = None if has_copy else made.data
+    return InputRef(source.index, output, made.digest, made.size, made.encoding, data, holders)
+
+
+def _note_copy(source: Task, output: int, node: NodeId) -> None:
+    if source.outputs is not None and source.outputs[output].data is not None:
+        source.note_copy(node, output)

@@ -1,0 +1,361 @@
+"""The nodes as the leader sees them: what they can run, and what they were given."""
+
+from __future__ import annotations
+
+from typing import Final, final
+
+from swarm.core.ids import AttemptKey, NodeId
+from swarm.core.machines import TRANSFERS_TAG, machine_tags
+from swarm.core.resources import RESOURCES, Resources, counts_in, whole_cores
+from swarm.scheduler.config import SchedulerConfig
+from swarm.wire.job_part import TaskOptions
+
+SCRIPTS_MAX: Final = 8
+ASK_FIRST_S: Final = 1.0
+ASK_MAX_S: Final = 8.0
+"""Pauses between two questions for a report double from the first to this. An answer is all that a node knows
+of all jobs, megabytes perhaps, and while a stream stalls every answer waits behind the one before."""
+ASK_LOST_S: Final = 0.25
+"""Between two questions when the first answer may be lost: both have room while a new leader collects."""
+LINK_PAUSE_S: Final = 0.1
+STUCK_S: Final = 1.0
+"""A queue behind tasks that take longer than they were estimated is left alone for so long."""
+UNKNOWN_S: Final = 1.0
+"""What a task of which nothing is known is taken for where a node is kept free for another one."""
+CUT_S: Final = 120.0
+"""How long a way that an object did not take is avoided, where a task can run elsewhere."""
+
+
+@final
+class Worker:
+    """A member that runs tasks.
+
+    Attributes:
+        node: its id.
+        instance: differs after every start of the node's process, which forgets what it was told.
+        cores, memory_bytes, python, speed: from its facts; speed 1.0 is the reference.
+        slow_cores: how many cores are slower than the others, mostly 0.
+        slow_share: their speed as a share of `speed`, the mean of all.
+        tags: those it tells.
+        machine_tags: those that follow from its other facts.
+        resources: units that it has, by name.
+        given: attempt -> estimated seconds, for what it was given and has not reported.
+        since: when each of them began, as far as is known.
+        loose: those of them that may be taken back, oldest first.
+        backlog_s: sum of the estimates, scaled by speed.
+        cpus: cores that the given tasks occupy together; each takes whole ones.
+        slots: how many whole ones it has for them.
+        scripts: given tasks that ask for no core and are not beside others.
+        beside: given tasks that wait for others, and count for nothing but their memory and resources.
+        memory: bytes that the given tasks ask for.
+        taken: units that they ask for, by name.
+        has_reported: whether its inventory under the present ballot is here; it gets no orders before.
+        silent_since: when the stream to it broke, while it has not reported since. A node may be alive for
+            all others and out of reach for the leader alone.
+        reports_from: the first question whose answer counts: since then nothing was ordered and no stream
+            broke; 0 for the next one.
+        report_request: the last question.
+        losses: how often the stream broke before it was answered.
+        cancelled: attempts that were cancelled while its report was awaited, which may still name them.
+        asked_at: when it was asked.
+        ask_at: when it is asked again, while it has not reported.
+        is_draining: whether it is about to leave.
+        has_left: whether it said goodbye: no task has taken it down.
+        held: why its owner lets it run nothing now, "" when it may; its objects stay available.
+        copies_nothing: whether its owner lets it copy no objects now: it gets only what rides in messages.
+        retract_open: whether a RETRACT is unanswered.
+        retract_at: earliest time of the next one.
+        ended_count: attempts that ended on it.
+        moved_at: when the last of them did, or when more was given to it than it can run at once.
+        is_stuck: whether nothing has ended since, for long: nothing more is to wait there.
+        cut_from: nodes with which it could not exchange objects -> until when that is believed.
+        failing: different tasks that failed on it since one succeeded.
+        blames_tasks: whether one of them was to blame itself, as the node says.
+        quarantine: why it is given nothing, "" when it is (`swarm.scheduler.placement.quarantine`).
+        is_probed: whether a quarantined node may be given one task.
+        reserved: the kind of task that it is set aside for (`swarm.scheduler.placement.reservations`), None
+            for any.
+        lets_in_s: how long a task may take that it is given meanwhile.
+        host: equal for nodes that would lose their disks together.
+        fitness: higher is fitter to keep what must not be lost.
+    """
+
+    def __init__(self, node: NodeId, facts: dict[str, object]) -> None:
+        self.node: Final = node
+        self.instance = facts.get("instance")
+        self.cores = 1.0
+        self.slots = 1.0
+        self.memory_bytes = 0
+        self.python = ""
+        self.tags: list[str] = []
+        self.machine_tags: list[str] = []
+        self.resources: dict[str, int] = {}
+        self.speed = 1.0
+        self.slow_cores = 0
+        self.slow_share = 1.0
+        self.given: dict[AttemptKey, float] = {}
+        self.demands: dict[AttemptKey, TaskOptions] = {}
+        self.since: dict[AttemptKey, float] = {}
+        self.loose: dict[AttemptKey, bool] = {}
+        self.backlog_s = 0.0
+        self.cpus = 0.0
+        self.scripts = 0
+        self.beside: dict[AttemptKey, bool] = {}
+        self.memory = 0
+        self.taken: dict[str, int] = {}
+        self.has_reported = False
+        self.silent_since = 0.0
+        self.reports_from = 0
+        self.report_request = 0
+        self.losses = 0
+        self.cancelled: dict[AttemptKey, bool] = {}
+        self.asked_at = 0.0
+        self.ask_at = 0.0
+        self.is_draining, self.has_left = False, False
+        self.held = ""
+        self.copies_nothing = False
+        self.retract_open = False
+        self.retract_at = 0.0
+        self.ended_count = 0
+        self.moved_at = 0.0
+        self.is_stuck = False
+        self._seen_count = -1
+        self.cut_from: dict[NodeId, float] = {}
+        self.failing = 0
+        self.blames_tasks = False
+        self.quarantine = ""
+        self.is_probed = False
+        self.reserved: TaskOptions | None = None
+        self.lets_in_s = 0.0
+        self.host: bytes = node
+        self.fitness = 0
+        self.update(facts)
+
+    def update(self, facts: dict[str, object]) -> None:
+        """Take a member's facts; what is missing or wrong keeps its last value."""
+        cores, memory, speed = facts.get("cores"), facts.get("memory"), facts.get("speed")
+        if isinstance(cores, (int, float)) and cores >= 0:
+            self.cores = float(cores)
+            self.slots = whole_cores(self.cores)
+        if isinstance(memory, int) and memory >= 0:
+            self.memory_bytes = memory
+        if isinstance(speed, (int, float)) and speed > 0:
+            self.speed = float(speed)
+        slow, share = facts.get("slow_cores"), facts.get("slow_share")
+        self.slow_cores = 0
+        if isinstance(slow, int) and isinstance(share, float) and 0 < slow < self.cores and 0.0 < share < 1.0:
+            self.slow_cores, self.slow_share = slow, share
+        python, tags = facts.get("python"), facts.get("tags")
+        if isinstance(python, str):
+            self.python = python
+        if isinstance(tags, list):
+            self.tags = [tag for tag in tags if isinstance(tag, str)]
+        self.is_draining = facts.get("draining") is True
+        held = facts.get("held")
+        self.held = held if isinstance(held, str) else ""
+        self.copies_nothing = facts.get("no_copies") is True
+        self.machine_tags = machine_tags(facts)
+        self.resources = counts_in(facts.get(RESOURCES))
+        host, fitness = facts.get("host"), facts.get("fitness")
+        if isinstance(host, bytes):
+            self.host = host
+        if isinstance(fitness, int):
+            self.fitness = fitness
+
+    def note_cut(self, other: NodeId, now: float) -> None:
+        """Take that an object did not come from one of the two to the other."""
+        for node in list(self.cut_from):
+            if self.cut_from[node] <= now:
+                del self.cut_from[node]
+        self.cut_from[other] = now + CUT_S
+
+    def ask(self, request: int, now: float) -> float:
+        """Note that it is asked for a report, by a number > 0; return when to ask again."""
+        wait_s = ASK_FIRST_S
+        if self.reports_from == 0:
+            self.reports_from = request
+        else:
+            wait_s = min(2 * (self.ask_at - self.asked_at), ASK_MAX_S)
+        self.has_reported = False
+        self.report_request = request
+        self.asked_at = now
+        self.ask_at = now + wait_s
+        return self.ask_at
+
+    def lose_stream(self, now: float) -> float:
+        """Note that the stream to it broke, with orders and reports perhaps; return when to ask again."""
+        again_at = now + LINK_PAUSE_S
+        if self.has_reported:
+            self.silent_since = now
+            self.cancelled = {}
+            self.losses = 0
+        else:
+            pause_s = ASK_FIRST_S if self.losses else ASK_LOST_S
+            again_at = min(self.ask_at, max(again_at, self.asked_at + pause_s))
+            self.losses += 1
+        self.has_reported = False
+        self.reports_from = 0
+        self.ask_at = again_at
+        return again_at
+
+    def has_asked(self, request: int) -> bool:
+        """Return whether a report that answers a question is wanted."""
+        return not self.has_reported and 0 < self.reports_from <= request <= self.report_request
+
+    def why_unfit(self, options: TaskOptions) -> str:
+        """Return why this node could never run a task with these options, "" when it could."""
+        if options.cpus > self.cores:
+            return f"it has {self.cores:g} cores of the {options.cpus:g} asked for"
+        if options.memory_bytes and options.memory_bytes > self.memory_bytes:
+            return f"it has {self.memory_bytes} bytes of memory of the {options.memory_bytes} asked for"
+        if options.python and options.python != self.python:
+            return f"it runs Python {self.python}, not {options.python}"
+        for tag in options.tags:
+            if tag == TRANSFERS_TAG and self.copies_nothing:
+                return "its owner lets it copy and download nothing now"
+            if tag not in self.tags and tag not in self.machine_tags and tag != TRANSFERS_TAG:
+                return f"it has no tag {tag}"
+        for name, count in options.resources:
+            if self.resources.get(name, 0) < count:
+                return f"it has {self.resources.get(name, 0)} {name} of the {count} asked for"
+        return ""
+
+    def is_open_to(self, options: TaskOptions) -> bool:
+        """Return whether it fits such a task and its owner lets it run some, be it full or not."""
+        return not self.held and not self.why_unfit(options)
+
+    def could_run(self, options: TaskOptions) -> bool:
+        """Return whether it is there, stays, and fits a task with these options."""
+        return self.has_reported and not self.is_draining and self.is_open_to(options)
+
+    def takes(self, can_be_retried: bool) -> bool:
+        """Return whether a task may be given to it as far as quarantine goes; a probe may fail."""
+        if not self.quarantine:
+            return True
+        return self.is_probed and (can_be_retried or not self.blames_tasks) and not self.given
+
+    def has_room(
+        self, options: TaskOptions, estimate_s: float, is_known: bool, config: SchedulerConfig
+    ) -> bool:
+        """Return whether to give it a task now: a free slot, or a short enough queue."""
+        if self.is_draining or self.held or not self.has_reported:
+            return False
+        if options.memory_bytes and self.memory + options.memory_bytes > self.memory_bytes:
+            return False
+        if options.resources and not self.has_free(options.resources):
+            return False
+        if self.reserved is not None and self._is_in_the_way(self.reserved, options):
+            expected_s = (estimate_s if is_known else max(estimate_s, UNKNOWN_S)) / self.speed
+            return expected_s <= self.lets_in_s and self.cpus + whole_cores(options.cpus) <= self.slots
+        if options.cpus == 0:
+            return self.scripts < SCRIPTS_MAX
+        if self.cpus + whole_cores(options.cpus) <= self.slots:
+            return True
+        if self.is_stuck:
+            return False
+        waiting = len(self.given) - self.scripts - len(self.beside)
+        if not is_known:
+            return waiting < 2 * self.cores and options.cpus <= 1
+        if waiting >= config.window_tasks_max * self.cores:
+            return False
+        return self.backlog_s + estimate_s / self.speed <= config.window_s * self.cores
+
+    def look(self, now: float) -> None:
+        """See in a pass whether what waits there gets on."""
+        if self.ended_count != self._seen_count or (self.cpus <= self.slots and not self.is_stuck):
+            self._seen_count = self.ended_count
+            self.moved_at = now
+            self.retract_at = now if self.is_stuck else self.retract_at
+            self.is_stuck = False
+        elif now - self.moved_at >= STUCK_S:
+            self.is_stuck = True
+
+    def next_speed(self, cpus: float) -> float:
+        """Return how fast a task would run that is given now: the fast cores are taken first."""
+        if self.slow_cores == 0 or self.cpus + cpus > self.cores:
+            return self.speed
+        fast = self.cores - self.slow_cores
+        share = (self.cores - self.slow_cores * self.slow_share) / fast
+        return self.speed * (share if self.cpus + cpus <= fast else self.slow_share)
+
+    def has_free(self, resources: Resources) -> bool:
+        """Return whether the given tasks leave so many units."""
+        for name, count in resources:
+            if self.taken.get(name, 0) + count > self.resources.get(name, 0):
+                return False
+        return True
+
+    def crowded_out(self) -> list[AttemptKey]:
+        """Return what may have to wait there for memory or units: all that asks for some if too much does.
+
+        The node may run tasks of which the leader did not know when it gave it these.
+        """
+        if self.memory <= self.memory_bytes and self.has_free(tuple([(name, 0) for name in self.taken])):
+            return []
+        return [key for key, wishes in self.demands.items() if wishes.memory_bytes or wishes.resources]
+
+    def is_set_aside(self) -> bool:
+        """Return whether it is kept free for a task; while that waits for units of a resource, it is not."""
+        return self.reserved is not None and self.has_free(self.reserved.resources)
+
+    def _is_in_the_way(self, first: TaskOptions, options: TaskOptions) -> bool:
+        """Return whether a task would keep the node from the one that it is reserved for."""
+        if first == options:
+            return False
+        wanted = dict(first.resources)
+        if any([name in wanted for name, _ in options.resources]):
+            return True
+        return self.is_set_aside() and (options.cpus > 0 or options.memory_bytes > 0)
+
+    def give(
+        self,
+        attempt: AttemptKey,
+        options: TaskOptions,
+        estimate_s: float,
+        is_fixed: bool,
+        since: float = 0.0,
+    ) -> None:
+        """Count an attempt as given, `since` when; a fixed one is not to be taken back for balance."""
+        if not is_fixed:
+            self.loose[attempt] = True
+        seconds = estimate_s / self.speed if options.cpus else 0.0
+        self.given[attempt] = seconds
+        self.demands[attempt] = options
+        self.since[attempt] = since
+        self.backlog_s += seconds
+        self.cpus += whole_cores(options.cpus)
+        self.memory += options.memory_bytes
+        for name, count in options.resources:
+            self.taken[name] = self.taken.get(name, 0) + count
+        if options.cpus == 0:
+            self.scripts += 1
+
+    def take_back(self, attempt: AttemptKey) -> None:
+        """Count an attempt as over; unknown ones are ignored."""
+        seconds = self.given.pop(attempt, None)
+        if seconds is None:
+            return
+        options = self.demands.pop(attempt)
+        del self.since[attempt]
+        self.memory -= options.memory_bytes
+        for name, count in options.resources:
+            self.taken[name] -= count
+        if not self.beside or not self.beside.pop(attempt, False):
+            self._free(attempt, options, seconds)
+
+    def set_beside(self, attempt: AttemptKey) -> bool:
+        """Free the cores of an attempt, and nothing else; return False for unknown ones and repetitions."""
+        seconds = self.given.get(attempt)
+        if seconds is None or attempt in self.beside:
+            return False
+        self.beside[attempt] = True
+        self._free(attempt, self.demands[attempt], seconds)
+        return True
+
+    def _free(self, attempt: AttemptKey, options: TaskOptions, seconds: float) -> None:
+        self.loose.pop(attempt, None)
+        has_others = len(self.given) > len(self.beside)
+        self.backlog_s = self.backlog_s - seconds if has_others else 0.0
+        self.cpus = self.cpus - whole_cores(options.cpus) if has_others else 0.0
+        if options.cpus == 0:
+            self.scripts -= 1

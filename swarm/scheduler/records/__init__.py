@@ -1,0 +1,1 @@
+"""Job records: the facts that each node stores, and their replicated write."""

@@ -1,0 +1,838 @@
+"""Job records: the grow-only facts about jobs that this node holds, and their copies on other disks.
+
+A job is known by facts alone: its parts, its intents (how many parts, whether cancelled or suspended)
+and the completions of attempts. They merge by union; nothing here stores a status. Every node runs
+this, leader or not. What a node *keeps* it has on its disk, and finds there again; other facts it merely
+knows, as leaders do.
+
+*Acceptance.* The node that takes a part writes it durably, has k - 1 others do the same, and only then
+says so (`swarm.scheduler.records.write_path`). No leader is needed.
+
+*Offering.* A node offers the ids it holds to every new leader and whenever it gets a part; the leader
+asks for what it lacks. That is how a job survives its submitter, its leader and its council.
+
+Invariants, checked by :meth:`JobRecords.check_invariants`:
+
+R1 An acceptance is announced only when this node has the part (its `Persist` came before).
+R2 A part once held never changes its bytes.
+R3 A forgotten job has a tombstone and no facts.
+"""
+
+from __future__ import annotations
+
+from typing import Final, TypeAlias
+
+from swarm.core.effects import Effect, Erase, Message, Persist
+from swarm.core.errors import DecodeError
+from swarm.core.ids import JOB_ID_SIZE, NODE_ID_SIZE, JobId, NodeId, ObjectName
+from swarm.core.timers import Timers
+from swarm.scheduler.config import SchedulerConfig
+from swarm.scheduler.records.job_facts import (
+    EXPIRED,
+    NEWS_COMPLETION,
+    NEWS_FORGET,
+    NEWS_HOLDER,
+    NEWS_INTENT,
+    NEWS_PART,
+    TABLE_FACTS,
+    TABLE_INTENTS,
+    TABLE_PARTS,
+    TABLE_TOMBS,
+    Holding,
+    JobRecord,
+    News,
+    holding_untrusted,
+    task_intents_untrusted,
+)
+from swarm.scheduler.records.pending_writes import Keeping, Promise, fetch_time_s
+from swarm.scheduler.records.replica_eviction import GivingUp
+from swarm.scheduler.records.write_path import Acceptances
+from swarm.wire.batches import cut_rows
+from swarm.wire.codec import Body, pack, unpack_untrusted
+from swarm.wire.facts import Completion, Output, completion_untrusted
+from swarm.wire.job_part import JobPart, job_part_untrusted
+from swarm.wire.messages import (
+    FACTS,
+    INTENT_CANCEL,
+    INTENT_CLOSE,
+    INTENT_END,
+    INTENT_SUSPEND,
+    INTENT_TASKS,
+    JOB_ENDED,
+    JOB_FORGET,
+    JOB_INTENT,
+    MORE_FACTS,
+    RECORD_CHECK,
+    RECORD_CHECKED,
+    RECORD_COMPARE,
+    RECORD_GIVE,
+    RECORD_OFFER,
+    RECORD_SPARE,
+    RECORD_STORE,
+    RECORD_STORED,
+    RECORD_WANT,
+    SPARING,
+    TASK_INTENTS,
+)
+
+SUSPENSIONS_MAX: Final = 1_000_000
+"""Nobody lets a job stand still and go on so often: what counts further comes from a faulty node."""
+TASK_INTENTS_MAX: Final = 10_000
+"""Of so many tasks of a job a record has intents; leaders take a tenth of that, so several can be merged."""
+
+OFFERED_AT_ONCE_MAX: Final = 1000
+OFFER_PAUSE_S: Final = 1.0
+"""An offer names all parts of a job. While there are no more than so many it follows each new one at once,
+and then at this pace: a script may submit a hundred thousand, one by one."""
+
+MANY_FACTS: Final = 100
+"""So many completions of a job are not told to a leader that has the same ones: a mesh that has done much in
+the last hour would keep its new leader busy with them for seconds."""
+
+TIMER_TOMB: Final = 1
+TIMER_OFFER: Final = 2
+NO_REQUEST: Final = 0
+"""Number of a RECORD_STORE whose sender does not wait for the answer: it hears of the copy by an offer."""
+
+Heard: TypeAlias = dict[JobId, dict[tuple[int, int, NodeId], bool]]
+"""Which completions a node has, by job."""
+
+
+class JobRecords:
+    """The job facts of one node, and what it offers of them to the leader.
+
+    Args:
+        config: how long tombstones stay.
+        node_id: this node.
+
+    Attributes:
+        keeping: parts that wait for their objects.
+    """
+
+    def __init__(self, config: SchedulerConfig, node_id: NodeId) -> None:
+        self._config = config
+        self._me: Final = node_id
+        self._leader: NodeId = b""
+        self._untold: dict[JobId, bool] = {}  # changed without a leader; who leads on does not ask for it
+        self._records: dict[JobId, JobRecord] = {}
+        self._tombs: dict[JobId, str] = {}
+        self.keeping = Keeping()
+        self._timers = Timers()
+        self._effects: list[Effect] = []
+        self._news: list[News] = []
+        self.counts: dict[str, int] = {
+            "malformed": 0,
+            "conflicting_parts": 0,
+            "jobs_refused": 0,
+            "late": 0,
+            "given_up": 0,
+            "differing": 0,
+        }
+        self._heard: dict[NodeId, Heard] = {}
+        self._fresh: dict[JobId, list[Completion]] = {}
+        self._astray: dict[JobId, list[Completion]] = {}
+        self.acceptances = Acceptances(config, node_id)
+        self._giving_up = GivingUp(config.replicas)
+
+    # Inputs
+
+    def start(self, now: float) -> None:
+        """Let what was restored age from now on."""
+        self._giving_up.start(now)
+        for job in self._tombs:
+            self._timers.set(TIMER_TOMB, job, now + self._config.tombstone_ttl_s)
+
+    def on_leader(self, leader: NodeId) -> None:
+        """Take the leader, b"" for none; this node itself when it leads: then all becomes news."""
+        self._leader = leader
+        self._heard = {}
+        self._fresh = {}
+        self._pass_on_astray()
+        if leader == self._me:
+            # Those of before are told with all others: a failure that was heard twice would count twice.
+            self._news = [item for item in self._news if item.kind != NEWS_COMPLETION]
+            for job in sorted(self._records):
+                self._announce(job)
+        elif leader:
+            for job in [job for job in self._untold if job in self._records]:
+                self._offer(job)
+            self._untold = {}
+
+    def offer(self, leader: NodeId, known: dict[JobId, bytes] | None = None) -> None:
+        """Offer all jobs held here, and all completions but those `known`, to a leader that asked for it."""
+        if leader == self._me:
+            return
+        rows: list[object] = [self._offer_row(job) for job in sorted(self._records)]
+        if rows:
+            self._effects.append(Message(leader, RECORD_OFFER, [rows]))
+        for job in sorted(self._records):
+            record = self._records[job]
+            if known and job in known and record.digest_of_facts() == known[job]:
+                self._effects.append(Message(leader, FACTS, [job, [], known[job]]))
+            else:
+                self.send_facts(leader, job, list(record.facts.values()))
+            self.send_task_intents([leader], job)
+
+    def accept(
+        self, token: int, job: JobId, number: int, parts_total: int, blob: bytes, part: JobPart, now: float
+    ) -> str:
+        """Take a part from a client, keep it, and have others keep it.
+
+        Args:
+            token: comes back in :meth:`take_accepted`.
+            job: the job.
+            number: the part's number, from 0.
+            parts_total: number of parts when known, else 0.
+            blob: the bytes of the part.
+            part: the same, decoded and checked.
+            now: monotonic seconds.
+
+        Returns:
+            "" when taken; otherwise why not (nothing was kept then).
+        """
+        if job in self._tombs:
+            return f"this job has ended ({self._tombs[job]}) and {EXPIRED}; submit it under a new id"
+        held = self._records.get(job)
+        if held is None and len(self._records) >= self._config.jobs_max:
+            self.counts["jobs_refused"] += 1
+            return f"this node holds {len(self._records)} jobs, the most it may; wait for some to expire"
+        if held is not None and number in held.parts and held.parts[number] != blob:
+            self.counts["conflicting_parts"] += 1
+            return f"part {number} of this job was submitted before with other content"
+        self._keep(job, number, parts_total, blob, part, True)
+        self._records[job].note_submission(now)
+        self._giving_up.pledge(job, now)
+        parts_total, fetch_s = self._records[job].parts_total, fetch_time_s(part.tasks)
+        asked = self.acceptances.begin(token, job, number, parts_total, blob, fetch_s, now)
+        self._effects.extend(self.acceptances.take_effects())
+        self._tell_leader(job, number, asked, now)
+        return ""
+
+    def intend(self, job: JobId, what: int, value: int, now: float) -> None:
+        """Record that a job is closed after `value` parts, cancelled or suspended, and pass it on."""
+        if not self._merge_intent(job, what, value, True):
+            return
+        if not self._leader:
+            self._untold[job] = True
+        elif self._leader != self._me:
+            self._effects.append(Message(self._leader, JOB_INTENT, [job, what, value]))
+
+    def spread_intent(self, job: JobId, what: int, value: int, holders: list[NodeId]) -> None:
+        """Send an intent to the other holders of a job's record (the leader's duty)."""
+        for node in holders:
+            if node != self._me:
+                self._effects.append(Message(node, JOB_INTENT, [job, what, value]))
+
+    def add_completion(self, job: JobId, completion: Completion) -> bool:
+        """Keep a completion as a fact, on disk when this node keeps the record; return whether it is new."""
+        is_new = self._merge_fact(job, completion)
+        if is_new and self._leader == self._me:
+            self._fresh.setdefault(job, []).append(completion)
+        return is_new
+
+    def has_fresh(self) -> bool:
+        """Return whether :meth:`take_fresh` would return any."""
+        return len(self._fresh) > 0
+
+    def take_fresh(self) -> dict[JobId, list[Completion]]:
+        """Return and clear the completions that became known while this node leads, by job."""
+        fresh = self._fresh
+        self._fresh = {}
+        return fresh
+
+    def send_copy(self, node: NodeId, job: JobId, number: int, sources: list[NodeId]) -> int:
+        """Have another node, or this one, keep a part that is known here; it offers the job when it does.
+
+        Args:
+            node: who is to keep it.
+            job, number: the part.
+            sources: nodes that may have the objects to which it refers.
+
+        Returns:
+            The bytes that were sent.
+        """
+        record = self._records[job]
+        blob = record.parts[number]
+        fields: list[object] = [NO_REQUEST, job, number, record.parts_total, blob, sources]
+        self._effects.append(Message(node, RECORD_STORE, fields))
+        return len(blob)
+
+    def send_spare(self, node: NodeId, job: JobId, keepers: list[NodeId]) -> None:
+        """Tell a node that its copy of a record is spare, and who else keeps it."""
+        self._effects.append(Message(node, RECORD_SPARE, [job, keepers]))
+
+    def heard(self, node: NodeId, job: JobId) -> dict[tuple[int, int, NodeId], bool]:
+        """Return which completions of a job a node has told since it was asked, for the leader."""
+        return self._heard.get(node, {}).get(job, {})
+
+    def take_heard(self, node: NodeId) -> Heard:
+        """Return and forget which completions a node has told since it was asked, for the leader."""
+        return self._heard.pop(node, {})
+
+    def receive_message(self, sender: NodeId, kind: int, body: list[object], now: float) -> None:
+        """Take a message about job records; a malformed one is counted and dropped."""
+        try:
+            self._receive(sender, kind, Body(body), now)
+        except DecodeError:
+            self.counts["malformed"] += 1
+
+    def on_object_fetched(self, name: ObjectName, now: float) -> Output | None:
+        """Take that an object is in the own store now; return it when a part kept here refers to it."""
+        output = self.keeping.wanted(name)
+        for promise in self.keeping.on_fetched(name):
+            self._confirm(promise, self._keep_whole(promise.job, promise.number), now)
+        return output
+
+    def on_object_missing(self, name: ObjectName, now: float) -> None:
+        """Take that an object which a part refers to could not be had: the part is not confirmed."""
+        for promise in self.keeping.on_missing(name):
+            self._confirm(promise, False, now)
+
+    # Time
+
+    def handle_deadline(self, now: float) -> None:
+        """Replace keepers that are silent; offer what waits for it; forget tombstones that are old enough."""
+        self.acceptances.handle_deadline(now)
+        while True:
+            due = self._timers.pop_due(now)
+            if due is None:
+                return
+            if due[0] == TIMER_OFFER:
+                if due[1] in self._records:
+                    self._offer(due[1])
+            elif self._tombs.pop(due[1], None) is not None:
+                self._effects.append(Erase(TABLE_TOMBS, due[1]))
+
+    def next_deadline(self) -> float:
+        """Return when `handle_deadline` is wanted next."""
+        first, second = self.acceptances.next_deadline(), self._timers.next_deadline()
+        return first if first < second else second
+
+    # Outputs
+
+    def has_effects(self) -> bool:
+        """Return whether `take_effects` would return any."""
+        return len(self._effects) > 0 or self.acceptances.has_effects()
+
+    def has_news(self) -> bool:
+        """Return whether there is news, or an acceptance to announce."""
+        return len(self._news) > 0 or len(self.acceptances.accepted) > 0
+
+    def take_effects(self) -> list[Effect]:
+        """Return and clear the effects, oldest first."""
+        effects = self._effects
+        self._effects = []
+        effects.extend(self.acceptances.take_effects())
+        return effects
+
+    def take_news(self) -> list[News]:
+        """Return and clear what became known, oldest first."""
+        news = self._news
+        self._news = []
+        return news
+
+    def check_invariants(self) -> None:
+        """Audit R1 to R3."""
+        self.acceptances.check_invariants(self._me)
+        for _, job, number, _ in self.acceptances.accepted:
+            record = self._records.get(job)
+            assert record is not None, "R1: accepted a part of an unknown job"
+            assert number in record.parts, "R1: accepted a part that is not held"
+        for job in self._tombs:
+            assert job not in self._records, "R3: a forgotten job has facts"
+
+    def _announce(self, job: JobId) -> None:
+        record = self._records[job]
+        for number in sorted(record.parts):
+            self._news.append(News(NEWS_PART, job, number, None, None))
+        self._news.append(News(NEWS_INTENT, job, 0, None, None))
+        for completion in list(record.facts.values()):
+            self._news.append(News(NEWS_COMPLETION, job, 0, None, completion))
+        self._hear_own(job)
+
+    def _tell_leader(self, job: JobId, number: int, asked: list[NodeId], now: float) -> None:
+        leader = self._leader
+        if leader and leader != self._me and leader not in asked:
+            record = self._records[job]
+            fields: list[object] = [job, number, record.parts_total, record.parts[number]]
+            self._effects.append(Message(leader, RECORD_GIVE, fields))
+        self._offer_part(job, now)
+
+    def _receive(self, sender: NodeId, kind: int, body: Body, now: float) -> None:
+        if kind == RECORD_STORE:
+            self._on_store(sender, body, now)
+        elif kind == RECORD_STORED:
+            self._on_stored(sender, body, now)
+        elif kind == RECORD_OFFER:
+            self._on_offer(sender, body)
+        elif kind == RECORD_WANT:
+            self._on_want(sender, body)
+        elif kind == RECORD_GIVE:
+            job, number, parts_total = body.take_id(JOB_ID_SIZE), body.take_index(), body.take_index()
+            self._on_give(job, number, parts_total, body.take_bytes())
+        elif kind == FACTS:
+            self._on_facts(sender, body.take_id(JOB_ID_SIZE), body)
+        elif kind == JOB_INTENT:
+            job, what = body.take_id(JOB_ID_SIZE), body.take_int()
+            self._on_intent(sender, job, what, body.take_index())
+        elif kind == JOB_FORGET:
+            self._on_forget(body.take_list(), now)
+        elif kind == JOB_ENDED:
+            self._on_ended(sender, body.take_list())
+        elif kind in SPARING:
+            self._on_spare(sender, kind, body.take_id(JOB_ID_SIZE), body, now)
+        elif kind in MORE_FACTS:
+            self._on_more_facts(sender, kind, body)
+
+    def _on_facts(self, sender: NodeId, job: JobId, body: Body) -> None:
+        rows, record = body.take_list(), self._records.get(job)
+        heard: dict[tuple[int, int, NodeId], bool] = {}
+        if self._leader == self._me:
+            heard = self._heard.setdefault(sender, {}).setdefault(job, {})
+        if body.has_more() and record is not None and body.take_bytes() == record.digest_of_facts():
+            heard.update(dict.fromkeys(record.facts, True))
+        for row in rows:
+            completion = completion_untrusted(Body([row]).take_list())
+            heard[(completion.task, completion.attempt, completion.node)] = True
+            if self.add_completion(job, completion):
+                self._news.append(News(NEWS_COMPLETION, job, 0, None, completion))
+                if self._leader not in (sender, self._me) and self._records[job].is_kept:
+                    self._astray.setdefault(job, []).append(completion)
+        self._pass_on_astray()
+
+    def _pass_on_astray(self) -> None:
+        """Tell the leader what an earlier one sent here, or what was meant for this node when it led."""
+        if not self._leader:
+            return
+        astray, self._astray = self._astray, {}
+        for job, completions in astray.items():
+            if job in self._records and self._leader != self._me:
+                self.send_facts(self._leader, job, completions)
+
+    def _on_intent(self, sender: NodeId, job: JobId, what: int, value: int) -> None:
+        is_new = self._merge_intent(job, what, value, True)
+        record = self._records.get(job)
+        if what == INTENT_END and sender == self._leader and record is not None and record.is_kept:
+            # Behind a sync of all that came before: the leader waits for it before it tells of the end.
+            if not is_new:
+                self._effects.append(Persist(TABLE_INTENTS, job, pack(record.intents()), True))
+            self._offer(job)
+
+    def _on_forget(self, rows: list[object], now: float) -> None:
+        for row in rows:
+            entry = Body([row]).take_body()
+            job = entry.take_id(JOB_ID_SIZE)
+            self.forget(job, entry.take_text(), now)
+
+    def _on_ended(self, sender: NodeId, rows: list[object]) -> None:
+        """Forget jobs that others keep, if the present leader says so: it counts on what it was told."""
+        for row in rows:
+            job = Body([row]).take_id(JOB_ID_SIZE)
+            record = self._records.get(job)
+            if record is not None and not record.is_kept and sender == self._leader != self._me:
+                del self._records[job]
+                if record.has_intents():
+                    self._effects.append(Erase(TABLE_INTENTS, job))
+
+    def _on_spare(self, sender: NodeId, kind: int, job: JobId, body: Body, now: float) -> None:
+        record = self._records.get(job)
+        if kind == RECORD_CHECK:
+            ok = self._giving_up.answer(job, record, body.take_bytes(), now) and not self._waits(job)
+            self._effects.append(Message(sender, RECORD_CHECKED, [job, ok]))
+        elif kind == RECORD_CHECKED:
+            if self._giving_up.on_answer(job, record, sender, body.take_bool(), now):
+                self._give_up(job)
+        elif sender == self._leader and record is not None and record.is_kept:
+            keepers = [node for node in body.take_ids(NODE_ID_SIZE) if node != self._me]
+            digest = self._giving_up.begin(job, record, keepers, now)
+            if digest:
+                self._effects.extend([Message(node, RECORD_CHECK, [job, digest]) for node in keepers])
+
+    def _waits(self, job: JobId) -> bool:
+        """Return whether a part that is on this disk lacks objects."""
+        return len(self._confirmed_parts(job)) < len(self._records[job].kept)
+
+    def _give_up(self, job: JobId) -> None:
+        """Take the copy of a record off the disk; it stays known, so that each leader hears of that."""
+        record = self._records[job]
+        record.is_kept = False
+        record.kept = {}
+        self.counts["given_up"] += 1
+        self._effects.extend([Erase(table, job) for table in (TABLE_PARTS, TABLE_INTENTS, TABLE_FACTS)])
+        if self._leader == self._me:
+            self._hear_holder(job, self._me, None)
+        else:
+            self._offer(job)
+
+    def _on_store(self, sender: NodeId, body: Body, now: float) -> None:
+        request, job = body.take_int(), body.take_id(JOB_ID_SIZE)
+        number, parts_total, blob = body.take_index(), body.take_index(), body.take_bytes()
+        part = job_part_untrusted(blob)
+        sources = body.take_ids(NODE_ID_SIZE) if body.has_more() else [sender]
+        held = self._records.get(job)
+        is_conflict = held is not None and number in held.parts and held.parts[number] != blob
+        if job in self._tombs or is_conflict:
+            self.counts["conflicting_parts"] += 1
+            self._effects.append(Message(sender, RECORD_STORED, [request, job, number, False]))
+            return
+        promise = Promise(sender, request, job, number)
+        fetches = self.keeping.begin(promise, part, sources)
+        # Without its objects a part is no copy: neither after a restart, nor when they cannot be had.
+        self._keep(job, number, parts_total, blob, part, not promise.missing)
+        if request:  # somebody is about to be told that this node keeps it
+            self._records[job].note_submission(now)
+            self._giving_up.pledge(job, now)
+        self._effects.extend(fetches)
+        if not promise.missing:
+            self._confirm(promise, True, now)
+
+    def _confirm(self, promise: Promise, ok: bool, now: float) -> None:
+        job = promise.job
+        for sender, request in promise.askers:
+            self._effects.append(Message(sender, RECORD_STORED, [request, job, promise.number, ok]))
+        # Also where a fetch has failed: a client may have brought the part here meanwhile, with its objects.
+        if job in self._records and (ok or promise.number in self._records[job].kept):
+            self._offer_part(job, now)
+
+    def _on_stored(self, sender: NodeId, body: Body, now: float) -> None:
+        request, job, number = body.take_int(), body.take_id(JOB_ID_SIZE), body.take_int()
+        if request == NO_REQUEST:
+            return
+        if not self.acceptances.on_answer(request, job, number, sender, body.take_bool(), now):
+            self.counts["late"] += 1
+
+    def _on_offer(self, sender: NodeId, body: Body) -> None:
+        wanted: list[object] = []
+        for row in body.take_list():
+            entry = Body([row]).take_body()
+            job = entry.take_id(JOB_ID_SIZE)
+            numbers = [Body([number]).take_index() for number in entry.take_list()]
+            parts_total, is_cancelled = entry.take_index(), entry.take_bool()
+            if job in self._tombs:
+                self._effects.append(Message(sender, JOB_FORGET, [[[job, self._tombs[job]]]]))
+                continue
+            if parts_total:
+                self._merge_intent(job, INTENT_CLOSE, parts_total, False)
+            if is_cancelled:
+                self._merge_intent(job, INTENT_CANCEL, 0, False)
+            ended = entry.take_index()
+            if ended:
+                self._merge_intent(job, INTENT_END, ended, False)
+            holding, suspensions = holding_untrusted(numbers, ended, entry)
+            if suspensions:
+                self._merge_intent(job, INTENT_SUSPEND, suspensions, False)
+            if not numbers:
+                continue  # The sender has no part: it asks whether the job has ended.
+            held = self._open(job).parts
+            missing: list[object] = [number for number in numbers if number not in held]
+            if missing:
+                wanted.append([job, missing])
+            self._hear_holder(job, sender, holding)
+        if wanted:
+            self._effects.append(Message(sender, RECORD_WANT, [wanted]))
+
+    def _on_give(self, job: JobId, number: int, parts_total: int, blob: bytes) -> None:
+        held = self._records.get(job)
+        if job in self._tombs:
+            return
+        if held is not None and number in held.parts:
+            self._merge_intent(job, INTENT_CLOSE, parts_total, False)
+            return
+        part = job_part_untrusted(blob)
+        self._keep(job, number, parts_total, blob, part, False)
+
+    # Views
+
+    def record(self, job: JobId) -> JobRecord | None:
+        """Return the record of a job, None when there is none here."""
+        return self._records.get(job)
+
+    def facts_of(self, job: JobId) -> dict[tuple[int, int, NodeId], Completion]:
+        """Return the completions known of a job, by (task, attempt, node)."""
+        record = self._records.get(job)
+        return {} if record is None else record.facts
+
+    def jobs(self) -> list[JobId]:
+        """Return the jobs known here, sorted."""
+        return sorted(self._records)
+
+    def verdict(self, job: JobId) -> str:
+        """Return how a forgotten job ended, "" when it is not one."""
+        return self._tombs.get(job, "")
+
+    def forgotten(self, first: JobId, last: JobId) -> list[JobId]:
+        """Return the forgotten jobs with ids from `first` to `last`."""
+        return [job for job in self._tombs if first <= job <= last]
+
+    def note_ends(self, news: list[News], now: float) -> None:
+        """Note when this node hears of the ends of jobs: it may lead later, and is asked then."""
+        for item in news:
+            record = self._records.get(item.job)
+            if record is not None and record.ended and record.ended_at < 0:
+                record.ended_at = now
+
+    # Restart
+
+    def restore(self, rows: list[tuple[str, bytes, bytes]]) -> None:
+        """Take the rows that an earlier run persisted; unreadable ones are counted and left out."""
+        for table, key, value in rows:
+            try:
+                self._restore_row(table, key, value)
+            except DecodeError:
+                self.counts["malformed"] += 1
+
+    def _restore_row(self, table: str, key: bytes, value: bytes) -> None:
+        job = key[:JOB_ID_SIZE]
+        if len(job) != JOB_ID_SIZE:
+            return
+        if table == TABLE_TOMBS:
+            self._tombs[job] = Body([unpack_untrusted(value)]).take_text()
+            self._records.pop(job, None)
+        elif table in (TABLE_PARTS, TABLE_INTENTS, TABLE_FACTS) and job not in self._tombs:
+            record = self._records.get(job) or JobRecord()
+            record.restore(table, key[JOB_ID_SIZE:], value)
+            self._records[job] = record
+
+    # Merging
+
+    def forget(self, job: JobId, verdict: str, now: float) -> None:
+        """Replace everything known of a job by a tombstone, for `tombstone_ttl_s`; the oldest one may go."""
+        if job in self._tombs:
+            return
+        self._records.pop(job, None)
+        self.keeping.forget_job(job)
+        self._tombs[job] = verdict
+        self._timers.set(TIMER_TOMB, job, now + self._config.tombstone_ttl_s)
+        self._effects.append(Persist(TABLE_TOMBS, job, pack(verdict), False))
+        if len(self._tombs) > self._config.tombstones_max:
+            oldest = next(iter(self._tombs))
+            del self._tombs[oldest]
+            self._timers.cancel(TIMER_TOMB, oldest)
+            self._effects.append(Erase(TABLE_TOMBS, oldest))
+        for table in (TABLE_PARTS, TABLE_INTENTS, TABLE_FACTS):
+            self._effects.append(Erase(table, job))
+        self._news.append(News(NEWS_FORGET, job, 0, None, None))
+
+    def _open(self, job: JobId) -> JobRecord:
+        record = self._records.get(job)
+        if record is None:
+            record = JobRecord()
+            self._records[job] = record
+        return record
+
+    def _keep(
+        self, job: JobId, number: int, parts_total: int, blob: bytes, part: JobPart | None, durable: bool
+    ) -> None:
+        record = self._open(job)
+        if durable and not record.is_kept:
+            record.is_kept = True
+            if record.has_intents():  # they left the disk if a copy was given up here before
+                self._effects.append(Persist(TABLE_INTENTS, job, pack(record.intents()), False))
+            for completion in list(record.facts.values()):
+                self._persist_fact(job, completion)
+        # Before the part: the sync of the part's row is that of all rows before it.
+        if parts_total:
+            self._merge_intent(job, INTENT_CLOSE, parts_total, False)
+        if number not in record.parts:
+            record.parts[number] = blob
+            self._news.append(News(NEWS_PART, job, number, part, None))
+        if durable:
+            record.kept[number] = True
+            self._effects.append(Persist(TABLE_PARTS, job + number.to_bytes(4, "big"), blob, True))
+
+    def _keep_whole(self, job: JobId, number: int) -> bool:
+        """Keep a part whose objects have come; its sync is that of what the driver notes of them.
+
+        Returns:
+            Whether the part is still known here.
+        """
+        record = self._records.get(job)
+        if record is None or number not in record.parts:
+            return False
+        self._keep(job, number, 0, record.parts[number], None, True)
+        return True
+
+    def _merge_intent(self, job: JobId, what: int, value: int, durable: bool) -> bool:
+        if job in self._tombs:
+            return False
+        record = self._open(job)
+        if what == INTENT_CLOSE and record.parts_total < value:
+            record.parts_total = value
+        elif what == INTENT_CANCEL and not record.is_cancelled:
+            record.is_cancelled = True
+        elif what == INTENT_END and value and (record.ended == 0 or value < record.ended):
+            # Where two sides of a cut disagree, a success counts before a failure and that before a cancel.
+            record.ended = value
+        elif what == INTENT_SUSPEND and record.suspensions < value <= SUSPENSIONS_MAX:
+            record.suspensions = value
+        else:
+            return False
+        row = pack(record.intents())
+        self._effects.append(Persist(TABLE_INTENTS, job, row, durable))
+        self._news.append(News(NEWS_INTENT, job, what, None, None))
+        return True
+
+    def intend_for_tasks(self, job: JobId, values: dict[int, int]) -> bool:
+        """Record that single tasks are suspended, go on or are cancelled; return whether any of it is new."""
+        if job in self._tombs:
+            return False
+        record = self._open(job)
+        known, is_new = record.task_intents, False
+        for task, value in values.items():
+            has_room = task in known or len(known) < TASK_INTENTS_MAX
+            if has_room and known.get(task, 0) < value <= SUSPENSIONS_MAX:
+                known[task], is_new = value, True
+        if is_new:
+            self._effects.append(Persist(TABLE_INTENTS, job, pack(record.intents()), True))
+            self._news.append(News(NEWS_INTENT, job, INTENT_TASKS, None, None))
+        return is_new
+
+    def _merge_fact(self, job: JobId, completion: Completion) -> bool:
+        if job in self._tombs:
+            self.counts["late"] += 1
+            return False
+        record = self._open(job)
+        if (completion.task, completion.attempt, completion.node) in record.facts:
+            return False
+        kept = record.add_fact(completion)
+        if record.is_kept:
+            self._persist_fact(job, kept)
+        return True
+
+    def _persist_fact(self, job: JobId, completion: Completion) -> None:
+        key = (
+            job + completion.task.to_bytes(4, "big") + completion.attempt.to_bytes(4, "big") + completion.node
+        )
+        self._effects.append(Persist(TABLE_FACTS, key, pack(completion.to_wire()), False))
+
+    def _hear_holder(self, job: JobId, node: NodeId, holding: Holding | None) -> None:
+        news = News(NEWS_HOLDER, job, 0, None, None)
+        news.node = node
+        news.holding = holding
+        self._news.append(news)
+
+    def _hear_own(self, job: JobId) -> None:
+        """Let the scheduler know what this node keeps of a job."""
+        record = self._records[job]
+        kept = self._confirmed_parts(job)
+        if kept:
+            parts = dict.fromkeys(kept, True)
+            self._hear_holder(job, self._me, Holding(parts, len(record.facts), record.ended))
+
+    def send_facts(self, node: NodeId, job: JobId, completions: list[Completion]) -> None:
+        """Send completions to a keeper of the job's record."""
+        for batch in cut_rows([completion.to_wire() for completion in completions]):
+            self._effects.append(Message(node, FACTS, [job, batch]))
+
+    def send_intents(self, node: NodeId, job: JobId) -> None:
+        """Send all intents known of a job to a keeper of its record."""
+        record = self._records[job]
+        for what, value in (
+            (INTENT_CLOSE, record.parts_total),
+            (INTENT_CANCEL, 1 if record.is_cancelled else 0),
+            (INTENT_END, record.ended),
+            (INTENT_SUSPEND, record.suspensions),
+        ):
+            if value:
+                self._effects.append(Message(node, JOB_INTENT, [job, what, value]))
+        self.send_task_intents([node], job)
+
+    def send_task_intents(self, nodes: list[NodeId], job: JobId) -> None:
+        """Send what is intended for single tasks of a job, if anything, to the others among `nodes`."""
+        record = self._records[job]
+        for node in nodes if record.task_intents else []:
+            if node != self._me:
+                self._effects.append(Message(node, TASK_INTENTS, [job, record.flat_task_intents()]))
+
+    def compare(self, node: NodeId, jobs: list[JobId]) -> None:
+        """Have another node see whether it knows the same of jobs that are known here."""
+        rows: list[object] = [[job, self._records[job].digest_of_history()] for job in jobs]
+        for batch in cut_rows(rows):
+            self._effects.append(Message(node, RECORD_COMPARE, [batch]))
+
+    def _on_want(self, sender: NodeId, body: Body) -> None:
+        for row in body.take_list():
+            entry = Body([row]).take_body()
+            job = entry.take_id(JOB_ID_SIZE)
+            record = self._records.get(job)
+            for number in entry.take_list():
+                if record is not None and isinstance(number, int) and number in record.parts:
+                    fields: list[object] = [job, number, record.parts_total, record.parts[number]]
+                    self._effects.append(Message(sender, RECORD_GIVE, fields))
+
+    def _on_compare(self, sender: NodeId, rows: list[object]) -> None:
+        """Anti-entropy, push and pull (Demers et al. 1987, section 1.3); only the leader begins it."""
+        differing: dict[JobId, bool] = {}
+        for row in rows if self._leader in (sender, self._me) else []:
+            entry = Body([row]).take_body()
+            job = entry.take_id(JOB_ID_SIZE)
+            record = self._records.get(job)
+            if (
+                record is not None
+                and job not in differing
+                and record.digest_of_history() != entry.take_bytes()
+            ):
+                self.counts["differing"] += 1
+                differing[job] = True
+                self.send_facts(sender, job, list(record.facts.values()))
+                self.send_intents(sender, job)
+        if self._leader != self._me:
+            self.compare(sender, list(differing))
+
+    def _on_more_facts(self, sender: NodeId, kind: int, body: Body) -> None:
+        if kind == RECORD_COMPARE:
+            self._on_compare(sender, body.take_list())
+            return
+        job = body.take_id(JOB_ID_SIZE)
+        if self.intend_for_tasks(job, task_intents_untrusted(body)) and sender != self._leader != self._me:
+            self._offer(job)  # it comes from a leader of before
+
+    def many_facts(self) -> list[object]:
+        """Return of which jobs there are many completions here, and their digest, for REPORT_WANTED."""
+        rows: list[object] = []
+        for job, record in self._records.items():
+            if len(record.facts) >= MANY_FACTS:
+                rows.append([job, record.digest_of_facts()])
+        return rows
+
+    def take_many_facts(self, body: Body) -> dict[JobId, bytes]:
+        """Return what another node has told so; one of an earlier version tells nothing."""
+        found: dict[JobId, bytes] = {}
+        for row in body.take_list() if body.has_more() else []:
+            entry = Body([row]).take_body()
+            job = entry.take_id(JOB_ID_SIZE)
+            found[job] = entry.take_bytes()
+        return found
+
+    def _offer(self, job: JobId) -> None:
+        """Tell the leader what is here of one job."""
+        if self._leader == self._me:
+            self._hear_own(job)
+        elif self._leader:
+            self._effects.append(Message(self._leader, RECORD_OFFER, [[self._offer_row(job)]]))
+            self.send_task_intents([self._leader], job)
+        else:
+            self._untold[job] = True
+
+    def _offer_part(self, job: JobId, now: float) -> None:
+        """Tell the leader of a new part: at once, or soon with others when there are very many."""
+        if len(self._records[job].parts) <= OFFERED_AT_ONCE_MAX:
+            self._offer(job)
+        elif not self._timers.is_set(TIMER_OFFER, job):
+            self._timers.set(TIMER_OFFER, job, now + OFFER_PAUSE_S)
+
+    def _confirmed_parts(self, job: JobId) -> list[int]:
+        """Return the parts on this disk, sorted, without those whose objects are still being fetched."""
+        kept = sorted(self._records[job].kept)
+        return [number for number in kept if not self.keeping.is_open(job, number)]
+
+    def _offer_row(self, job: JobId) -> list[object]:
+        """Return what is offered of a job; see RECORD_OFFER."""
+        record = self._records[job]
+        kept = self._confirmed_parts(job)
+        loose: list[object] = []
+        if len(kept) < len(record.parts):
+            confirmed = dict.fromkeys(kept, True)
+            loose.extend([number for number in sorted(record.parts) if number not in confirmed])
+        row = [job, sorted(record.parts), *record.intents()[:3], loose, len(record.facts)]
+        return [*row, record.suspensions] if record.suspensions else row

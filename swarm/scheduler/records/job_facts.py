@@ -1,0 +1,204 @@
+"""The facts of one job, as a node holds them, and the values that pass between its components."""
+
+from __future__ import annotations
+
+from hashlib import blake2b
+from typing import Final, final
+
+from swarm.core.ids import JobId, NodeId
+from swarm.scheduler.records.failure_details import FailureDetails
+from swarm.wire.codec import Body, pack, unpack_untrusted
+from swarm.wire.facts import Completion, completion_untrusted
+from swarm.wire.job_part import JobPart
+
+TABLE_PARTS: Final = "parts"
+TABLE_INTENTS: Final = "intents"
+TABLE_FACTS: Final = "facts"
+TABLE_TOMBS: Final = "tombs"
+
+EXPIRED: Final = (
+    "its results have expired: they stay an hour, or a minute when they are a session's or memory is short"
+)
+"""What is said of a job of which there is a tombstone only."""
+
+NEWS_PART: Final = 1
+NEWS_COMPLETION: Final = 2
+NEWS_INTENT: Final = 3
+NEWS_HOLDER: Final = 4
+NEWS_FORGET: Final = 5
+
+
+@final
+class JobRecord:
+    """All facts known of one job.
+
+    Attributes:
+        parts: part number -> bytes as submitted.
+        parts_total: how many parts the job has, 0 while it may still grow.
+        is_cancelled: whether anybody cancelled it.
+        ended: how the job ended, as the value of INTENT_END; 0 while it has not.
+        suspensions: the highest value of INTENT_SUSPEND; `swarm.scheduler.leader.suspension` reads it.
+        task_intents: task -> the same for that task alone.
+        facts: (task, attempt, node) -> completion.
+        kept: parts that this node has on its disk with all objects they refer to, or is writing there.
+        is_kept: whether it keeps the record: it has parts on disk, and then facts and intents too.
+        submitted_at, ended_at: when a client brought the job, and when this node heard of its end; -1 where
+            that was before this node started, or kept the record.
+    """
+
+    def __init__(self) -> None:
+        self.parts: dict[int, bytes] = {}
+        self.parts_total = 0
+        self.is_cancelled = False
+        self.ended = 0
+        self.suspensions = 0
+        self.task_intents: dict[int, int] = {}
+        self.facts: dict[tuple[int, int, NodeId], Completion] = {}
+        self._details: Final = FailureDetails()
+        self._digest: tuple[int, bytes] = (-1, b"")  # of so many completions
+        self.kept: dict[int, bool] = {}
+        self.is_kept = False
+        self.submitted_at, self.ended_at = -1.0, -1.0
+
+    def note_submission(self, now: float) -> None:
+        """Take that a client brings the job, or more of it, just now."""
+        if self.submitted_at < 0:
+            self.submitted_at = now
+
+    def add_fact(self, completion: Completion) -> Completion:
+        """Take a completion that is not here; return it as it is kept."""
+        if completion.failure is not None:
+            failure = self._details.fitted(completion.failure)
+            if failure is not completion.failure:
+                about = (completion.task, completion.attempt, completion.node, completion.inputs_digest)
+                completion = Completion(*about, completion.duration_s, None, failure)
+        self.facts[(completion.task, completion.attempt, completion.node)] = completion
+        return completion
+
+    def digest_of_facts(self) -> bytes:
+        """Return a digest of which completions are here; none goes, and what each says never changes."""
+        count = len(self.facts)
+        if self._digest[0] != count:
+            hasher = blake2b(digest_size=16)
+            for task, attempt, node in sorted(self.facts):
+                hasher.update(task.to_bytes(4, "big") + attempt.to_bytes(4, "big") + node)
+            self._digest = (count, hasher.digest())
+        return self._digest[1]
+
+    def restore(self, table: str, key: bytes, value: bytes) -> None:
+        """Take a row that was persisted for this job; `key` is what follows the job's id.
+
+        Raises:
+            DecodeError: it cannot be read.
+        """
+        if table == TABLE_PARTS:
+            number = int.from_bytes(key, "big")
+            self.is_kept = True
+            self.kept[number] = True
+            self.parts[number] = value
+        elif table == TABLE_INTENTS:
+            body = Body([unpack_untrusted(value)]).take_body()
+            self.parts_total, self.is_cancelled, self.ended = (
+                body.take_int(),
+                body.take_bool(),
+                body.take_int(),
+            )
+            self.suspensions = body.take_index() if body.has_more() else 0
+            self.task_intents = task_intents_untrusted(body) if body.has_more() else {}
+        elif table == TABLE_FACTS:
+            self.add_fact(completion_untrusted(Body([unpack_untrusted(value)]).take_list()))
+
+    def has_intents(self) -> bool:
+        """Return whether anybody closed, ended or suspended the job, or a task of it."""
+        is_steered = self.is_cancelled or self.suspensions > 0 or len(self.task_intents) > 0
+        return self.parts_total > 0 or self.ended > 0 or is_steered
+
+    def intents(self) -> list[object]:
+        """Return what is persisted of them: [parts_total, is_cancelled, ended, suspensions, those of tasks].
+
+        The last two are left out while there are none.
+        """
+        row: list[object] = [self.parts_total, self.is_cancelled, self.ended]
+        if self.task_intents:
+            return [*row, self.suspensions, self.flat_task_intents()]
+        return [*row, self.suspensions] if self.suspensions else row
+
+    def flat_task_intents(self) -> list[int]:
+        """Return task, value, task, value ..., by task."""
+        flat: list[int] = []
+        for task in sorted(self.task_intents):
+            flat.extend([task, self.task_intents[task]])
+        return flat
+
+    def digest_of_history(self) -> bytes:
+        """Return a digest of all but the parts: which completions and which intents are here."""
+        return blake2b(self.digest_of_facts() + pack(self.intents()), digest_size=16).digest()
+
+
+def task_intents_untrusted(body: Body) -> dict[int, int]:
+    """Return the values by task that a body has next, as a flat list; raises DecodeError."""
+    flat = body.take_body()
+    found: dict[int, int] = {}
+    while flat.has_more():
+        task = flat.take_index()
+        found[task] = max(flat.take_index(), found.get(task, 0))
+    return found
+
+
+@final
+class Holding:
+    """What a node says it has on its disk of a job.
+
+    Attributes:
+        parts: numbers of the parts.
+        fact_count: completions.
+        ended: how the job ended, as the value of INTENT_END; 0 while it has not.
+    """
+
+    def __init__(self, parts: dict[int, bool], fact_count: int, ended: int) -> None:
+        self.parts: Final = parts
+        self.fact_count: Final = fact_count
+        self.ended: Final = ended
+
+
+def holding_untrusted(numbers: list[int], ended: int, entry: Body) -> tuple[Holding | None, int]:
+    """Return what the sender of an offer has on its disk, None for nothing, and its count of suspensions.
+
+    Args:
+        numbers: of the parts that it knows.
+        ended: how the job ended, as it says.
+        entry: the rest of the row.
+
+    Raises:
+        DecodeError: the rest is malformed.
+    """
+    parts = dict.fromkeys(numbers, True)
+    fact_count, suspensions = 0, 0
+    if entry.has_more():
+        for number in entry.take_list():
+            parts.pop(Body([number]).take_index(), None)
+        fact_count = entry.take_int()
+    if entry.has_more():
+        suspensions = entry.take_index()
+    return (Holding(parts, fact_count, ended) if parts else None, suspensions)
+
+
+@final
+class News:
+    """Something new about a job, for the leader's scheduler: see the NEWS_ kinds.
+
+    Attributes:
+        node: who holds something, of NEWS_HOLDER.
+        holding: what it keeps, None when it merely knows of the job.
+    """
+
+    def __init__(
+        self, kind: int, job: JobId, number: int, part: JobPart | None, completion: Completion | None
+    ) -> None:
+        self.kind: Final = kind
+        self.job: Final = job
+        self.number: Final = number
+        self.part: Final = part
+        self.completion: Final = completion
+        self.node: NodeId = b""
+        self.holding: Holding | None = None

@@ -1,0 +1,1 @@
+"""What a new leader rebuilds from the reports of nodes."""

@@ -1,0 +1,136 @@
+"""Which of the differing results of a task won under an earlier leader: the one that other tasks built on.
+
+A task that is not deterministic and ran twice has two results. The first to arrive wins, and what others made
+of it carries its digest (P3). A new leader hears of all results at once. Would it let the other one win, then
+what was built on the first would have to run again, even of a job that has ended.
+
+A large result may also have been lost and replaced, with all that was built on it (`outdated`). Where there
+are several large ones the later history is preferred, and so is one that is needed and that somebody has.
+"""
+
+from __future__ import annotations
+
+from itertools import islice, product
+from typing import Final
+
+from swarm.scheduler.jobs.task_states import DONE, Task
+from swarm.scheduler.recovery.inventory import Found
+from swarm.wire.facts import Completion, digest_of_inputs
+
+_CHOICES_MAX: Final = 256
+"""Combinations of results of one task's inputs that are tried at the most, beginning with the newest of each:
+what ran again because its result was lost won with the later one."""
+
+
+def winners_first(
+    tasks: list[Task], completions: list[Completion], found: list[Found], has_ended: bool
+) -> list[Completion]:
+    """Return completions in such an order that of differing results the one comes first that others built on.
+
+    Args:
+        tasks: of the job.
+        completions: those that a new leader found, any number of any task.
+        found: what nodes hold of the job.
+        has_ended: whether its record says so: then nothing is needed any more.
+    """
+    successes = _different_successes(tasks, completions)
+    disputed = [index for index, known in successes.items() if len(known) > 1]
+    if not disputed:
+        return completions
+    if any([_is_large(one) for index in disputed for one in successes[index]]):
+        held = {(row.task, row.digest): True for row in found}
+        for index in disputed:
+            task = tasks[index]
+            is_needed = task.is_kept or any([other not in successes for other in task.dependents])
+            successes[index] = _latest_first(successes[index], held, is_needed and not has_ended)
+    winners: dict[int, Completion] = {}
+    for index in sorted(successes, reverse=True):  # a task's inputs come before it
+        for candidate in [winners[index]] if index in winners else successes[index]:
+            if _choose_inputs(tasks, candidate, successes, winners):
+                winners[index] = candidate
+                break
+    chosen = {index: winners[index] for index in disputed if index in winners}
+    return list(chosen.values()) + [one for one in completions if chosen.get(one.task) is not one]
+
+
+def _different_successes(tasks: list[Task], completions: list[Completion]) -> dict[int, list[Completion]]:
+    """Return for each task without a winner those successes that differ in their inputs or outputs."""
+    successes: dict[int, list[Completion]] = {}
+    for completion in completions:
+        index = completion.task
+        if completion.outputs is None or index >= len(tasks) or tasks[index].state == DONE:
+            continue
+        known = successes.setdefault(index, [])
+        if not [one for one in known if _digests(one) == _digests(completion)]:
+            known.append(completion)
+    return successes
+
+
+def _latest_first(
+    successes: list[Completion], held: dict[tuple[int, bytes], bool], is_needed: bool
+) -> list[Completion]:
+    """Return successes of one task: by their inputs, the latest first; of these first what can be had.
+
+    Of a task that is needed those that cannot be had are left out, unless all are such.
+    """
+    latest = sorted(successes, key=_attempt, reverse=True)
+    there = [one for one in successes if _is_there(one, held)]
+    lost = [] if there and is_needed else [one for one in latest if not _is_there(one, held)]
+    histories = dict.fromkeys([one.inputs_digest for one in latest])
+    return [one for inputs in histories for one in there + lost if one.inputs_digest == inputs]
+
+
+def _is_large(success: Completion) -> bool:
+    return any([output.data is None for output in success.outputs or []])
+
+
+def _is_there(success: Completion, held: dict[tuple[int, bytes], bool]) -> bool:
+    return all([one.data is not None or (success.task, one.digest) in held for one in success.outputs or []])
+
+
+def _choose_inputs(
+    tasks: list[Task],
+    winner: Completion,
+    successes: dict[int, list[Completion]],
+    winners: dict[int, Completion],
+) -> bool:
+    """Let those results of its inputs win on which a success was built; return whether they can."""
+    inputs = tasks[winner.task].spec.inputs
+    sources = list(dict.fromkeys([inputs[position] for position in range(0, len(inputs), 2)]))
+    choices: list[list[Completion | None]] = []
+    for source in sources:
+        known: list[Completion | None] = [None]
+        if source in winners:
+            known = [winners[source]]
+        elif source in successes:
+            known = [*sorted(successes[source], key=_attempt, reverse=True)]
+        choices.append(known)
+    for choice in islice(product(*choices), _CHOICES_MAX):
+        chosen = dict(zip(sources, choice, strict=True))
+        if _digest_with(tasks, inputs, chosen) == winner.inputs_digest:
+            for source, success in chosen.items():
+                if success is not None:
+                    winners[source] = success
+            return True
+    return False
+
+
+def _digest_with(tasks: list[Task], inputs: list[int], chosen: dict[int, Completion | None]) -> bytes | None:
+    """Return what a task has as digest of its inputs when these results win; None when one is missing."""
+    digests: list[bytes] = []
+    for position in range(0, len(inputs), 2):
+        source, output = inputs[position], inputs[position + 1]
+        success = chosen[source]
+        outputs = tasks[source].outputs if success is None else success.outputs
+        if outputs is None or output >= len(outputs):
+            return None
+        digests.append(outputs[output].digest)
+    return digest_of_inputs(digests)
+
+
+def _attempt(completion: Completion) -> int:
+    return completion.attempt
+
+
+def _digests(completion: Completion) -> list[bytes]:
+    return [completion.inputs_digest, *[output.digest for output in completion.outputs or []]]

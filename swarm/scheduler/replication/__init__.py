@@ -1,0 +1,1 @@
+"""The leader's management of replicas of job records and results."""

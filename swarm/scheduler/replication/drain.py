@@ -1,0 +1,48 @@
+"""What would be out of reach if a node left now: of that it stays until others have it."""
+
+from __future__ import annotations
+
+from swarm.core.ids import JobId, NodeId
+from swarm.scheduler.jobs.job import Job
+from swarm.scheduler.jobs.task_states import DONE
+from swarm.scheduler.placement.workers import Worker
+from swarm.scheduler.records.job_facts import Holding
+from swarm.wire.messages import KIND_DATA
+
+
+def only_on(leaving: object, jobs: dict[JobId, Job], workers: dict[NodeId, Worker]) -> dict[str, object]:
+    """Return how many large results of ended jobs, and whole records of jobs, no node keeps but one.
+
+    What a job made there that still has tasks to run is made again elsewhere, and does not count.
+    ``is_known`` is False while the node has not reported what it has: a new leader may not have heard of it.
+
+    Args:
+        leaving: the id of the one that is to leave; of anything else, nothing is anywhere.
+        jobs: the leader's.
+        workers: the members; those that are about to leave as well keep nothing for anybody.
+    """
+    node = leaving if isinstance(leaving, bytes) else b""
+    others = {one: True for one in workers if one != node and not workers[one].is_draining}
+    results, size, records = 0, 0, 0
+    for job in jobs.values():
+        own = job.records.get(node)
+        if own is not None and not any([_has_as_much(job.records.get(other), own) for other in others]):
+            records += 1
+        if not (job.verdict or job.is_safekeeping) or job.is_session:
+            continue
+        for task in job.tasks:
+            if task.state != DONE or not task.is_kept or task.is_released or task.spec.kind == KIND_DATA:
+                continue
+            if task.has_data() or node not in task.holders:
+                continue
+            if not any([holder in others for holder in task.holders]):
+                results += 1
+                size += sum([output.size for output in task.outputs or []])
+    is_known = node in workers and workers[node].has_reported
+    told: dict[str, object] = {"results": results, "bytes": size, "records": records}
+    return {**told, "others": len(others), "is_known": is_known}
+
+
+def _has_as_much(holding: Holding | None, own: Holding) -> bool:
+    """Return whether a keeper has all parts that another one has."""
+    return holding is not None and all([number in holding.parts for number in own.parts])

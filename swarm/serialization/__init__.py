@@ -1,0 +1,1 @@
+"""Functions, values and directories as bytes, across Python versions."""

@@ -1,0 +1,472 @@
+"""Pickling by value what other machines do not have, for every minor version of Python.
+
+cloudpickle takes functions, classes and modules apart. Three of its parts are replaced here. Code objects
+bring their source (`swarm.serialization.sources`) beside their bytecode, which nodes of the same version use
+as it is. Dataclasses bring their fields, and the decorator makes their methods again. Modules are filled
+after they are made, so that they may refer to each other in circles. Annotations that are texts stay texts.
+Classes are made empty (`swarm.serialization.bare_classes`), and are whole before their instances
+(`swarm.serialization.deferred_state`).
+
+What this module's functions are called stands in pickles: they keep their names.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+import enum
+import functools
+import io
+import marshal
+import os
+import pathlib
+import sys
+import typing
+import weakref
+from collections.abc import Callable
+from operator import setitem
+from types import CodeType, FunctionType, MemberDescriptorType, ModuleType
+from typing import Any, Final, ForwardRef
+
+import cloudpickle
+from cloudpickle import cloudpickle as tracking
+
+from swarm.core.errors import SerializationError
+from swarm.serialization.bare_classes import make_class, make_enum, members_of, outline_of
+from swarm.serialization.buffers import Buffers
+from swarm.serialization.class_fields import FieldState, dataclass_state
+from swarm.serialization.deferred_state import Unfinished
+from swarm.serialization.function_classes import note_class
+from swarm.serialization.hidden_globals import overlooked_variables
+from swarm.serialization.instances import reduce_instance
+from swarm.serialization.sources import Piece, compiled, note_piece, piece_of
+from swarm.serialization.stand_ins import (
+    MOVED,
+    EmptyCells,
+    EmptyModules,
+    StandIn,
+    itself,
+    leave_environ,
+    reduce_sentinel,
+    shared_generator,
+    variables_of,
+)
+
+BYTECODE: Final = sys.implementation.cache_tag or sys.version
+"""Which interpreters read the bytecode of this one: those with an equal tag."""
+
+_MARSHAL_VERSION: Final = 2
+"""Later ones write what depends on how often a constant is referred to: equal code would give other bytes."""
+_HAS_SLICES: Final = sys.version_info >= (3, 14)
+"""Whether ``x[1:]`` has a slice among its constants: that version of marshal knows none, so it is written as
+a list, which no constant is otherwise."""
+_MODULE_ONLY_HERE: Final = ("__builtins__", "__cached__", "__loader__", "__spec__")
+_named: Final[dict[str, int]] = {}
+"""How many classes of a script have a name: functions may make several."""
+
+_is_own: Final[weakref.WeakKeyDictionary[type, bool]] = weakref.WeakKeyDictionary()
+"""Of each class that travelled, whether it was defined in this process."""
+
+
+_OF_TYPING: Final = ("__init__", "__subclasshook__", "__class_getitem__")
+_OF_PROTOCOLS: Final = (
+    "__callable_proto_members_only__",
+    "__firstlineno__",
+    "__non_callable_proto_members__",
+    "__protocol_attrs__",
+    "__static_attributes__",
+    "__type_params__",
+)
+"""What some versions put into a protocol: others would ask its instances for these."""
+
+
+class ByValuePickler(cloudpickle.Pickler):
+    """Pickles by value where names would mean nothing elsewhere.
+
+    Args:
+        file: takes the bytes.
+        protocol: of pickle.
+        own_folder: is left out of the names of files.
+        buffers: takes large buffers; without it they are inside the pickle. Those of classes and their
+            methods always are: mapped, they would be read-only for all that uses the class in an executor.
+
+    Attributes:
+        sourceless: names a function without source text, "" for none; with one, only this minor version of
+            Python can load the bytes.
+    """
+
+    def __init__(self, file: io.BytesIO, protocol: int, own_folder: str, buffers: Buffers | None) -> None:
+        self._unfinished = unfinished = Unfinished()
+        take = buffers and (lambda buffer: unfinished.is_in_class() or buffers.take(buffer))
+        super().__init__(file, protocol=protocol, buffer_callback=take)
+        self.sourceless = ""
+        self._own_folder = own_folder
+        self._buffers = buffers
+        self._array_type = getattr(sys.modules.get("numpy"), "ndarray", None)
+        self._file_names: dict[str, str] = {}
+        self._modules = EmptyModules(make_module)
+        self._cells = EmptyCells()
+
+    def reducer_override(self, item: Any) -> Any:
+        """Return how to take something apart; NotImplemented leaves it to pickle."""
+        reduce = _REDUCE.get(type(item))
+        if reduce is not None:
+            return reduce(self, item)
+        if type(item) is self._array_type and self._buffers is not None and not item.flags.writeable:
+            return NotImplemented if self._unfinished.is_in_class() else self._buffers.reduce_read_only(item)
+        if type(item) is object:
+            return reduce_sentinel(item, os.environ.get("SWARM_JOB", "") if self._own_folder else None)
+        if id(item) in MOVED:
+            return MOVED[id(item)].__reduce__()
+        if not isinstance(item, (type, FunctionType)):
+            return shared_generator(item) or reduce_instance(item)
+        if self._own_folder and isinstance(item, type):
+            _name_class(item)
+        reduced = super().reducer_override(item)
+        if not isinstance(reduced, tuple) or len(reduced) < 3:
+            return reduced
+        if isinstance(item, FunctionType):
+            return self._reduce_function(item, reduced)
+        return self._unfinished.ended(item, _reduce_class(item, reduced, self._unfinished))
+
+    def reduce_module(self, module: ModuleType) -> Any:
+        """Return how to make a module again: by its name, or with all that is in it."""
+        reduced: Any = self.dispatch_table[ModuleType](module)
+        _, *found = reduced[1]
+        if not found:
+            return reduced
+        state = self._unfinished.without_waiting(_module_state(found[0]), setattr, module)
+        return itself, (self._modules.having(vars(module)),), state, None, None, fill_module
+
+    def _reduce_function(self, function: FunctionType, reduced: tuple[Any, ...]) -> Any:
+        """Return how to make a function again, given how cloudpickle would: as a part of its module."""
+        make, (code, first, name, defaults, _), state, *rest = reduced
+        used = state[1]["__globals__"]
+        used |= overlooked_variables(function, used)
+        leave_environ(used)
+        if self._own_folder and isinstance(first.get("__file__"), str):
+            first["__file__"] = first["__file__"].removeprefix(self._own_folder)
+        if first.get("__name__") != "__main__":  # which never travels as a module
+            first = StandIn(variables_of, self._modules.having(function.__globals__), first)
+        state[1]["__globals__"] = self._unfinished.without_waiting(used, setitem, first)
+        cells = function.__closure__ and tuple([self._cells.like(cell) for cell in function.__closure__])
+        return make, (code, first, name, defaults, cells), state, *rest
+
+    def reduce_cached(self, cached: Any) -> Any:
+        """Return how to make a function with a cache again, an empty one."""
+        reduced = self.reducer_override(cached.__wrapped__)
+        if not isinstance(reduced, tuple) or len(reduced) < 3:
+            return NotImplemented
+        make, arguments, state, _, _, fill = reduced
+        parameters = cached.cache_parameters()
+        return make_cached, (parameters, make, arguments), (fill, state), None, None, fill_cached
+
+    def reduce_code(self, code: CodeType) -> Any:
+        """Return how to make the code of a function again, here or in another Python."""
+        piece = piece_of(code)
+        if piece is None:
+            self.sourceless = f"{code.co_qualname!r} of {code.co_filename}"
+        if self._own_folder:
+            code = self._with_short_file(code)
+        if _HAS_SLICES:
+            code = _with_constants(code, _slice_to_list)
+        data = marshal.dumps(code, _MARSHAL_VERSION)
+        # Pickle writes once what is one object, and this name is `__file__` itself unless there was a .pyc.
+        file_name = self._file_names.setdefault(code.co_filename, "".join(list(code.co_filename)))
+        return load_code, (BYTECODE, data, file_name, code.co_name, piece and tuple(piece))
+
+    def _with_short_file(self, code: CodeType) -> CodeType:
+        constants = tuple(
+            [self._with_short_file(item) if isinstance(item, CodeType) else item for item in code.co_consts]
+        )
+        return code.replace(co_filename=code.co_filename.removeprefix(self._own_folder), co_consts=constants)
+
+
+# Code
+
+
+def load_code(bytecode: str, data: bytes, file: str, name: str, source: tuple[Any, ...] | None) -> CodeType:
+    """Return code that came from another process.
+
+    Args:
+        bytecode: the `BYTECODE` of that process.
+        data: the code as it has it.
+        file, name: of the function.
+        source: the fields of its `Piece`, None when it has none.
+
+    Raises:
+        SerializationError: there is no source, or this Python does not understand it.
+    """
+    piece = None if source is None else Piece(*source)
+    if bytecode == BYTECODE:
+        code = marshal.loads(data)  # noqa: S302 - whoever submits runs code here anyway
+        assert isinstance(code, CodeType), "what was written was code"
+        if _HAS_SLICES:
+            code = _with_constants(code, _list_to_slice)
+    elif piece is None:
+        raise SerializationError(
+            f"{name!r} of {file} came without source, as bytecode of {bytecode}; this is {BYTECODE}"
+        )
+    else:
+        try:
+            code = compiled(piece, file)
+        except SyntaxError as error:
+            raise SerializationError(
+                f"{name!r} of {file} was written for {bytecode}, and this is {BYTECODE}: {error.msg}"
+            ) from None
+    if piece is not None:
+        note_piece(code, piece)
+    return code
+
+
+def _with_constants(code: CodeType, change: Callable[[Any], Any]) -> CodeType:
+    """Return code whose constants, and those of the functions in it, are changed."""
+    constants = tuple(
+        [
+            _with_constants(item, change) if isinstance(item, CodeType) else change(item)
+            for item in code.co_consts
+        ]
+    )
+    return code.replace(co_consts=constants)
+
+
+def _slice_to_list(constant: Any) -> Any:
+    if isinstance(constant, tuple):  # of x[1:, :2]
+        return tuple([_slice_to_list(item) for item in constant])
+    return [constant.start, constant.stop, constant.step] if isinstance(constant, slice) else constant
+
+
+def _list_to_slice(constant: Any) -> Any:
+    if isinstance(constant, tuple):
+        return tuple([_list_to_slice(item) for item in constant])
+    return slice(*constant) if isinstance(constant, list) else constant
+
+
+# Functions with caches
+
+
+def make_cached(parameters: dict[str, Any], make: Any, arguments: tuple[Any, ...]) -> Any:
+    """Return a function with a cache around it; both are filled later, as it may refer to itself."""
+    return functools.lru_cache(**parameters)(make(*arguments))
+
+
+def fill_cached(cached: Any, state: tuple[Any, Any]) -> None:
+    """Give the function inside what it had elsewhere."""
+    fill, inside = state
+    fill(cached.__wrapped__, inside)
+    functools.update_wrapper(cached, cached.__wrapped__)
+
+
+# Modules
+
+
+def _module_state(variables: dict[str, Any]) -> dict[str, Any]:
+    """Return what travels of the variables of a module."""
+    state = {key: value for key, value in variables.items() if key not in _MODULE_ONLY_HERE}
+    if "__path__" in state:  # of a package without a file it is an object of the import system
+        state["__path__"] = list(state["__path__"])
+    leave_environ(state)
+    return state
+
+
+def make_module(name: str) -> ModuleType:
+    """Return an empty module, which is not among those that can be imported."""
+    return ModuleType(name)
+
+
+def fill_module(module: ModuleType, state: dict[str, Any]) -> None:
+    """Give a module what it had elsewhere."""
+    module.__dict__.update(state)
+
+
+# Classes
+
+
+def _name_class(kind: type) -> None:
+    """Have cloudpickle know a class by the same name in every life of a script, not by a random one."""
+    known = tracking._DYNAMIC_CLASS_TRACKER_BY_CLASS  # noqa: SLF001 - nothing else tells what came from elsewhere
+    if kind in known or kind.__module__ == "builtins":
+        return
+    name = f"{os.environ.get('SWARM_JOB', '')}:{kind.__module__}.{kind.__qualname__}"
+    _named[name] = number = _named.get(name, 0) + 1
+    tracking._lookup_class_or_track(f"{name}:{number}", kind)  # noqa: SLF001 - as if it had come from elsewhere
+
+
+def _reduce_class(kind: type, reduced: tuple[Any, ...], unfinished: Unfinished) -> Any:
+    """Return how to make a class again, given how cloudpickle would: with its slots, too."""
+    members, more = reduced[2]
+    if len(kind.__bases__) > 1 and not issubclass(kind, enum.Enum):
+        # cloudpickle leaves out what one of the bases has too, though an earlier one may inherit another.
+        members |= {
+            name: value
+            for name, value in vars(kind).items()
+            if name not in members and any([vars(base).get(name, kind) is value for base in kind.__bases__])
+        }
+    members = {name: value for name, value in members.items() if not _is_made_with_class(name, value)}
+    if vars(kind).get("_is_protocol"):
+        members = {name: value for name, value in members.items() if name not in _OF_PROTOCOLS}
+    unfinished.begin(kind)
+    if not issubclass(kind, enum.Enum):  # whose members are made with it
+        plain = {name: value for name, value in members.items() if not _is_special(name)}
+        members = {name: value for name, value in members.items() if _is_special(name)}
+        members |= unfinished.without_waiting(plain, set_member, kind)
+    _is_own.setdefault(kind, True)
+    reduced = (make_class, outline_of(kind), (members, more), None, None, fill_class)
+    if issubclass(kind, enum.Enum):
+        return _reduce_enum(kind, reduced)
+    if "__dataclass_params__" in kind.__dict__:
+        return *reduced[:2], (fill_class, *dataclass_state(kind, reduced[2])), None, None, fill_dataclass
+    return reduced
+
+
+def fill_class(kind: type, state: tuple[dict[str, Any], Any]) -> None:
+    """Give a class what it had elsewhere, unless it was defined here: results bring back old copies."""
+    if not _is_own.setdefault(kind, False):
+        tracking._class_setstate(kind, state)  # noqa: SLF001 - it knows what classes of each sort need
+        if vars(kind).get("_is_protocol"):
+            _count_members(kind)
+        note_class(kind)
+
+
+def set_member(kind: type, name: str, value: object) -> None:
+    """Give a class one more of what it had elsewhere, as `fill_class` does."""
+    if not _is_own[kind]:
+        setattr(kind, name, value)
+
+
+def _is_special(name: str) -> bool:
+    return name.startswith(("__", "_abc_"))
+
+
+def _count_members(protocol: Any) -> None:
+    """Have a protocol note what it asks for: since Python 3.12 it does so when it is made, and was empty."""
+    maker: Any = type(typing.Protocol)
+    maker.__init__(protocol, protocol.__name__, protocol.__bases__, {})
+    if vars(protocol).get("_is_runtime_protocol"):
+        typing.runtime_checkable(protocol)
+
+
+def _is_made_with_class(name: str, value: object) -> bool:
+    """Return whether slots or `typing` put this into a class when it was made, as they will again."""
+    function = value.__func__ if isinstance(value, classmethod) else value
+    # The first is in the outline. Named tuples have the second since Python 3.14: all they were made of.
+    is_left = name in ("__name__", "__classdictcell__")
+    return (
+        is_left
+        or isinstance(value, MemberDescriptorType)
+        or (name in _OF_TYPING and isinstance(function, FunctionType) and function.__module__ == "typing")
+    )
+
+
+# Enumerations
+
+
+def _reduce_enum(kind: type[enum.Enum], reduced: tuple[Any, ...]) -> Any:
+    """Return how to make an enumeration again: with all names of its members, and their attributes."""
+    _, outline, (members, more), *_ = reduced
+    named = kind.__members__
+    members = {name: value for name, value in members.items() if name not in named and name != "_value_repr_"}
+    attributes = {
+        name: {key: value for key, value in vars(member).items() if _is_given(kind, key)}
+        for name, member in named.items()
+    }
+    arguments = (vars(kind)["_member_type_"], members_of(kind), *outline)
+    known = {} if issubclass(kind, enum.Flag) else vars(kind)["_value2member_map_"]
+    others = {value: one for value, one in known.items() if value is not vars(one)["_value_"]}
+    return make_enum, arguments, ((members, more), attributes, others), None, None, fill_enum
+
+
+def _is_given(kind: type, name: str) -> bool:
+    """Return whether members must be given this attribute: `enum` and cached properties make theirs again."""
+    is_cached = any([isinstance(vars(base).get(name), functools.cached_property) for base in kind.__mro__])
+    return not is_cached and not name[0] == name[-1] == "_"
+
+
+def fill_enum(kind: type[enum.Enum], state: tuple[Any, dict[str, dict[str, Any]], Any]) -> None:
+    """Give an enumeration what it had elsewhere, and its members what their ``__init__`` gave them."""
+    inside, attributes, other_values = state
+    fill_class(kind, inside)
+    if not _is_own[kind]:
+        vars(kind)["_value2member_map_"].update(other_values)
+        for name, own in attributes.items():
+            vars(kind[name]).update(own)
+
+
+# Dataclasses
+
+
+def fill_dataclass(kind: Any, state: tuple[Any, Any, dict[str, bool], list[FieldState]]) -> None:
+    """Give a class its members, and have the decorator of dataclasses add what it adds."""
+    fill, members, parameters, fields = state
+    is_known = "__dataclass_params__" in kind.__dict__
+    fill(kind, members)
+    if is_known:  # it came before, and the decorator would not do it twice
+        return
+    annotations = members[0].get("__annotations__", {})
+    slots: dict[str, object] = {}
+    wanted: dict[str, object] = {}
+    for name, sort, keywords in fields:
+        if sort == "_FIELD_CLASSVAR":
+            continue
+        if isinstance(kind.__dict__.get(name), MemberDescriptorType):
+            slots[name] = kind.__dict__[name]
+        annotation = annotations.get(name, object)
+        if sort == "_FIELD_INITVAR":
+            wanted[name] = dataclasses.InitVar[object]
+        else:  # the decorator would look a text up in the module of the class, which is not here
+            wanted[name] = object if isinstance(annotation, str) else annotation
+        setattr(kind, name, dataclasses.field(**keywords))
+    kind.__annotations__ = wanted
+    dataclasses.dataclass(**parameters)(kind)
+    kind.__annotations__ = annotations
+    for name in wanted:
+        kind.__dataclass_fields__[name].type = annotations.get(name, object)
+    for name, descriptor in slots.items():
+        setattr(kind, name, descriptor)
+
+
+# What is taken apart in a way of its own
+
+
+def make_path(kind: str, path: str) -> pathlib.PurePath:
+    """Return a path by the name of its class: where that stands differs between versions."""
+    made: pathlib.PurePath = getattr(pathlib, kind)(path)
+    return made
+
+
+def _unless_installed(reduce: Callable[[Any], Any]) -> Callable[[ByValuePickler, Any], Any]:
+    """Return what takes apart a thing that pickle would look for in its module, where others lack that."""
+
+    def reduce_own(_pickler: ByValuePickler, item: Any) -> Any:
+        found = tracking._lookup_module_and_qualname(item)  # noqa: SLF001 - as it decides for `TypeVar`
+        is_own = found is None or found[0].__name__ in cloudpickle.list_registry_pickle_by_value()
+        return reduce(item) if is_own else NotImplemented
+
+    return reduce_own
+
+
+_REDUCE: Final[dict[type, Callable[[ByValuePickler, Any], Any]]] = {
+    CodeType: ByValuePickler.reduce_code,
+    ModuleType: ByValuePickler.reduce_module,
+    type(functools.lru_cache(len)): ByValuePickler.reduce_cached,
+    ForwardRef: lambda _, text: (ForwardRef, (text.__forward_arg__,)),
+    typing.NewType: _unless_installed(lambda item: (typing.NewType, (item.__name__, item.__supertype__))),
+    typing.ParamSpec: _unless_installed(lambda item: (typing.ParamSpec, (item.__name__,))),
+    typing.TypeVarTuple: _unless_installed(lambda item: (typing.TypeVarTuple, (item.__name__,))),
+    weakref.WeakKeyDictionary: lambda _, table: (weakref.WeakKeyDictionary, (dict(table),)),
+    functools.singledispatchmethod: lambda _, item: (
+        functools.singledispatchmethod,
+        (item.func,),
+        {"dispatcher": item.dispatcher},
+    ),
+    functools.cached_property: lambda _, item: (
+        functools.cached_property,
+        (item.func,),
+        {"attrname": item.attrname},
+    ),
+    **{
+        kind: lambda _, path: (make_path, (type(path).__name__, str(path)))
+        for kind in (pathlib.PurePosixPath, pathlib.PosixPath, pathlib.PureWindowsPath, pathlib.WindowsPath)
+    },
+}
+if sys.version_info >= (3, 12):  # older ones have no such aliases, so they arrive as annotations in quotes do
+    _REDUCE[typing.TypeAliasType] = _unless_installed(lambda item: (ForwardRef, (item.__name__,)))

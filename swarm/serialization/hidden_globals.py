@@ -1,0 +1,50 @@
+"""What a function needs of its module though cloudpickle does not see it."""
+
+from __future__ import annotations
+
+import dis
+import inspect
+from collections.abc import Iterator
+from types import CodeType, FunctionType
+from typing import Any
+
+from swarm.serialization.bare_classes import is_installed
+
+
+def overlooked_variables(function: FunctionType, seen: dict[str, Any]) -> dict[str, Any]:
+    """Return the global variables that must travel with a function beside those that were `seen`."""
+    known = function.__globals__
+    found = {name: known[name] for name in _names_in_classes(function.__code__) if name in known}
+    if _asks_for_subclasses(function.__code__):
+        around = known.get(function.__qualname__.partition(".")[0])
+        for kind in (around, *seen.values()):
+            if isinstance(kind, type) and not is_installed(kind):
+                # A class does not keep its subclasses alive, so a variable that no code can name does.
+                found[f"subclasses of {kind.__qualname__}"] = list(_classes_below(kind))
+    return found
+
+
+def _asks_for_subclasses(code: CodeType) -> bool:
+    inner = [constant for constant in code.co_consts if isinstance(constant, CodeType)]
+    return "__subclasses__" in code.co_names or any(map(_asks_for_subclasses, inner))
+
+
+def _classes_below(kind: type) -> Iterator[type]:
+    below: list[type] = type.__subclasses__(kind)
+    yield from below
+    for one in below:
+        yield from _classes_below(one)
+
+
+def _names_in_classes(code: CodeType) -> Iterator[str]:
+    """Yield the names that the bodies of classes in a function read before they set them."""
+    if not code.co_flags & inspect.CO_OPTIMIZED:
+        own = {"__name__", "__annotations__"}
+        for step in dis.get_instructions(code):
+            if step.opname == "STORE_NAME":
+                own.add(step.argval)
+            elif step.opname == "LOAD_NAME" and step.argval not in own:
+                yield step.argval
+    for constant in code.co_consts:
+        if isinstance(constant, CodeType):
+            yield from _names_in_classes(constant)

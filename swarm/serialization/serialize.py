@@ -1,0 +1,368 @@
+"""How functions, arguments and results become bytes and back, on clients and in executors.
+
+Plain pickle (protocol 5) where it suffices; by value (`swarm.serialization.by_value`) where something was
+defined in ``__main__``, in a module that is not installed (`swarm.serialization.local_modules`), or cannot be
+pickled by reference at all. Functions that travel by value bring their source, so that every Python can run
+them. Where there is none, only nodes of the same minor version can, and callers are told so.
+
+A call is the pickle of ``(args, kwargs)``; whatever in it stands for the result of another task is a
+pickle persistent id: `InputId`, the position of that result among the task's inputs. Most calls hold no such
+thing and nothing of the user's own: they go through the C pickler once and are done.
+
+Light on purpose: cloudpickle is imported when it is first needed.
+"""
+
+from __future__ import annotations
+
+import functools
+import io
+import math
+import pickle
+import sys
+from collections.abc import Callable, Sequence
+from pathlib import Path
+from typing import IO, Any, Final
+
+from swarm.core.errors import SerializationError, SwarmError
+from swarm.serialization.buffers import Buffers, Piece, load_copied, load_mapped, without_gaps
+from swarm.serialization.local_modules import LocalModules
+from swarm.serialization.pickle_errors import explain, explain_call
+from swarm.wire.messages import ENCODING_BUFFERS, ENCODING_DIRECTORY, ENCODING_PICKLE, ENCODING_RAW
+
+PROTOCOL: Final = 5
+"""The pickle protocol; every supported Python reads it."""
+PYTHON_VERSION: Final = f"{sys.version_info[0]}.{sys.version_info[1]}"
+
+_GLOBAL_OPCODE: Final = b"\x93"
+_COPIED: Final = (b"\x06Random\x94", b"__randomstate_ctor", b"\x06object\x94\x93\x94)")
+"""Plain pickle has copied what may have to stay itself: a generator of random numbers, an ``object()``."""
+_END_SIZE_BYTES: Final = 512
+"""So much of each end of a plain pickle is searched for that: all of it would slow arrays down."""
+
+if sys.version_info < (3, 15):  # where newer ones have what `math` shows, such as factorial
+    sys.modules.setdefault("math.integer", math)
+
+_local_modules: Final = LocalModules()
+_own_folder: list[str] = []
+
+
+class Reference:
+    """Something that stands for the result of a task: futures, tasks not yet submitted, nodes of a graph.
+
+    Refuses to be pickled, which is how :func:`dump_plain_call` notices that there is one.
+    """
+
+    __slots__ = ()
+
+    def __reduce_ex__(self, protocol: object) -> Any:
+        raise ReferenceInside(
+            f"a {type(self).__name__} can be an argument of a task, but cannot be pickled by itself; "
+            f"pickle its result()"
+        )
+
+
+class ReferenceInside(SerializationError):
+    """Pickling met a :class:`Reference` where none can be."""
+
+
+class FileOf(Reference):
+    """In the arguments of a call: the result that another reference stands for, as a file.
+
+    Attributes:
+        source: the other reference.
+        is_writable: the file is a copy that the function may change.
+    """
+
+    __slots__ = ("is_writable", "source")
+
+    def __init__(self, source: Reference, is_writable: bool) -> None:
+        self.source: Final = source
+        self.is_writable: Final = is_writable
+
+    def __repr__(self) -> str:
+        return f"<file of {self.source!r}>"
+
+
+InputOf = Callable[[Reference], int]
+"""Returns the position among the task's inputs of what a reference stands for; must answer alike twice."""
+
+InputId = int | tuple[int, bool]
+"""Stands for an input in the pickle of a call: its position, and for a file also whether it is writable."""
+
+LoadInput = Callable[[InputId], object]
+"""Returns the value of an input, or the path of its file."""
+
+
+# To bytes
+
+
+def dump_plain_call(args: tuple[object, ...], kwargs: dict[str, object]) -> bytes | None:
+    """Return the bytes of a call's arguments, None when plain pickle does not suffice."""
+    try:
+        data = pickle.dumps((args, kwargs), PROTOCOL)
+    except Exception:  # pickling runs the user's code; the long way says what is wrong
+        return None
+    return data if _is_universal(data) else None
+
+
+def dump_call(args: tuple[object, ...], kwargs: dict[str, object], input_of: InputOf) -> tuple[bytes, str]:
+    """Return the bytes of a call's arguments, and what in them has no source text.
+
+    The latter names one such function, or is "". With one, only an equal minor Python can read the bytes.
+
+    Args:
+        args: positional arguments, with references anywhere inside.
+        kwargs: named ones, likewise.
+        input_of: gives the position among the task's inputs for a reference.
+
+    Raises:
+        SerializationError: says which argument cannot be sent and why.
+        GraphError: whatever `input_of` raises about a reference.
+    """
+    call = (args, kwargs)
+    try:
+        file = io.BytesIO()
+        _CallPickler(file, input_of).dump(call)
+        data = file.getvalue()
+    except SwarmError:
+        raise
+    except Exception:  # pickling runs the user's code; by value may work where by name did not
+        data = b""
+    if data and _is_universal(data):
+        return data, ""
+    try:
+        return _dump_by_value(call, input_of)
+    except SwarmError:
+        raise
+    except Exception as error:  # likewise; told below in words
+        raise SerializationError(explain_call(args, kwargs, error, _dump_any)) from error
+
+
+def dump_value(value: object, what: str = "the value") -> tuple[bytes, int, str]:
+    """Return a value without references as (bytes, encoding, what in it has no source text).
+
+    Args:
+        value: what a task returned, or what a client stores; bytes stay as they are.
+        what: how an error calls it.
+
+    Raises:
+        SerializationError: it cannot travel, or holds a reference; names what in it is why.
+    """
+    pieces, encoding, sourceless = dump_pieces(value, what)
+    data = pieces[0] if len(pieces) == 1 else b"".join(pieces)
+    assert isinstance(data, bytes), "a single piece is no buffer of the value"
+    return data, encoding, sourceless
+
+
+def dump_pieces(value: object, what: str) -> tuple[Sequence[Piece], int, str]:
+    """Do what :func:`dump_value` does, with the bytes in pieces: large buffers are not copied."""
+    if type(value) is bytes:
+        return [value], ENCODING_RAW, ""
+    buffers = Buffers()
+    data, sourceless = _dump(without_gaps(value), what, buffers)
+    if buffers.views:
+        return buffers.pieces(data), ENCODING_BUFFERS, sourceless
+    return [data], ENCODING_PICKLE, sourceless
+
+
+def dump_function(function: Callable[..., object]) -> tuple[bytes, str]:
+    """Return the bytes of a callable, and what in them has no source text.
+
+    Raises:
+        ReferenceInside: it captures one; as an argument of a call it may.
+        SerializationError: names the captured variable that is to blame where it can be found.
+    """
+    if not callable(function):
+        raise SerializationError(
+            f"{function!r} is not callable; submit(function, *args) takes a function first"
+        )
+    name = function_name(function)
+    try:
+        return _dump(function, f"function {name!r}")
+    except ReferenceInside:
+        raise ReferenceInside(
+            f"function {name!r} captures a future; pass it as an argument instead"
+        ) from None
+    except SerializationError as error:
+        raise SerializationError(f"{error}; create such things inside the function") from error.__cause__
+
+
+def function_name(function: object) -> str:
+    """Return what people call a callable."""
+    name = getattr(function, "__name__", None)
+    if not name and hasattr(function, "func"):
+        name = getattr(function.func, "__name__", None)
+    return str(name or type(function).__name__)
+
+
+def leave_out_folder(folder: str) -> None:
+    """Write the names of files in a folder without it from now on.
+
+    For scripts in scratch folders: what they pickle by value is then the same wherever they run.
+    """
+    _own_folder[:] = [folder.rstrip("/") + "/"]
+
+
+def take_as_installed(folder: Path) -> None:
+    """Send what modules of a folder define by its name from now on: whoever gets it has them too."""
+    _local_modules.take_as_installed(folder)
+
+
+def prepare() -> None:
+    """Load what by-value pickling needs and look at all modules: before a fork, so that it is done once."""
+    _by_value_pickler()
+    _local_modules.names()
+
+
+def _dump(value: object, what: str, buffers: Buffers | None = None) -> tuple[bytes, str]:
+    try:
+        data = pickle.dumps(value, PROTOCOL, buffer_callback=None if buffers is None else buffers.take)
+        if _is_universal(data) and not (buffers is not None and buffers.has_read_only):
+            return data, ""
+    except SwarmError:
+        raise
+    except Exception:  # pickling runs the user's code; by value may work where by name did not
+        data = b""
+    if buffers is not None:
+        buffers.views.clear()  # of the first attempt
+    try:
+        return _dump_by_value(value, _no_input, buffers)
+    except SwarmError:
+        raise
+    except Exception as error:  # likewise; told below in words
+        raise SerializationError(explain(value, what, _dump_any)) from error
+
+
+def _dump_by_value(value: object, input_of: InputOf, buffers: Buffers | None = None) -> tuple[bytes, str]:
+    """Return the bytes, and what in them has no source text."""
+    _local_modules.names()
+    file = io.BytesIO()
+    pickler = _by_value_pickler()(file, input_of, buffers)
+    pickler.dump(value)
+    return file.getvalue(), pickler.sourceless
+
+
+def _dump_any(value: object) -> bytes:
+    """Return the bytes of what may be part of a call."""
+    return _dump_by_value(value, lambda _reference: 0)[0]
+
+
+def _is_universal(data: bytes) -> bool:
+    """Return whether a plain pickle names nothing that only this process has."""
+    if _GLOBAL_OPCODE not in data:
+        return True
+    ends = data if len(data) <= 2 * _END_SIZE_BYTES else data[:_END_SIZE_BYTES] + data[-_END_SIZE_BYTES:]
+    return not any(map(ends.__contains__, _COPIED)) and not _local_modules.are_named_in(data)
+
+
+class _CallPickler(pickle.Pickler):
+    """Plain pickle with references as persistent ids."""
+
+    def __init__(self, file: io.BytesIO, input_of: InputOf) -> None:
+        super().__init__(file, PROTOCOL)
+        self._input_of = input_of
+
+    def persistent_id(self, item: object) -> InputId | None:
+        return _input_id(item, self._input_of) if isinstance(item, Reference) else None
+
+
+def _input_id(reference: Reference, input_of: InputOf) -> InputId:
+    if isinstance(reference, FileOf):
+        return input_of(reference.source), reference.is_writable
+    return input_of(reference)
+
+
+@functools.cache
+def _by_value_pickler() -> Any:
+    """Return the class that pickles by value, with references as persistent ids."""
+    from swarm.serialization.by_value import ByValuePickler  # costs 2 MB that many processes never need
+
+    class CallByValuePickler(ByValuePickler):
+        def __init__(self, file: io.BytesIO, input_of: InputOf, buffers: Buffers | None) -> None:
+            super().__init__(file, PROTOCOL, _own_folder[0] if _own_folder else "", buffers)
+            self._input_of = input_of
+
+        def persistent_id(self, item: object) -> InputId | None:
+            return _input_id(item, self._input_of) if isinstance(item, Reference) else None
+
+    return CallByValuePickler
+
+
+def _no_input(reference: Reference) -> int:
+    raise ReferenceInside(f"a {type(reference).__name__} cannot be inside a value that is sent by itself")
+
+
+# And back
+
+
+def load_function(data: bytes) -> Callable[..., Any]:
+    """Return the callable that :func:`dump_function` made bytes of; raises whatever its loading raises."""
+    function = pickle.loads(data)
+    if not callable(function):
+        raise TypeError(f"a {type(function).__name__} is not callable")
+    result: Callable[..., Any] = function
+    return result
+
+
+def load_call(data: bytes, load_input: LoadInput | None) -> tuple[tuple[Any, ...], dict[str, Any]]:
+    """Return the (args, kwargs) that were made bytes of; raises whatever their unpickling raises.
+
+    Args:
+        data: from :func:`dump_call` or :func:`dump_plain_call`.
+        load_input: called once for each input, when the arguments first refer to it; None without inputs.
+    """
+    if load_input is None:
+        args, kwargs = pickle.loads(data)
+    else:
+        args, kwargs = _Unpickler(io.BytesIO(data), load_input).load()
+    return args, kwargs
+
+
+def load_value(data: bytes, encoding: int) -> Any:
+    """Return the value of an object: the bytes themselves, what was pickled, or the files of a directory."""
+    if encoding == ENCODING_DIRECTORY:
+        return _read_directory(io.BytesIO(data))
+    if encoding == ENCODING_BUFFERS:
+        return load_copied(data)
+    return data if encoding == ENCODING_RAW else pickle.loads(data)
+
+
+def load_value_file(path: Path, encoding: int) -> Any:
+    """Return the value of an object in a file; large arrays in it are read-only and not copied."""
+    if encoding == ENCODING_RAW:
+        return path.read_bytes()
+    if encoding == ENCODING_BUFFERS:
+        return load_mapped(path)
+    with path.open("rb") as file:
+        return _read_directory(file) if encoding == ENCODING_DIRECTORY else pickle.load(file)
+
+
+def _read_directory(file: IO[bytes]) -> dict[str, bytes]:
+    from swarm.serialization.directories import read_directory  # most processes never meet one
+
+    return read_directory(file)
+
+
+def load_exception(data: bytes) -> BaseException | None:
+    """Return a remote exception, None when it cannot be rebuilt here."""
+    if not data:
+        return None
+    try:
+        error = pickle.loads(data)
+    except Exception:  # a class of the task's host that is not here, or anything else
+        return None
+    return error if isinstance(error, BaseException) else None
+
+
+class _Unpickler(pickle.Unpickler):
+    """Plain unpickling with persistent ids as inputs."""
+
+    def __init__(self, file: io.BytesIO, load_input: LoadInput) -> None:
+        super().__init__(file)
+        self._load_input = load_input
+        self._loaded: dict[InputId, object] = {}
+
+    def persistent_load(self, pid: Any) -> object:
+        if pid not in self._loaded:
+            self._loaded[pid] = self._load_input(pid)
+        return self._loaded[pid]

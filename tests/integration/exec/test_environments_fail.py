@@ -1,0 +1,38 @@
+"""Environments that cannot be made on a node: the task fails with the reason, and the next tries again."""
+
+from __future__ import annotations
+
+import importlib.metadata
+import os
+import sys
+from pathlib import Path
+
+import pytest
+
+from swarm.exec.runtime.environments import Description, ExecutorEnvironment
+from swarm.exec.runtime.failures import AttemptFailed
+from swarm.exec.runtime.task_data import TaskInput
+from swarm.serialization.archives import packed_files
+from swarm.wire.facts import digest_of
+from swarm.wire.messages import ENCODING_RAW, ERROR_TASK
+
+HAS_PIP = any(importlib.metadata.distributions(name="pip"))
+"""Looking for the module itself would make setuptools stand aside for it, in this whole process."""
+
+
+@pytest.mark.skipif(not HAS_PIP, reason="this Python has no pip")
+def test_the_last_words_of_pip_are_the_tasks_error(tmp_path: Path) -> None:
+    home = tmp_path / "home"
+    home.mkdir()
+    before = (list(sys.path), dict(os.environ))
+    wheels = packed_files([])
+    given = TaskInput([digest_of(wheels), ENCODING_RAW, wheels, None], tmp_path)
+    packed = Description({"A": "1"}, b"", [], ["--no-index", "no-such-package==3.0"]).packed()
+    with pytest.raises(AttemptFailed) as caught:
+        ExecutorEnvironment(home, tmp_path).enter(packed, [given])
+    failure = caught.value.failure
+    assert (failure.kind, failure.type_name) == (ERROR_TASK, "EnvironmentFailed")
+    assert failure.message.startswith("the requirements cannot be installed on this node: ERROR: ")
+    assert "no-such-package==3.0" in failure.message
+    assert (list(sys.path), dict(os.environ)) == before, "nothing is entered by half"
+    assert [path for path in (tmp_path / "environments").iterdir() if path.is_dir()] == []

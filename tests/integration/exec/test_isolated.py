@@ -1,0 +1,130 @@
+"""Isolated executors: what is private is hidden, and what ordinary tasks do still works."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import signal
+import socket
+import sys
+import tempfile
+from pathlib import Path
+
+import pytest
+
+from swarm.exec.isolation import landlock
+from swarm.exec.isolation.limits import ISOLATED, Limits
+from swarm.exec.isolation.sandbox import refusal
+from tests.integration.exec.executor_harness import Harness, run_with_pool
+
+pytestmark = pytest.mark.skipif(bool(refusal()), reason=refusal() or "it can")
+BUBBLEWRAP = refusal(with_bubblewrap=True)
+
+
+def look(places: list[str]) -> list[str]:
+    """Return what can be read or listed."""
+    found = []
+    for place in places:
+        try:
+            if os.path.isdir(place):  # noqa: PTH112 - functions of tests travel without this module's imports
+                os.listdir(place)  # noqa: PTH208 - as above
+            else:
+                with open(place, "rb"):  # noqa: PTH123 - as above
+                    pass
+            found.append(place)
+        except OSError:
+            continue
+    return found
+
+
+def test_what_is_private_is_hidden(tmp_path: Path) -> None:
+    secret = tmp_path / "secret"
+    secret.write_text("key")
+
+    def reach_out() -> str:
+        try:
+            os.kill(os.getppid(), signal.SIGCONT)
+        except PermissionError:
+            return "no"
+        return "yes"
+
+    terminal = os.openpty()
+
+    async def test(h: Harness) -> None:
+        node = f"/proc/{os.getpid()}"
+        places = [
+            str(secret),
+            str(tmp_path),
+            str(Path.home()),
+            tempfile.gettempdir(),
+            os.ttyname(terminal[1]),
+        ]
+        places += [f"{node}/mem", f"{node}/root{secret}", f"{node}/cwd"]
+        if os.geteuid() != 0:  # root may read what others were started with, whatever it gave up
+            places.append(f"{node}/environ")
+        places += ["/etc/passwd", "/usr"]
+        assert await h.value(h.call(look, places)) == ["/etc/passwd", "/usr"]
+        assert await h.value(h.program(["sh", "-c", f"cat {secret} 2>&1 || true"])) != b"key"
+        assert await h.value(h.call(reach_out)) == ("no" if landlock.version() >= 6 else "yes")
+
+    run_with_pool(tmp_path, test, limits=Limits(sandbox=ISOLATED, private=str(tmp_path / "home")))
+    for descriptor in terminal:
+        os.close(descriptor)
+
+
+def test_no_program_that_serves_the_user_is_reached(tmp_path: Path) -> None:
+    """A session bus, an agent with keys or Docker would do for a task what they do for the user."""
+
+    def call(name: str) -> str:
+        import socket
+
+        try:
+            socket.socket(socket.AF_UNIX).connect(name)
+        except OSError as error:
+            return str(error.strerror)
+        return "reached"
+
+    names = [str(tmp_path / "socket"), f"\0{tmp_path}"]
+    source = f"import socket; socket.socket(socket.AF_UNIX).connect({names[0]!r})"
+
+    async def test(h: Harness) -> None:
+        for name in names:
+            assert await h.value(h.call(call, name)) == "Address family not supported by protocol"
+        failure = await h.failure(h.program([sys.executable, "-c", source]))
+        assert "Address family not supported by protocol" in str(failure)
+
+    with contextlib.ExitStack() as opened:
+        for name in names:
+            serving = opened.enter_context(socket.socket(socket.AF_UNIX))
+            serving.bind(name)
+            serving.listen()
+        run_with_pool(tmp_path, test, limits=Limits(sandbox=ISOLATED))
+
+
+@pytest.mark.parametrize(
+    "bubblewrap",
+    [False, pytest.param(True, marks=pytest.mark.skipif(bool(BUBBLEWRAP), reason=BUBBLEWRAP or "it can"))],
+)
+def test_ordinary_work_goes_on(tmp_path: Path, bubblewrap: bool) -> None:
+    def work() -> list[object]:
+        import multiprocessing
+        import socket
+        import subprocess
+
+        numbers = []
+        for method in ("spawn", "forkserver"):
+            with multiprocessing.get_context(method).Pool(2) as pool:
+                numbers += pool.map(abs, [-1, -2])
+        with multiprocessing.get_context("fork").Manager() as manager:
+            numbers += manager.list([3])
+        with tempfile.TemporaryFile() as file:
+            file.write(b"x")
+        socket.getaddrinfo("localhost", 80)
+        return [numbers, subprocess.run(["echo", "hello"], capture_output=True, check=True).stdout]
+
+    async def test(h: Harness) -> None:
+        assert await h.value(h.call(work)) == [[1, 2, 1, 2, 3], b"hello\n"]
+        output = await h.value(h.call(bytes, 200_000))
+        assert output == bytes(200_000), "a large result becomes a file of the store"
+
+    run_with_pool(tmp_path, test, limits=Limits(sandbox=ISOLATED, bubblewrap=bubblewrap))

@@ -1,0 +1,299 @@
+"""Environments: packed alike for equal content, entered by executors, their folders made once per node."""
+
+from __future__ import annotations
+
+import importlib
+import io
+import os
+import shutil
+import subprocess
+import sys
+import threading
+import time
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+import swarm
+from swarm.client.jobs.job import ClientJob
+from swarm.client.specs import environments
+from swarm.client.specs.environments import anchored, forget_environments, packed_environment
+from swarm.client.specs.options import make_options
+from swarm.core.errors import ConfigError
+from swarm.exec.ipc.downloads import tell_executors, why_none
+from swarm.exec.runtime import environments as exec_environments
+from swarm.exec.runtime.env_cache import MadeFolders
+from swarm.exec.runtime.environments import described
+from swarm.exec.runtime.failures import AttemptFailed
+from swarm.serialization.archives import packed_files, unpack_files
+from swarm.wire.messages import ERROR_NODE, KIND_DATA, KIND_PYTHON
+from tests.unit.client.client_harness import FakeOwner, call, take
+
+
+def make(root: Path, files: dict[str, str]) -> Path:
+    for name, text in files.items():
+        (root / name).parent.mkdir(parents=True, exist_ok=True)
+        (root / name).write_text(text)
+    return root
+
+
+def names_in(archive: bytes, folder: Path) -> list[str]:
+    unpack_files(io.BytesIO(archive), folder)
+    return sorted([path.relative_to(folder).as_posix() for path in folder.rglob("*") if path.is_file()])
+
+
+def test_equal_folders_are_equal_bytes_and_tools_run(tmp_path: Path) -> None:
+    one = make(tmp_path / "one", {"b.txt": "b", "tool.sh": "#!/bin/sh"})
+    two = make(tmp_path / "two", {"tool.sh": "#!/bin/sh", "b.txt": "b"})
+    for root in (one, two):
+        (root / "tool.sh").chmod(0o755)
+        os.utime(root / "b.txt", (len(root.name), 10_000_000 + len(str(root))))
+    archives = [packed_files([(path.name, path) for path in root.iterdir()]) for root in (one, two)]
+    assert archives[0] == archives[1]
+    assert names_in(archives[0], tmp_path / "out") == ["b.txt", "tool.sh"]
+    assert os.access(tmp_path / "out/tool.sh", os.X_OK)
+
+
+def test_a_working_directory_leaves_out_what_nobody_needs(tmp_path: Path) -> None:
+    files = ["a.py", "pkg/b.py", ".git/config", "pkg/__pycache__/b.pyc", "env/pyvenv.cfg", "env/lib/x.py"]
+    root = make(tmp_path / "work", dict.fromkeys([*files, "big/data.csv", "pkg/c.csv", "pkg/big/d"], "x"))
+    (root / ".swarmignore").write_text("# data\n*.csv\n/big\npkg/bi*/\n")
+    packed = packed_environment({"working_dir": str(root)})
+    (archive,) = environments._archives[packed]
+    assert names_in(archive.data, tmp_path / "out") == [".swarmignore", "a.py", "pkg/b.py"]
+    assert described(packed).working_dir == archive.key[:-1]
+
+
+def test_folders_are_read_again_for_each_session(tmp_path: Path) -> None:
+    root = make(tmp_path / "work", {"a.py": "1"})
+    first = packed_environment({"working_dir": str(root)})
+    (root / "a.py").write_text("2")
+    assert packed_environment({"working_dir": str(root)}) == first
+    forget_environments()
+    assert packed_environment({"working_dir": str(root)}) != first
+
+
+@pytest.mark.parametrize(
+    ("environment", "message"),
+    [
+        ({"pip": ["x"]}, "an environment has no 'pip'; it has requirements, py_modules"),
+        ({"working_dir": "/nowhere/at/all"}, "working_dir '/nowhere/at/all' is no folder"),
+        ({"working_dir": 5}, "working_dir is the path of a folder, not 5"),
+        ({"py_modules": ["/nowhere.txt"]}, "neither a .py file nor a folder"),
+        ({"py_modules": [sys]}, "py_modules names the module 'sys', which has no .py file"),
+        ({"py_modules": "x"}, "py_modules is a list, not 'x'"),
+        (
+            {"requirements": ["./mine"]},
+            "the requirement './mine' is a file of this computer; name it in",
+        ),
+        ({"requirements": ["-c pins.txt"]}, "'-c pins.txt' is a file of this computer; write its lines"),
+        ({"requirements": "/nowhere.txt"}, "cannot read the requirements '/nowhere.txt'"),
+        ({"env_vars": ["A=1"]}, "env_vars are a mapping"),
+        ({"env_vars": {"A=B": "1"}}, "env_vars has 'A=B': '1'; names have letters"),
+        ({"env_vars": {"A": "\0"}}, "env_vars has 'A': "),
+    ],
+)
+def test_faulty_environments(environment: dict[str, Any], message: str) -> None:
+    with pytest.raises(ConfigError, match=message.replace(".", r"\.")):
+        make_options(environment=environment)
+
+
+def test_a_folder_that_is_too_large_names_its_largest_file(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(environments, "SIZE_MAX", 10)
+    root = make(tmp_path / "work", {"a": "1" * 6, "b": "1" * 5})
+    with pytest.raises(ConfigError, match=r"'a' alone has.*\.swarmignore"):
+        packed_environment({"working_dir": str(root)})
+
+
+def test_paths_of_a_workflow_begin_at_its_file() -> None:
+    folder = Path("/f")
+    given = {"working_dir": "w", "requirements": "r.txt", "py_modules": ["m"]}
+    expected = {"working_dir": "/f/w", "requirements": "/f/r.txt", "py_modules": ["/f/m"]}
+    assert anchored({**given, "env_vars": {"A": "1"}}, folder) == {**expected, "env_vars": {"A": "1"}}
+    assert anchored({"requirements": ["x"]}, folder) == {"requirements": ["x"]}
+
+
+@pytest.mark.parametrize("name", ["lab_kit", "lab_kit.tools"])
+@pytest.mark.parametrize("files", [["lab_kit/__init__.py", "lab_kit/tools.py"], ["lab_kit/tools.py"]])
+def test_an_imported_module_is_sent_with_its_package_and_nothing_else(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, name: str, files: list[str]
+) -> None:
+    root = make(tmp_path / "work", dict.fromkeys([*files, "secret.txt"], ""))
+    monkeypatch.chdir(root)
+    monkeypatch.syspath_prepend(root)
+    try:
+        packed = packed_environment({"py_modules": [importlib.import_module(name)]})
+    finally:
+        for loaded in ("lab_kit", name):
+            sys.modules.pop(loaded, None)
+    (archive,) = environments._archives[packed]
+    assert names_in(archive.data, tmp_path / "out") == files
+
+
+def test_tasks_get_what_their_environment_needs_once(tmp_path: Path) -> None:
+    make(tmp_path, {"helper.py": "x = 1"})
+    job = ClientJob(b"j" * 10, {}, FakeOwner())
+    chosen = {"py_modules": [str(tmp_path / "helper.py")], "requirements": ["x==1"], "env_vars": {"A": "1"}}
+    job.builder.environment = packed_environment(chosen)
+    held = [call(job, len, [1]), call(job, len, [2])]
+    part = take(job)
+    kinds = [task.kind for task in part.tasks]
+    assert kinds == [KIND_DATA, KIND_DATA, KIND_DATA, KIND_PYTHON, KIND_PYTHON, KIND_PYTHON]
+    wheels = part.tasks[3]
+    assert (wheels.name, wheels.options.environment, wheels.inputs) == ("wheels", b"", [])
+    assert wheels.options.tags == ("transfers=yes",), "not where the owner forbids downloads"
+    assert [task.inputs for task in part.tasks[4:]] == [[1, 0, 3, 0]] * len(held)
+    description = described(part.tasks[4].options.environment)
+    assert (description.variables, description.requirements) == ({"A": "1"}, ["x==1"])
+    assert description.input_count() == 2
+
+
+def test_a_folder_is_made_once_and_again_after_a_failure(tmp_path: Path) -> None:
+    calls: list[int] = []
+
+    def fill(folder: Path) -> None:
+        calls.append(1)
+        (folder / "a").write_text("a" * 100)
+        if len(calls) == 1:
+            raise OSError("full")
+        time.sleep(0.1)  # the others come and wait
+
+    with pytest.raises(OSError, match="full"):
+        MadeFolders(tmp_path).folder("abc", fill)
+    made = [MadeFolders(tmp_path) for _ in range(4)]
+    threads = [threading.Thread(target=one.folder, args=("abc", fill)) for one in made]
+    for thread in threads:
+        thread.start()
+    for thread in threads:
+        thread.join()
+    assert len(calls) == 2
+    assert sorted([path.name for path in tmp_path.iterdir()]) == ["abc", "abc.lock", "abc.make"]
+
+
+def test_unused_folders_go_when_all_are_too_large(tmp_path: Path) -> None:
+    def fill(folder: Path) -> None:
+        (folder / "a").write_text("x" * 100)
+
+    users = [MadeFolders(tmp_path, 250) for _ in range(3)]
+    for user, name in zip(users, ("kept", "one", "two"), strict=True):
+        user.folder(name, fill)
+        if name == "one":  # its process ends
+            os.close(user._locks["one"])
+    assert names_of_folders(tmp_path) == ["kept", "two"]
+
+
+def test_a_killed_process_leaves_nothing_that_stays(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    def fill(folder: Path) -> None:
+        (folder / "a").write_text("x" * 100)
+
+    def fill_in_part(folder: Path) -> None:
+        fill(folder)
+        raise KeyboardInterrupt
+
+    with monkeypatch.context() as patched:
+        patched.setattr(shutil, "rmtree", lambda *_args, **_keywords: None)  # they do not get so far
+        with pytest.raises(KeyboardInterrupt):
+            MadeFolders(tmp_path).folder("installing", fill_in_part)
+        first = MadeFolders(tmp_path)
+        first.folder("removing", fill)
+        os.close(first._locks["removing"])
+        MadeFolders(tmp_path, 150).folder("other", fill)
+    assert names_of_folders(tmp_path) == ["installing.new", "other", "removing.new"]
+    MadeFolders(tmp_path).folder("another", fill)
+    assert names_of_folders(tmp_path) == ["another", "other"]
+
+
+def names_of_folders(root: Path) -> list[str]:
+    return sorted([path.name for path in root.iterdir() if path.is_dir()])
+
+
+def test_a_node_that_may_copy_nothing_does_not_ask_the_package_index(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    asked: list[str] = []
+
+    def pip(words: list[str], _requirements: object, _scratch: Path) -> None:
+        asked.append("wheels only" if "--no-index" in words else "index")
+        if "--no-index" in words:
+            raise exec_environments.EnvironmentFailed("they do not suit")
+
+    monkeypatch.setattr(exec_environments, "_pip", pip)
+    exec_environments.ExecutorEnvironment(tmp_path / "executor", tmp_path)
+    wheels = packed_files([])
+    tell_executors(tmp_path, "the network costs money")
+    for attempt in (
+        lambda: exec_environments.collect_wheels(["x==1"]),
+        lambda: exec_environments.install(["x==1"], io.BytesIO(wheels), tmp_path / "out"),
+    ):
+        with pytest.raises(
+            AttemptFailed, match=r"x==1 would have to be downloaded.*the network costs"
+        ) as caught:
+            attempt()
+        assert caught.value.failure.kind == ERROR_NODE, "another node is tried"
+    assert asked == ["wheels only"]
+    tell_executors(tmp_path, "")
+    assert exec_environments.collect_wheels(["x==1"]) == wheels
+    assert asked == ["wheels only", "index"]
+
+
+def test_what_the_node_tells_executors_goes_through_no_link_of_theirs(tmp_path: Path) -> None:
+    (tmp_path / "secret").write_text("of the user")
+    (tmp_path / "environments").mkdir()
+    for name in ("no-downloads", "no-downloads.draft"):
+        (tmp_path / "environments" / name).symlink_to(tmp_path / "secret")
+    tell_executors(tmp_path, "the network costs money")
+    assert (tmp_path / "secret").read_text() == "of the user"
+    assert why_none(tmp_path / "environments") == "the network costs money"
+
+
+def test_packages_for_which_a_disk_has_no_room_are_no_fault_of_the_task(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    said = b"ERROR: Could not install packages due to an OSError: [Errno 28] No space left on device"
+    monkeypatch.setattr(subprocess, "run", lambda *_, **__: subprocess.CompletedProcess([], 1, said))
+    with pytest.raises(AttemptFailed, match=r"the disk of this node has no room for x==1") as caught:
+        exec_environments.install(["x==1"], io.BytesIO(packed_files([])), tmp_path)
+    assert caught.value.failure.kind == ERROR_NODE, "another node is tried"
+
+
+ENTER = """
+import os, sys, time
+from pathlib import Path
+from types import SimpleNamespace
+from swarm.exec import environments
+
+def install(_requirements, _wheels, folder):
+    (folder / "inner").mkdir()
+    (folder / "inner/thing.py").write_text("")
+    (folder / "thing.pth").write_text("inner")
+
+environments.install = install
+wheels = SimpleNamespace(digest=b"", path=Path("wheels"), open=lambda: None)
+description = environments.Description({variables!r}, b"", [], ["thing"])
+environments.ExecutorEnvironment(Path.cwd(), Path.cwd()).enter(description.packed(), [wheels])
+print({question})
+"""
+
+
+def asked_inside(folder: Path, variables: dict[str, str], question: str) -> str:
+    """Return the value of an expression in a process that has entered an environment with one package."""
+    command = [sys.executable, "-c", ENTER.format(variables=variables, question=question)]
+    environment = {**os.environ, "PYTHONPATH": str(Path(swarm.__file__).parents[1])}
+    done = subprocess.run(command, cwd=folder, env=environment, check=True, stdout=subprocess.PIPE, text=True)
+    return done.stdout.strip()
+
+
+def test_the_pth_files_of_requirements_count(tmp_path: Path) -> None:
+    """By one, setuptools gives `distutils` to Python 3.12 and later."""
+    assert asked_inside(tmp_path, {}, "__import__('thing').__name__") == "thing"
+
+
+def test_variables_set_the_time_zone_and_do_not_hide_the_requirements(tmp_path: Path) -> None:
+    variables = {"PATH": "/mine", "PYTHONPATH": "/mine", "TZ": "JST-9"}
+    question = "os.environ['PATH'], os.environ['PYTHONPATH'], time.tzname[0]"
+    found = asked_inside(tmp_path, variables, question)
+    (packages,) = [path for path in (tmp_path / "environments").iterdir() if path.is_dir()]
+    assert found == f"{packages}/bin:/mine {packages}:/mine JST"

@@ -1,0 +1,190 @@
+"""`swarm service install` and `remove`: what is written, what is run, and what is said where it cannot be."""
+
+from __future__ import annotations
+
+import os
+import re
+import shlex
+import shutil
+import socket
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from swarm.cli.main import run
+from swarm.core.errors import ConfigError, StorageError
+from swarm.daemon.daemon import main
+from swarm.home import supervisors
+from swarm.home.directory import Home
+from swarm.home.supervisors import SystemdUnit, TermuxService, find_supervisor, node_command
+
+
+@pytest.fixture
+def home(tmp_path: Path) -> Home:
+    """Give a home whose path has all that shells and unit files love to misread."""
+    made = Home(tmp_path / 'my 100% $HOME\'s "swarm"')
+    made.create()
+    return made
+
+
+@pytest.fixture
+def called(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """Put commands on the path that only write down how they were called; give the file."""
+    tools, calls = tmp_path / "tools", tmp_path / "calls"
+    tools.mkdir()
+    for name in ("systemctl", "sv", "termux-wake-lock", "termux-wake-unlock"):
+        tool = tools / name
+        tool.write_text(f'#!/bin/sh\necho "{name} $*" >> {shlex.quote(str(calls))}\n')
+        tool.chmod(0o755)
+    monkeypatch.setenv("PATH", f"{tools}:/usr/bin:/bin")
+    for variable in ("TERMUX_VERSION", "PREFIX"):
+        monkeypatch.delenv(variable, raising=False)
+    return calls
+
+
+def test_a_unit_starts_the_node_of_its_home(home: Home, tmp_path: Path) -> None:
+    """Systemd's own reading is tried where it is installed."""
+    unit = SystemdUnit("swarm", home, tmp_path / "config")
+    ((path, text),) = unit.files().items()
+    assert path == tmp_path / "config/systemd/user/swarm.service"
+    command = re.search(r"^ExecStart=(.*)$", text, re.MULTILINE)
+    assert command is not None
+    words = re.findall(r'"((?:[^"\\]|\\.)*)"', command.group(1))
+    read = [re.sub(r"\\(.)", r"\1", word).replace("%%", "%").replace("$$", "$") for word in words]
+    assert read == node_command(home)
+    if shutil.which("systemd-analyze"):
+        path.parent.mkdir(parents=True)
+        path.write_text(text)
+        analysed = subprocess.run(
+            ["systemd-analyze", "verify", "--user", str(path)],
+            capture_output=True,
+            text=True,
+            timeout=60,
+            check=False,
+            env={**os.environ, "XDG_RUNTIME_DIR": str(tmp_path)},
+        )
+        assert "swarm.service" not in analysed.stderr, analysed.stderr
+
+
+def test_a_unit_is_written_enabled_and_removed(home: Home, tmp_path: Path, called: Path) -> None:
+    unit = SystemdUnit("swarm-two", home, tmp_path / "config")
+    assert not unit.is_installed()
+    unit.write()
+    unit.start()
+    assert unit.is_installed()
+    unit.remove()
+    assert not unit.is_installed()
+    assert called.read_text().splitlines() == [
+        "systemctl --user daemon-reload",
+        "systemctl --user enable swarm-two.service",
+        "systemctl --user restart swarm-two.service",
+        "systemctl --user disable --now swarm-two.service",
+        "systemctl --user daemon-reload",
+    ]
+
+
+def test_people_without_polkit_are_told_how_to_linger(home: Home, tmp_path: Path) -> None:
+    """A plain Debian denies `loginctl enable-linger` to its users."""
+    assert "`sudo loginctl enable-linger $USER`" in SystemdUnit("swarm", home, tmp_path).advice()
+
+
+def test_nothing_stays_where_systemd_does_not_run(home: Home, tmp_path: Path, called: Path) -> None:
+    (called.parent / "tools/systemctl").write_text("#!/bin/sh\necho 'no bus here' >&2\nexit 1\n")
+    unit = SystemdUnit("swarm", home, tmp_path / "config")
+    with pytest.raises(StorageError, match="no bus here; log in as this user"):
+        unit.write()
+    assert not unit.is_installed()
+
+
+def test_termux_runs_the_node_with_a_wake_lock(home: Home, tmp_path: Path, called: Path) -> None:
+    """The scripts are run as runsv does, with a program in the place of the node that tells its arguments."""
+    prefix = tmp_path / "usr"
+    (prefix / "bin").mkdir(parents=True)
+    (prefix / "bin/sh").symlink_to("/bin/sh")
+    service = TermuxService("swarm", home, prefix)
+    folder = prefix / "var/service/swarm"
+    (folder / "supervise").mkdir(parents=True)
+    (folder / "supervise/ok").touch()  # as runsv does when it has seen the folder
+    service.write()
+    assert (folder / "down").exists(), "runsv starts nothing before the running node has stopped"
+    service.start()
+    assert not (folder / "down").exists()
+    script = (folder / "run").read_text()
+    last = script.splitlines()[-1]
+    assert shlex.split(last) == ["exec", *node_command(home)]
+    teller = shlex.join([sys.executable, "-c", "import sys; print(sys.argv[-1])"])
+    (folder / "run").write_text(script.replace(shlex.quote(sys.executable), teller, 1))
+    told = subprocess.run(
+        [folder / "run"], cwd=folder, capture_output=True, text=True, timeout=30, check=True
+    )
+    assert told.stdout == f"{home.root}\n"
+    for code in ("0", "1"):  # stopped on purpose, died
+        subprocess.run([folder / "finish", code, "0"], cwd=folder, timeout=30, check=True)
+    service.remove()
+    assert not folder.exists()
+    assert called.read_text().splitlines() == [
+        f"sv up {folder}",
+        "termux-wake-lock ",
+        "termux-wake-unlock ",
+        f"sv down {folder}",
+        "termux-wake-unlock ",
+        f"sv -w 20 stop {folder}",
+    ]
+
+
+def test_termux_services_that_do_not_run_are_said(
+    home: Home, tmp_path: Path, called: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(supervisors, "NOTICE_TIMEOUT_S", 0.0)
+    service = TermuxService("swarm", home, tmp_path / "usr")
+    with pytest.raises(ConfigError, match="does not run"):
+        service.write()
+    assert not service.is_installed()
+    assert not called.exists()
+
+
+@pytest.mark.parametrize(
+    ("place", "code"), [(["--listen=192.0.2.99"], 1), (["--port=TAKEN"], 1), (["--port=70000"], 2)]
+)
+def test_a_node_whose_address_is_not_there_yet_is_started_again(
+    home: Home, place: list[str], code: int, capsys: pytest.CaptureFixture[str]
+) -> None:
+    with socket.create_server(("", 0)) as taken:
+        words = [word.replace("TAKEN", str(taken.getsockname()[1])) for word in place]
+        assert main(["--home", str(home.root), "--new", "--no-multicast", *words]) == code
+    assert "swarm: " in capsys.readouterr().err
+    unit = next(iter(SystemdUnit("swarm", home, home.root).files().values()))
+    assert (str(code) in unit.partition("RestartPreventExitStatus=")[2].splitlines()[0]) == (code == 2)
+
+
+def test_what_is_here_decides(home: Home, called: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    assert isinstance(find_supervisor("", home, {}), SystemdUnit)
+    assert isinstance(find_supervisor("", home, {"PREFIX": "/data/data/com.termux/files/usr"}), TermuxService)
+    with pytest.raises(ConfigError, match="--name is 'a b'"):
+        find_supervisor("a b", home, {})
+    monkeypatch.setenv("PATH", str(called.parent))
+    with pytest.raises(ConfigError, match="neither systemd nor termux-services"):
+        find_supervisor("", home, {})
+    with pytest.raises(ConfigError, match="pkg install termux-services"):
+        find_supervisor("", home, {"TERMUX_VERSION": "0.118"})
+
+
+def test_the_commands_say_what_is_missing(
+    home: Home,
+    tmp_path: Path,
+    called: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path / "config"))
+    where = ["--home", str(home.root)]
+    assert run(["service", "install", "--print", *where]) == 0
+    assert "[Service]" in capsys.readouterr().out
+    assert run(["service", "install", *where]) == 2
+    assert "start it once with `swarm join`" in capsys.readouterr().err
+    assert run(["service", "remove", *where]) == 2
+    assert "no such service is installed" in capsys.readouterr().err
+    assert not called.exists()
+    assert not (tmp_path / "config").exists()

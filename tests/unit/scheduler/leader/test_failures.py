@@ -1,0 +1,182 @@
+"""What becomes of a task whose attempts fail: by its own code, with its executor, or because of the node."""
+
+from __future__ import annotations
+
+from swarm.core.ids import NodeId
+from swarm.gossip.table.rumours import LEFT, make_verdict
+from swarm.node.members import tell_scheduler
+from swarm.scheduler.leader.outcomes import BACKOFF_MAX_S
+from swarm.scheduler.placement.node_deaths import PAUSE_MAX_S
+from swarm.scheduler.records.failure_details import DETAILS_BYTES_MAX, LEFT_OUT, LINE_SIZE_MAX
+from swarm.wire.facts import Failure
+from swarm.wire.job_part import TaskOptions
+from swarm.wire.messages import ASSIGN, ERROR_EXECUTOR_DIED, ERROR_NODE, ERROR_TASK, RUMOURS
+from tests.unit.gossip import gossip_builder
+from tests.unit.scheduler.scheduler_builder import JOB, ME, ONE, bag, failure_of
+from tests.unit.scheduler.scheduler_env import CONFIG, NODES, SchedulerEnv
+
+
+def test_a_task_that_kills_its_executors_is_given_up() -> None:
+    env = SchedulerEnv()
+    env.submit(bag(1, options=TaskOptions(retries=50)))
+    for _ in range(3):
+        (given,) = env.take_given(1)
+        env.fail(given, failure_of("killed by signal 9", ERROR_EXECUTOR_DIED))
+    assert env.job().verdict == "failed"
+    failure = env.task(0).failure
+    assert failure is not None
+    assert failure.kind == ERROR_EXECUTOR_DIED
+    assert failure.message == "given up: 3 executors that ran it died, the last one: killed by signal 9"
+
+
+def test_the_executors_that_a_task_kills_are_on_different_nodes_where_there_are_some() -> None:
+    env = SchedulerEnv(3)
+    env.submit(bag(1))
+    nodes: list[NodeId] = []
+    for _ in range(3):
+        (given,) = env.take_given(1)
+        nodes.append(given.node)
+        env.fail(given, failure_of("killed by signal 9", ERROR_EXECUTOR_DIED))
+    assert len(set(nodes)) == 3
+    assert env.job().reason.startswith("task t failed: given up: 3 executors that ran it died")
+
+
+def test_what_fails_because_of_a_node_runs_elsewhere_and_is_no_retry() -> None:
+    env = SchedulerEnv(3)
+    env.submit(bag(1))
+    (first,) = env.take_given(1)
+    env.fail(first, failure_of("the node could not store an output: No space left", ERROR_NODE))
+    env.wait(CONFIG.retry_backoff_s + 0.01)
+    (second,) = env.take_given(1)
+    assert second.node != first.node
+    env.done(second)
+    assert env.job().verdict == "done"
+
+
+def test_where_every_node_is_at_fault_the_task_is_given_up_with_the_reason() -> None:
+    env = SchedulerEnv(2)
+    env.submit(bag(1))
+    for _ in range(CONFIG.node_faults_max):
+        assert env.job().verdict == ""
+        env.wait(BACKOFF_MAX_S)
+        env.fail(env.take_given(1)[0], failure_of("No space left", ERROR_NODE))
+    failure = env.task(0).failure
+    assert failure is not None
+    assert failure.message == (
+        "given up: 10 attempts failed because of their nodes, the last one: No space left"
+    )
+
+
+def test_the_death_of_nodes_never_fails_a_task() -> None:
+    env = SchedulerEnv(1)
+    env.submit(bag(1))
+    env.take_given(1)
+    for number in range(1, 8):
+        env.join(NODES[number])
+        env.lose(NODES[number - 1])
+        env.wait(PAUSE_MAX_S)
+        env.take_given(1, NODES[number])
+    assert env.states() == ["running"]
+
+
+def test_a_task_that_takes_its_nodes_down_does_so_ever_more_rarely() -> None:
+    env = SchedulerEnv(4)
+    env.submit(bag(1))
+    pauses_s: list[float] = []
+    lost: list[NodeId] = []
+    for _ in range(15):
+        began = env.now
+        while not any([message.kind == ASSIGN for message in env.outbox]):
+            env.wait(0.5)
+        (given,) = env.take_given(1)
+        pauses_s.append(env.now - began)
+        lost.append(given.node)
+        env.lose(given.node)
+        if len(pauses_s) == 5:
+            assert env.job().told_reason().startswith("waiting: 5 nodes were lost while they ran 't'")
+        env.join(given.node)
+    assert pauses_s[:7] == [0, 0, 0, 0, 1.0, 2.0, 4.0]
+    assert pauses_s[-1] == PAUSE_MAX_S
+    assert len(set(lost[1:4])) == 3, "on others first"
+    env.wait(PAUSE_MAX_S)
+    env.done(*env.take_given(1))
+    assert env.job().verdict == "done"
+    assert env.job().told_reason() == ""
+
+
+def test_nodes_that_are_stopped_are_not_held_against_their_tasks() -> None:
+    env = SchedulerEnv(2)
+    env.submit(bag(1))
+    for _ in range(6):
+        (given,) = env.take_given(1)
+        env.core.on_goodbye(given.node)
+        env.lose(given.node)
+        env.join(given.node)
+    assert env.task(0).node_deaths == 0
+
+
+def test_the_scheduler_hears_who_was_stopped() -> None:
+    env = SchedulerEnv(0)
+    gossip, leaver = gossip_builder.acquainted(), gossip_builder.ONE
+    tell_scheduler(env.core, gossip, None, {}, 1.0)
+    worker = env.core.dispatcher.workers[leaver]
+    goodbye = make_verdict(LEFT, leaver, 1, leaver).packed
+    gossip.receive_packet(leaver, RUMOURS, [[goodbye]], gossip_builder.PLACE_ONE, 1.0)
+    tell_scheduler(env.core, gossip, [leaver], {}, 1.0)
+    assert leaver not in env.core.dispatcher.workers
+    assert worker.has_left
+
+
+def test_a_task_that_took_nodes_down_goes_to_the_leader_last() -> None:
+    """Else it would take down who knows of it, and the next leader would begin anew."""
+    env = SchedulerEnv(4)
+    env.join(ME, held="at home")
+    env.submit(bag(1))
+    for _ in range(2):
+        env.lose(env.take_given(1)[0].node)
+        env.join(ME, held="")
+    assert env.take_given(1)[0].node == NODES[3]
+
+
+def test_what_waited_on_a_lost_node_is_not_suspected() -> None:
+    env = SchedulerEnv(1)
+    env.core.dispatcher.estimates.observe("t", 0.001, 1.0)
+    env.submit(bag(4))
+    env.take_given(4)
+    env.join(ONE)
+    env.lose(ME)
+    assert [task.node_deaths for task in env.job().tasks] == [1, 0, 0, 0]
+
+
+def test_deaths_and_errors_are_counted_apart() -> None:
+    env = SchedulerEnv()
+    env.submit(bag(1, options=TaskOptions(retries=1)))
+    env.fail(env.take_given(1)[0], failure_of("died", ERROR_EXECUTOR_DIED))
+    env.fail(env.take_given(1)[0])
+    env.wait(0.1)
+    env.fail(env.take_given(1)[0], failure_of("died", ERROR_EXECUTOR_DIED))
+    env.done(*env.take_given(1))
+    assert env.job().verdict == "done"
+
+
+def test_a_failure_told_twice_counts_once() -> None:
+    env = SchedulerEnv()
+    env.submit(bag(1, options=TaskOptions(retries=1)))
+    (given,) = env.take_given(1)
+    env.fail(given)
+    env.fail(given)
+    assert env.core.counts["duplicates"] == 1
+    assert env.task(0).failures == 1
+
+
+def test_of_more_failures_than_there_is_room_for_the_later_ones_are_kept_as_a_line() -> None:
+    env = SchedulerEnv()
+    env.submit(bag(2, on_error="continue"))
+    long = Failure(ERROR_TASK, "ValueError", "it broke " * 100, "x" * DETAILS_BYTES_MAX, b"error")
+    first, second = env.take_given(2)
+    env.fail(first, long)
+    env.fail(second, long)
+    line = Failure(ERROR_TASK, "ValueError", long.message[:LINE_SIZE_MAX], LEFT_OUT, b"")
+    assert [env.task(index).failure == wanted for index, wanted in enumerate((long, line))] == [True, True]
+    facts = env.records.facts_of(JOB).values()
+    assert [fact.failure == wanted for fact, wanted in zip(facts, (long, line), strict=True)] == [True, True]

@@ -1,0 +1,61 @@
+"""What is installed travels by its name, however Python finds it; the user's own project travels by value."""
+
+from __future__ import annotations
+
+import site
+import subprocess
+import sys
+import venv
+from pathlib import Path
+
+import pytest
+
+import swarm
+from swarm.serialization.local_modules import LocalModules
+
+ASK = """
+import sys
+import thing
+from swarm.serialization.serialize import dump_function
+sys.stdout.buffer.write(dump_function(thing.answer)[0])
+"""
+BODY = "words that only the function has"
+
+
+@pytest.mark.parametrize(
+    ("folder", "beside", "reached_by", "is_installed"),
+    [
+        ("other/lib/site-packages", "", "file", True),
+        ("other/lib/dist-packages", "", "file", True),
+        ("store/lib/site-packages", "", "link", True),
+        ("target", "thing-1.0.dist-info", "file", True),  # pip install --target
+        ("project/src", "thing.egg-info", "file", False),  # pip install --editable
+        ("project", "", "link", False),
+    ],
+)
+def test_packages_elsewhere(
+    tmp_path: Path, folder: str, beside: str, reached_by: str, is_installed: bool
+) -> None:
+    venv.create(tmp_path / "v", symlinks=True)
+    (packages,) = (tmp_path / "v").glob("lib/python*/site-packages")
+    place = tmp_path / folder
+    (place / beside).mkdir(parents=True)
+    (place / "thing.py").write_text(f"def answer():\n    return {BODY!r}\n")
+    lines = ["# a comment", str(Path(swarm.__file__).parents[1]), *sys.path]
+    if reached_by == "link":
+        (packages / "thing.py").symlink_to(place / "thing.py")
+    else:
+        lines.append(str(place))
+    (packages / "more.pth").write_text("\n".join(lines))
+    command = [str(tmp_path / "v/bin/python"), "-P", "-c", ASK]
+    dumped = subprocess.run(command, check=True, stdout=subprocess.PIPE).stdout
+    assert b"answer" in dumped
+    assert (BODY.encode() not in dumped) == is_installed
+
+
+def test_a_folder_of_packages_that_cannot_be_looked_at_is_passed_over(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    """Root may read everything; a name that is too long fails alike for all."""
+    monkeypatch.setattr(site, "getusersitepackages", lambda: "/" + "x" * 300)
+    LocalModules().take_as_installed(Path("anywhere"))  # looks at all folders, and must not raise
