@@ -2,7 +2,7 @@
 
 The environment variable SWARM_MYPYC decides: unset compiles where a C compiler and Python.h are present;
 ``1`` demands it; ``0`` forbids it; any other value is an error. A compilation that was begun and fails
-fails the build: there is never a silent fallback. docs/decisions/0006-mypyc.md has the reasons.
+fails the build: there is never a silent fallback. docs/internals/decisions/0006-mypyc.md has the reasons.
 """
 
 from __future__ import annotations

@@ -46,8 +46,8 @@ class OrderedGroup(click.Group):
 def sim_command() -> None:
     """Simulate whole meshes under a virtual clock.
 
-    FILE is a scenario in TOML (docs/SCENARIOS.md), or the name of a stored one. Equal scenarios give equal
-    digests on every machine.
+    FILE is a scenario in TOML (docs/simulator/scenarios.md), or the name of a stored one. Equal scenarios
+    give equal digests on every machine.
     """
 
 

@@ -1,4 +1,4 @@
-"""docs/GUARANTEES.md names only what exists: checkers, planted bugs, models, tests."""
+"""docs/reference/guarantees.md names only what exists: checkers, planted bugs, models, tests."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from sims.model.mistakes import PLANTED
 from sims.planted.bugs import load_bugs
 
 ROOT = Path(os.environ.get("SWARM_REPOSITORY", Path(__file__).resolve().parents[1]))
-TEXT = (ROOT / "docs" / "GUARANTEES.md").read_text(encoding="utf-8")
+TEXT = (ROOT / "docs/reference/guarantees.md").read_text(encoding="utf-8")
 QUOTED = re.findall(r"`([^`]+)`", TEXT)
 CHECKER = re.compile(r"[A-Z]\d+")
 BUG = re.compile(r"[a-z]+(?:-[a-z]+)+")

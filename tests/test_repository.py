@@ -152,7 +152,7 @@ def test_continuous_integration_runs_the_command_of_the_readme() -> None:
 
 
 def test_tables_of_the_wire_are_up_to_date() -> None:
-    document = (ROOT / "docs/WIRE.md").read_text(encoding="utf-8")
+    document = (ROOT / "docs/internals/wire.md").read_text(encoding="utf-8")
     assert load("tools/wire_tables.py").rewritten(document) == document, "run `make fmt`"
 
 

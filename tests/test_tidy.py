@@ -1,4 +1,4 @@
-"""The style that a machine can check (docs/STYLE.md), and proof that each rule fires."""
+"""The style that a machine can check (docs/internals/style.md), and proof that each rule fires."""
 
 from __future__ import annotations
 
@@ -70,7 +70,7 @@ def test_module_names() -> None:
 @pytest.mark.parametrize("module", ["swarm/wire/messages.py", "swarm/wire/executor_frames.py"])
 def test_wire_is_documented(module: str) -> None:
     constants = tidy_rules.int_constants((ROOT / module).read_text(encoding="utf-8"))
-    document = (ROOT / "docs/WIRE.md").read_text(encoding="utf-8")
+    document = (ROOT / "docs/internals/wire.md").read_text(encoding="utf-8")
     assert constants
     complain(tidy_rules.check_documented(constants, document))
 
@@ -85,11 +85,15 @@ def test_kinds_of_messages_are_unique() -> None:
 def test_errors_are_documented() -> None:
     from swarm.core import errors
 
-    document = (ROOT / "docs/WIRE.md").read_text(encoding="utf-8")
+    document = (ROOT / "docs/internals/wire.md").read_text(encoding="utf-8")
     names = [name for name, value in vars(errors).items() if isinstance(value, type)]
     assert "SwarmError" in names
     complain(
-        [f"docs/WIRE.md does not name the error {name}" for name in names if f"`{name}`" not in document]
+        [
+            f"docs/internals/wire.md does not name the error {name}"
+            for name in names
+            if f"`{name}`" not in document
+        ]
     )
 
 

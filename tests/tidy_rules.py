@@ -1,4 +1,4 @@
-"""The rules of docs/STYLE.md that a machine can check, as functions from text to complaints.
+"""The rules of docs/internals/style.md that a machine can check, as functions from text to complaints.
 
 Each returns complaints as text, an empty list when all is well. `test_tidy.py` applies them to the
 repository and shows that each of them fires.

@@ -1,4 +1,4 @@
-"""Write the tables of keys in docs/SCENARIOS.md from the dataclasses of the simulator.
+"""Write the tables of keys in docs/simulator/scenarios.md from the dataclasses of the simulator.
 
 ``python tools/scenario_tables.py`` rewrites what stands between the lines ``<!-- keys: NAME -->`` and
 ``<!-- end -->``; `make fmt` does it. ``--check`` only says whether something would change.
@@ -10,7 +10,7 @@ import sys
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[1]
-DOCUMENT = ROOT / "docs/SCENARIOS.md"
+DOCUMENT = ROOT / "docs/simulator/scenarios.md"
 
 
 def main() -> int:

@@ -1,4 +1,4 @@
-"""Write the tables of numbers in docs/WIRE.md from the modules that define them.
+"""Write the tables of numbers in docs/internals/wire.md from the modules that define them.
 
 ``python tools/wire_tables.py`` rewrites what stands between the lines ``<!-- numbers: MODULE -->`` and
 ``<!-- end -->``; `make fmt` does it. ``--check`` only says whether something would change. A constant
@@ -13,7 +13,7 @@ import sys
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[1]
-DOCUMENT = ROOT / "docs/WIRE.md"
+DOCUMENT = ROOT / "docs/internals/wire.md"
 BLOCK = re.compile(r"(<!-- numbers: (\S+) -->\n).*?(<!-- end -->)", re.DOTALL)
 
 
@@ -78,7 +78,7 @@ def main() -> int:
     if before == after:
         return 0
     if "--check" in sys.argv[1:]:
-        print("docs/WIRE.md is behind the code: run `make fmt`", file=sys.stderr)
+        print("docs/internals/wire.md is behind the code: run `make fmt`", file=sys.stderr)
         return 1
     DOCUMENT.write_text(after, encoding="utf-8")
     return 0

@@ -23,7 +23,7 @@ from swarm.core.effects import Effect, Erase, Persist, SendMessage, SendToClient
 COPIES: Final = 3
 JOB_SIZE: Final = 10
 INLINE_BYTES: Final = 65536
-"""Results up to this size travel inside messages (docs/WIRE.md)."""
+"""Results up to this size travel inside messages (docs/internals/wire.md)."""
 CONFIRMED_S: Final = 10.0
 """For how long the word of a keeper that it has a copy counts."""
 UNDER_WAY_S: Final = 20.0

@@ -1,8 +1,8 @@
 """Strict meshes: S4 one lease at any true time, S11 no order by a minority, S12 configurations of voters.
 
 What a lease is, a node says of itself (until when, on its own clock); that nobody else holds one is judged
-here, in true time. Configurations are read from the disks, in the layout that docs/WIRE.md has for the
-ledger.
+here, in true time. Configurations are read from the disks, in the layout that docs/internals/wire.md has for
+the ledger.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """The figures of the SWIM and Lifeguard papers, simulated: ``python -m sims.lab.papers --out FOLDER``.
 
 Writes `detection.csv` and `false_positives.csv` with one row for each run, and a plot of each, and prints
-the tables of docs/SIMULATION.md. `--quick` takes fewer and smaller runs. Runs go over processes; progress is
-shown on a terminal.
+the tables of docs/simulator/index.md. `--quick` takes fewer and smaller runs. Runs go over processes;
+progress is shown on a terminal.
 """
 
 from __future__ import annotations

@@ -7,7 +7,7 @@ the answer is over, because a lease is counted from the sending of the beat and 
 is counted from its receipt. So the end of a hold is a step that may come at any moment and takes the answers
 of that voter from all leaders at once (`StrictRules.forget`); a leader that is left without a majority of
 answers leads no more. Every timing is covered by that, pauses and sleep of processes too, as long as clocks
-do what docs/PROTOCOL.md says they must.
+do what docs/internals/protocol.md says they must.
 
 Left out, since each only forbids what is possible without it: pre-votes; frames that tell a ballot (a node
 may stand for any own ballot above its fence); rounds that are given up (who stands may stand again); answers

@@ -69,7 +69,11 @@ def check_keys(table: Mapping[str, object], known: list[str], path: Path, source
     for key in table:
         if key not in known:
             close = get_close_matches(key, known, 1)
-            listed = ", ".join(known) if len(known) <= KNOWN_LISTED_MAX else "listed in docs/SCENARIOS.md"
+            listed = (
+                ", ".join(known)
+                if len(known) <= KNOWN_LISTED_MAX
+                else "listed in docs/simulator/scenarios.md"
+            )
             cure = f"did you mean {close[0]!r}?" if close else f"known are {listed}"
             source.refuse((*path, key), f"unknown key {path_text((*path, key))!r}; {cure}")
 

@@ -17,7 +17,8 @@
     targets = ["n0", "n1", "n2"]
     for = 40
 
-docs/SCENARIOS.md lists every key. A mistake is one :class:`ScenarioError` that names the file and line.
+docs/simulator/scenarios.md lists every key. A mistake is one :class:`ScenarioError` that names the file and
+line.
 """
 
 from __future__ import annotations

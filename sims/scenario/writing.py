@@ -77,8 +77,8 @@ def with_settings(scenario: Scenario, settings: Mapping[str, object]) -> Scenari
 
     Args:
         scenario: to start from.
-        settings: by the names of docs/SCENARIOS.md, as ``{"gossip.probe_interval_s": 0.5, "time.seed": 3}``;
-            rows of lists are counted from 1, as ``faults[1].at``.
+        settings: by the names of docs/simulator/scenarios.md, as ``{"gossip.probe_interval_s": 0.5,
+            "time.seed": 3}``; rows of lists are counted from 1, as ``faults[1].at``.
 
     Raises:
         ScenarioError: there is no such key, or the value is wrong; begins with ``key = value``.

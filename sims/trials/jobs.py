@@ -106,7 +106,7 @@ def consumers_of(plan: JobPlan) -> dict[int, list[int]]:
 
 
 def answers(plan: JobPlan, job: bytes) -> list[bytes]:
-    """Return the digest of every task's output, as docs/SIMULATION.md says that simulated tasks make them."""
+    """Return the digest of every task's output, as simulated tasks make them (docs/simulator/index.md)."""
     digests: list[bytes] = []
     for number, producers in enumerate(needs_of(plan)):
         if number == 0 and plan.brought_bytes:

@@ -24,7 +24,7 @@ def service_command() -> None:
     """Publish services of this node and show them; start the node with the machine.
 
     A service has an id and parameters, and is found by everybody in the mesh: `swarm nodes --service NAME`.
-    Files publish services too: see docs/SERVICES.md. `install` and `remove` are about the node itself.
+    Files publish services too: see docs/guide/services.md. `install` and `remove` are about the node itself.
     """
 
 

@@ -50,7 +50,7 @@ class MeshKey:
         return (self.number, self.fingerprint)
 
     def to_fields(self) -> list[object]:
-        """Return the layout of docs/WIRE.md: ``[number, secret, excluded, roster, holders, switched]``."""
+        """Return the wire layout: ``[number, secret, excluded, roster, holders, switched]``."""
         return [
             self.number,
             self.secret,

@@ -2,7 +2,7 @@
 
 `sender` is the node id of whoever sent the frame, (counter, node) its fence and `beat` the last beat it
 knows of that ballot: a leader is followed by its growing beat, which rides on every message
-(docs/PROTOCOL.md). Nothing here trusts its input: only :class:`DecodeError` comes out.
+(docs/internals/protocol.md). Nothing here trusts its input: only :class:`DecodeError` comes out.
 """
 
 from __future__ import annotations

@@ -3,7 +3,7 @@
 ``[task, attempt, node, inputs_digest, duration_s, outputs | nil, error | nil]`` with outputs a list of
 ``[digest, size, encoding, data | nil]`` and error ``[kind, type, message, traceback, pickled, status]``, of
 which `status` is left out where it is empty. A fact is never changed and never fenced: anybody may report it
-at any time (docs/PROTOCOL.md).
+at any time (docs/internals/protocol.md).
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Kinds of messages and the layout of their bodies; docs/WIRE.md has the same tables with examples.
+"""Kinds of messages and the layout of their bodies; docs/internals/wire.md has the same tables with examples.
 
 A message is a *frame*: a kind, a stamp (sender, ballot, beat) and a body, a list. Datagrams use kinds
 below 40, streams between nodes 40-79 and from 100, sessions of clients 80-99. Kinds are never reused.
@@ -268,11 +268,11 @@ KIND_DATA: Final = 0
 KIND_PYTHON: Final = 1
 """a pickled callable; payload: pickled (args, kwargs) with inputs as persistent ids"""
 KIND_PROGRAM: Final = 2
-"""payload: map argv, stdin, inputs, outputs, stdout, env (see docs/WIRE.md)"""
+"""payload: map argv, stdin, inputs, outputs, stdout, env (see docs/internals/wire.md)"""
 KIND_SCRIPT: Final = 3
 """a Python script that may itself be a client of the mesh; payload: map name, source, args, env"""
 KIND_FOREIGN: Final = 4
-"""a call to an own executor; payload: map executor, method, args (see docs/EXECUTORS.md)"""
+"""a call to an own executor; payload: map executor, method, args (see docs/guide/external-executors.md)"""
 
 # Encodings of objects
 

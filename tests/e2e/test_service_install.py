@@ -1,4 +1,4 @@
-"""`swarm service install` with the real systemd of a user; see "A whole machine" in docs/PLATFORMS.md.
+"""`swarm service install` with the real systemd of a user; see docs/internals/testing.md.
 
 It needs a login by systemd, and starts a service of the user who runs it: only when SWARM_MACHINE says so.
 """

@@ -14,7 +14,7 @@
            return swarm_serve(methods);
        }
 
-   What a method prints is shown as the output of its task. docs/EXECUTORS.md defines the protocol. */
+   What a method prints is shown as the output of its task. docs/guide/external-executors.md defines the protocol. */
 
 #ifndef SWARM_TASK_H
 #define SWARM_TASK_H
@@ -233,7 +233,7 @@ static inline int swarm_serve(const swarm_method *methods)
     unsigned char head[4];
     swarm_bytes hello = {NULL, 0, 0};
     if (!from_swarm || !to_swarm) {
-        fputs("this program is an executor for swarm: name it in swarm.toml (docs/EXECUTORS.md)\n", stderr);
+        fputs("this program is an executor for swarm: name it in swarm.toml (docs/guide/external-executors.md)\n", stderr);
         return 2;
     }
     swarm_add_field(&hello, 0, "1", 1);

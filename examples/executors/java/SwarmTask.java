@@ -13,7 +13,7 @@ import java.util.Map;
 
 /**
  * Own executors for swarm in Java. What a method prints is shown as the output of its task;
- * docs/EXECUTORS.md defines the protocol.
+ * docs/guide/external-executors.md defines the protocol.
  */
 public final class SwarmTask {
     private static final int HELLO = 1, RESULT = 2, FAILED = 3, PROGRESS = 4, CALL = 16;
@@ -56,7 +56,7 @@ public final class SwarmTask {
     public static void serve(Map<String, Method> methods) throws IOException {
         String read = System.getenv("SWARM_TASK_READ"), write = System.getenv("SWARM_TASK_WRITE");
         if (read == null || write == null) {
-            System.err.println("this program is an executor for swarm: name it in swarm.toml (docs/EXECUTORS.md)");
+            System.err.println("this program is an executor for swarm: name it in swarm.toml (docs/guide/external-executors.md)");
             System.exit(2);
         }
         try (DataInputStream fromSwarm = new DataInputStream(new FileInputStream("/dev/fd/" + read));

@@ -57,7 +57,7 @@ MEETING_PAUSE_S = 0.1
 @click.option(
     "--preset",
     metavar="NAME",
-    help="Times that suit the network: lan (default), local, wan or phone (see docs/NETWORKS.md).",
+    help="Times that suit the network: lan (default), local, wan or phone (see docs/operations/networks.md).",
 )
 @click.option(
     "--cores",
@@ -80,12 +80,12 @@ MEETING_PAUSE_S = 0.1
     "--services", metavar="DIR", help="Folder of this machine's service files (default: /etc/swarm/services)."
 )
 @click.option(
-    "--marcopolo", is_flag=True, help="Also answer and ask in MarcoPolo's way (see docs/SERVICES.md)."
+    "--marcopolo", is_flag=True, help="Also answer and ask in MarcoPolo's way (see docs/guide/services.md)."
 )
 @click.option(
     "--sandbox",
     metavar="LEVEL",
-    help="How tasks are kept in bounds: none, limits (default) or isolated (see docs/LIMITS.md).",
+    help="How tasks are kept in bounds: none, limits (default) or isolated (see docs/operations/limits.md).",
 )
 @click.option(
     "--ready-file", type=click.Path(dir_okay=False, path_type=Path), help="Written when ready (JSON)."

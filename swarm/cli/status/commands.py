@@ -66,7 +66,9 @@ def limits_text(limits: dict[str, Any]) -> str:
     level = "isolated" if limits["sandbox"] == "isolated" else "limited"
     if limits["control_groups"]:
         return f"{level}, held by control groups"
-    return f"{level}, held by the watchdog; the node has no control group of its own (docs/LIMITS.md)"
+    return (
+        f"{level}, held by the watchdog; the node has no control group of its own (docs/operations/limits.md)"
+    )
 
 
 def quorum_lines(quorum: dict[str, Any]) -> list[str]:

@@ -359,14 +359,18 @@ def _peers(source: _Source) -> tuple[Address, ...]:
 def _preset(source: _Source) -> str:
     preset, where = source.text("preset", PRESETS[0])
     if preset not in PRESETS:
-        raise ConfigError(f"{where} is {preset!r}; there are {', '.join(PRESETS)} (docs/NETWORKS.md)")
+        raise ConfigError(
+            f"{where} is {preset!r}; there are {', '.join(PRESETS)} (docs/operations/networks.md)"
+        )
     return preset
 
 
 def _quorum(source: _Source) -> str:
     quorum, where = source.text("quorum", "")
     if quorum and quorum not in QUORUMS:
-        raise ConfigError(f"{where} is {quorum!r}; a mesh is {' or '.join(QUORUMS)} (docs/PROTOCOL.md)")
+        raise ConfigError(
+            f"{where} is {quorum!r}; a mesh is {' or '.join(QUORUMS)} (docs/operations/strict-mode.md)"
+        )
     return quorum
 
 

@@ -47,7 +47,7 @@ def limits_of(
     chosen, said_at = level
     if chosen and chosen not in LEVELS:
         raise ConfigError(
-            f"{said_at} is {chosen!r}; a sandbox is one of {', '.join(LEVELS)} (docs/LIMITS.md)"
+            f"{said_at} is {chosen!r}; a sandbox is one of {', '.join(LEVELS)} (docs/operations/limits.md)"
         )
     values = {key.replace("-", "_"): value for key, value in table.items()}
     bubblewrap = values.pop("bubblewrap", False)

@@ -4,7 +4,7 @@ The owner of a node chooses a level (`sandbox`) and bounds for every task; a tas
 cores of its own. Three parts hold them: the kernel, told here by the executor (open files, size of a file,
 memory of Python tasks); the watchdog in the node (`swarm.exec.pool.watchdog`), which sees whole process
 trees; and control groups where the node may make them (`swarm.exec.pool.cgroups`). What a task prints is
-counted where it passes (`swarm.exec.ipc.outbox`, `swarm.exec.pool.link`). See docs/LIMITS.md.
+counted where it passes (`swarm.exec.ipc.outbox`, `swarm.exec.pool.link`). See docs/operations/limits.md.
 """
 
 from __future__ import annotations

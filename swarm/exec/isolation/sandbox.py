@@ -1,8 +1,8 @@
 """What an isolated task sees: the system to read, its own scratch folder and the store to write.
 
 Not the home of the user, not that of the node with its keys, no files of others, and no programs that serve
-the user by Unix sockets; see docs/LIMITS.md for what is left open. An executor locks itself in before its
-first task.
+the user by Unix sockets; see docs/operations/limits.md for what is left open. An executor locks itself in
+before its first task.
 """
 
 from __future__ import annotations

@@ -2,7 +2,8 @@
 
 The owner of a node names them in ``swarm.toml``, or a job brings one along as a program. An own executor is a
 child of the executor that needs it first, which keeps it for further calls and takes it along when it ends.
-What it prints is the output of the task in progress. docs/EXECUTORS.md is for those who write one.
+What it prints is the output of the task in progress. docs/guide/external-executors.md is for those who write
+one.
 """
 
 from __future__ import annotations

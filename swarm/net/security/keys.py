@@ -1,7 +1,7 @@
 """Everything that is derived from the mesh's secret, and the TLS contexts made of it.
 
 HKDF (RFC 5869, SHA-256, no salt) with one label per purpose; the table of labels is `LABELS` and is
-repeated in docs/WIRE.md. Node to node and client to node are plain mutual TLS 1.3 with the mesh's
+repeated in docs/internals/wire.md. Node to node and client to node are plain mutual TLS 1.3 with the mesh's
 authority as the only one trusted.
 """
 

@@ -6,7 +6,7 @@ Its sessions say in their metadata whose they are: ``parent`` is the short id of
 When it runs again it asks for what it submitted before (:func:`submitted`) and goes through it from the
 beginning: as long as what it submits equals that, nothing is submitted and the old tasks are its own. From
 the first difference on its work is a new job, so no two lives of a script ever add to one job.
-docs/decisions/0013-scripts-that-run-again.md has the reasons.
+docs/internals/decisions/0013-scripts-that-run-again.md has the reasons.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""What a job costs the disks of its keepers: bytes and syncs of the real journal, for docs/BENCHMARKS.md.
+"""What a job costs the disks of its keepers: bytes and syncs of the real journal.
 
 Three simulated nodes run a job of 1,000 tasks. What they persist goes into journals of the daemon in the
 batches in which the daemon commits it: what is durable at once, with all that waits; the rest each second.

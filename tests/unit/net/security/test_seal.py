@@ -207,7 +207,7 @@ def test_two_keys_with_one_tag_are_both_tried(monkeypatch: pytest.MonkeyPatch, i
 
 
 def test_the_key_of_a_boot_is_hkdf_of_the_gossip_key() -> None:
-    """As docs/WIRE.md has it, by the library's own HKDF."""
+    """As docs/internals/wire.md has it, by the library's own HKDF."""
     a, _ = _pair()
     datagram = a.seal(b"hello")
     header = datagram[: seal.HEADER_SIZE]

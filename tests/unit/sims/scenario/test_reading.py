@@ -374,7 +374,11 @@ def test_a_preset_takes_the_place_of_what_was_set() -> None:
 @pytest.mark.parametrize(
     ("key", "value", "message"),
     [
-        ("gossip.x", 1, "gossip.x = 1: unknown key 'gossip.x'; known are listed in docs/SCENARIOS.md"),
+        (
+            "gossip.x",
+            1,
+            "gossip.x = 1: unknown key 'gossip.x'; known are listed in docs/simulator/scenarios.md",
+        ),
         ("time", 3, "time = 3: time is 3, it must be a table; write [time]"),
         ("faults[3].at", 1, "faults[3].at = 1: there is no row 3; there are 2"),
         ("faults.at", 1, "faults.at = 1: a row cannot be set as a whole; name a key of it"),
