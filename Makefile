@@ -15,6 +15,7 @@ PYTHON ?= python3
 VENV ?= .venv
 PURE ?= $(VENV)-pure
 ARGS ?=
+PART ?= 1/1
 BOARDS ?= arm64 armhf armel
 PYTHONS ?= python3.11 python3.12 python3.13 python3.14 python3.15
 SEEDS ?= 50
@@ -35,15 +36,15 @@ PIP := -m pip --quiet --disable-pip-version-check
 
 # Tests run on what is installed, never on the sources: from a copy that has no swarm beside it, where
 # executors and other child processes can import the tests' own functions.
-RUN = $(WORK)/run/$@
-PYTEST_ARGUMENTS = -c $(ROOT)/pyproject.toml --rootdir $(abspath $(RUN)) -p no:cacheprovider
+RUN = $(WORK)/run/$@-$(subst /,of,$(PART))
+PYTEST_ARGUMENTS = -c $(ROOT)/pyproject.toml --rootdir $(abspath $(RUN)) -p no:cacheprovider --part $(PART)
 define run_tests
 @rm -rf $(RUN) && mkdir -p $(RUN) && cp -R tests examples $(RUN)
 cd $(RUN) && env PYTHONPATH=$(abspath $(RUN)) SWARM_REPOSITORY=$(ROOT) SWARM_EXPECT_COMPILED=$(1) \
 	$(2)/python -P -m pytest $(PYTEST_ARGUMENTS) $(3) $(ARGS)
 endef
 
-.PHONY: help venv build demo test compiled check fmt lint types contracts tidy unit cores sockets netns netns-1 netns-2 e2e pure pure-all parity sim \
+.PHONY: help venv build demo test test-slow check fmt lint types contracts tidy unit cores sockets netns e2e pure pure-all parity sim \
 	calibrate bench failover membership soak endure planted model fuzz chaos versions mixed test-phone clean
 
 help:  ## list the targets
@@ -57,6 +58,7 @@ build: $(VENV)/.swarm  ## build the wheel (compiled where a C compiler is) and i
 
 $(VENV)/.made $(PURE)/.made: %/.made:
 	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11) and "swarm needs Python 3.11 or later, $(PYTHON) is " + sys.version.split()[0])'
+	@echo "creating the environment $*"
 	@$(PYTHON) -m venv $*
 	@touch $@
 
@@ -88,6 +90,7 @@ define build_and_install
 endef
 
 $(VENV)/.swarm: $(VENV)/.runtime $(PACKAGED)
+	@echo "compiling the cores takes about five minutes on two cores"
 	$(call build_and_install,$(VENV),default)
 
 $(PURE)/.swarm: export SWARM_MYPYC := 0
@@ -96,17 +99,17 @@ $(PURE)/.swarm: $(PURE)/.runtime $(PACKAGED)
 
 # What people run ----------------------------------------------------------------------------------------
 
-demo: $(VENV)/.swarm  ## a mesh of three nodes counts the words of real files, then everything is gone
-	@env -u PYTHONPATH $(BIN)/python -P tools/demo.py
+demo: $(PURE)/.swarm  ## a mesh of three nodes counts the words of real files, then everything is gone
+	@env -u PYTHONPATH $(PURE_BIN)/python -P tools/demo.py
 
-test: $(PURE)/.dev $(PURE)/.swarm  ## the whole suite, and `pure`
-	@$(PURE_BIN)/python tools/side_by_side.py pure "$(MAKE) pure" compiled "$(MAKE) compiled"
+test: $(PURE)/.dev $(PURE)/.swarm  ## the quick tests, on the pure build; needs no compiler and no root
+	@$(PURE_BIN)/python tools/side_by_side.py 1 "$(MAKE) pure PART=1/3" 2 "$(MAKE) pure PART=2/3" 3 "$(MAKE) pure PART=3/3"
 
-compiled: $(VENV)/.dev $(VENV)/.swarm  ## what `test` runs on the compiled build
-	@$(BIN)/python tools/side_by_side.py netns-1 "$(MAKE) netns-1 sockets" netns-2 "$(MAKE) netns-2" \
-		e2e "$(MAKE) e2e" cores "$(MAKE) cores parity"
+# Real meshes mostly wait and simulations only compute, so they share two cores well.
+test-slow: $(VENV)/.dev $(VENV)/.swarm $(PURE)/.swarm  ## all tests on the compiled build, with namespaces (as root) and parity
+	@$(BIN)/python tools/side_by_side.py netns "$(MAKE) netns" e2e "$(MAKE) e2e" cores "$(MAKE) cores sockets parity"
 
-check: lint types contracts tidy test sim  ## what a change must pass: every check there is
+check: lint types contracts test test-slow sim  ## what a change must pass: every check there is
 
 # Checks of the text -------------------------------------------------------------------------------------
 
@@ -143,18 +146,11 @@ sockets: $(VENV)/.dev $(VENV)/.swarm  ## real sockets, files and child processes
 netns: $(VENV)/.dev $(VENV)/.swarm  ## whole nodes on real networks of namespaces (as root), on the compiled build
 	$(call run_tests,1,$(BIN),tests -m "netns and not (bench or soak)")
 
-netns-1: $(VENV)/.dev $(VENV)/.swarm  ## one half of the files of `netns`
-	$(call run_tests,1,$(BIN),tests --part 1/2 -m "netns and not (bench or soak)")
-
-netns-2: $(VENV)/.dev $(VENV)/.swarm  ## the other half
-	$(call run_tests,1,$(BIN),tests --part 2/2 -m "netns and not (bench or soak)")
-
 e2e: $(VENV)/.dev $(VENV)/.swarm  ## whole nodes on the loopback, crashes and restarts, on the compiled build
 	$(call run_tests,1,$(BIN),tests -m "e2e and not (netns or bench or soak)")
 
-pure: $(PURE)/.dev $(PURE)/.swarm  ## unit and property tests but the slow ones, and a short end-to-end one, on the pure build
-	$(call run_tests,0,$(PURE_BIN),tests --ignore=tests/test_tidy.py --ignore=tests/test_repository.py \
-		-m "smoke or not (bench or soak or netns or integration or e2e or simulation or slow)")
+pure: $(PURE)/.dev $(PURE)/.swarm  ## one PART of `test`
+	$(call run_tests,0,$(PURE_BIN),tests -m "smoke or not (bench or soak or netns or e2e or simulation or slow)")
 
 pure-all: $(PURE)/.dev $(PURE)/.swarm  ## all that needs no real network, whole meshes in the simulator too, on the pure build
 	$(call run_tests,0,$(PURE_BIN),tests -m "smoke or not (bench or soak or netns or integration or e2e)")

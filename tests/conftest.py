@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import os
 import signal
 from pathlib import Path
@@ -34,6 +35,12 @@ settings.load_profile(os.environ.get("HYPOTHESIS_PROFILE", "fixed"))
 # started by tests would inherit that; a handler of our own is not inherited.
 if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
     signal.signal(signal.SIGINT, signal.default_int_handler)
+
+
+@pytest.fixture(params=["untimed", pytest.param("timed", marks=pytest.mark.bench)])
+def time_limit(request: pytest.FixtureRequest):
+    """Return what makes a bound on wall-clock time hold under `make bench` only, on a quiet machine."""
+    return lambda limit: limit if request.param == "timed" else math.inf
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:

@@ -110,7 +110,7 @@ def watch_idle(nodes: Sequence[Node], seconds: float) -> list[Cost]:
     ]
 
 
-@pytest.mark.slow
+@pytest.mark.bench
 def test_idle_nodes_are_light(host: Host, record_property: Any) -> None:
     """The leader and a follower that have run a job and have nothing to do."""
     nodes = make_mesh(host)

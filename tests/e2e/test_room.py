@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import math
 import os
 import time
 from collections.abc import Iterator
@@ -125,17 +124,14 @@ def test_no_task_lands_on_a_node_with_less_memory_than_it_asks_for(mesh: swarm.M
         ({"resources": {"gpu": 1}}, "0 gpu of the 1 asked for"),
     ],
 )
-@pytest.mark.parametrize("within_s", [math.inf, pytest.param(2.0, marks=pytest.mark.bench)])
-def test_what_no_node_has_is_said(
-    mesh: swarm.Mesh, options: dict[str, Any], words: str, within_s: float
-) -> None:
+def test_what_no_node_has_is_said(mesh: swarm.Mesh, options: dict[str, Any], words: str, time_limit) -> None:
     graph: networkx.DiGraph[str] = networkx.DiGraph()
     graph.add_node("wish", task=swarm.task(abs, 1, **options))
     began = time.monotonic()
     job = mesh.run_graph(graph)
     try:
         wait_for(lambda: words in str(mesh.call("job", {"job": job.id})["reason"]), what="the reason")
-        assert time.monotonic() - began < within_s
+        assert time.monotonic() - began < time_limit(2.0)
     finally:
         job.cancel()
 

@@ -59,14 +59,14 @@ def samples() -> tuple[list[Sample], list[Sample]]:
 
 @pytest.mark.parametrize("quantity", QUANTITIES)
 def test_real_runs_are_like_simulated_ones(
-    samples: tuple[list[Sample], list[Sample]], quantity: str, record_property: object
+    samples: tuple[list[Sample], list[Sample]], quantity: str, record_property: object, time_limit
 ) -> None:
     real, simulated = (values_of(world, quantity) for world in samples)
     assert callable(record_property)
     record_property("real_median_s", round(quantile(real, 0.5), 3))
     record_property("simulated_median_s", round(quantile(simulated, 0.5), 3))
     typical = quantile(real, 0.5)
-    assert typical <= FACTOR * quantile(simulated, 0.9) + CROWDED * SLACK_S[quantity]
+    assert typical <= time_limit(FACTOR * quantile(simulated, 0.9) + CROWDED * SLACK_S[quantity])
     if quantity != "join" or len(real) >= RUNS_FOR_DISTANCE:
         assert min(real) >= 0.9 * min(simulated), "quicker than possible"
         assert typical >= quantile(simulated, 0.1) / FACTOR

@@ -55,7 +55,9 @@ def test_a_changed_address_is_the_same_member(lab: Lab, victim: str, record_prop
 
 
 @pytest.mark.parametrize("is_moved", [True, False])
-def test_of_two_clones_one_becomes_a_node_of_its_own(lab: Lab, is_moved: bool, record_property: Any) -> None:
+def test_of_two_clones_one_becomes_a_node_of_its_own(
+    lab: Lab, is_moved: bool, record_property: Any, time_limit
+) -> None:
     nodes = lab.nodes(NAMES)
     start_together(nodes, new_invitation())
     clone = copied(nodes[1], lab.host())
@@ -70,7 +72,7 @@ def test_of_two_clones_one_becomes_a_node_of_its_own(lab: Lab, is_moved: bool, r
     wait_for(lambda: agreed_leader([*nodes, clone]), RENEWED_WITHIN_S, "four members")
     took_s = time.monotonic() - began
     record_property("working_s", round(took_s, 3))
-    assert took_s < RENEWED_WITHIN_S
+    assert took_s < time_limit(RENEWED_WITHIN_S)
     for node in nodes:
         assert node.ask("ping")["id"] == node.ready["id"], "nobody else changed"
     assert notices(clone) == ["identity_renewed"]

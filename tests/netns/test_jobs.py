@@ -152,7 +152,7 @@ def test_every_way_to_name_the_mesh(mesh: Mesh) -> None:
 
 
 @pytest.mark.parametrize("victim", ["worker", "leader", "attached", "attached leader"])
-def test_a_node_is_killed_in_mid_job(mesh: Mesh, victim: str, record_property: Any) -> None:
+def test_a_node_is_killed_in_mid_job(mesh: Mesh, victim: str, record_property: Any, time_limit) -> None:
     attached = mesh.leader if victim in ("worker", "attached leader") else mesh.followers()[0]
     dead = {
         "worker": mesh.followers()[0],
@@ -181,7 +181,7 @@ def test_a_node_is_killed_in_mid_job(mesh: Mesh, victim: str, record_property: A
     record_property("job_s", round(took_s, 3))
     assert report["answer"] == ANSWER
     assert (report["attached"] == attached.name) == (dead is not attached)
-    assert led_s < FAILOVER_WITHIN_S
+    assert led_s < time_limit(FAILOVER_WITHIN_S)
     row = max(job_rows(survivors[0]), key=lambda row: int(row["tasks"]["total"]))
     assert row["state"] == "done"
     assert row["tasks"] == {"total": TASKS + SUMS, "done": TASKS + SUMS, "failed": 0, "running": 0}

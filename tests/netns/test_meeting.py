@@ -16,7 +16,7 @@ NAMES = ("a", "b", "c")
 AGREED_WITHIN_S = 2.0 * CROWDED
 
 
-def check_agreed(nodes: list[Node], timing: Timing, record: object) -> None:
+def check_agreed(nodes: list[Node], timing: Timing, record: object, time_limit) -> None:
     """Check that it was quick, and that every node lists the same three living members and one leader."""
     print(
         f"{timing.from_ready_s:.2f} s after the last was ready, {timing.from_start_s:.2f} s after its start"
@@ -24,7 +24,7 @@ def check_agreed(nodes: list[Node], timing: Timing, record: object) -> None:
     assert callable(record)
     record("agreed_from_ready_s", round(timing.from_ready_s, 3))
     record("agreed_from_start_s", round(timing.from_start_s, 3))
-    assert timing.from_ready_s < AGREED_WITHIN_S
+    assert timing.from_ready_s < time_limit(AGREED_WITHIN_S)
     ids = {node.ready["id"] for node in nodes}
     assert len(ids) == len(nodes)
     for node in nodes:
@@ -34,32 +34,34 @@ def check_agreed(nodes: list[Node], timing: Timing, record: object) -> None:
         assert [row["name"] for row in rows if row["leader"]] == [timing.leader]
 
 
-def test_by_multicast_alone(lab: Lab, record_property: object) -> None:
+def test_by_multicast_alone(lab: Lab, record_property: object, time_limit) -> None:
     nodes = lab.nodes(NAMES)
     timing = start_together(nodes, new_invitation())
-    check_agreed(nodes, timing, record_property)
+    check_agreed(nodes, timing, record_property, time_limit)
     for node in nodes:
         assert node.count("node", "gossip", "hellos_to_everybody") > 0
 
 
 @pytest.mark.parametrize("order", list(itertools.permutations(range(3))))
-def test_one_after_the_other(lab: Lab, order: tuple[int, ...], record_property: object) -> None:
+def test_one_after_the_other(lab: Lab, order: tuple[int, ...], record_property: object, time_limit) -> None:
     nodes = lab.nodes(NAMES)
     timing = start_in_turn([nodes[at] for at in order], new_invitation())
-    check_agreed(nodes, timing, record_property)
+    check_agreed(nodes, timing, record_property, time_limit)
 
 
-def test_the_invitation_that_founding_prints(lab: Lab, record_property: object) -> None:
+def test_the_invitation_that_founding_prints(lab: Lab, record_property: object, time_limit) -> None:
     nodes = lab.nodes(NAMES)
     told = nodes[2].join("--new")
     assert told["founded"]
     timing = start_together(nodes[:2], told["invitation"], nodes[2:])
-    check_agreed(nodes, timing, record_property)
+    check_agreed(nodes, timing, record_property, time_limit)
 
 
 @needs_nft
 @pytest.mark.parametrize("start", [start_together, start_in_turn])
-def test_deaf_to_multicast_with_one_peer_each(lab: Lab, start: object, record_property: object) -> None:
+def test_deaf_to_multicast_with_one_peer_each(
+    lab: Lab, start: object, record_property: object, time_limit
+) -> None:
     nodes = lab.nodes(NAMES)
     for host in lab.hosts:
         host.deafen()
@@ -68,19 +70,19 @@ def test_deaf_to_multicast_with_one_peer_each(lab: Lab, start: object, record_pr
     nodes[2].options += ["--peer", f"{lab.hosts[1].address}:7117"]
     assert callable(start)
     timing = start(nodes, new_invitation())
-    check_agreed(nodes, timing, record_property)
+    check_agreed(nodes, timing, record_property, time_limit)
     assert all(host.dropped_packets() > 0 for host in lab.hosts), "hellos were really kept away"
 
 
 @needs_nft
-def test_deaf_and_started_before_the_peer(lab: Lab, record_property: object) -> None:
+def test_deaf_and_started_before_the_peer(lab: Lab, record_property: object, time_limit) -> None:
     nodes = lab.nodes(NAMES)
     for host in lab.hosts:
         host.deafen()
     for number in (1, 2):
         nodes[number].options += ["--peer", f"{lab.hosts[0].address}:7117"]
     timing = start_in_turn(nodes[::-1], new_invitation())
-    check_agreed(nodes, timing, record_property)
+    check_agreed(nodes, timing, record_property, time_limit)
 
 
 @needs_nft

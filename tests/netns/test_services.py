@@ -270,13 +270,13 @@ def all_find(place: Place, indexes: list[int], service: str, names: list[str]) -
     return all(place.find(index, service=service, details=False) == names for index in indexes)
 
 
-def test_a_dropped_file_is_visible_everywhere_in_two_seconds(place: Place) -> None:
+def test_a_dropped_file_is_visible_everywhere_in_two_seconds(place: Place, time_limit) -> None:
     dropped_at = time.monotonic()
     path = place.drop(1, "late.json", {"id": "late", "params": {"port": 9}})
     others = [0, 2, 3, 4]
     wait_for(lambda: all_find(place, others, "late", ["n1"]), 10.0, "a dropped file")
     took_s = time.monotonic() - dropped_at
-    assert took_s < 2.0 * CROWDED
+    assert took_s < time_limit(2.0 * CROWDED)
     path.write_text('{"id": "late", "disabled": true}')
     wait_for(lambda: all_find(place, others, "late", []), 15.0, "a disabled service")
     place.drop(1, "broken.json", '{"id": "late", ')

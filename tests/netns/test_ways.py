@@ -56,12 +56,12 @@ def results_through(node: Node, job: str) -> list[object]:
 
 
 @pytest.mark.parametrize("way", EVERYBODY)
-def test_each_kind_of_hello_to_everybody_alone(lab: Lab, way: str) -> None:
+def test_each_kind_of_hello_to_everybody_alone(lab: Lab, way: str, time_limit) -> None:
     nodes = lab.nodes(("a", "b"))
     for host in lab.hosts:
         host.block(*[other for other in EVERYBODY if other != way])
     timing = start_together(nodes, new_invitation())
-    assert timing.from_ready_s < FOUND_WITHIN_S
+    assert timing.from_ready_s < time_limit(FOUND_WITHIN_S)
     name = {"ipv6": "multicast6"}.get(way, way)
     heard = wait_for(lambda: nodes[0].ask("discovery")["ways"][name]["hosts"], 5.0, "it is known how")
     assert len(heard) == 1

@@ -427,7 +427,7 @@ def test_executors_inherit_nothing_of_the_daemon(tmp_path: Path) -> None:
     run_with_pool(tmp_path, test)
 
 
-def test_a_function_is_sent_once_and_many_are_forgotten_alike(tmp_path: Path) -> None:
+def test_a_function_is_sent_once_and_many_are_forgotten_alike(tmp_path: Path, time_limit) -> None:
     async def test(h: Harness) -> None:
         def maker(i: int) -> Any:
             return lambda: i
@@ -442,7 +442,7 @@ def test_a_function_is_sent_once_and_many_are_forgotten_alike(tmp_path: Path) ->
         tasks = [h.task(KIND_PYTHON, payload, function=big) for _ in range(300)]
         h.pool.run_nowait(0, tasks)  # 900 MB if each carried the function
         await h.wait(lambda: all(task.handle in h.results for task in tasks))
-        assert time.perf_counter() - start < 10
+        assert time.perf_counter() - start < time_limit(10)
 
     run_with_pool(tmp_path, test)
 

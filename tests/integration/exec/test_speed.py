@@ -23,7 +23,7 @@ def add(a: int, b: int) -> int:
     return a + b
 
 
-def test_ten_thousand_tiny_tasks_in_batches(tmp_path: Path) -> None:
+def test_ten_thousand_tiny_tasks_in_batches(tmp_path: Path, time_limit) -> None:
     async def test(h: Harness) -> None:
         best_us = math.inf  # other tests may keep the processor for a while
         for _ in range(ROUNDS):
@@ -39,12 +39,12 @@ def test_ten_thousand_tiny_tasks_in_batches(tmp_path: Path) -> None:
                 assert outputs[0].data is not None
                 assert load_value(outputs[0].data, outputs[0].encoding) == i + 1
         print(f"batches of {BATCH} on two executors: {best_us:.1f} us per task")
-        assert best_us < 500
+        assert best_us < time_limit(500)
 
     run_with_pool(tmp_path, test, executors=2)
 
 
-def test_one_by_one_round_trip(tmp_path: Path) -> None:
+def test_one_by_one_round_trip(tmp_path: Path, time_limit) -> None:
     async def test(h: Harness) -> None:
         tasks = [h.call(add, i, 1) for i in range(1000)]
         await h.value(h.call(add, 1, 1))
@@ -54,7 +54,7 @@ def test_one_by_one_round_trip(tmp_path: Path) -> None:
             await h.run(task)
             took_us.append((time.perf_counter() - start) * 1e6)
         print(f"one by one: {median(took_us):.0f} us per round trip, at best {min(took_us):.0f} us")
-        assert min(took_us) < 5000, "each waits for something that other tests have no part in"
+        assert min(took_us) < time_limit(5000), "each waits for something that other tests have no part in"
 
     run_with_pool(tmp_path, test)
 
