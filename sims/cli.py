@@ -44,24 +44,26 @@ class OrderedGroup(click.Group):
     cls=OrderedGroup, name="sim", short_help="Simulate meshes: run, sweep, replay, plot, compare, shrink."
 )
 def sim_command() -> None:
-    """Simulate whole meshes under a virtual clock.
+    """Simulate meshes on a virtual clock.
 
-    FILE is a scenario in TOML (docs/simulator/scenarios.md), or the name of a stored one. Equal scenarios
-    give equal digests on every machine.
+    FILE is a TOML scenario or the name of a built-in one. The same scenario gives the same digest on every
+    machine.
     """
 
 
 def set_options(function: Callable[..., Any]) -> Callable[..., Any]:
     """Add the options that change a scenario."""
     options = [
-        click.option("--nodes", type=int, help="Equal nodes, in place of the scenario's hosts."),
-        click.option("--seconds", type=float, help="Virtual seconds to run."),
+        click.option(
+            "--nodes", type=int, help="Replace the scenario's hosts with this many identical nodes."
+        ),
+        click.option("--seconds", type=float, help="Simulated duration, in seconds."),
         click.option(
             "--set",
             "settings",
             multiple=True,
             metavar="KEY=VALUE",
-            help="Another value for a key of the scenario, as gossip.probe_interval_s=0.5. May be repeated.",
+            help="Override a scenario key, e.g. gossip.probe_interval_s=0.5. Repeatable.",
         ),
     ]
     for option in reversed(options):
@@ -72,9 +74,11 @@ def set_options(function: Callable[..., Any]) -> Callable[..., Any]:
 @sim_command.command("run", short_help="Run a scenario once.")
 @click.argument("file", required=False)
 @set_options
-@click.option("--seed", type=int, help="Decides everything that is random.")
-@click.option("--json", "is_json", is_flag=True, help="End with one line of JSON.")
-@click.option("--out", type=click.Path(file_okay=False), help="Folder for summary, series, trace and plots.")
+@click.option("--seed", type=int, help="Random seed.")
+@click.option("--json", "is_json", is_flag=True, help="Print the result as one line of JSON.")
+@click.option(
+    "--out", type=click.Path(file_okay=False), help="Directory for the summary, series, traces and plots."
+)
 @click.option("--trace", multiple=True, type=click.Choice(TRACE_CHOICES), help="Write a trace of all events.")
 @click.option("--plot", multiple=True, type=click.Choice([*PLOT_CHOICES, "all"]), help="Draw plots (PNG).")
 def run_command(
@@ -88,7 +92,7 @@ def run_command(
     trace: tuple[str, ...],
     plot: tuple[str, ...],
 ) -> int:
-    """Run the scenario of FILE, or plain nodes when no file is given."""
+    """Run the scenario in FILE, or a default mesh if no file is given."""
     from sims.runs.output import SCENARIO, remove_results, save, spare_scenario, write_scenario
     from sims.runs.running import InvariantBroken, run
     from sims.runs.trace_files import TraceFiles
@@ -129,13 +133,15 @@ def run_command(
     return 0
 
 
-@sim_command.command("sweep", short_help="Run a scenario with many values and seeds.")
+@sim_command.command("sweep", short_help="Run a scenario over many values and seeds.")
 @click.argument("file", required=False)
 @set_options
-@click.option("--seeds", default="0..9", show_default=True, help="Seeds, as 0..99 or 1,5,7.")
-@click.option("--processes", type=click.IntRange(min=1), help="Runs at once; as many as cores by default.")
-@click.option("--out", required=True, type=click.Path(file_okay=False), help="Folder for the results.")
-@click.option("--json", "is_json", is_flag=True, help="Print the results, one line of JSON each.")
+@click.option("--seeds", default="0..9", show_default=True, help="Seeds, e.g. 0..99 or 1,5,7.")
+@click.option(
+    "--processes", type=click.IntRange(min=1), help="Number of parallel runs (default: one per core)."
+)
+@click.option("--out", required=True, type=click.Path(file_okay=False), help="Directory for the results.")
+@click.option("--json", "is_json", is_flag=True, help="Print each result as one line of JSON.")
 def sweep_command(
     file: str | None,
     nodes: int | None,
@@ -146,10 +152,10 @@ def sweep_command(
     out: str,
     is_json: bool,
 ) -> int:
-    """Run the scenario of FILE with every combination of values on every seed.
+    """Run the scenario in FILE for every combination of values and seeds.
 
-    `--set key=a,b,c` sweeps a key. Cases that ended are in the folder, and are not run again: an interrupted
-    sweep goes on where it was.
+    `--set key=a,b,c` sweeps a key. Finished cases are saved in the output directory, so an interrupted sweep
+    resumes where it stopped.
     """
     from sims.runs.sweeping import RESULTS, sweep
 
@@ -170,14 +176,14 @@ def sweep_command(
     return _complain_of_cases(result.errors)
 
 
-@sim_command.command("replay", short_help="Run a written run again and compare.")
+@sim_command.command("replay", short_help="Repeat a saved run and compare.")
 @click.argument("target")
 @click.argument("other", required=False)
-@click.option("--json", "is_json", is_flag=True, help="End with one line of JSON.")
+@click.option("--json", "is_json", is_flag=True, help="Print the result as one line of JSON.")
 def replay_command(target: str, other: str | None, is_json: bool) -> int:
-    """Run the run in folder TARGET (or of trace TARGET) again, and say where it first differs.
+    """Repeat the run saved in TARGET (a directory or trace) and report the first difference.
 
-    With OTHER, compare two traces, or the traces of two folders, without running anything.
+    With OTHER, compare the two traces without running anything.
     """
     from sims.runs.replaying import compare_traces, replay
 
@@ -208,17 +214,24 @@ def replay_command(target: str, other: str | None, is_json: bool) -> int:
     return 0 if result.is_equal() else FAILED
 
 
-@sim_command.command("plot", short_help="Draw plots of written runs or of a scenario.")
+@sim_command.command("plot", short_help="Plot saved runs or scenarios.")
 @click.argument("targets", nargs=-1, required=True, metavar="DIR|FILE...")
-@click.option("--kind", multiple=True, type=click.Choice([*PLOT_CHOICES, "all"]), help="Default: all.")
-@click.option("--out", type=click.Path(file_okay=False), help="Folder for pictures; a lone DIR by default.")
+@click.option(
+    "--kind",
+    multiple=True,
+    type=click.Choice([*PLOT_CHOICES, "all"]),
+    help="Plot to draw (default: all). Repeatable.",
+)
+@click.option(
+    "--out", type=click.Path(file_okay=False), help="Output directory (default: DIR if there is only one)."
+)
 @click.option(
     "--format", "ending", default="png", type=click.Choice(["png", "svg", "pdf"]), show_default=True
 )
 def plot_command(targets: tuple[str, ...], kind: tuple[str, ...], out: str | None, ending: str) -> int:
-    """Draw plots of the runs in folders DIR, or of scenarios FILE, which are run first.
+    """Plot the runs saved in DIR, or run the scenarios in FILE and plot them.
 
-    Several are drawn into one plot.
+    Several runs share one plot.
     """
     from sims.plotting import draw
     from sims.plotting.canvas import new_figure
@@ -249,12 +262,16 @@ def plot_command(targets: tuple[str, ...], kind: tuple[str, ...], out: str | Non
 @sim_command.command("compare", short_help="Compare scenarios, settings or policies.")
 @click.argument("files", nargs=-1, required=True, metavar="FILE...")
 @set_options
-@click.option("--seeds", default="0..9", show_default=True, help="Seeds, as 0..99 or 1,5,7.")
-@click.option("--metric", multiple=True, help="A number of the summary; the usual ones by default.")
-@click.option("--baseline", default="", help="The variant to compare with; the first one by default.")
-@click.option("--processes", type=click.IntRange(min=1), help="Runs at once; as many as cores by default.")
-@click.option("--out", type=click.Path(file_okay=False), help="Folder for the results of all runs.")
-@click.option("--json", "is_json", is_flag=True, help="End with one line of JSON.")
+@click.option("--seeds", default="0..9", show_default=True, help="Seeds, e.g. 0..99 or 1,5,7.")
+@click.option(
+    "--metric", multiple=True, help="Summary metric to compare (default: the common ones). Repeatable."
+)
+@click.option("--baseline", default="", help="Baseline variant (default: the first).")
+@click.option(
+    "--processes", type=click.IntRange(min=1), help="Number of parallel runs (default: one per core)."
+)
+@click.option("--out", type=click.Path(file_okay=False), help="Directory for the results of all runs.")
+@click.option("--json", "is_json", is_flag=True, help="Print the result as one line of JSON.")
 def compare_command(
     files: tuple[str, ...],
     nodes: int | None,
@@ -267,10 +284,9 @@ def compare_command(
     out: str | None,
     is_json: bool,
 ) -> int:
-    """Compare scenarios on the same seeds, with confidence intervals of 95 %.
+    """Compare scenarios on the same seeds, with 95% confidence intervals.
 
-    `--set key=a,b` compares values of a key: `--set policy.placement=mesh,heft`, `--set
-    gossip.preset=swim,lifeguard`.
+    `--set key=a,b` compares values of a key, e.g. `--set policy.placement=mesh,heft`.
     """
     from sims.runs.comparing import compare, variants_of
 
@@ -290,13 +306,17 @@ def compare_command(
     return 0
 
 
-@sim_command.command("shrink", short_help="Make what fails smaller.")
+@sim_command.command("shrink", short_help="Reduce a failing case.")
 @click.argument("target", metavar="FILE|SEED")
-@click.option("--profile", default="soak", show_default=True, help="What a seed is drawn from.")
-@click.option("--runs", type=click.IntRange(min=1), default=400, show_default=True, help="Runs at most.")
-@click.option("--out", type=click.Path(dir_okay=False), help="File for what is left; printed by default.")
+@click.option("--profile", default="soak", show_default=True, help="Soak profile that the seed belongs to.")
+@click.option(
+    "--runs", type=click.IntRange(min=1), default=400, show_default=True, help="Maximum number of runs."
+)
+@click.option(
+    "--out", type=click.Path(dir_okay=False), help="Write the reduced case to this file (default: print it)."
+)
 def shrink_command(target: str, profile: str, runs: int, out: str | None) -> int:
-    """Make a failing trial of the soak (a SEED, or a stored case in JSON) or a failing scenario smaller."""
+    """Reduce a failing scenario, soak SEED or saved soak case (JSON) to a minimal one."""
     from sims.runs.output import scenario_text, write_scenario
     from sims.runs.shrinking import read_trial, shrink_scenario, shrink_trial
     from sims.runs.trace_files import TraceFiles

@@ -17,16 +17,16 @@ _SIGNS = {"good": "ok", "note": "note", "doubtful": "warning", "wrong": "WRONG"}
     type=click.FloatRange(min=1, max=600),
     default=7.0,
     show_default=True,
-    help="How long to listen for other nodes.",
+    help="Seconds to listen for other nodes.",
 )
 @click.option("--quiet", is_flag=True, help="Show problems only.")
 @mesh_options
 @json_option
 def doctor_command(seconds: float, quiet: bool, home: Path | None, mesh: str, as_json: bool) -> int:
-    """Say what is wrong with this host's network, and what helps.
+    """Diagnose network problems and suggest fixes.
 
-    Looks at interfaces, multicast, the ports of other nodes, firewalls, clocks and packet sizes, with or
-    without a node running here. Changes nothing. Exit code 1 when there is a problem.
+    Checks interfaces, multicast, the ports of other nodes, firewalls, clocks and packet sizes, whether or not
+    a node runs here. Changes nothing. Exits with 1 if it finds a problem.
     """
     import trio
 

@@ -25,33 +25,33 @@ NOT_ALLOWED: Final = 4
 INTERRUPTED: Final = 130
 
 COMMANDS: Final = {
-    "join": ("swarm.cli.node.join", "Start this node, in the mesh of an invitation or a new one."),
-    "up": ("swarm.cli.node.join", "Run a mesh of N nodes on this host until interrupted."),
-    "login": ("swarm.cli.node.join", "Keep an invitation for later commands, without being a node."),
-    "leave": ("swarm.cli.node.join", "Let running tasks end, then stop this node."),
-    "stop": ("swarm.cli.node.join", "Stop this node at once."),
-    "pause": ("swarm.cli.policy", "Let this node compute nothing for a while."),
-    "resume": ("swarm.cli.policy", "Let this node compute again."),
-    "policy": ("swarm.cli.policy", "Show and change when this node computes."),
+    "join": ("swarm.cli.node.join", "Start a node and join or create a mesh."),
+    "up": ("swarm.cli.node.join", "Run a temporary mesh on this host."),
+    "login": ("swarm.cli.node.join", "Use a mesh as a client, without starting a node."),
+    "leave": ("swarm.cli.node.join", "Finish running tasks, then stop this node."),
+    "stop": ("swarm.cli.node.join", "Stop this node immediately."),
+    "pause": ("swarm.cli.policy", "Pause computing on this node."),
+    "resume": ("swarm.cli.policy", "Resume computing on this node."),
+    "policy": ("swarm.cli.policy", "Show or change when this node computes."),
     "invite": ("swarm.cli.node.join", "Print an invitation to this mesh."),
-    "admit": ("swarm.cli.node.pairing", "Let a device in that shows a code."),
-    "key": ("swarm.cli.node.keys", "Show or change the key of the mesh."),
-    "status": ("swarm.cli.status.commands", "Show this node and its mesh."),
-    "events": ("swarm.cli.status.events", "Show what this node has noted lately."),
-    "nodes": ("swarm.cli.status.commands", "List the members of the mesh."),
-    "service": ("swarm.cli.services", "Publish services of this node; start it with the machine."),
-    "jobs": ("swarm.cli.status.commands", "List the jobs of the mesh."),
-    "job": ("swarm.cli.status.commands", "Show a job and its tasks."),
-    "logs": ("swarm.cli.status.commands", "Show what the tasks of a job printed."),
-    "attach": ("swarm.cli.jobs.attach", "Follow a job that was left, as its submitter."),
-    "results": ("swarm.cli.status.commands", "Show or save the results of a job."),
-    "cancel": ("swarm.cli.status.commands", "Cancel a job, or one task."),
-    "suspend": ("swarm.cli.jobs.suspend", "Let a job or a task stand still while others go on."),
-    "continue": ("swarm.cli.jobs.suspend", "Let a suspended job or task go on."),
-    "retry": ("swarm.cli.jobs.retry", "Run again what a job has not done."),
-    "doctor": ("swarm.cli.doctor", "Say what is wrong with this host's network, and what helps."),
-    "submit": ("swarm.cli.jobs.submit", "Run a script, a workflow or a program in the mesh."),
-    "run": ("swarm.cli.run", "Run a command on chosen nodes now."),
+    "admit": ("swarm.cli.node.pairing", "Admit a device by its pairing code."),
+    "key": ("swarm.cli.node.keys", "List or rotate the mesh keys."),
+    "status": ("swarm.cli.status.summary", "Show this node and its mesh."),
+    "events": ("swarm.cli.status.events", "Show this node's recent events."),
+    "nodes": ("swarm.cli.status.nodes", "List the nodes of the mesh."),
+    "service": ("swarm.cli.services", "Publish services, or start this node at boot."),
+    "jobs": ("swarm.cli.jobs.listing", "List jobs."),
+    "job": ("swarm.cli.jobs.listing", "Show a job and its tasks."),
+    "logs": ("swarm.cli.jobs.logs", "Show the output of a job or task."),
+    "attach": ("swarm.cli.jobs.attach", "Reattach to a detached job."),
+    "results": ("swarm.cli.jobs.results", "Show or save the results of a job."),
+    "cancel": ("swarm.cli.jobs.cancel", "Cancel a job or task."),
+    "suspend": ("swarm.cli.jobs.suspend", "Suspend a job or task."),
+    "continue": ("swarm.cli.jobs.suspend", "Continue a suspended job or task."),
+    "retry": ("swarm.cli.jobs.retry", "Rerun the tasks that did not succeed."),
+    "doctor": ("swarm.cli.doctor", "Diagnose network problems."),
+    "submit": ("swarm.cli.jobs.submit", "Run a script, workflow or command."),
+    "run": ("swarm.cli.run", "Run a command on selected nodes now."),
 }
 """Where each command lives, and what `swarm --help` says of it without importing it."""
 
@@ -153,11 +153,11 @@ def _print_version(ctx: click.Context, _parameter: click.Parameter, is_asked: bo
 @click.command(
     cls=LazyGroup,
     context_settings={"help_option_names": ["-h", "--help"]},
-    help="A mesh of computers that compute together, without a central server.",
+    help="Run jobs on a peer-to-peer cluster of your own computers.",
     epilog=(
-        "Start with `swarm join` on each computer; the first one prints the invitation for the others. "
-        "Exit codes: 0 fine, 1 the job or command failed, 2 wrong usage, 3 no mesh or node reachable, "
-        "4 not allowed, 130 interrupted."
+        "Run `swarm join` on each computer; the first one prints an invitation for the others. Exit "
+        "codes: 0 success, 1 the job or command failed, 2 usage error, 3 no mesh or node reachable, 4 "
+        "permission denied, 130 interrupted."
     ),
 )
 @click.option(
@@ -166,7 +166,7 @@ def _print_version(ctx: click.Context, _parameter: click.Parameter, is_asked: bo
     expose_value=False,
     is_eager=True,
     callback=_print_version,
-    help="Show the version, whether it is compiled, and the Python.",
+    help="Show the version, the build type and the Python version.",
 )
 def cli() -> None:
     """See `help`."""

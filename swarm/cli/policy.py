@@ -29,24 +29,25 @@ def _seconds(_ctx: click.Context, _parameter: click.Parameter, value: str | None
 
 
 _network_option = click.option(
-    "--network", is_flag=True, help="Only about copying objects to and from other hosts, not computing."
+    "--network", is_flag=True, help="Apply to object transfers between hosts instead of computing."
 )
 
 
 @click.command("pause")
 @click.argument("time", required=False, metavar="[TIME]", callback=_seconds)
-@click.option("--finish", is_flag=True, help="Let running tasks end; only take no more.")
+@click.option("--finish", is_flag=True, help="Let running tasks finish, but accept no new ones.")
 @_network_option
 @home_option
 @json_option
 def pause_command(time: float, finish: bool, network: bool, home: Path | None, as_json: bool) -> None:
-    """Let this node compute nothing, for TIME (30m, 1h, 2d) or until `swarm resume`.
+    """Pause computing on this node for TIME (30m, 1h, 2d) or until `swarm resume`.
 
-    Running tasks stand still at once. After a minute (rule frozen_s of `swarm policy`) other nodes get them.
-    The node stays a member: what it stores can be had, and it may go on leading. A restart does not end it.
+    Running tasks are frozen at once and move to other nodes after a minute (the `frozen_s` rule of `swarm
+    policy`). The node stays in the mesh, serves its stored objects and can remain the leader. The pause
+    survives a restart.
 
-    With --network it goes on computing what needs no copies of results and inputs over 64 KiB, and gives
-    none to others.
+    With --network, the node stops transferring inputs and results over 64 KiB and keeps running tasks that
+    need no such transfer.
     """
     if finish and network:
         raise click.UsageError("--finish is about tasks, and --network lets them run: give one of them")
@@ -58,13 +59,13 @@ def pause_command(time: float, finish: bool, network: bool, home: Path | None, a
 @click.option(
     "--always",
     is_flag=True,
-    help="Ignore the rules, for TIME or for good, except about heat and memory.",
+    help="Override the policy for TIME or indefinitely. Heat and memory rules still apply.",
 )
 @_network_option
 @home_option
 @json_option
 def resume_command(time: float, always: bool, network: bool, home: Path | None, as_json: bool) -> None:
-    """Let this node compute again, or copy again (--network), as the rules of `swarm policy` say."""
+    """Resume computing, or transfers with --network, subject to `swarm policy`."""
     if time and not always:
         raise click.UsageError("TIME says for how long the rules are ignored: give --always as well")
     _say(_call("resume", {"seconds": time, "always": always, "network": network}, home), as_json, network)
@@ -75,11 +76,11 @@ def resume_command(time: float, always: bool, network: bool, home: Path | None, 
 @json_option
 @click.pass_context
 def policy_command(ctx: click.Context, home: Path | None, as_json: bool) -> None:
-    """Show when this node computes: every rule, what it reads now, and the one that holds.
+    """Show the rules for when this node computes, with their current readings.
 
-    Rules stand in the table [policy] of swarm.toml, or are changed at run time with `swarm policy set`. What
-    cannot be read on this machine breaks no rule. `transfers=free` concerns the copying of objects (results
-    and inputs over 64 KiB): messages between nodes, some hundred bytes a second, go on over any network.
+    Set rules in the [policy] table of swarm.toml, or at run time with `swarm policy set`. A rule is ignored
+    if its sensor is unavailable on this machine. `transfers=free` restricts only inputs and results over 64
+    KiB; control messages (a few hundred bytes per second) use any network.
     """
     if ctx.invoked_subcommand is None:
         _show(_call("policy", {}, home), as_json)
@@ -99,9 +100,9 @@ def _ask_policy(op: str, args: dict[str, Any], home: Path | None, as_json: bool)
 @home_option
 @json_option
 def set_command(rules: tuple[str, ...], home: Path | None, as_json: bool) -> None:
-    """Change rules of the running node, and remember them; KEY= goes back to swarm.toml's or the default.
+    """Change and save policy rules. `KEY=` restores the value in swarm.toml or the default.
 
-    For example: swarm policy set battery=no charge_min=50 "hours=mon-fri 18:00-08:00, sat sun"
+    Example: swarm policy set battery=no charge_min=50 "hours=mon-fri 18:00-08:00, sat sun"
     """
     changes: dict[str, str] = {}
     for rule in rules:
@@ -116,7 +117,7 @@ def set_command(rules: tuple[str, ...], home: Path | None, as_json: bool) -> Non
 @home_option
 @json_option
 def reload_command(home: Path | None, as_json: bool) -> None:
-    """Read the rules in swarm.toml again."""
+    """Reload the policy from swarm.toml."""
     _ask_policy("policy_reload", {}, home, as_json)
 
 

@@ -25,17 +25,19 @@ ASK_TIMEOUT_S = 2.0
 
 
 @click.command("run")
-@click.option("--all", "everywhere", is_flag=True, help="On every living node.")
+@click.option("--all", "everywhere", is_flag=True, help="Run on every live node.")
 @click.option(
-    "--on", "selected", multiple=True, metavar="SEL", help="Names, ids or tags key=value, with commas."
+    "--on",
+    "selected",
+    multiple=True,
+    metavar="SEL",
+    help="Run on these nodes: comma-separated names, IDs or tags.",
 )
-@click.option(
-    "--timeout", type=click.FloatRange(min=0), default=0.0, help="Seconds that it may take on a node."
-)
+@click.option("--timeout", type=click.FloatRange(min=0), default=0.0, help="Time limit per node, in seconds.")
 @mesh_options
 @json_option
 @click.option(
-    "--events", "as_events", is_flag=True, help="Tell what happens as lines of JSON: start, output, exit."
+    "--events", "as_events", is_flag=True, help="Print start, output and exit events as JSON lines."
 )
 @click.argument("command", metavar="-- COMMAND...", nargs=-1, type=click.UNPROCESSED)
 def run_command(
@@ -48,11 +50,9 @@ def run_command(
     as_events: bool,
     command: tuple[str, ...],
 ) -> int:
-    """Run COMMAND on chosen nodes now; each line of output begins with the node's name.
+    """Run COMMAND on the selected nodes now, prefixing each output line with the node name.
 
-    What did not end well is named with its exit code or signal.
-
-    The exit code is the worst of all.
+    Failures are reported with their exit code or signal. Exits with the highest exit code of all nodes.
     """
     if not command:
         raise click.UsageError("name a command after --, for example: swarm run --all -- uptime")

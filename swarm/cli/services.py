@@ -15,16 +15,16 @@ from swarm.cli.node.autostart import install_command, remove_command
 from swarm.cli.shared import home_option, json_option, print_json, print_table
 
 group_option = click.option(
-    "--group", multiple=True, metavar="GROUP", help="Only in this multicast group; may be repeated."
+    "--group", multiple=True, metavar="GROUP", help="Apply to this multicast group only. Repeatable."
 )
 
 
 @click.group("service")
 def service_command() -> None:
-    """Publish services of this node and show them; start the node with the machine.
+    """Publish and inspect services, or start this node at boot.
 
-    A service has an id and parameters, and is found by everybody in the mesh: `swarm nodes --service NAME`.
-    Files publish services too: see docs/guide/services.md. `install` and `remove` are about the node itself.
+    A service has an ID and parameters. Any node can find it with `swarm nodes --service NAME`. Services can
+    also be defined in files. `install` and `remove` manage the node itself as a system service.
     """
 
 
@@ -34,14 +34,14 @@ service_command.add_command(remove_command)
 
 @service_command.command("publish")
 @click.argument("identity", metavar="ID")
-@click.option("--param", multiple=True, metavar="K=V", help="What others learn of it; may be repeated.")
+@click.option("--param", multiple=True, metavar="K=V", help="Service parameter. Repeatable.")
 @group_option
-@click.option("--permanent", is_flag=True, help="Write a file, so that it is there after the next start.")
+@click.option("--permanent", is_flag=True, help="Write a service file so that the service survives restarts.")
 @click.option(
     "--user/--root",
     "is_user",
     default=True,
-    help="A service of the user, published as user:ID (default), or of the machine.",
+    help="Publish as a user service named user:ID (default), or as a system service.",
 )
 @home_option
 @json_option
@@ -54,9 +54,10 @@ def publish_command(
     home: Path | None,
     as_json: bool,
 ) -> None:
-    """Publish the service ID of this node until the node stops.
+    """Publish the service ID until this node stops.
 
-    A value that is a JSON number or truth value is one (port=80); put it into quotes to have a text.
+    Parameter values that are JSON numbers or booleans keep that type (port=80). Put a value in JSON quotes to
+    make it a string.
     """
     from swarm import services
 
@@ -71,13 +72,13 @@ def publish_command(
 @service_command.command("unpublish")
 @click.argument("name")
 @group_option
-@click.option("--delete-file", is_flag=True, help="Remove its file too, if it has one.")
+@click.option("--delete-file", is_flag=True, help="Also delete its service file.")
 @home_option
 @json_option
 def unpublish_command(
     name: str, group: tuple[str, ...], delete_file: bool, home: Path | None, as_json: bool
 ) -> None:
-    """Stop publishing the service NAME of this node; with a file it comes back with a reload or start."""
+    """Stop publishing the service NAME. If it has a file, it returns at the next reload or restart."""
     from swarm import services
 
     services.unpublish_service(name, group, delete_file, home=home)
@@ -92,7 +93,7 @@ def unpublish_command(
 @home_option
 @json_option
 def list_command(node: str | None, home: Path | None, as_json: bool) -> None:
-    """List the services that this node publishes, or another NODE (its name, id or address)."""
+    """List the services of this node, or of NODE (a name, ID or address)."""
     if node is None:
         from swarm.home.api_client import call_local
         from swarm.home.directory import Home, default_home
@@ -121,7 +122,7 @@ def list_command(node: str | None, home: Path | None, as_json: bool) -> None:
 @home_option
 @json_option
 def info_command(name: str, home: Path | None, as_json: bool) -> None:
-    """Show everything about the service NAME of this node."""
+    """Show the details of this node's service NAME."""
     from swarm import services
 
     value = services.service_info(name, home=home)
@@ -137,11 +138,13 @@ def info_command(name: str, home: Path | None, as_json: bool) -> None:
 
 @service_command.command("permanent")
 @click.argument("name")
-@click.option("--off", is_flag=True, help="Take its file away; it stays published until the node stops.")
+@click.option(
+    "--off", is_flag=True, help="Delete the service file; the service stays published until the node stops."
+)
 @home_option
 @json_option
 def permanent_command(name: str, off: bool, home: Path | None, as_json: bool) -> None:
-    """Give the service NAME of this node a file, so that it is published after the next start as well."""
+    """Write a service file for NAME so that the service survives restarts."""
     from swarm import services
 
     services.set_permanent(name, not off, home=home)
@@ -155,7 +158,7 @@ def permanent_command(name: str, off: bool, home: Path | None, as_json: bool) ->
 @home_option
 @json_option
 def reload_command(home: Path | None, as_json: bool) -> None:
-    """Read all service files again, and publish again what was unpublished and still has a file."""
+    """Reload all service files, including those of unpublished services."""
     from swarm import services
 
     count = services.reload_services(home=home)

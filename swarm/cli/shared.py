@@ -31,7 +31,7 @@ def home_option(command: C) -> C:
         "--home",
         type=click.Path(file_okay=False, path_type=Path),
         envvar="SWARM_HOME",
-        help="Home directory of the node (default: SWARM_HOME, or ~/.local/state/swarm).",
+        help="Node home directory (default: SWARM_HOME or ~/.local/state/swarm).",
     )(command)
 
 
@@ -42,7 +42,7 @@ def mesh_options(command: C) -> C:
         metavar="INVITATION",
         envvar="SWARM_MESH",
         default="",
-        help="Talk to this mesh without being a member (also SWARM_MESH, or `swarm login`).",
+        help="Connect to this mesh as a client (default: SWARM_MESH or the last `swarm login`).",
     )
     return home_option(option(command))
 
@@ -62,7 +62,7 @@ def size_option(name: str, text: str) -> Callable[[C], C]:
 
 def json_option(command: C) -> C:
     """Add ``--json``."""
-    return click.option("--json", "as_json", is_flag=True, help="Print JSON for programs.")(command)
+    return click.option("--json", "as_json", is_flag=True, help="Print JSON.")(command)
 
 
 def connect(home: Path | None, mesh: str, name: str = "") -> Mesh:

@@ -212,5 +212,5 @@ def test_a_pipe_that_is_closed_is_no_error_to_talk_about(place: Place) -> None:
 
 
 def test_help_and_version_need_no_mesh(place: Place) -> None:
-    assert "Exit codes: 0 fine" in " ".join(finished_well(place.host.swarm("--help")).split())
+    assert "Exit codes: 0 success" in " ".join(finished_well(place.host.swarm("--help")).split())
     assert finished_well(place.host.swarm("--version")).startswith("swarm ")

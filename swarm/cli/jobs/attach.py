@@ -7,7 +7,7 @@ from pathlib import Path
 import click
 
 from swarm.cli.jobs.follow import ASK_TIMEOUT_S, follow_job, output_writer, show_end
-from swarm.cli.jobs.results import fetch_results, output_option
+from swarm.cli.jobs.result_files import fetch_results, output_option
 from swarm.cli.shared import connect, json_option, mesh_options
 
 
@@ -17,10 +17,9 @@ from swarm.cli.shared import connect, json_option, mesh_options
 @mesh_options
 @json_option
 def attach_command(identity: str, output: Path | None, home: Path | None, mesh: str, as_json: bool) -> int:
-    """Follow a job that was left with `swarm submit --detach`, or whose submitter is gone, to its end.
+    """Reattach to a detached job and wait for it to end.
 
-    What its tasks printed so far, as far as the mesh keeps it, and what they print from now on appears here.
-    An interrupt leaves the job again. The exit code is 1 when the job failed.
+    Prints the output so far, then follows new output. Ctrl-C detaches again. Exits with 1 if the job failed.
     """
     with connect(home, mesh, "swarm attach") as opened:
         job = follow_job(opened, identity, output_writer(as_json))

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, TypeAlias
 
 import click
 
-from swarm.cli.jobs.results import is_nothing, load_result, save_results, text_of
+from swarm.cli.jobs.result_files import is_nothing, load_result, save_results, text_of
 from swarm.cli.shared import print_json, to_json
 
 if TYPE_CHECKING:

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 import click
 
 from swarm.cli.jobs.follow import ASK_TIMEOUT_S, output_writer, show_end, show_left
-from swarm.cli.jobs.results import fetch_results, output_option
+from swarm.cli.jobs.result_files import fetch_results, output_option
 from swarm.cli.shared import connect, json_option, mesh_options
 
 if TYPE_CHECKING:
@@ -18,17 +18,22 @@ if TYPE_CHECKING:
 
 @click.command("retry")
 @click.argument("identity", metavar="ID")
-@click.option("--wait/--detach", "is_attached", default=True, help="Wait for the end (default), or leave it.")
+@click.option(
+    "--wait/--detach",
+    "is_attached",
+    default=True,
+    help="Wait for the job to end (default), or print its ID and return.",
+)
 @output_option
 @mesh_options
 @json_option
 def retry_command(
     identity: str, is_attached: bool, output: Path | None, home: Path | None, mesh: str, as_json: bool
 ) -> int:
-    """Run again what a job that failed or was cancelled has not done.
+    """Rerun the tasks of a failed or cancelled job that did not succeed.
 
-    That is a new job, with an id of its own: tasks that are done are not run again where their results can
-    still be had. What the tasks print appears here. The exit code is 1 when the new job failed.
+    This creates a new job with its own ID. Finished tasks are not rerun as long as their results are
+    available. Exits with 1 if the new job failed.
     """
     from swarm.core.ids import short
 

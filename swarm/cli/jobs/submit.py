@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from swarm.cli.jobs.follow import end_of, exit_code, output_writer, say_why_not_done, show_left
-from swarm.cli.jobs.results import is_nothing, load_bytes, output_option, save_results, text_of
+from swarm.cli.jobs.result_files import is_nothing, load_bytes, output_option, save_results, text_of
 from swarm.cli.shared import connect, json_option, mesh_options, print_json, size_option, to_json
 
 if TYPE_CHECKING:
@@ -25,35 +25,53 @@ CANCEL_TIMEOUT_S = 5.0
 
 @click.command("submit", context_settings={"ignore_unknown_options": False})
 @click.argument("words", metavar="FILE [-- ARGS]...", nargs=-1, type=click.UNPROCESSED)
-@click.option("--command", "is_command", is_flag=True, help="The words are a program to run, not a file.")
-@click.option("--wait/--detach", "is_attached", default=True, help="Wait for the end (default), or leave it.")
+@click.option(
+    "--command", "is_command", is_flag=True, help="Run the arguments as a command instead of a file."
+)
+@click.option(
+    "--wait/--detach",
+    "is_attached",
+    default=True,
+    help="Wait for the job to end (default), or print its ID and return.",
+)
 @click.option(
     "--task-output/--no-task-output",
     "shows_output",
     default=True,
-    help="Show what tasks print (default), or only what the script itself does.",
+    help="Show the output of tasks (default), or only that of the script itself.",
 )
 @json_option
-@click.option("--name", default="", help="What the job is called.")
+@click.option("--name", default="", help="Job name.")
 @click.option(
-    "--id", "word", default="", help="Any word: the same work under the same word is one job, however often."
+    "--id",
+    "word",
+    default="",
+    help="Idempotency key: resubmitting the same work with this key reuses the job.",
 )
-@click.option("--priority", type=int, default=0, help="Higher goes first.")
-@click.option("--retries", type=click.IntRange(0, 1000), help="Further attempts of tasks that fail.")
-@click.option("--timeout", type=click.FloatRange(min=0), help="Seconds that a task may run.")
-@click.option("--cpus", type=click.FloatRange(min=0), help="Cores that a task takes.")
-@size_option("--memory", "Memory that a task may use: 500M is 500 MB, 500Mi is 500 MiB.")
-@size_option("--disk", "What a task may write into its folder, written likewise.")
-@click.option("--tag", multiple=True, metavar="KEY=VALUE", help="What its nodes must have; may be repeated.")
+@click.option("--priority", type=int, default=0, help="Job priority; higher runs first.")
+@click.option("--retries", type=click.IntRange(0, 1000), help="Number of times to retry a failed task.")
+@click.option("--timeout", type=click.FloatRange(min=0), help="Time limit per task, in seconds.")
+@click.option("--cpus", type=click.FloatRange(min=0), help="CPU cores per task.")
+@size_option("--memory", "Memory limit per task, e.g. 500M (MB) or 500Mi (MiB).")
+@size_option("--disk", "Disk limit per task, e.g. 500M.")
+@click.option(
+    "--tag", multiple=True, metavar="KEY=VALUE", help="Run only on nodes with this tag. Repeatable."
+)
 @click.option(
     "--resource",
     multiple=True,
     metavar="NAME=UNITS",
-    help="What a task holds alone, such as gpu=1; may be repeated.",
+    help="Resource to reserve for each task, e.g. gpu=1. Repeatable.",
 )
-@click.option("--requirements", type=click.Path(path_type=Path), help="Packages it needs: a file as for pip.")
-@click.option("--working-dir", type=click.Path(path_type=Path), help="A folder whose copy it runs in.")
-@click.option("--env", multiple=True, metavar="KEY=VALUE", help="A variable for it; may be repeated.")
+@click.option(
+    "--requirements",
+    type=click.Path(path_type=Path),
+    help="Install the packages in this pip requirements file.",
+)
+@click.option(
+    "--working-dir", type=click.Path(path_type=Path), help="Upload this folder as the working directory."
+)
+@click.option("--env", multiple=True, metavar="KEY=VALUE", help="Set an environment variable. Repeatable.")
 @output_option
 @mesh_options
 def submit_command(
@@ -70,11 +88,11 @@ def submit_command(
     mesh: str,
     **wishes: Any,
 ) -> int:
-    """Run FILE inside the mesh: a script (.py), or a workflow (.json, .toml); or a program with --command.
+    """Run a script (.py), a workflow (.json, .toml) or, with --command, a program in the mesh.
 
-    A script's output appears here, and on standard error that of the functions that it submits, each line
-    behind the name of its task. It goes on when this computer sleeps or goes away. The exit code is 1
-    when the job failed.
+    A script's output is printed here. Output of the tasks it submits goes to standard error, prefixed with
+    the task name. The job keeps running if this computer sleeps or disconnects. Exits with 1 if the job
+    failed.
     """
     if not words:
         raise click.UsageError("name a file to run, or a program after --command --")

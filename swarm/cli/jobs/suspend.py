@@ -13,16 +13,16 @@ from swarm.cli.shared import ask, json_option, mesh_options, print_json
 @click.command("suspend")
 @click.argument("identity", metavar="ID")
 @click.argument("task", type=click.IntRange(min=0), required=False)
-@click.option("--finish", is_flag=True, help="Let running tasks end; only begin no more.")
+@click.option("--finish", is_flag=True, help="Let running tasks finish, but start no new ones.")
 @mesh_options
 @json_option
 def suspend_command(
     identity: str, task: int | None, finish: bool, home: Path | None, mesh: str, as_json: bool
 ) -> None:
-    """Let a job, or one TASK of it, stand still until `swarm continue`, whatever nodes restart meanwhile.
+    """Suspend a job or one TASK until `swarm continue`.
 
-    Its running tasks are stopped at once and begin anew later, which costs no retry. What it has done stays
-    done. Other jobs go on. To let this computer rest instead, use `swarm pause`.
+    Running tasks are stopped and later restart from the beginning, without using up a retry. Finished tasks
+    stay finished. The suspension survives node restarts. To pause this computer instead, use `swarm pause`.
     """
     value = ask("suspend", {"job": identity, "task": task, "finish": finish}, home, mesh)
     _say(value, task, "is suspended", as_json)
@@ -34,7 +34,7 @@ def suspend_command(
 @mesh_options
 @json_option
 def continue_command(identity: str, task: int | None, home: Path | None, mesh: str, as_json: bool) -> None:
-    """Let a suspended job go on, or one suspended TASK; a task does not go on with its job."""
+    """Continue a suspended job or TASK. A task that was suspended by itself must be continued by itself."""
     _say(ask("continue", {"job": identity, "task": task}, home, mesh), task, "may go on", as_json)
 
 

@@ -17,21 +17,20 @@ if TYPE_CHECKING:
 _POLL_S = 0.1
 
 name_option = click.option(
-    "--name", default="", metavar="NAME", help="Tells the nodes of one user apart; none is needed for one."
+    "--name", default="", metavar="NAME", help="Service name, needed only if one user runs several nodes."
 )
 
 
 @click.command("install")
 @name_option
-@click.option("--print", "is_print", is_flag=True, help="Show what would be written, and do nothing.")
+@click.option("--print", "is_print", is_flag=True, help="Print the service files without installing them.")
 @home_option
 @json_option
 def install_command(name: str, is_print: bool, home: Path | None, as_json: bool) -> None:
-    """Have this node started with the machine, and again when it died.
+    """Start this node at boot and restart it if it crashes.
 
-    By a unit of the user's systemd, or by termux-services on a phone, where the node also holds a wake lock
-    while it runs. It comes back in its mesh with the options of the last `swarm join`; a node that runs is
-    stopped and started anew.
+    Installs a systemd user unit, or a termux-services entry with a wake lock on a phone. The node uses the
+    options of the last `swarm join`. If it is running, it is restarted.
     """
     from swarm.core.errors import ConfigError
     from swarm.home.directory import Home, default_home, running_pid
@@ -65,7 +64,7 @@ def install_command(name: str, is_print: bool, home: Path | None, as_json: bool)
 @home_option
 @json_option
 def remove_command(name: str, home: Path | None, as_json: bool) -> None:
-    """Stop this node and have it started by nobody any more; its home stays, and `swarm join` starts it."""
+    """Stop this node and no longer start it at boot. Its home directory is kept."""
     from swarm.core.errors import ConfigError
     from swarm.home.directory import Home, default_home
     from swarm.home.supervisors import find_supervisor

@@ -28,71 +28,70 @@ MEETING_PAUSE_S = 0.1
 @click.argument("invitation", default="")
 @home_option
 @json_option
-@click.option(
-    "--pair", is_flag=True, help="Ask to be admitted, even when no mesh is heard nearby: shows a code."
-)
+@click.option("--pair", is_flag=True, help="Show a pairing code even if no mesh is discovered nearby.")
 @click.option(
     "--wait",
     type=click.FloatRange(min=0, max=3600),
     default=600.0,
     show_default=True,
-    help="Seconds to wait for being admitted; 0: do not ask (exit code 4 when a mesh is near).",
+    help="Seconds to wait for admission. With 0, exit with code 4 if a mesh is nearby.",
 )
 @click.option(
     "--quorum",
     metavar="KIND",
-    help="With --new: strict founds a mesh in which only a majority of voters dispatches and others wait;"
-    " available (default) goes on with whatever is left.",
+    help="With --new: `available` (default) keeps working in every partition; `strict` schedules tasks "
+    "only where a majority of the voters is reachable.",
 )
-@click.option("--new", is_flag=True, help="Found a new mesh, even when one is heard nearby.")
-@click.option("--name", help="What the node is called (default: the host's name).")
+@click.option("--new", is_flag=True, help="Create a new mesh even if one is discovered nearby.")
+@click.option("--name", help="Node name (default: the hostname).")
 @click.option(
-    "--port", type=click.IntRange(1, 65535), help="TCP and UDP port (default: 7117 or the next free)."
+    "--port", type=click.IntRange(1, 65535), help="TCP and UDP port (default: 7117 or the next free one)."
 )
 @click.option("--listen", metavar="HOST", help="Address to listen on (default: all).")
-@click.option("--peer", multiple=True, metavar="HOST:PORT", help="A node to try; may be repeated.")
-@click.option("--no-multicast", is_flag=True, help="Reach others by addresses only.")
-@click.option("--scan", is_flag=True, help="Ask every host of the own /24 too (private networks only).")
-@click.option("--interface", multiple=True, metavar="NAME", help="Interface for discovery; may be repeated.")
+@click.option("--peer", multiple=True, metavar="HOST:PORT", help="Address of a node to contact. Repeatable.")
+@click.option("--no-multicast", is_flag=True, help="Disable multicast discovery.")
+@click.option("--scan", is_flag=True, help="Also probe every host in the local /24 (private networks only).")
+@click.option(
+    "--interface", multiple=True, metavar="NAME", help="Network interface for discovery. Repeatable."
+)
 @click.option(
     "--preset",
     metavar="NAME",
-    help="Times that suit the network: lan (default), local, wan or phone (see docs/operations/networks.md).",
+    help="Timeout preset: lan (default), local, wan or phone.",
 )
 @click.option(
     "--cores",
     metavar="N",
-    help="How many cores the mesh may use (default: one for each 384 MiB of memory, if there are as many; on"
-    " a phone one).",
+    help="CPU cores to offer (default: all, but at most one per 384 MiB of memory; one on a phone).",
 )
-@size_option("--memory", "How much memory the mesh may use: 2G is 2 GB, 2Gi is 2 GiB.")
-@size_option("--disk", "How much disk the mesh's objects may take, written likewise or as 10%.")
-@click.option(
-    "--tag", multiple=True, metavar="KEY=VALUE", help="A word that tasks can ask for; may be repeated."
-)
+@size_option("--memory", "Memory to offer, e.g. 2G (GB) or 2Gi (GiB).")
+@size_option("--disk", "Disk space for stored objects, e.g. 20G or 10%.")
+@click.option("--tag", multiple=True, metavar="KEY=VALUE", help="Tag that tasks can require. Repeatable.")
 @click.option(
     "--resource",
     multiple=True,
     metavar="NAME=UNITS",
-    help="What one task at a time may hold, such as gpu=1 or gpio:17=1; may be repeated.",
+    help="Resource that tasks can reserve, e.g. gpu=1 or gpio:17=1. Repeatable.",
 )
 @click.option(
-    "--services", metavar="DIR", help="Folder of this machine's service files (default: /etc/swarm/services)."
+    "--services", metavar="DIR", help="Directory of system-wide service files (default: /etc/swarm/services)."
 )
-@click.option(
-    "--marcopolo", is_flag=True, help="Also answer and ask in MarcoPolo's way (see docs/guide/services.md)."
-)
+@click.option("--marcopolo", is_flag=True, help="Also speak the MarcoPolo service discovery protocol.")
 @click.option(
     "--sandbox",
     metavar="LEVEL",
-    help="How tasks are kept in bounds: none, limits (default) or isolated (see docs/operations/limits.md).",
+    help="Task sandbox: none, limits (default) or isolated.",
 )
 @click.option(
-    "--ready-file", type=click.Path(dir_okay=False, path_type=Path), help="Written when ready (JSON)."
+    "--ready-file",
+    type=click.Path(dir_okay=False, path_type=Path),
+    help="Write this JSON file once the node is ready.",
 )
-@click.option("--foreground", is_flag=True, help="Stay, and say on stderr what happens.")
-@click.option("--log-json", is_flag=True, help="With --foreground: say it as JSON lines.")
-@click.option("--record", is_flag=True, help="Keep a file of every input in the home, for developers.")
+@click.option("--foreground", is_flag=True, help="Run in the foreground and log to standard error.")
+@click.option("--log-json", is_flag=True, help="With --foreground: log JSON lines.")
+@click.option(
+    "--record", is_flag=True, help="Record every input in the home directory, for replay when debugging."
+)
 def join_command(
     invitation: str,
     home: Path | None,
@@ -104,12 +103,14 @@ def join_command(
     wait: float,
     **settings: Any,
 ) -> None:
-    """Start this node in the background, in the mesh of INVITATION.
+    """Start a node in the background and join the mesh of INVITATION.
 
-    Without an invitation: in the mesh that this home already belongs to; else, when a mesh is heard nearby,
-    show a code and wait until `swarm admit CODE` on one of its nodes lets this one in; else in a new mesh,
-    whose invitation is printed. A home remembers the options of its last start: what is not given now stays
-    as it was, unless swarm.toml in the home says otherwise, such as `scan = false`.
+    Without an invitation, the node rejoins its previous mesh. If it has none and discovers one nearby, it
+    shows a pairing code and waits for `swarm admit CODE` on a member. Otherwise it creates a new mesh and
+    prints the invitation.
+
+    Options are remembered for the next start, unless swarm.toml in the home directory overrides them (e.g.
+    `scan = false`).
     """
     from swarm.client.connection.locate import parse_address
     from swarm.home.launch import run_in_foreground
@@ -191,12 +192,16 @@ def _start(options: DaemonOptions, wait_s: float, as_json: bool) -> Started:
 
 
 @click.command("up")
-@click.option("--nodes", type=click.IntRange(1, 64), default=2, show_default=True, help="How many nodes.")
-@click.option("--cores", type=click.FloatRange(min=0, min_open=True), help="Cores of each (default: shared).")
-@click.option("--tag", multiple=True, metavar="KEY=VALUE", help="A tag for every node; may be repeated.")
+@click.option("--nodes", type=click.IntRange(1, 64), default=2, show_default=True, help="Number of nodes.")
+@click.option(
+    "--cores",
+    type=click.FloatRange(min=0, min_open=True),
+    help="CPU cores per node (default: an equal share).",
+)
+@click.option("--tag", multiple=True, metavar="KEY=VALUE", help="Tag for every node. Repeatable.")
 @json_option
 def up_command(nodes: int, cores: float | None, tag: tuple[str, ...], as_json: bool) -> None:
-    """Run a mesh of N nodes on this host, for trying things; gone when interrupted."""
+    """Run a temporary mesh on this host until interrupted."""
     from swarm.client.local import LocalNodes
 
     ended = threading.Event()
@@ -230,7 +235,7 @@ def up_command(nodes: int, cores: float | None, tag: tuple[str, ...], as_json: b
 @home_option
 @json_option
 def login_command(invitation: str, home: Path | None, as_json: bool) -> None:
-    """Keep INVITATION for later commands on this computer, which does not become a node."""
+    """Save INVITATION so that later commands use that mesh, without starting a node."""
     from swarm.client.connection.locate import keep_login
 
     kept = keep_login(invitation, home)
@@ -248,13 +253,13 @@ def login_command(invitation: str, home: Path | None, as_json: bool) -> None:
     type=click.FloatRange(0, 1e9),
     default=3600.0,
     show_default=True,
-    help="Seconds that running tasks, and copying results to others, may take.",
+    help="Seconds to wait for running tasks and for results to be replicated.",
 )
 def leave_command(home: Path | None, as_json: bool, timeout: float) -> None:
-    """Let running tasks end, take no more, then stop this node.
+    """Finish running tasks, then stop this node.
 
-    It stays until others have what it alone holds of ended jobs, as long as that goes on, and says what they
-    could not get.
+    The node first replicates the results of finished jobs that only it holds, and reports any that it could
+    not hand over.
     """
     _stop(home, as_json, True, timeout)
 
@@ -263,7 +268,7 @@ def leave_command(home: Path | None, as_json: bool, timeout: float) -> None:
 @home_option
 @json_option
 def stop_command(home: Path | None, as_json: bool) -> None:
-    """Stop this node at once; its tasks run again elsewhere."""
+    """Stop this node immediately. Its tasks are rerun on other nodes."""
     from swarm.home.launch import STOP_TIMEOUT_S
 
     _stop(home, as_json, False, STOP_TIMEOUT_S)
@@ -306,17 +311,16 @@ def _only_there(home: Home, pid: int) -> dict[str, Any]:
 
 @click.command("invite")
 @click.option(
-    "--client", is_flag=True, help="For somebody who only submits; see above what that does not protect."
+    "--client", is_flag=True, help="Create a client invitation, which can submit jobs but not join."
 )
-@click.option("--qr", is_flag=True, help="Also as a QR code, for a phone's camera.")
+@click.option("--qr", is_flag=True, help="Also print it as a QR code.")
 @home_option
 @json_option
 def invite_command(client: bool, qr: bool, home: Path | None, as_json: bool) -> None:
-    """Print an invitation to the mesh of this node.
+    """Print an invitation to this node's mesh.
 
-    With --client it is for somebody who submits and is no node. That is no protection unless all nodes
-    joined with --sandbox isolated: tasks run as the user of the nodes, so whoever submits can read what that
-    user can read, this mesh's secret too. Give either kind only to people you trust.
+    Give invitations, including client invitations, only to people you trust. Unless every node joined with
+    --sandbox isolated, tasks can read whatever the node's user can, including the mesh secret.
     """
     from swarm.home.directory import default_home
 

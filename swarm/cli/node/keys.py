@@ -16,10 +16,10 @@ _POLL_S: Final = 0.5
 
 @click.group("key")
 def key_command() -> None:
-    """Show the keys of the mesh, or go over to a new one.
+    """List or rotate the mesh keys.
 
-    Everything that members send each other is sealed with the key of the mesh, and who holds it may join.
-    Going over to a new one ends what was given away with the old one.
+    The mesh key encrypts all traffic between nodes, and anyone who has it can join. Rotating it revokes all
+    earlier invitations.
     """
 
 
@@ -27,7 +27,7 @@ def key_command() -> None:
 @home_option
 @json_option
 def list_command(home: Path | None, as_json: bool) -> None:
-    """List the keys that this node has: which one seals, and how many members have which."""
+    """List this node's keys, with the number of nodes that hold and use each."""
     said = _call(home, "key_list", {})
     if as_json:
         print_json(said)
@@ -52,17 +52,17 @@ def list_command(home: Path | None, as_json: bool) -> None:
     "--without",
     multiple=True,
     metavar="NODE",
-    help="Throw this member out: its id, a beginning of it, or its name; may be repeated.",
+    help="Expel this node, given by name, ID or ID prefix. Repeatable.",
 )
-@click.option("--detach", is_flag=True, help="Do not wait until all members have gone over.")
+@click.option("--detach", is_flag=True, help="Do not wait for all nodes to switch.")
 @home_option
 @json_option
 def rotate_command(without: tuple[str, ...], detach: bool, home: Path | None, as_json: bool) -> None:
-    """Give the mesh a new key, while it works.
+    """Replace the mesh key without interrupting jobs.
 
-    All members get it over their streams, then go over to it, then the old one stops opening anything.
-    Invitations of either kind that were made before stop with it. Members that are away come back by
-    themselves within 30 days, at most two rotations later.
+    The new key is distributed to all nodes, they switch to it, and the old key is retired. Earlier node and
+    client invitations stop working. Offline nodes catch up automatically within 30 days and at most two
+    rotations.
     """
     started = _call(home, "key_rotate", {"without": list(without)})
     said = _call(home, "key_list", {})

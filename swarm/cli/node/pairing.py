@@ -20,14 +20,14 @@ ADMIT_TIMEOUT_S: Final = 120.0
 
 @click.command("admit")
 @click.argument("code", default="")
-@click.option("--peer", metavar="HOST[:PORT]", help="Where the device waits, when it is not heard nearby.")
+@click.option("--peer", metavar="HOST[:PORT]", help="Address of the device, if multicast does not reach it.")
 @home_option
 @json_option
 def admit_command(code: str, peer: str | None, home: Path | None, as_json: bool) -> None:
-    """Let the device that shows CODE into the mesh of this node.
+    """Admit the device that shows the pairing code CODE.
 
-    The device shows its code when `swarm join` runs there without an invitation. Without CODE: list the
-    devices that wait nearby.
+    A device shows a code when it runs `swarm join` without an invitation. Without CODE, list the devices
+    waiting nearby.
     """
     from swarm.home.api_client import call_local
     from swarm.home.directory import Home, default_home

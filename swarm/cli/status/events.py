@@ -28,16 +28,20 @@ def _moment(_ctx: click.Context, _parameter: click.Parameter, value: str | None)
 
 @click.command("events")
 @click.option(
-    "--count", "-n", type=click.IntRange(min=1), default=50, show_default=True, help="How many at most."
+    "--count",
+    "-n",
+    type=click.IntRange(min=1),
+    default=50,
+    show_default=True,
+    help="Maximum number of events.",
 )
-@click.option("--after", metavar="TIME", callback=_moment, help="Only those after this moment, in UTC.")
+@click.option("--after", metavar="TIME", callback=_moment, help="Show only events after this UTC time.")
 @home_option
 @json_option
 def events_command(count: int, after: str, home: Path | None, as_json: bool) -> None:
-    """Show what this node has noted lately, the latest last, also when it does not run.
+    """Show this node's recent events, oldest first. The node need not be running.
 
-    A program that wants each event once gives the time of the last one that it has seen. With --json each
-    event is a line of its own.
+    To poll for new events, pass the time of the last one to --after. With --json, each event is one line.
     """
     from swarm.core.errors import ConnectFailed
     from swarm.home.directory import Home, default_home

@@ -13,11 +13,12 @@ import click
 import pytest
 
 from swarm.cli import run as running
+from swarm.cli.jobs import cancel, listing, logs, results
 from swarm.cli.jobs.follow import show_end, while_read
 from swarm.cli.main import run
 from swarm.cli.node import join
 from swarm.cli.run import EventPrinter, PrefixPrinter, choose_nodes, exit_code_of
-from swarm.cli.status import commands
+from swarm.cli.status import nodes, summary
 from swarm.cli.status.machines import battery_text
 from swarm.client.jobs.futures import error_of
 from swarm.client.jobs.job import ClientJob
@@ -76,7 +77,8 @@ JOB = {
 @pytest.fixture
 def answers(monkeypatch: pytest.MonkeyPatch) -> dict[str, Any]:
     given: dict[str, Any] = {}
-    monkeypatch.setattr(commands, "ask", lambda op, args, home, mesh: given[op])
+    for module in (summary, nodes, listing, logs, cancel):
+        monkeypatch.setattr(module, "ask", lambda op, args, home, mesh: given[op])
     return given
 
 
@@ -262,7 +264,7 @@ class FakeMesh:
 
 
 def test_results(monkeypatch: pytest.MonkeyPatch, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    monkeypatch.setattr(commands, "connect", lambda home, mesh, name: FakeMesh())
+    monkeypatch.setattr(results, "connect", lambda home, mesh, name: FakeMesh())
     assert run(["results", "jobid"]) == 0
     lines = capsys.readouterr().out.splitlines()
     assert lines[:2] == ["sum: 7", "a/b: fetched"]
@@ -287,7 +289,7 @@ def test_results(monkeypatch: pytest.MonkeyPatch, tmp_path: Path, capsys: pytest
 def test_why_there_are_no_results(
     state: str, cure: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    monkeypatch.setattr(commands, "connect", lambda home, mesh, name: FakeMesh())
+    monkeypatch.setattr(results, "connect", lambda home, mesh, name: FakeMesh())
     monkeypatch.setattr(FakeMesh, "state", state)
     assert run(["results", "jobid"]) == 0
     captured = capsys.readouterr()

@@ -286,7 +286,7 @@ def test_help_imports_next_to_nothing() -> None:
     script = (
         "import sys; from swarm.cli.main import run; assert run(['--help']) == 0; "
         "ours = {name for name in sys.modules if name.partition('.')[0] == 'swarm'}; "
-        "assert ours == {'swarm', 'swarm.version', 'swarm.cli', 'swarm.cli.main'}, ours; "
+        "assert ours == {'swarm', 'swarm.aliases', 'swarm.version', 'swarm.cli', 'swarm.cli.main'}, ours; "
         # Looking for commands of other packages (importlib.metadata) costs json, socket and importlib.util.
         "heavy = {'trio', 'networkx', 'rich', 'msgpack', 'cryptography', 'cloudpickle', 'ssl', 'asyncio', "
         "'subprocess', 'tomllib', 'dataclasses', 'statistics'}; "

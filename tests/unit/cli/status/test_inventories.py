@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from swarm.cli.main import run
-from swarm.cli.status import commands, inventories
+from swarm.cli.status import inventories, nodes
 from swarm.core.errors import ConnectFailed
 
 
@@ -38,7 +38,7 @@ ROWS = [
 
 @pytest.fixture(autouse=True)
 def _answers(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(commands, "ask", lambda op, args, home, mesh: ROWS)
+    monkeypatch.setattr(nodes, "ask", lambda op, args, home, mesh: ROWS)
 
 
 def test_shell_words(capsys: pytest.CaptureFixture[str]) -> None:
@@ -72,7 +72,7 @@ def test_one_form_at_a_time(capsys: pytest.CaptureFixture[str]) -> None:
 def test_nobody_is_unreachable(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
     with pytest.raises(ConnectFailed):
         inventories.hosts_of([row("phone", "10.0.0.7:7117", state="left")])
-    monkeypatch.setattr(commands, "ask", lambda op, args, home, mesh: [])
+    monkeypatch.setattr(nodes, "ask", lambda op, args, home, mesh: [])
     assert run(["nodes", "--mpi"]) == 3
     captured = capsys.readouterr()
     assert captured.out == ""

@@ -1,0 +1,79 @@
+"""`swarm status`: the state of a node and its mesh."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+import click
+
+from swarm.cli.shared import (
+    ask,
+    json_option,
+    mesh_options,
+    print_json,
+)
+from swarm.cli.status.machines import machine_text
+
+
+@click.command("status")
+@click.option("--line", "as_line", is_flag=True, help="Print one line, for status bars.")
+@mesh_options
+@json_option
+def status_command(as_line: bool, home: Path | None, mesh: str, as_json: bool) -> None:
+    """Show the state of this node and its mesh."""
+    from swarm.version import is_compiled
+
+    value = dict(ask("status", {}, home, mesh))
+    value.setdefault("compiled", is_compiled())
+    if as_json:
+        print_json(value)
+        return
+    members = value.get("members", {})
+    states = ", ".join([f"{count} {state}" for state, count in members.items() if count])
+    jobs = ", ".join([f"{count} {state}" for state, count in value.get("jobs", {}).items() if count])
+    if as_line:
+        does = value.get("reason") or "computes"
+        click.echo(f"{value.get('name', '')}: {does}; nodes: {states}; jobs: {jobs or 'none'}")
+        return
+    click.echo(f"node     {value.get('name', '')} ({str(value.get('node', ''))[:8]})")
+    click.echo(f"leader   {value.get('leader') or 'none at present'}")
+    click.echo(f"members  {states}")
+    click.echo(f"jobs     {jobs or 'none'}")
+    click.echo(f"machine  {machine_text(value)}")
+    if "limits" in value:
+        click.echo(f"tasks    {limits_text(value['limits'])}")
+    for line in quorum_lines(value.get("quorum") or {}):
+        click.echo(line)
+    if value.get("reason"):
+        click.echo(f"reason   {value['reason']}")
+    for notice in value.get("notices", []):
+        click.echo(f"notice   {notice.get('text', '')}")
+
+
+def limits_text(limits: dict[str, Any]) -> str:
+    """Return how tasks on a node are kept within their limits, as `swarm status` says it."""
+    if limits["sandbox"] == "none":
+        return "not limited"
+    level = "isolated" if limits["sandbox"] == "isolated" else "limited"
+    if limits["control_groups"]:
+        return f"{level}, held by control groups"
+    return (
+        f"{level}, held by the watchdog; the node has no control group of its own (docs/operations/limits.md)"
+    )
+
+
+def quorum_lines(quorum: dict[str, Any]) -> list[str]:
+    """Return what `swarm status` says of a strict mesh, and of members that do not fit; nothing otherwise."""
+    lines: list[str] = []
+    if quorum.get("mode") == "strict":
+        voters = quorum.get("voters", [])
+        names = ", ".join([str(voter) for voter in voters]) or "none known"
+        decide = f"; {quorum.get('majority', 0)} decide" if voters else ""
+        lines.append(f"quorum   strict, voters {names}{decide} (configuration {quorum.get('version', 0)})")
+    if quorum.get("reason"):
+        lines.append(f"waiting  {quorum['reason']}")
+    if quorum.get("foreign"):
+        other = "available" if quorum.get("mode") == "strict" else "strict"
+        lines.append(f"ignored  {', '.join(quorum['foreign'])}: set up for {other}, this mesh is not")
+    return lines
