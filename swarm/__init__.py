@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from swarm.client.mesh import Mesh, connect, submit
     from swarm.client.remote import remote
     from swarm.client.specs.external_calls import executor
-    from swarm.client.specs.tasks import as_file, program, result_of, task
+    from swarm.client.tasks import as_file, program, result_of, task
     from swarm.core.errors import SwarmError, TaskCancelled, TaskError, TaskFailed, TaskTimedOut
     from swarm.exec.runtime.progress_reporting import progress
     from swarm.exec.runtime.staging import stage
@@ -72,18 +72,18 @@ _HOMES = {
     "TaskFailed": "swarm.core.errors",
     "TaskTimedOut": "swarm.core.errors",
     "as_completed": "swarm.client.jobs.futures",
-    "as_file": "swarm.client.specs.tasks",
+    "as_file": "swarm.client.tasks",
     "connect": "swarm.client.mesh",
     "executor": "swarm.client.specs.external_calls",
     "gather": "swarm.client.jobs.futures",
     "local": "swarm.client.local",
-    "program": "swarm.client.specs.tasks",
+    "program": "swarm.client.tasks",
     "progress": "swarm.exec.runtime.progress_reporting",
     "remote": "swarm.client.remote",
-    "result_of": "swarm.client.specs.tasks",
+    "result_of": "swarm.client.tasks",
     "stage": "swarm.exec.runtime.staging",
     "submit": "swarm.client.mesh",
-    "task": "swarm.client.specs.tasks",
+    "task": "swarm.client.tasks",
     "this_task": "swarm.exec.runtime.this_task",
     "wait": "swarm.client.jobs.futures",
 }

@@ -32,8 +32,8 @@ from swarm.client.jobs.graphs import add_graph, new_job
 from swarm.client.jobs.job import ClientJob
 from swarm.client.mesh_base import MeshBase, info_in, session_name
 from swarm.client.remote import remote
-from swarm.client.specs.tasks import as_file, program, result_of, task
 from swarm.client.task_output import is_shown
+from swarm.client.tasks import as_file, program, result_of, task
 from swarm.client.waiting import checked_count, futures_in, split_ready
 from swarm.core.errors import LocalProtocolError, SwarmError, TaskCancelled
 from swarm.core.ids import short
@@ -141,7 +141,7 @@ class Future(BaseFuture[T]):
         if self._outcome is not None:
             return False
         self.settle(TaskCancelled(f"{self.job.task_name(self.task)} was cancelled by its submitter"))
-        self.job.table.cancel(self.task)
+        self.job.cancel_task(self.task)
         return self.cancelled()
 
 

@@ -20,7 +20,6 @@ MOVED: Final = {
     "swarm.client.futures": "swarm.client.jobs.futures",
     "swarm.client.options": "swarm.client.specs.options",
     "swarm.client.own_calls": "swarm.client.specs.external_calls",
-    "swarm.client.tasks": "swarm.client.specs.tasks",
     "swarm.daemon.key_service": "swarm.daemon.discovery.key_service",
     "swarm.exec.bare_classes": "swarm.serialization.bare_classes",
     "swarm.exec.buffers": "swarm.serialization.buffers",

@@ -13,6 +13,7 @@ from pathlib import Path
 from types import ModuleType
 from typing import Any
 
+import networkx
 import pytest
 
 import swarm
@@ -188,6 +189,25 @@ def test_pure_modules_import_only_pure_modules(setup_script: ModuleType) -> None
                         f"{file} imports {node.module}, which pyproject.toml does not list as pure"
                     )
     assert strangers == []
+
+
+def test_no_import_cycle_between_files() -> None:
+    """Imports for the type checker and inside functions count too, unlike in the contracts."""
+    paths = [*(ROOT / "swarm").rglob("*.py"), *(ROOT / "sims").rglob("*.py")]
+    files = {".".join(path.relative_to(ROOT).with_suffix("").parts): path for path in paths}
+    files = {name.removesuffix(".__init__"): path for name, path in files.items()}
+    imports = networkx.DiGraph()
+    for module, path in files.items():
+        for node in ast.walk(ast.parse(path.read_text(encoding="utf-8"))):
+            targets = []
+            if isinstance(node, ast.Import):
+                targets = [alias.name for alias in node.names]
+            elif isinstance(node, ast.ImportFrom):
+                names = [f"{node.module}.{alias.name}" for alias in node.names]
+                targets = [name if name in files else node.module for name in names]
+            imports.add_edges_from((module, target) for target in targets if target in files)
+    assert imports.has_edge("swarm.client.remote", "swarm.client.mesh"), "late imports are seen"
+    assert [group for group in networkx.strongly_connected_components(imports) if len(group) > 1] == []
 
 
 def test_requirements_of_a_group() -> None:

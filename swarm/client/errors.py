@@ -38,3 +38,7 @@ class Refused(SwarmError):
     def __init__(self, message: str, code: int = 1) -> None:
         super().__init__(message)
         self.code = code
+
+
+class Diverged(Exception):
+    """A script submits something else than in its earlier life; the session goes on in another job."""

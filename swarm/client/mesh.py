@@ -6,6 +6,7 @@ The session runs in a thread of its own with a trio loop; methods that only add 
 from __future__ import annotations
 
 import contextlib
+import os
 import threading
 import types
 from collections.abc import Awaitable, Callable, Collection, Hashable, Iterable, Iterator, Mapping
@@ -27,7 +28,6 @@ from swarm.client.jobs.graphs import add_graph, new_job
 from swarm.client.jobs.job import ClientJob
 from swarm.client.jobs.reruns import Rerun, script_folder, script_job
 from swarm.client.mesh_base import CLOSED, MeshBase, info_in, session_name
-from swarm.client.open_meshes import open_meshes
 from swarm.client.progress import Progress
 from swarm.client.task_output import is_shown, show_output
 from swarm.client.waiting import futures_in, wait_for_some
@@ -40,6 +40,9 @@ T = TypeVar("T")
 
 CLOSE_TIMEOUT_S: Final = 5.0
 _FOLLOW_STEP_S: Final = 1.0
+
+open_meshes: Final[list[Mesh]] = []
+"""The meshes that are open in this process, the newest last."""
 
 
 class Mesh(MeshBase[Future[Any]]):
@@ -490,3 +493,20 @@ def current_mesh() -> Mesh:
 def submit(function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Future[Any]:
     """Submit to the mesh that is open; see :meth:`swarm.client.mesh_base.MeshBase.submit`."""
     return current_mesh().submit(function, *args, **kwargs)
+
+
+def _close_copies() -> None:
+    """Close the meshes in a forked child, which has none of the threads that serve them."""
+    futures._lock = threading.Lock()  # a thread of the parent may have held it, or those below
+    error = ConnectionLost("this future belongs to the process that forked this one; take its result there")
+    for mesh in open_meshes:
+        mesh._lock = threading.Lock()
+        mesh._is_closing = True
+        for job in (*mesh.engine._jobs.values(), mesh._session_job):
+            if job is not None:
+                job.table.leave_behind(error)
+    open_meshes.clear()
+
+
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=_close_copies)

@@ -13,15 +13,15 @@ from typing import Any, Final, Generic, TypeVar, cast
 from swarm.client.connection.engine import Engine
 from swarm.client.connection.session import Session
 from swarm.client.connection.transport import Transport
+from swarm.client.errors import Diverged
 from swarm.client.jobs.builder import JobBuilder
 from swarm.client.jobs.futures import BaseFuture
 from swarm.client.jobs.graphs import new_job
 from swarm.client.jobs.job import ClientJob
-from swarm.client.jobs.reruns import Diverged, caller
-from swarm.client.remote import RemoteFunction
+from swarm.client.jobs.reruns import caller
 from swarm.client.specs.options import OPTION_NAMES, make_options
 from swarm.client.specs.sendable import checked_text, readable
-from swarm.client.specs.tasks import Program, Task, split_options
+from swarm.client.specs.tasks import Call, Preset, Program, split_options
 from swarm.client.task_output import show_output
 from swarm.core.errors import LocalProtocolError
 from swarm.core.ids import Address, JobId
@@ -87,7 +87,7 @@ class MeshBase(ABC, Generic[F]):
             self.environment = environments.packed_environment(environment)
             self.environment = self.environment or environments.inherited_environment()
 
-    def submit(self, function: Callable[..., Any] | Task | Program, /, *args: Any, **kwargs: Any) -> F:
+    def submit(self, function: Callable[..., Any] | Call | Program, /, *args: Any, **kwargs: Any) -> F:
         """Submit a call and return the future of its result.
 
         The keywords `cpus`, `memory`, `disk`, `resources`, `retries`, `timeout_s`, `tags`, `python`,
@@ -109,15 +109,15 @@ class MeshBase(ABC, Generic[F]):
             ConfigError: a faulty option, or a name that is no UTF-8 text.
             LocalProtocolError: the mesh is closed.
         """
-        if isinstance(function, (Task, Program)):
+        if isinstance(function, (Call, Program)):
             if args or kwargs:
                 raise LocalProtocolError(_why_no_more(function, kwargs))
             return self.submit_task(function)
         outputs: tuple[str, ...] = ()
         name, options = "", make_options()
-        if not OPTION_NAMES.isdisjoint(kwargs) or isinstance(function, RemoteFunction):
+        if not OPTION_NAMES.isdisjoint(kwargs) or isinstance(function, Preset):
             chosen = {key: kwargs.pop(key) for key in list(kwargs) if key in OPTION_NAMES}
-            if isinstance(function, RemoteFunction):
+            if isinstance(function, Preset):
                 chosen = {**function.chosen, **chosen}
             outputs, name, options = split_options(chosen)
         name = name or function_name(function)
@@ -127,7 +127,7 @@ class MeshBase(ABC, Generic[F]):
 
         return self._added(add)
 
-    def submit_task(self, task: Task | Program) -> F:
+    def submit_task(self, task: Call | Program) -> F:
         """Submit what :func:`swarm.task` or :func:`swarm.program` made; as :meth:`submit`."""
         return self._added(lambda builder: builder.add_task(task))
 
@@ -151,7 +151,7 @@ class MeshBase(ABC, Generic[F]):
         """Do what :meth:`map` does, with the options in a mapping."""
         if not iterables:
             raise LocalProtocolError("map() takes a function and at least one iterable")
-        chosen = {**function.chosen, **options} if isinstance(function, RemoteFunction) else options
+        chosen = {**function.chosen, **options} if isinstance(function, Preset) else options
         outputs, name, checked = split_options(chosen)
         name = name or function_name(function)
         made: list[F] = []
@@ -247,7 +247,7 @@ class MeshBase(ABC, Generic[F]):
         """Give a new job to the engine."""
 
 
-def _why_no_more(made: Task | Program, kwargs: dict[str, Any]) -> str:
+def _why_no_more(made: Call | Program, kwargs: dict[str, Any]) -> str:
     """Return what to do in place of submitting a task or program with arguments or options."""
     options = ", ".join([f"{key}=" for key in kwargs if key in OPTION_NAMES])
     if options:

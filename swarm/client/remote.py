@@ -5,10 +5,11 @@ from __future__ import annotations
 import functools
 import inspect
 from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING, Any, Final, Generic, ParamSpec, TypeVar, final, overload
+from typing import TYPE_CHECKING, Any, Generic, ParamSpec, TypeVar, final, overload
 
 from swarm.client.specs.signatures import check_signature
-from swarm.client.specs.tasks import Task, split_options, task_of
+from swarm.client.specs.tasks import Preset, split_options
+from swarm.client.tasks import Task, task_of
 
 if TYPE_CHECKING:
     from swarm.client.jobs.futures import Future
@@ -18,7 +19,7 @@ R = TypeVar("R")
 
 
 @final
-class RemoteFunction(Generic[P, R]):
+class RemoteFunction(Preset, Generic[P, R]):
     """What :func:`remote` makes of a function: calling it builds a task, `submit` sends one.
 
     Attributes:
@@ -28,8 +29,8 @@ class RemoteFunction(Generic[P, R]):
 
     def __init__(self, function: Callable[P, R], options: Mapping[str, Any]) -> None:
         functools.update_wrapper(self, function)
-        self.function: Final = function
-        self.chosen: Final = dict(options)
+        self.function: Callable[P, R] = function
+        self.chosen = dict(options)
         self._signature: inspect.Signature | None = None
         split_options(options)
 

@@ -7,11 +7,11 @@ may be started with.
 
 from __future__ import annotations
 
-import contextlib
 import os
-import sys
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Final, final
+
+from swarm.client.stderr import say
 
 if TYPE_CHECKING:
     from swarm.client.jobs.job import ClientJob
@@ -24,13 +24,6 @@ LINE_SIZE_MAX: Final = 65_536
 def is_shown(output: bool | None) -> bool:
     """Return whether output is shown: as a program says, by default as the environment does."""
     return os.environ.get(OUTPUT_VARIABLE) == "1" if output is None else output
-
-
-def say(text: str) -> None:
-    """Write to standard error, if there is one and somebody reads it; the session goes on in any case."""
-    if sys.stderr is not None:
-        with contextlib.suppress(OSError, ValueError):
-            sys.stderr.write(text)
 
 
 @final

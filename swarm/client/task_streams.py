@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator
 from typing import Any, Final, Self, final
 
 from swarm.client.mesh import connect
-from swarm.client.specs.tasks import Task
+from swarm.client.specs.tasks import Call
 from swarm.core.errors import ConfigError, LocalProtocolError
 from swarm.exec.runtime.this_task import guest_home
 from swarm.serialization.serialize import FileOf
@@ -66,10 +66,10 @@ class TaskStream:
     def _run(self) -> Iterator[Any]:
         function, args, kwargs, options, name = self._call
         with connect() as mesh:  # whoever stops before the end cancels the task by this
-            yield from mesh.submit_task(Task(function, args, kwargs, TaskOptions(*options), name)).stream()
+            yield from mesh.submit_task(Call(function, args, kwargs, TaskOptions(*options), name)).stream()
 
 
-def stream_of(task: Task) -> TaskStream:
+def stream_of(task: Call) -> TaskStream:
     """Return the items of a task as an argument; see `Task.stream`."""
     if task.outputs:
         raise ConfigError(f"{task!r} has several outputs and no stream; leave out outputs=")

@@ -13,17 +13,16 @@ import threading
 from collections.abc import Callable, Hashable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final
 
-from swarm.client.jobs.futures import BaseFuture
+from swarm.client.errors import Diverged
+from swarm.client.jobs.futures import BaseFuture, FutureJob
 from swarm.client.jobs.nested_tasks import inner_tasks
-from swarm.client.jobs.reruns import Diverged
-from swarm.client.remote import RemoteFunction
 from swarm.client.specs.options import in_environment, make_options, pinned_to_python
 from swarm.client.specs.parts import Data, Inputs, Part, PendingTask, Upload, bounded_count
 from swarm.client.specs.program_orders import options_of, order_of
 from swarm.client.specs.sendable import checked_text, packed
 from swarm.client.specs.signatures import check_call
 from swarm.client.specs.surroundings import Surroundings
-from swarm.client.specs.tasks import OutputOf, Program, ResultOf, Task, numbered, position_of
+from swarm.client.specs.tasks import Call, OutputOf, Preset, Program, ResultOf, numbered, position_of
 from swarm.core.errors import GraphError, SwarmError
 from swarm.serialization.labels import Labelled
 from swarm.serialization.serialize import (
@@ -48,7 +47,6 @@ from swarm.wire.messages import (
 
 if TYPE_CHECKING:
     from swarm.client.jobs.future_table import FutureTable
-    from swarm.client.jobs.job import ClientJob
     from swarm.client.specs.environments import JobEnvironments
 
 FUNCTIONS_REMEMBERED_MAX: Final = 10_000
@@ -70,10 +68,10 @@ class JobBuilder:
 
     def __init__(
         self,
-        owner: ClientJob,
+        owner: FutureJob,
         meta: dict[str, object],
         table: FutureTable,
-        make_future: Callable[[ClientJob, int, int], BaseFuture[Any]],
+        make_future: Callable[[Any, int, int], BaseFuture[Any]],
         wake: Callable[[], None],
     ) -> None:
         self.parts_taken = 0
@@ -100,10 +98,10 @@ class JobBuilder:
         self._end: SwarmError | None = None
         self._found: list[bytes] | None = None
         self._is_recorded = False
-        self._older: Sequence[ClientJob] = ()
+        self._older: Sequence[FutureJob] = ()
         self._environments: JobEnvironments | None = None
 
-    def record(self, older: Sequence[ClientJob]) -> None:
+    def record(self, older: Sequence[FutureJob]) -> None:
         """Let a script that runs again find these tasks: all results are kept, equal data is one task.
 
         Args:
@@ -145,7 +143,7 @@ class JobBuilder:
 
         Args:
             function, args, kwargs: what to call; the arguments are pickled before this returns.
-            options, name, outputs: see :class:`swarm.client.specs.tasks.Task`.
+            options, name, outputs: see :class:`swarm.client.specs.tasks.Call`.
             needs: (task, output) of inputs that are only waited for.
 
         Raises:
@@ -155,7 +153,7 @@ class JobBuilder:
             ConfigError: the name is no UTF-8 text.
         """
         checked_text(name, "the name")
-        if isinstance(function, RemoteFunction):
+        if isinstance(function, Preset):
             function = function.function
         check_call(function, args, kwargs)
         if outputs and outputs != numbered(len(outputs)):
@@ -189,7 +187,7 @@ class JobBuilder:
         index = known[1] if known is not None else self._add_function(function, data, sourceless)
         return self._add(KIND_PYTHON, name, index, payload, inputs, options, outputs)
 
-    def add_task(self, task: Task | Program, needs: tuple[tuple[int, int], ...] = ()) -> BaseFuture[Any]:
+    def add_task(self, task: Call | Program, needs: tuple[tuple[int, int], ...] = ()) -> BaseFuture[Any]:
         """Add a task that was built before, the tasks among its arguments first, each once."""
         for inner in inner_tasks(task, [self._owner, *self._older]):
             self._add_built(inner, ())
@@ -257,7 +255,7 @@ class JobBuilder:
                     f"{reference!r} belongs to another job; pass its result(), or submit both in one job"
                 )
             return reference.task, reference.output
-        if isinstance(reference, (Task, Program, OutputOf)):
+        if isinstance(reference, (Call, Program, OutputOf)):
             work, output = (
                 (reference.work, reference.position) if isinstance(reference, OutputOf) else (reference, 0)
             )
@@ -444,7 +442,7 @@ class JobBuilder:
                 self._functions[id(function)] = (function, index, sourceless, Surroundings(function))
         return index
 
-    def _add_built(self, task: Task | Program, needs: tuple[tuple[int, int], ...]) -> BaseFuture[Any]:
+    def _add_built(self, task: Call | Program, needs: tuple[tuple[int, int], ...]) -> BaseFuture[Any]:
         future = task.future
         if future is not None and (future.job is self._owner or future.job in self._older):
             return future

@@ -15,11 +15,12 @@ import time
 import traceback
 from collections.abc import Callable, Iterable, Iterator
 from queue import Empty, SimpleQueue
-from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar, cast
+from typing import Any, Final, Generic, Protocol, TypeVar, cast
 
 from swarm.client.errors import fresh
 from swarm.client.jobs.events import ItemFeed
-from swarm.client.task_output import say
+from swarm.client.jobs.stall_notice import Standstill
+from swarm.client.stderr import say
 from swarm.core.errors import (
     AttemptsExhausted,
     LocalProtocolError,
@@ -29,6 +30,7 @@ from swarm.core.errors import (
     TaskFailed,
     TaskTimedOut,
 )
+from swarm.core.ids import JobId
 from swarm.exec.runtime.progress_reporting import step_aside
 from swarm.serialization.serialize import Reference, load_exception, load_value
 from swarm.wire.facts import Failure, Output
@@ -41,9 +43,6 @@ from swarm.wire.messages import (
     ERROR_TIMEOUT,
 )
 
-if TYPE_CHECKING:
-    from swarm.client.jobs.job import ClientJob
-
 T = TypeVar("T")
 
 FIRST_COMPLETED: Final = "FIRST_COMPLETED"
@@ -52,6 +51,48 @@ ALL_COMPLETED: Final = "ALL_COMPLETED"
 
 _lock = threading.Lock()
 _NOT_LOADED: Final = object()
+
+
+class FutureJob(Protocol):
+    """What futures need of their job; `swarm.client.jobs.job.ClientJob` documents the attributes."""
+
+    job: JobId
+    counts: tuple[int, int, int, int]
+
+    @property
+    def standstill(self) -> Standstill:
+        """Says why the job stands still."""
+
+    def drop(self, task: int) -> None:
+        """Take that a future of the task is gone; called by the garbage collector, in any thread."""
+
+    def cancel_task(self, task: int) -> None:
+        """Take that a future of the task was cancelled."""
+
+    def task_name(self, task: int) -> str:
+        """Return the name of a task."""
+
+    def reason_text(self) -> str:
+        """Return one line about where the job stands."""
+
+    def progress_of(self, task: int) -> tuple[float, str] | None:
+        """Return how far a running task said that it is."""
+
+    def output_future(self, future: BaseFuture[Any], which: str | int) -> BaseFuture[Any]:
+        """Return the future of another output of the same task."""
+
+    def open_feed(self, feed: ItemFeed) -> None:
+        """Have the items of a task's generator told to a feed."""
+
+    def close_feed(self, feed: ItemFeed) -> None:
+        """Tell a feed nothing more."""
+
+    def fetch_blocking(self, task: int, output: int, timeout: float | None) -> bytes:
+        """Return the bytes of a large result, waiting for them."""
+
+    async def fetch(self, task: int, output: int) -> bytes:
+        """Return the bytes of a large result."""
+        ...
 
 
 class BaseFuture(Reference, Generic[T]):
@@ -65,7 +106,7 @@ class BaseFuture(Reference, Generic[T]):
 
     __slots__ = ("__weakref__", "_callbacks", "_is_read", "_outcome", "_value", "job", "output", "task")
 
-    def __init__(self, job: ClientJob, task: int, output: int = 0) -> None:
+    def __init__(self, job: FutureJob, task: int, output: int = 0) -> None:
         self.job: Final = job
         self.task: Final = task
         self.output: Final = output
@@ -76,7 +117,7 @@ class BaseFuture(Reference, Generic[T]):
 
     def __del__(self) -> None:
         try:
-            self.job.table.dropped.append(self.task)
+            self.job.drop(self.task)
         except AttributeError:
             return
 
@@ -305,7 +346,7 @@ class Future(BaseFuture[T]):
         if self._outcome is not None:
             return False
         self.settle(TaskCancelled(f"{self.job.task_name(self.task)} was cancelled by its submitter"))
-        self.job.table.cancel(self.task)
+        self.job.cancel_task(self.task)
         return self.cancelled()
 
     def __getitem__(self, name: str | int) -> Future[Any]:

@@ -26,12 +26,11 @@ from typing import TYPE_CHECKING, Any, Final
 from swarm import builtins
 from swarm.client.jobs.job import ClientJob, Owner
 from swarm.client.jobs.nested_tasks import arguments_of
-from swarm.client.remote import RemoteFunction
 from swarm.client.replay import replay
 from swarm.client.specs.external_calls import executor
 from swarm.client.specs.options import WISHES
 from swarm.client.specs.sendable import checked_text, readable, shown
-from swarm.client.specs.tasks import OutputOf, Program, ResultOf, Task, program, result_of, task_of
+from swarm.client.specs.tasks import Call, OutputOf, Preset, Program, ResultOf, call_of, program, result_of
 from swarm.core.errors import ConfigError, GraphError
 from swarm.core.ids import JOB_ID_SIZE
 from swarm.serialization.serialize import FileOf, Reference
@@ -159,7 +158,7 @@ def add_graph(
             held.append(future)
             built.future = None
             work = graph_task.attributes.get("task")
-            if isinstance(work, (Task, Program)) and work in works:
+            if isinstance(work, (Call, Program)) and work in works:
                 work.future = future  # where it is an argument of other nodes, it stands for this one
             if graph_task.is_sink or key in wanted:
                 futures[key] = future
@@ -174,15 +173,15 @@ def add_graph(
 
 
 @contextlib.contextmanager
-def _works_of(graph: networkx.DiGraph[Any]) -> Iterator[dict[Task | Program, Hashable]]:
+def _works_of(graph: networkx.DiGraph[Any]) -> Iterator[dict[Call | Program, Hashable]]:
     """Give the tasks and programs that are the work of one node each, with that node.
 
     Inside, their futures are those of the graph; afterwards they are what they were.
     """
-    found: dict[Task | Program, list[Hashable]] = {}
+    found: dict[Call | Program, list[Hashable]] = {}
     for key in graph.nodes:
         work: object = graph.nodes[key].get("task")
-        if isinstance(work, (Task, Program)):
+        if isinstance(work, (Call, Program)):
             found.setdefault(work, []).append(key)
     before = [(known, known.future) for known in found]
     for known in found:
@@ -206,8 +205,8 @@ def _build(
     graph: networkx.DiGraph[Any],
     folder: Path,
     defaults: Mapping[str, Any],
-    works: Mapping[Task | Program, Hashable],
-) -> Task | Program:
+    works: Mapping[Call | Program, Hashable],
+) -> Call | Program:
     attributes = graph_task.attributes
     if "task" in attributes:
         return _of_object(graph_task, needs, graph, defaults, works)
@@ -226,7 +225,7 @@ def _build(
             return executor(which).call(str(attributes["call"]), *args, **options)
         function = import_function(str(attributes["call"]), folder)
         kwargs = {str(key): _placed(value) for key, value in _map(attributes.get("kwargs", {})).items()}
-        return task_of(function, args, kwargs, options)
+        return call_of(function, args, kwargs, options)
     if "duration_s" in attributes:
         return _of_replay(attributes, options)
     raise GraphError(
@@ -239,11 +238,11 @@ def _of_object(
     needs: list[Hashable],
     graph: networkx.DiGraph[Any],
     defaults: Mapping[str, Any],
-    works: Mapping[Task | Program, Hashable],
-) -> Task | Program:
+    works: Mapping[Call | Program, Hashable],
+) -> Call | Program:
     work = graph_task.attributes["task"]
     placed: dict[Hashable, bool] = {}
-    if isinstance(work, (Task, Program)):
+    if isinstance(work, (Call, Program)):
         placed, known = _nodes_used(work, works), set(needs)
         unknown = [node for node in placed if node not in known]
         if unknown:
@@ -252,11 +251,11 @@ def _of_object(
             )
     if isinstance(work, Program):
         return work
-    if isinstance(work, RemoteFunction):
-        work = task_of(work.function, (), {}, work.chosen)
+    if isinstance(work, Preset):
+        work = call_of(work.function, (), {}, work.chosen)
     elif callable(work) and not isinstance(work, Reference):
-        work = task_of(work, (), {}, defaults)
-    if not isinstance(work, Task):
+        work = call_of(work, (), {}, defaults)
+    if not isinstance(work, Call):
         raise GraphError(f"its attribute 'task' is {work!r}; it is made by swarm.task(…) or swarm.program(…)")
     appended = [
         result_of(need)
@@ -264,7 +263,7 @@ def _of_object(
         if need not in placed and not graph.edges[need, graph_task.key].get("order_only", False)
     ]
     name = str(graph_task.attributes.get("name") or graph_task.key)
-    return Task(work.function, (*work.args, *appended), work.kwargs, work.options, name, work.outputs)
+    return Call(work.function, (*work.args, *appended), work.kwargs, work.options, name, work.outputs)
 
 
 def _of_command(attributes: Mapping[str, Any], folder: Path, options: dict[str, Any], key: str) -> Program:
@@ -282,11 +281,11 @@ def _of_command(attributes: Mapping[str, Any], folder: Path, options: dict[str, 
     )
 
 
-def _of_replay(attributes: Mapping[str, Any], options: dict[str, Any]) -> Task:
+def _of_replay(attributes: Mapping[str, Any], options: dict[str, Any]) -> Call:
     sizes = [int(output["size_bytes"]) for output in attributes["outputs"]]
     options["outputs"] = max(1, len(sizes))
     inputs = tuple(result_of(producer, str(output)) for producer, output in attributes["inputs"])
-    return task_of(replay, (options["name"], attributes["duration_s"], sizes, *inputs), {}, options)
+    return call_of(replay, (options["name"], attributes["duration_s"], sizes, *inputs), {}, options)
 
 
 def _source(value: object, folder: Path, key: str) -> bytes | ResultOf:
@@ -349,18 +348,18 @@ def _placed(value: object) -> object:
     return value
 
 
-def _nodes_used(work: Task | Program, works: Mapping[Task | Program, Hashable]) -> dict[Hashable, bool]:
+def _nodes_used(work: Call | Program, works: Mapping[Call | Program, Hashable]) -> dict[Hashable, bool]:
     """Return the nodes whose results are among the arguments of a node's work."""
     found: dict[Hashable, bool] = {}
-    seen: set[Task | Program] = set()
+    seen: set[Call | Program] = set()
     stack = arguments_of(work)
     while stack:
         item = stack.pop()
         if isinstance(item, ResultOf):
             found[item.node] = True
-        elif isinstance(item, (Task, Program)) and item in works:
+        elif isinstance(item, (Call, Program)) and item in works:
             found[works[item]] = True
-        elif isinstance(item, (Task, Program)):
+        elif isinstance(item, (Call, Program)):
             if item not in seen:
                 seen.add(item)
                 stack.extend(arguments_of(item))

@@ -129,6 +129,14 @@ class ClientJob:
         self._printed: dict[tuple[int, int, int, bytes], Printed] = {}
         self._is_asking = False
 
+    def drop(self, task: int) -> None:
+        """Take that a future of the task is gone; any thread, no lock."""
+        self.table.dropped.append(task)
+
+    def cancel_task(self, task: int) -> None:
+        """Take that a future of the task was cancelled."""
+        self.table.cancel(task)
+
     def task_name(self, task: int) -> str:
         """Return the name of a task."""
         return self.builder.task_name(task)

@@ -2,33 +2,31 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
-from swarm.client.specs.tasks import OutputOf, Program, Task
+from swarm.client.jobs.futures import FutureJob
+from swarm.client.specs.tasks import Call, OutputOf, Program
 
-if TYPE_CHECKING:
-    from swarm.client.jobs.job import ClientJob
-
-_LOOKED_INTO: Final = (list, tuple, Task, Program, OutputOf)
+_LOOKED_INTO: Final = (list, tuple, Call, Program, OutputOf)
 
 
-def inner_tasks(task: Task | Program, jobs: list[ClientJob]) -> list[Task | Program]:
+def inner_tasks(task: Call | Program, jobs: list[FutureJob]) -> list[Call | Program]:
     """Return tasks not yet submitted among the arguments of a task, each after its own (no recursion).
 
     Looks into lists and tuples; what lies deeper is found while pickling.
     """
-    order: dict[int, Task | Program] = {}
+    order: dict[int, Call | Program] = {}
     stack: list[tuple[object, bool]] = [(item, False) for item in arguments_of(task)]
     seen: set[int] = {id(task)}
     while stack:
         item, is_expanded = stack.pop()
         if isinstance(item, OutputOf):
             item = item.work
-        if is_expanded and isinstance(item, (Task, Program)):
+        if is_expanded and isinstance(item, (Call, Program)):
             order[id(item)] = item
         elif isinstance(item, (list, tuple)):
             stack.extend((inner, False) for inner in item if isinstance(inner, _LOOKED_INTO))
-        elif isinstance(item, (Task, Program)) and id(item) not in seen:
+        elif isinstance(item, (Call, Program)) and id(item) not in seen:
             seen.add(id(item))
             if item.future is None or item.future.job not in jobs:
                 stack.append((item, True))
@@ -36,7 +34,7 @@ def inner_tasks(task: Task | Program, jobs: list[ClientJob]) -> list[Task | Prog
     return list(order.values())
 
 
-def arguments_of(task: Task | Program) -> list[object]:
+def arguments_of(task: Call | Program) -> list[object]:
     """Return everything that may be or hold a reference in a task not yet submitted."""
     if isinstance(task, Program):
         return [*task.argv, *task.inputs.values(), task.stdin, task.executor]

@@ -32,10 +32,6 @@ _sessions = itertools.count()
 _graphs = itertools.count()
 
 
-class Diverged(Exception):
-    """A script submits something else than in its earlier life; the session goes on in another job."""
-
-
 @final
 class Found:
     """A job that an earlier life of the script left.

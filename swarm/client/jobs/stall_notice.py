@@ -6,7 +6,7 @@ import time
 from typing import Final, final
 
 from swarm.client.specs.sendable import readable
-from swarm.client.task_output import say
+from swarm.client.stderr import say
 
 STALL_S: Final = 3.0
 """How long a job must stand still for the same reason before that is told."""

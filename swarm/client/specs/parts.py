@@ -2,14 +2,11 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from typing import Final, Protocol
 
 from swarm.serialization.serialize import Reference
 from swarm.wire.facts import digest_of
 from swarm.wire.job_part import TaskOptions, TaskSpec
-
-if TYPE_CHECKING:
-    from swarm.client.jobs.builder import JobBuilder
 
 PART_TASKS_MAX: Final = 50_000
 PART_BYTES_MAX: Final = 8 * 1024 * 1024
@@ -55,12 +52,19 @@ class Data(Reference):
         self.key: Final = digest_of(data) + bytes((encoding,))
 
 
+class Sources(Protocol):
+    """Knows what references stand for; a job's builder does."""
+
+    def source_of(self, reference: Reference) -> tuple[int, int] | Data:
+        """Return (task, output) that a reference stands for, or its data."""
+
+
 class Inputs:
     """Collects the inputs of one task while its arguments are pickled."""
 
     __slots__ = ("_job", "_positions", "sources")
 
-    def __init__(self, job: JobBuilder) -> None:
+    def __init__(self, job: Sources) -> None:
         self._job = job
         self._positions: dict[object, int] = {}
         self.sources: list[tuple[int, int] | Data] = []

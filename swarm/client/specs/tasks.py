@@ -1,6 +1,6 @@
 """Work that has not been submitted yet: calls and programs.
 
-A :class:`Task` may be an argument of another task, at any depth, and so may one of its outputs; submitting
+A :class:`Call` may be an argument of another task, at any depth, and so may one of its outputs; submitting
 the outer one submits the inner ones first, each once.
 """
 
@@ -15,13 +15,11 @@ from typing import TYPE_CHECKING, Any, Final, TypeAlias, final
 from swarm.client.specs.options import OPTION_NAMES, make_options
 from swarm.client.specs.parts import Data
 from swarm.client.specs.sendable import checked_text
-from swarm.client.specs.signatures import check_call
 from swarm.core.errors import ConfigError
 from swarm.serialization.serialize import FileOf, Reference, dump_value, function_name
 
 if TYPE_CHECKING:
     from swarm.client.jobs.futures import BaseFuture
-    from swarm.client.task_streams import TaskStream
     from swarm.wire.job_part import TaskOptions
 
 Content: TypeAlias = "bytes | str | Reference"
@@ -42,12 +40,12 @@ class _Work(Reference):
         Raises:
             KeyError: there is no such output; the message lists those there are.
         """
-        assert isinstance(self, (Task, Program)), "there are no others"
+        assert isinstance(self, (Call, Program)), "there are no others"
         return OutputOf(self, position_of(self.output_names(), which, self.name))
 
 
-class Task(_Work):
-    """A call of a function that has not been submitted; see :func:`task`.
+class Call(_Work):
+    """A call of a function that has not been submitted; programs see it as `swarm.client.tasks.Task`.
 
     Attributes:
         function: what is called on a node.
@@ -81,22 +79,24 @@ class Task(_Work):
         """Return the names of the values that the function returns, () for one result."""
         return self.outputs
 
-    def stream(self) -> TaskStream:
-        """Return the items of a generator as an argument: the function gets an iterator of them.
-
-        The function submits the task when it asks for the first item, and gives its own cores back then. Each
-        item comes soon after it was made (:meth:`swarm.Future.stream`). A task that is not through when the
-        function ends is cancelled. Each function that is given the stream runs the generator for itself.
-
-        Raises:
-            ConfigError: the task has several outputs, an environment of its own, or takes a file.
-        """
-        from swarm.client.task_streams import stream_of  # it needs this module and the whole client
-
-        return stream_of(self)
-
     def __repr__(self) -> str:
         return f"<task {self.name}, not submitted>"
+
+
+class Preset:
+    """A function with options chosen for its calls; `swarm.remote` makes one.
+
+    Attributes:
+        function: the function itself.
+        chosen: its options.
+    """
+
+    function: Callable[..., Any]
+    chosen: dict[str, Any]
+
+    def __call__(self, *args: Any, **kwargs: Any) -> Call:
+        """Return a call with these options that is not submitted yet."""
+        return call_of(self.function, args, kwargs, self.chosen)
 
 
 @final
@@ -213,7 +213,7 @@ class OutputOf(Reference):
 
     __slots__ = ("position", "work")
 
-    def __init__(self, work: Task | Program, position: int) -> None:
+    def __init__(self, work: Call | Program, position: int) -> None:
         self.work: Final = work
         self.position: Final = position
 
@@ -253,45 +253,20 @@ class ResultOf(Reference):
         return f"<result of {self.node!r}{'/' if self.output else ''}{self.output}>"
 
 
-def task(function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Task:
-    """Return a call to be submitted later, or to be the attribute "task" of a graph's node.
-
-    The keywords `cpus`, `memory`, `disk`, `resources`, `retries`, `timeout_s`, `tags`, `python`,
-    `environment`, `name` and `outputs` say what the task asks for (see
-    :func:`swarm.client.specs.options.make_options`); all others go to the function. A function with such a
-    parameter of its own takes it by position.
-
-    `outputs` is how many values the function returns, each with a future of its own. Or it is a list of their
-    names: then the function may also return a mapping with these names.
-
-    Raises:
-        ConfigError: names the faulty option.
-        TypeError: an argument is too many; the message names it. One that is missing may still come from the
-            edges of a graph; else whoever submits the task is told.
-    """
-    chosen: dict[str, Any] = {}
-    if not OPTION_NAMES.isdisjoint(kwargs):
-        chosen = {name: kwargs.pop(name) for name in list(kwargs) if name in OPTION_NAMES}
-    check_call(function, args, kwargs, is_whole=False)
-    if chosen:
-        return task_of(function, args, kwargs, chosen)
-    return Task(function, args, kwargs, make_options(), function_name(function))
-
-
-def task_of(
+def call_of(
     function: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any], chosen: Mapping[str, Any]
-) -> Task:
+) -> Call:
     """Return a call with options given apart from its keywords.
 
     Raises:
         ConfigError: names the faulty option.
     """
     outputs, name, options = split_options(chosen)
-    return Task(function, args, kwargs, options, name or function_name(function), outputs)
+    return Call(function, args, kwargs, options, name or function_name(function), outputs)
 
 
 def split_options(chosen: Mapping[str, Any]) -> tuple[tuple[str, ...], str, TaskOptions]:
-    """Return (names of outputs, name, the rest as checked options) of the keywords of :func:`task`.
+    """Return (names of outputs, name, the rest as checked options) of the keywords of :func:`swarm.task`.
 
     There are no names of outputs when the result is one value.
 
@@ -355,7 +330,7 @@ def program(
         stream: standard output is shown while it runs, in the job's log, and is not the result.
         write: paths among the inputs that the program may write to, as copies of its own; the others are
             read-only.
-        options: cpus, memory, disk, retries, timeout_s, tags, name as for :func:`task`.
+        options: cpus, memory, disk, retries, timeout_s, tags, name as for :func:`swarm.task`.
 
     Raises:
         ConfigError: names the faulty value.

@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 import swarm
-from swarm.client.specs.tasks import Task
 from swarm.client.task_streams import TaskStream
+from swarm.client.tasks import Task
 from swarm.core.errors import ConfigError, LocalProtocolError
 from swarm.exec.runtime import this_task
 

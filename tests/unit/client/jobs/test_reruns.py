@@ -10,9 +10,9 @@ from typing import Any
 import pytest
 
 from swarm.client.connection.script_restart import ask_patiently, start_again, submitted_before
-from swarm.client.errors import Refused
+from swarm.client.errors import Diverged, Refused
 from swarm.client.jobs.job import ClientJob
-from swarm.client.jobs.reruns import Diverged, Rerun, graph_job_id, script_job
+from swarm.client.jobs.reruns import Rerun, graph_job_id, script_job
 from swarm.client.specs.options import make_options
 from swarm.core.errors import DecodeError, TaskCancelled
 from swarm.core.ids import DIGEST_SIZE, JOB_ID_SIZE
