@@ -43,6 +43,8 @@ def pack_directory(folder: Path, target: Path) -> None:
                     archive.addfile(member, file)
             else:
                 archive.addfile(member)
+        size = archive.offset + 2 * tarfile.BLOCKSIZE
+    os.truncate(target, size)  # tarfile pads to 10 kB, which adds up over many small results
 
 
 def unpack_directory(source: IO[bytes], folder: Path) -> None:

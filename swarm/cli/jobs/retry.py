@@ -76,7 +76,6 @@ def _again(opened: Mesh, identity: str) -> tuple[ClientJob, int, int]:
         part = job_part_untrusted(bytes(told["part"]))
         brought = {int(task): opened.fetch_output(told["job"], int(task), 0) for task in told["bring"]}
         job.builder.add_specs(part.tasks, brought)
-        total = int(told["tasks"])
-        if job.builder.task_count() >= total or not part.tasks:
+        if job.builder.task_count() >= int(told["tasks"]) or not part.tasks:
             job.is_complete = True
-            return job, int(told["again"]), total
+            return job, int(told["again"]), int(told.get("total", told["tasks"]))

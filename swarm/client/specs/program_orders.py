@@ -18,6 +18,9 @@ from swarm.wire.messages import ENCODING_RAW, KIND_FOREIGN, KIND_PROGRAM
 Position = Callable[[Reference], int]
 """Returns the position of a reference among the task's inputs."""
 
+CREATED: Final = "."
+"""The path of an output that takes all files which the program created or changed."""
+
 _CHOOSING: Final = (ARCH_TAG, "node=", "id=")
 """Beginnings of tags by which the user has said where a program runs."""
 
@@ -49,16 +52,20 @@ def order_of(program: Program, position: Position) -> tuple[int, bytes, tuple[st
         }
         return KIND_FOREIGN, packed(call, what), program.output_names()
     first_file = 0 if program.is_streamed else 1
+    outputs = {path: number for number, path in enumerate(program.outputs.values(), first_file)}
+    created = outputs.pop(CREATED, None)
     order: dict[str, object] = {
         "argv": argv,
         "stdin": None if program.stdin is None else indexed(program.stdin),
         "inputs": {path: indexed(value) for path, value in program.inputs.items()},
-        "outputs": {path: number for number, path in enumerate(program.outputs.values(), first_file)},
+        "outputs": outputs,
         "stdout": None if program.is_streamed else 0,
         "env": program.env,
         "shell": program.shell,
         "python": argv[0] in ("python", "python3"),
     }
+    if created is not None:
+        order["created"] = created
     if program.writable:
         order["write"] = list(program.writable)
     return KIND_PROGRAM, packed(order, what), program.output_names()

@@ -33,7 +33,7 @@ def script_payload(path: Path, arguments: list[str]) -> dict[str, object]:
     files: dict[str, bytes] = {}
     _collect(path, source, path.resolve().parent, files)
     files.pop(path.name, None)
-    return {"name": path.name, "source": source, "args": arguments, "env": {}, "files": files}
+    return {"name": path.name, "source": source, "args": arguments, "env": {}, "files": files, "created": 0}
 
 
 def _collect(path: Path, source: str, folder: Path, files: dict[str, bytes]) -> None:

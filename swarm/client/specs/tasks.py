@@ -323,7 +323,8 @@ def program(
             split into words as a shell does.
         inputs: files put there before it starts: path: content, or the future of one. A mapping from path to
             content, or a directory made by another program, becomes a directory.
-        outputs: files and directories taken when it has ended: name: path, or only paths.
+        outputs: files and directories taken when it has ended: name: path, or only paths. The path ``"."``
+            takes all files that it created or changed, as a directory; empty bytes if there are none.
         stdin: what it reads from standard input.
         env: variables added to its environment.
         shell: `argv` is one line of shell.

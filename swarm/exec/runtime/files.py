@@ -136,15 +136,16 @@ class InputFiles:
             assert given.path is not None, "only files are linked"
             self._linked.append((place, given.path, given.path.stat()))
             return
-        if is_writable:
-            return
         for path in [place, *place.rglob("*")] if place.is_dir() else [place]:
             if path.is_symlink() or path.is_dir():
                 continue
+            if is_writable or os.geteuid() == 0:
+                earlier_ns = time.time_ns() - _BEFORE_NS  # so that a change shows: file clocks tick slowly
+                os.utime(path, ns=(earlier_ns, earlier_ns))
+            if is_writable:
+                continue
             path.chmod(path.stat().st_mode & ~_WRITE_BITS)
             if os.geteuid() == 0:
-                earlier_ns = time.time_ns() - _BEFORE_NS  # clocks of files tick slowly
-                os.utime(path, ns=(earlier_ns, earlier_ns))
                 self._guarded.append((path, path.lstat()))
 
 

@@ -7,10 +7,13 @@ A program's payload is a msgpack map; all keys but argv may be left out:
 * ``inputs``, ``outputs``: maps from a path in the scratch folder to the index of an input or output;
 * ``write``: paths among the inputs that the program may write to; they are copies of its own;
 * ``stdout``: the output that takes its standard output: 0 unless a file is output 0; None streams it;
+* ``created``: the output that takes all files which it created or changed, as a directory;
 * ``env``: variables besides the node's; ``shell``: argv[0] is a command line for the shell;
   ``python``: argv[0] is replaced by the Python of this node.
 
-A script's payload is a map with ``name``, ``source``, ``args``, ``env`` and ``files`` (path to bytes).
+A script's payload is a map with ``name``, ``source``, ``args``, ``env``, ``files`` (path to bytes) and
+``created``.
+
 What a program prints and nobody takes as an output is streamed; a program that ends badly fails the
 attempt with the last it said. What it left running is killed.
 """
@@ -32,6 +35,7 @@ from swarm.core.errors import DecodeError
 from swarm.exec.isolation.killing import kill_children
 from swarm.exec.isolation.scratch_removal import remove_folder
 from swarm.exec.isolation.usage import children_of
+from swarm.exec.runtime.created_files import CreatedFiles
 from swarm.exec.runtime.failures import AttemptFailed
 from swarm.exec.runtime.files import InputFiles, inside, keep_place, making, wrong
 from swarm.exec.runtime.start_errors import is_shortage, why_not_started
@@ -91,12 +95,16 @@ def run_program(
     if stdin is not None and stdin.is_dir():
         raise wrong(f"the stdin of {label} is a directory; give it one file")
     environment = {**os.environ, **order.environment}
+    created = None if order.created is None else CreatedFiles(folder)
     try:
         _Run(label, argv, folder, environment, order.is_shell, stdin, stdout, stream).finish(settle)
         written = files.written()
         if written:
             raise wrong(f"{label} wrote into its input {written!r}, which is read-only; name it in write=[…]")
-        return _collect(order, label, output_count, folder, stdout, writer)
+        outputs = _collect(order, label, output_count, folder, stdout, writer)
+        if created is not None and order.created in range(output_count):
+            outputs[order.created] = created.keep(order.created, label, writer, stream)
+        return outputs
     finally:
         files.close()
         if stdout is not None:
@@ -132,7 +140,7 @@ def _link_beside(folder: Path, outputs: Iterable[str]) -> None:
 def run_script(
     payload: bytes, job: str, folder: Path, writer: OutputWriter, stream: Stream, settle: Settle | None = None
 ) -> list[Output]:
-    """Run the Python script in `payload` in `folder`; its one output is empty.
+    """Run the Python script in `payload` in `folder`; its one output has the files it created, or is empty.
 
     Args:
         job: short form of the job's id; the script finds it in SWARM_JOB, and the node's home in SWARM_HOME.
@@ -157,8 +165,10 @@ def run_script(
     environment = {"PYTHONHASHSEED": "0", **os.environ, **_script_variables, **variables}
     environment.update({"SWARM_JOB": job, "SWARM_SCRIPT_PARENT": str(os.getpid())})
     argv = [sys.executable, "-u", name, *args]
-    _Run(f"script {name!r}", argv, folder, environment, False, None, None, stream).finish(settle)
-    return [writer.keep(0, ENCODING_RAW, b"")]
+    label = f"script {name!r}"
+    created = None if order.get("created") is None else CreatedFiles(folder)
+    _Run(label, argv, folder, environment, False, None, None, stream).finish(settle)
+    return [writer.keep(0, ENCODING_RAW, b"") if created is None else created.keep(0, label, writer, stream)]
 
 
 # The description
@@ -178,7 +188,8 @@ class _ProgramOrder:
         if not isinstance(self.writable, list):
             raise wrong(f"'write' of a program is a list of paths, not {self.writable!r}")
         self.stdin = None if order.get("stdin") is None else _index(order["stdin"], "stdin")
-        by_default = None if 0 in self.outputs.values() else 0
+        self.created = None if order.get("created") is None else _index(order["created"], "created")
+        by_default = None if 0 in (*self.outputs.values(), self.created) else 0
         stdout = order.get("stdout", by_default)
         self.stdout = None if stdout is None else _index(stdout, "stdout")
         self.environment = {key: str(value) for key, value in _text_map(order, "env").items()}
@@ -186,7 +197,7 @@ class _ProgramOrder:
         self.is_python = bool(order.get("python"))
         first = self.argv[0]
         self.label = "python" if self.is_python else first if isinstance(first, str) else "an input"
-        taken = list(self.outputs.values()) + ([] if self.stdout is None else [self.stdout])
+        taken = [index for index in (*self.outputs.values(), self.stdout, self.created) if index is not None]
         if len(set(taken)) != len(taken):
             raise wrong(f"program {self.label!r} names an output twice")
         for index in range(output_count):
@@ -333,7 +344,9 @@ class _Run:
                 pipe.close()
         if status:
             words, ended = verdict(self._label, status), status_text(status)
-            raise AttemptFailed(Failure(ERROR_TASK, "", words, self._last_words(), b"", ended))
+            self._log_stdout()
+            last = (self._tail[2] or self._tail[1]).decode(errors="replace")
+            raise AttemptFailed(Failure(ERROR_TASK, "", words, last, b"", ended))
         if settle is not None:
             settle(self._used)
 
@@ -368,13 +381,15 @@ class _Run:
             if is_over and (not events or left == 0):
                 return
 
-    def _last_words(self) -> str:
-        tail = self._tail[2] or self._tail[1]
-        if not tail and self._stdout is not None and self._stdout.is_file():
+    def _log_stdout(self) -> None:
+        """Stream the end of a standard output that was to be a result: a failed attempt has no results."""
+        if self._stdout is not None and self._stdout.is_file():
             with self._stdout.open("rb") as file:
-                file.seek(max(0, self._stdout.stat().st_size - TAIL_SIZE_MAX))
-                tail = file.read()
-        return tail.decode(errors="replace")
+                file.seek(max(0, self._stdout.stat().st_size - _PIECE_SIZE))
+                data = file.read(_PIECE_SIZE)
+            self._tail[1] = data[-TAIL_SIZE_MAX:]
+            if data:
+                self._stream(1, data)
 
 
 def verdict(label: str, status: int) -> str:

@@ -55,6 +55,7 @@ class Job:
         lacking: READY tasks that wait for such data -> which.
         ready: per class, a heap of (-rank, index); stale entries are skipped when popped.
         caller: the run of a function that submits it, None for others; it ends with that.
+        retry_of, shift: the job that this one retries, b"" for none; task i of that is task i + shift here.
         offered: nodes that said that they have parts of the job, on disk or not.
         is_withheld: whether its keepers do not have its end on their disks yet, so that nobody is told of it.
         records: nodes that keep the job's record -> what they keep.
@@ -77,6 +78,7 @@ class Job:
         self.name, self.submitter = "", ""
         self.is_session, self.fails_whole = False, True
         self.life = NO_LIFE
+        self.retry_of, self.shift = b"", 0
         self.caller: AttemptKey | None = None
         self.tasks: list[Task] = []
         self.parts_added, self.parts_total = 0, 0
@@ -158,6 +160,9 @@ class Job:
         self.is_session = meta.get("session") is True
         self.life, self.caller = life_of(meta), caller_of(meta)
         self.fails_whole = meta.get("on_error", "continue" if self.is_session else "fail") == "fail"
+        retry_of, shift = meta.get("retry_of"), meta.get("shift")
+        if isinstance(retry_of, bytes) and isinstance(shift, int):
+            self.retry_of, self.shift = retry_of, shift
         priority = meta.get("priority", 0)
         self.priority = priority if isinstance(priority, int) else 0
 

@@ -7,7 +7,8 @@ from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.reruns import submitted
 from swarm.scheduler.jobs.task_states import DONE
 from swarm.scheduler.leader.resubmit import again
-from swarm.scheduler.leader.subscriptions import Watches, details_of, results_of, summary_of
+from swarm.scheduler.leader.results import captured_stdout, results_of
+from swarm.scheduler.leader.subscriptions import Watches, details_of, summary_of
 from swarm.scheduler.leader.suspension import SUSPENDING_OPS
 from swarm.scheduler.records.core import JobRecords
 from swarm.scheduler.records.job_facts import EXPIRED
@@ -53,15 +54,17 @@ def answer_question(
         message = f"what job {short(found.job)} consists of is on its way to a new leader; try again"
         return (False, {"code": CODE_NO_MESH, "message": message})
     if op in ("job", "logs"):
-        return _tell_tasks(found, watches, names, op, args.get("task"), now)
+        return _tell_tasks(found, watches, names, op, args, now)
     if op == "results":
-        return (True, {"state": found.state(), "job": found.job, "results": results_of(found)})
+        return (True, results_of(found, args.get("first")))
     if op == "locate":
         return _locate(found, args, is_sure)
     if op == "again":
         first = args.get("first")
         facts = list(records.facts_of(found.job).values())
-        value = again(found, facts, first if isinstance(first, int) and first >= 0 else 0)
+        value = again(
+            found, facts, first if isinstance(first, int) and first >= 0 else 0, args.get("split") is True
+        )
         return (False, {"code": CODE_FAILED, "message": value}) if isinstance(value, str) else (True, value)
     return (False, {"code": CODE_USAGE, "message": f"unknown question {op!r}"})
 
@@ -101,14 +104,18 @@ def _forgotten(jobs: dict[JobId, Job], records: JobRecords, wanted: object) -> s
 
 
 def _tell_tasks(
-    job: Job, watches: Watches, names: dict[NodeId, str], op: str, task: object, now: float
+    job: Job, watches: Watches, names: dict[NodeId, str], op: str, args: dict[str, object], now: float
 ) -> tuple[bool, object]:
     """Answer "job" and "logs", of one task when it is given."""
+    task = args.get("task")
     if task is not None and why_no_task(job, task):
         return (False, {"code": CODE_FAILED, "message": why_no_task(job, task)})
     if op == "logs":
-        return (True, _logs(watches, job, task))
-    return (True, details_of(job, now, names, watches, task))
+        rows = _logs(watches, job, task)
+        if args.get("stdout") is True:
+            rows.extend(captured_stdout(job, task))
+        return (True, rows)
+    return (True, details_of(job, now, names, watches, task, args.get("named")))
 
 
 def _logs(watches: Watches, job: Job, task: object) -> list[object]:

@@ -1,15 +1,15 @@
 """The tasks of an ended job, for a new job that does what this one did not: the answer to `swarm retry`.
 
 A job that has ended stays ended: its facts only grow. So what it did not do is done by a new job, with the
-same tasks under the same numbers. In place of a task that is done stands its result, as data, where it can be
-had: a small one is in the facts, a large one may be in a store, unless it was given up when nothing needed it
-any more. What has to run again is
+same tasks in the same order. What has to run again is
 
 * what failed or was cancelled, or never ran;
-* what is done, but its result is wanted by something that runs again, or kept, and nobody has it any more, or
-  it has more than one output, as data never has.
+* what is done, but its result is kept or needed by something that runs again, and nobody has it any more: a
+  small one is in the facts, a large one may be in a store, unless it was given up when nothing needed it.
 
-What is done and wanted by nothing that runs again is data without bytes.
+Every other task becomes data: its first output where something that runs again needs that, else no bytes.
+Data has one output, so further outputs that are needed become data tasks in front of all the others, whose
+numbers shift by as many. Kept results stay with the old job, which the new one names in ``retry_of``.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from typing import Final
 
 from swarm.core.ids import short
 from swarm.scheduler.jobs.job import VERDICT_DONE, Job
-from swarm.scheduler.jobs.task_graph import is_available, producers_of
+from swarm.scheduler.jobs.task_graph import is_available
 from swarm.scheduler.jobs.task_states import DONE, Task
 from swarm.wire.facts import Completion, Output, digest_of
 from swarm.wire.job_part import JobPart, TaskSpec, data_payload
@@ -28,43 +28,52 @@ TASKS_MAX: Final = 5_000
 BYTES_MAX: Final = 4 * 1024 * 1024
 """Of tasks in one answer, about; it ends behind the task that reaches one of both."""
 
-RUN: Final = 0
-TAKE: Final = 1
-LEAVE: Final = 2
-
 _NOTHING: Final = data_payload(Output(digest_of(b""), 0, ENCODING_RAW, b""))
 
 
-def again(job: Job, facts: list[Completion], first: int) -> dict[str, object] | str:
-    """Return some tasks of an ended job for a new one, or why there is nothing to run again.
+def again(job: Job, facts: list[Completion], first: int, may_split: bool = True) -> dict[str, object] | str:
+    """Return some tasks of a new job that does what an ended one did not, or why there is nothing to do.
 
     Args:
-        job: which.
+        job: the ended one.
         facts: what is known of its attempts.
-        first: number of the first task that is wanted.
+        first: number of the first task of the new job that is wanted.
+        may_split: whether the client knows ``shift`` and ``sources``; else a task runs again of which more
+            than the first output is needed.
 
     Returns:
-        ``job``, ``name``, ``on_error`` and ``priority`` of the old job; ``tasks``, how many it has;
-        ``again``, how many of them run again; ``part``, the tasks from `first` on as a job part; ``bring``,
-        the numbers of those among them whose bytes the client has to fetch from the old job and bring.
+        ``job``, ``name``, ``on_error`` and ``priority`` of the old job, and in ``total`` how many tasks it
+        has that are not data; ``again``, how many of those run again; ``tasks``, the length of the new job;
+        ``shift``; ``part``, the tasks from `first` on as a job part; ``bring``, the numbers of those among
+        them whose bytes the client has to bring, and in ``sources`` their [task, output] in the old job.
     """
     refusal = _refusal(job)
     if refusal:
         return refusal
     small = _small_results(job, facts)
-    plan = _plan(job.tasks, small)
-    lost = [task.spec.name for task in job.tasks if plan[task.index] == RUN and task.spec.kind == KIND_DATA]
+    runs, needed = _plan(job.tasks, small, may_split)
+    lost = [task.spec.name for task in job.tasks if runs[task.index] and task.spec.kind == KIND_DATA]
     if lost:
         return f"job {short(job.job)} cannot be run again: its argument {lost[0]} is lost; submit it anew"
+    further = sorted([source for source in needed if source[1] and not runs[source[0]]])
+    places = {source: place for place, source in enumerate(further)}
     specs: list[TaskSpec] = []
     bring: list[int] = []
+    sources: list[object] = []
     size = 0
-    for task in job.tasks[first:]:
-        spec, is_brought = _stand_in(task, plan[task.index], small.get(task.index))
-        specs.append(spec)
-        size += len(spec.payload)
-        if is_brought:
-            bring.append(task.index)
+    for place in range(first, len(further) + len(job.tasks)):
+        source = further[place] if place < len(further) else (place - len(further), 0)
+        task = job.tasks[source[0]]
+        if runs[task.index]:
+            specs.append(_shifted(task.spec, places))
+        else:
+            output = _available(task, source[1], small) if source in needed else None
+            payload = _NOTHING if output is None else data_payload(output)
+            specs.append(TaskSpec(KIND_DATA, task.spec.name, -1, payload, [], 1, task.spec.options, False))
+            if output is not None and output.data is None:
+                bring.append(place)
+                sources.append([source[0], source[1]])
+        size += len(specs[-1].payload)
         if len(specs) >= TASKS_MAX or size >= BYTES_MAX:
             break
     return {
@@ -72,10 +81,13 @@ def again(job: Job, facts: list[Completion], first: int) -> dict[str, object] | 
         "name": job.name,
         "on_error": "fail" if job.fails_whole else "continue",
         "priority": job.priority,
-        "tasks": len(job.tasks),
-        "again": plan.count(RUN),
+        "total": job.counts()[0],
+        "again": runs.count(True),
+        "tasks": len(further) + len(job.tasks),
+        "shift": len(further),
         "part": JobPart(first, {}, specs).to_wire(),
         "bring": bring,
+        "sources": sources,
     }
 
 
@@ -93,51 +105,57 @@ def _refusal(job: Job) -> str:
     return ""
 
 
-def _small_results(job: Job, facts: list[Completion]) -> dict[int, Output]:
-    """Return the results of one output that facts carry, by task."""
-    small: dict[int, Output] = {}
+def _small_results(job: Job, facts: list[Completion]) -> dict[tuple[int, int], Output]:
+    """Return the winning outputs whose bytes the facts carry, by (task, output)."""
+    small: dict[tuple[int, int], Output] = {}
     for completion in facts:
-        outputs = completion.outputs
-        if (
-            outputs is None
-            or len(outputs) != 1
-            or outputs[0].data is None
-            or completion.task >= len(job.tasks)
-        ):
+        won = job.tasks[completion.task].outputs if completion.task < len(job.tasks) else None
+        if won is None or completion.outputs is None:
             continue
-        won = job.tasks[completion.task].outputs
-        if won is not None and won[0].digest == outputs[0].digest:
-            small[completion.task] = outputs[0]
+        for number, output in enumerate(completion.outputs[: len(won)]):
+            if output.data is not None and output.digest == won[number].digest:
+                small[(completion.task, number)] = output
     return small
 
 
-def _plan(tasks: list[Task], small: dict[int, Output]) -> list[int]:
-    """Return for each task whether it runs again, its result is taken, or it is left out."""
-    plan = [LEAVE] * len(tasks)
-    wanted = [task.is_kept for task in tasks]
+def _available(task: Task, number: int, small: dict[tuple[int, int], Output]) -> Output | None:
+    """Return an output of a task that is done, None when nobody has it any more."""
+    output = small.get((task.index, number))
+    if output is None and task.outputs is not None and not task.is_released and is_available(task):
+        return task.outputs[number]
+    return output
+
+
+def _plan(
+    tasks: list[Task], small: dict[tuple[int, int], Output], may_split: bool
+) -> tuple[list[bool], dict[tuple[int, int], bool]]:
+    """Return for each task whether it runs again, and the (task, output) that those need."""
+    runs = [task.state != DONE for task in tasks]
+    needed: dict[tuple[int, int], bool] = {}
     for task in reversed(tasks):
-        if task.state != DONE:
-            plan[task.index] = RUN
-        elif wanted[task.index]:
-            plan[task.index] = TAKE if task.index in small or _is_in_a_store(task) else RUN
-        if plan[task.index] == RUN:
-            for producer in producers_of(task):
-                wanted[producer] = True
-    return plan
+        spec = task.spec
+        for number in range(spec.output_count):
+            is_needed = (task.index, number) in needed
+            is_wanted = is_needed or (task.is_kept and spec.kind != KIND_DATA)
+            if is_wanted and _available(task, number, small) is None:
+                runs[task.index] = True
+            if is_needed and number and not may_split:
+                runs[task.index] = True
+        if runs[task.index]:
+            needed[(spec.function, 0)] = True
+            for position in range(0, len(spec.inputs), 2):
+                needed[(spec.inputs[position], spec.inputs[position + 1])] = True
+    return runs, needed
 
 
-def _is_in_a_store(task: Task) -> bool:
-    return task.spec.output_count == 1 and not task.is_released and is_available(task)
-
-
-def _stand_in(task: Task, what: int, small: Output | None) -> tuple[TaskSpec, bool]:
-    """Return what stands for a task in the new job, and whether the client has to bring its bytes."""
-    spec = task.spec
-    if what == RUN:
-        return spec, False
-    outputs = task.outputs
-    if what == LEAVE or outputs is None:
-        return TaskSpec(KIND_DATA, spec.name, -1, _NOTHING, [], 1, spec.options, False), False
-    output = small or outputs[0]
-    taken = TaskSpec(KIND_DATA, spec.name, -1, data_payload(output), [], 1, spec.options, spec.is_kept)
-    return taken, output.data is None
+def _shifted(spec: TaskSpec, places: dict[tuple[int, int], int]) -> TaskSpec:
+    """Return a task with the numbers of the new job, which begins with the outputs in `places`."""
+    shift = len(places)
+    inputs: list[int] = []
+    for position in range(0, len(spec.inputs), 2):
+        source = (spec.inputs[position], spec.inputs[position + 1])
+        inputs.extend([places[source], 0] if source in places else [source[0] + shift, source[1]])
+    function = spec.function + shift if spec.function >= 0 else -1
+    return TaskSpec(
+        spec.kind, spec.name, function, spec.payload, inputs, spec.output_count, spec.options, spec.is_kept
+    )

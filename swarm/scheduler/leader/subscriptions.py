@@ -19,8 +19,6 @@ from swarm.wire.messages import JOB_UPDATE, KIND_DATA, WATCHED_OUTPUT
 
 DATA_BYTES_MAX: Final = 16 * 1024 * 1024
 """Bytes of small results that one update brings along; of the others the client is told, and asks."""
-ANSWER_BYTES_MAX: Final = 4 * 1024 * 1024
-"""Of small results in one answer; the client asks for the others one by one."""
 LISTED_BYTES_MAX: Final = 32 * 1024 * 1024
 ROW_BYTES: Final = 128
 """Of rows about tasks in one answer, about, and of a row without its name and error."""
@@ -256,7 +254,12 @@ def summary_of(job: Job, now: float) -> dict[str, object]:
 
 
 def details_of(
-    job: Job, now: float, names: dict[NodeId, str], watches: Watches | None = None, only: object = None
+    job: Job,
+    now: float,
+    names: dict[NodeId, str],
+    watches: Watches | None = None,
+    only: object = None,
+    named: object = None,
 ) -> dict[str, object]:
     """Return `swarm job ID`: the summary and one row per task that is not mere data, if there is room.
 
@@ -264,24 +267,29 @@ def details_of(
         job, now, names: which, at what time, and what nodes are called.
         watches: know how far running tasks are, and what tasks noted.
         only: number of a task: there is a row for that one alone, data or not, which also has its notes.
+        named: what a user typed for a task: only rows with that name or ``number`` are wanted. A ``number``
+            counts the tasks that are not mere data, from 0.
     """
     details = summary_of(job, now)
     rows: list[object] = []
-    size = 0
+    size, number = 0, -1
     for task in job.tasks:
-        is_shown = task.spec.kind != KIND_DATA if only is None else task.index == only
-        if not is_shown:
+        is_work = task.spec.kind != KIND_DATA
+        number += is_work
+        is_shown = is_work if only is None else task.index == only
+        if not is_shown or (named is not None and named not in (task.spec.name, str(number))):
             continue
         error = "" if task.failure is None else task.failure.message
         size += ROW_BYTES + len(task.spec.name) + len(error)
         if size > LISTED_BYTES_MAX and only is None:
             hint = f"`swarm job {short(job.job)} NUMBER` shows one"
-            texts = [job.told_reason(), f"the tasks from {task.index} on are not listed; {hint}"]
+            texts = [job.told_reason(), f"the tasks from {number} on are not listed; {hint}"]
             details["reason"] = "; ".join([text for text in texts if text])
             break
         node = next(iter(task.running.values()), task.ran_on)
         row: dict[str, object] = {
             "task": task.index,
+            "number": number,
             "name": task.spec.name,
             "state": _shown_task_state(job, task),
             "attempts": task.attempts,
@@ -321,31 +329,4 @@ def _others_of(task: Task, names: dict[NodeId, str]) -> list[object]:
     for node, attempt, digests in task.others or []:
         told: list[object] = [digest.hex() for digest in digests]
         rows.append({"node": names.get(node, short(node)), "attempt": attempt, "digests": told})
-    return rows
-
-
-def results_of(job: Job, bytes_max: int = ANSWER_BYTES_MAX) -> list[object]:
-    """Return the kept outputs of a job: task, output, name, size, encoding, digest, and data of the first.
-
-    Small outputs come along up to `bytes_max` together; the others are asked for one by one.
-    """
-    rows: list[object] = []
-    inline_bytes = 0
-    for task in job.tasks:
-        if task.state != DONE or not task.is_kept or task.outputs is None or task.spec.kind == KIND_DATA:
-            continue
-        for number, output in enumerate(task.outputs):
-            data = output.data if inline_bytes + output.size <= bytes_max else None
-            inline_bytes += 0 if data is None else len(data)
-            rows.append(
-                {
-                    "task": task.index,
-                    "output": number,
-                    "name": task.spec.name,
-                    "size": output.size,
-                    "encoding": output.encoding,
-                    "digest": output.digest,
-                    "data": data,
-                }
-            )
     return rows

@@ -201,3 +201,18 @@ def test_calls_of_own_executors() -> None:
         swarm.executor("")
     with pytest.raises(ConfigError, match="unknown option 'colour'"):
         swarm.executor("images", colour=1)
+
+
+@pytest.mark.parametrize(
+    ("line", "expected"),
+    [
+        ("cat x", b""),
+        ("mkdir -p d/__pycache__; echo 1 > d/a; echo 2 > d/__pycache__/b.pyc", {"d/a": b"1\n"}),
+        ("printf other > x", {"x": b"other"}),
+        ("mv x y", {"y": b"given"}),
+        ("mkfifo pipe; ln -s /etc far; echo 1 > a; ln -s a near", {"a": b"1\n", "near": b"1\n"}),
+    ],
+)
+def test_created_and_changed_files_are_one_output(shell: Shell, line: str, expected: object) -> None:
+    output = shell.run(line, brought(b"given"), created=0, write=["x"])
+    assert load_value(output.data, output.encoding) == expected

@@ -9,7 +9,7 @@ from swarm.scheduler.leader.resubmit import TASKS_MAX, again
 from swarm.wire.codec import Body
 from swarm.wire.job_part import JobPart, TaskSpec, data_output_untrusted, job_part_untrusted
 from swarm.wire.messages import ANSWER, ASSIGN, INTENT_CANCEL, KIND_DATA, KIND_PROGRAM
-from tests.unit.scheduler.scheduler_builder import JOB, OTHER_JOB, bag, data, part, task
+from tests.unit.scheduler.scheduler_builder import JOB, OPTIONS, OTHER_JOB, bag, data, part, task
 from tests.unit.scheduler.scheduler_env import Given, SchedulerEnv
 
 DIAMOND = part(task(), task(0), task(0), task(1, 2, kept=True))
@@ -33,9 +33,9 @@ def failed_at(index: int, job_part: JobPart = DIAMOND, *, is_large: bool = False
     return env
 
 
-def asked(env: SchedulerEnv, first: int = 0) -> dict[str, Any]:
+def asked(env: SchedulerEnv, first: int = 0, *, split: bool = True) -> dict[str, Any]:
     """Ask as a client does."""
-    env.ask("again", job=short(JOB), first=first)
+    env.ask("again", job=short(JOB), first=first, split=split)
     ((_, ok, value),) = env.take(ANSWER)
     assert ok, value
     assert isinstance(value, dict)
@@ -71,9 +71,11 @@ def test_a_large_result_is_brought_where_somebody_has_it() -> None:
     kept = part(task(kept=True), task(0), task(kept=True))
     env = failed_at(1, kept, is_large=True)
     value = asked(env)
-    assert (value["again"], value["bring"]) == (1, [0, 2])
+    assert (value["again"], value["bring"]) == (1, [0]), (
+        "a kept result that nothing needs stays with the old job"
+    )
     first, second, third = specs_of(value)
-    assert [data_output_untrusted(one.payload).data for one in (first, third)] == [None, None]
+    assert [data_output_untrusted(one.payload).data for one in (first, third)] == [None, b""]
     assert second.kind == KIND_PROGRAM
 
 
@@ -86,15 +88,27 @@ def test_what_nobody_has_any_more_runs_again_with_what_it_needs() -> None:
 
 def test_what_nothing_that_runs_again_needs_is_left_out() -> None:
     value = asked(failed_at(2, part(task(), task(0, kept=True), task())))
-    left, taken, again_run = specs_of(value)
-    assert data_output_untrusted(left.payload).size == 0
-    assert data_output_untrusted(taken.payload).data == b"1:0of 1"
+    left, kept, again_run = specs_of(value)
+    assert [data_output_untrusted(one.payload).size for one in (left, kept)] == [0, 0]
     assert (again_run.kind, value["again"]) == (KIND_PROGRAM, 1)
 
 
-def test_a_task_with_two_outputs_runs_again_when_it_is_needed() -> None:
-    two = part(task(outputs=2), task(0))
-    assert asked(failed_at(1, two))["again"] == 2
+def test_finished_tasks_with_files_do_not_run_again_and_inputs_are_not_counted() -> None:
+    value = asked(failed_at(3, part(data("a"), task(0, outputs=2, kept=True), data("b"), task(2, kept=True))))
+    assert (value["again"], value["total"], value["shift"]) == (1, 2, 0)
+
+
+def test_further_outputs_that_are_needed_become_data_in_front() -> None:
+    user = TaskSpec(KIND_PROGRAM, "user", -1, b"", [0, 2, 0, 0], 1, OPTIONS, True)
+    env = failed_at(1, part(task(outputs=3), user))
+    value = asked(env)
+    third, first, again_run = specs_of(value)
+    assert [data_output_untrusted(one.payload).data for one in (third, first)] == [b"0:2of 0", b"0:0of 0"]
+    assert (again_run.inputs, value["again"], value["shift"], value["tasks"]) == ([0, 0, 1, 0], 1, 1, 3)
+    older = asked(env, split=False)
+    assert (older["again"], older["shift"]) == (2, 0), "a client of 0.1.0 expects the numbers to stay"
+    large = asked(failed_at(1, part(task(outputs=3, kept=True), user), is_large=True))
+    assert (large["bring"], large["sources"]) == ([0, 1], [[0, 2], [0, 0]])
 
 
 def test_the_answer_comes_in_pieces() -> None:

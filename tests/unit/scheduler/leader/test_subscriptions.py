@@ -5,12 +5,12 @@ from __future__ import annotations
 from swarm.core.effects import Message
 from swarm.core.ids import short
 from swarm.scheduler.leader.job_output import OutputLog
+from swarm.scheduler.leader.results import results_of
 from swarm.scheduler.leader.subscriptions import (
     LISTED_BYTES_MAX,
     Watches,
     completion_of,
     details_of,
-    results_of,
     summary_of,
 )
 from swarm.scheduler.records.job_facts import Holding
@@ -200,6 +200,7 @@ def test_the_details_have_a_row_for_each_task() -> None:
     assert details["tasks_detail"] == [
         {
             "task": 1,
+            "number": 0,
             "name": "f",
             "state": "running",
             "attempts": 1,
@@ -209,6 +210,7 @@ def test_the_details_have_a_row_for_each_task() -> None:
         },
         {
             "task": 2,
+            "number": 1,
             "name": "t",
             "state": "waiting",
             "attempts": 0,
@@ -245,7 +247,7 @@ def test_the_results() -> None:
     build = JobBuilder(part(data(), task(kept=True, outputs=2), task()))
     build.finish(1)
     build.finish(2)
-    rows = results_of(build.job)
+    rows = results_of(build.job)["results"]
     assert [(row["task"], row["output"], row["data"]) for row in rows if isinstance(row, dict)] == [
         (1, 0, b"1:0"),
         (1, 1, b"1:1"),
@@ -255,7 +257,7 @@ def test_the_results() -> None:
 def test_more_results_than_one_message_holds() -> None:
     build = JobBuilder(part(data(), task(kept=True, outputs=4)))
     build.finish(1)
-    rows = results_of(build.job, 7)
+    rows = results_of(build.job, None, 7)["results"]
     assert [row["data"] for row in rows if isinstance(row, dict)] == [b"1:0", b"1:1", None, None]
 
 

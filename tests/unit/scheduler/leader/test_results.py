@@ -1,0 +1,52 @@
+"""Results by their file names and in pages, captured standard output, and tasks as users count them."""
+
+from __future__ import annotations
+
+from swarm.scheduler.leader.results import captured_stdout, results_of
+from swarm.scheduler.leader.subscriptions import details_of
+from swarm.wire.codec import pack
+from swarm.wire.job_part import TaskSpec
+from swarm.wire.messages import KIND_PROGRAM
+from tests.unit.scheduler.scheduler_builder import OPTIONS, JobBuilder, data, part, task
+
+ORDER = pack({"argv": ["x"], "stdout": 0, "outputs": {"out/a.gz": 1}, "created": 2})
+
+
+def finished(*tasks, large=(), **meta):
+    build = JobBuilder(part(*tasks, **meta))
+    for one in build.job.tasks:
+        if one.spec.kind == KIND_PROGRAM:
+            build.finish(one.index, is_large=one.index in large)
+    return build.job
+
+
+def program(is_kept=True):
+    return TaskSpec(KIND_PROGRAM, "p", -1, ORDER, [], 3, OPTIONS, is_kept)
+
+
+def test_rows_say_what_each_output_is():
+    answer = results_of(finished(program(), task(kept=True), retry_of=b"earlier", shift=2))
+    roles = [(row["role"], row["path"]) for row in answer["results"]]
+    assert roles == [("stdout", ""), ("file", "out/a.gz"), ("created", ""), ("value", "")]
+    assert (answer["retry_of"], answer["shift"]) == (b"earlier", 2)
+
+
+def test_pages_end_between_tasks():
+    job = finished(program(), data(), program())
+    first = results_of(job, 0, 100)
+    assert ([row["task"] for row in first["results"]], first["next"]) == ([0, 0, 0], 2)
+    last = results_of(job, 2, 100)
+    assert ([row["data"] for row in last["results"]], "next" in last) == ([b"2:0", b"2:1", b"2:2"], False)
+
+
+def test_standard_output_that_is_a_result_is_a_log_row():
+    job = finished(program(is_kept=False), program(), task(), large=[1])
+    assert [(row["task"], row["data"]) for row in captured_stdout(job, None)] == [(0, b"0:0"), (1, None)]
+    assert [row["task"] for row in captured_stdout(job, 1)] == [1]
+
+
+def test_numbers_skip_data_and_a_task_is_found_by_name_or_number():
+    job = finished(data(), task(0, name="a"), data(), task(2, name="b"))
+    for named, expected in ((None, [(1, 0), (3, 1)]), ("b", [(3, 1)]), ("1", [(3, 1)]), ("data", [])):
+        rows = details_of(job, 0.0, {}, named=named)["tasks_detail"]
+        assert [(row["task"], row["number"]) for row in rows] == expected
