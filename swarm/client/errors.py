@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import contextlib
 import copy
+from collections.abc import Iterator
 from typing import Final
 
-from swarm.core.errors import SwarmError
+from swarm.core.errors import SwarmError, TaskFailed
 
 CODE_NO_MESH: Final = 3
 """Nobody could answer at present: whoever asks again later may get an answer."""
@@ -25,6 +26,23 @@ def fresh(error: SwarmError) -> SwarmError:
             cause.args = error.__cause__.args  # its `__init__` has run on what it had made itself
             again.__cause__ = cause
     return again
+
+
+@contextlib.contextmanager
+def original_errors() -> Iterator[None]:
+    """Raise the exception of a task itself in place of its `TaskFailed`, as other libraries' interfaces do.
+
+    Its cause has the task, the node and the remote traceback. One that cannot be rebuilt here stays a
+    `TaskFailed`.
+    """
+    try:
+        yield
+    except TaskFailed as error:
+        if error.__cause__ is None:
+            raise
+        original = error.__cause__
+        told = TaskFailed(error.args[0], error.task, error.node, error.remote_traceback)
+        raise original from told
 
 
 class Refused(SwarmError):

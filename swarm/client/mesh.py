@@ -6,6 +6,7 @@ The session runs in a thread of its own with a trio loop; methods that only add 
 from __future__ import annotations
 
 import contextlib
+import math
 import os
 import threading
 import types
@@ -26,7 +27,8 @@ from swarm.client.jobs import futures
 from swarm.client.jobs.futures import BaseFuture, Future
 from swarm.client.jobs.graphs import add_graph, new_job
 from swarm.client.jobs.job import ClientJob
-from swarm.client.jobs.reruns import Rerun, script_folder, script_job
+from swarm.client.jobs.open_job import OpenJob
+from swarm.client.jobs.reruns import Rerun, caller, script_folder, script_job
 from swarm.client.mesh_base import CLOSED, MeshBase, info_in, session_name
 from swarm.client.progress import Progress
 from swarm.client.task_output import is_shown, show_output
@@ -60,6 +62,8 @@ class Mesh(MeshBase[Future[Any]]):
         self._error: BaseException | None = None
         self._rerun: Rerun | None = None
         self._closer = 0
+        self._open_jobs: dict[ClientJob, bool] = {}
+        self._is_private = False
         self._thread = threading.Thread(target=self._main, name="swarm session", daemon=True)
 
     def open(self) -> Self:
@@ -124,6 +128,24 @@ class Mesh(MeshBase[Future[Any]]):
             self.start_job(job)
         return GraphJob(self, job, kept)
 
+    def open_job(self, name: str, *, in_order: bool = False) -> OpenJob:
+        """Return a new job for tasks and values that are cancelled and freed together.
+
+        It ends with this mesh at the latest.
+
+        Args:
+            name: of the job, for people.
+            in_order: of the tasks that are ready, the one that was submitted first starts first; by default
+                the one with the longest path to the end of the job does.
+
+        Raises:
+            LocalProtocolError: the mesh is closed.
+        """
+        job = new_job(self, name, is_session=True, more={**caller(), "in_order": in_order})
+        self.start_job(job)
+        self._open_jobs[job] = True
+        return OpenJob(job, self._end_open_job)
+
     def start_job(self, job: ClientJob, with_output: bool = False) -> None:
         """Send a job and follow it."""
         with self._lock:
@@ -138,6 +160,10 @@ class Mesh(MeshBase[Future[Any]]):
     def nodes(self) -> list[dict[str, Any]]:
         """Return one mapping for each member of the mesh."""
         return list(self.call("nodes"))
+
+    def slots(self) -> int:
+        """Return how many tasks of one core the living nodes can run at once."""
+        return sum([math.ceil(node["slots"] or 0) for node in self.nodes() if node["state"] == "alive"])
 
     def jobs(self) -> list[dict[str, Any]]:
         """Return one mapping for each job that the mesh knows."""
@@ -242,6 +268,8 @@ class Mesh(MeshBase[Future[Any]]):
             self._thread.join()
             return
         try:
+            for opened in list(self._open_jobs):
+                self._end_open_job(opened, cancel)
             older = [] if self._rerun is None else self._rerun.older
             for job in [*older, self._session_job]:
                 if not was_closing and job is not None and self._thread.is_alive():
@@ -386,6 +414,18 @@ class Mesh(MeshBase[Future[Any]]):
             self._start_job(job)
         return job
 
+    def _end_open_job(self, job: ClientJob, cancel: bool) -> None:
+        if not self._open_jobs.pop(job, False) or not self._thread.is_alive():
+            return
+        closed = LocalProtocolError("this job is closed; open another with open_job()")
+        job.builder.end(closed)
+        if cancel:  # a cancel that overtakes the first part of its job is refused
+            with contextlib.suppress(SwarmError, TimeoutError):
+                self.run_trio(lambda: self.engine.wait_accepted(job), CLOSE_TIMEOUT_S)
+        self._end_session_job(job, cancel)
+        if not job.is_finished():  # the mesh has never heard of a job without tasks
+            job.end(closed)
+
     def _end_session_job(self, job: ClientJob, cancel: bool) -> None:
         if cancel:
             job.end(TaskCancelled("the session was ended by an error in the program"))
@@ -472,11 +512,22 @@ def connect(
         ConfigError: a faulty invitation, address, name or environment.
         ConnectFailed: no mesh is known, or no node of it can be reached.
     """
+    return _unopened(address, mesh, home, name, environment, output).open()
+
+
+def _unopened(
+    address: str = "",
+    mesh: str = "",
+    home: str | Path | None = None,
+    name: str = "",
+    environment: Mapping[str, Any] | None = None,
+    output: bool | None = None,
+) -> Mesh:
     reach = find_reach(address, mesh, None if home is None else Path(home))
     opened = Mesh(NetTransport(reach), reach.addresses, reach.mesh, session_name(name))
     opened.use_environment(environment)
     opened.shows_output = is_shown(output)
-    return opened.open()
+    return opened
 
 
 def current_mesh() -> Mesh:
@@ -485,9 +536,33 @@ def current_mesh() -> Mesh:
     Raises:
         LocalProtocolError: none is.
     """
-    if not open_meshes:
+    mesh = _innermost()
+    if mesh is None:
         raise LocalProtocolError("no mesh is open here; use it inside `with swarm.connect():`")
-    return open_meshes[-1]
+    return mesh
+
+
+@contextlib.contextmanager
+def default_mesh() -> Iterator[Mesh]:
+    """Give the innermost open mesh, else a connection as by :func:`connect` that is closed at the end.
+
+    That connection is nobody else's innermost mesh: it might be closed while they use it.
+
+    Raises:
+        ConnectFailed: no mesh is open, and none can be reached.
+    """
+    mesh = _innermost()
+    if mesh is not None:
+        yield mesh
+        return
+    mesh = _unopened()
+    mesh._is_private = True
+    with mesh.open():
+        yield mesh
+
+
+def _innermost() -> Mesh | None:
+    return next((mesh for mesh in open_meshes[::-1] if not mesh._is_private), None)
 
 
 def submit(function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Future[Any]:

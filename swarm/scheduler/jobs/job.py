@@ -54,6 +54,7 @@ class Job:
         has_brought: whether some of its data was put into the stores of nodes, and may be out of reach.
         lacking: READY tasks that wait for such data -> which.
         ready: per class, a heap of (-rank, index); stale entries are skipped when popped.
+        is_in_order: whether ready tasks start in the order of their submission: all ranks stay 0.
         caller: the run of a function that submits it, None for others; it ends with that.
         retry_of, shift: the job that this one retries, b"" for none; task i of that is task i + shift here.
         offered: nodes that said that they have parts of the job, on disk or not.
@@ -76,7 +77,7 @@ class Job:
         self.job: Final = job
         self.order: Final = order
         self.name, self.submitter = "", ""
-        self.is_session, self.fails_whole = False, True
+        self.is_session, self.fails_whole, self.is_in_order = False, True, False
         self.life = NO_LIFE
         self.retry_of, self.shift = b"", 0
         self.caller: AttemptKey | None = None
@@ -141,7 +142,8 @@ class Job:
                 source = self.tasks[producer]
                 source.dependents.append(task.index)
                 source.consumers_left += 1
-        rank_new_tasks(self.tasks, first, estimates)
+        if not self.is_in_order:
+            rank_new_tasks(self.tasks, first, estimates)
         for index in range(first, len(self.tasks)):
             self._activate(self.tasks[index])
 
@@ -158,6 +160,7 @@ class Job:
         self.name = name[:200] if isinstance(name, str) else ""
         self.submitter = submitter[:200] if isinstance(submitter, str) else ""
         self.is_session = meta.get("session") is True
+        self.is_in_order = meta.get("in_order") is True
         self.life, self.caller = life_of(meta), caller_of(meta)
         self.fails_whole = meta.get("on_error", "continue" if self.is_session else "fail") == "fail"
         retry_of, shift = meta.get("retry_of"), meta.get("shift")

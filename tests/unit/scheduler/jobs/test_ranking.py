@@ -85,3 +85,9 @@ def test_finished_ancestors_keep_their_ranks() -> None:
 def test_functions_are_ranked_like_data() -> None:
     build = JobBuilder(part(data(), call(0), call(0, 1)))
     assert ranks(build) == [0.15, 0.1, 0.05]
+
+
+def test_a_job_in_order_starts_the_earlier_task_and_not_the_longer_path() -> None:
+    tasks = (task(), task(), task(1))
+    assert JobBuilder(part(*tasks)).ready() == [1, 0]
+    assert JobBuilder(part(*tasks, in_order=True)).ready() == [0, 1]

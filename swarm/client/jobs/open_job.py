@@ -1,0 +1,71 @@
+"""A job that takes tasks until it is closed, beside the job of the session."""
+
+from __future__ import annotations
+
+import types
+from collections.abc import Callable, Iterable
+from typing import Any, Self, TypeVar, cast, final
+
+from swarm.client.errors import fresh
+from swarm.client.jobs.futures import Future, gather
+from swarm.client.jobs.job import ClientJob
+from swarm.client.progress import Progress
+from swarm.client.specs.tasks import Call, Program
+from swarm.core.errors import TaskFailed
+
+T = TypeVar("T")
+
+
+@final
+class OpenJob:
+    """Tasks and values that are cancelled and freed together; made by :meth:`swarm.Mesh.open_job`.
+
+    Any thread may use it. As a context manager it is closed at the end, and cancelled after an exception.
+    Its futures can be arguments only of its own tasks.
+    """
+
+    def __init__(self, job: ClientJob, close: Callable[[ClientJob, bool], None]) -> None:
+        self._job = job
+        self._close = close
+
+    def submit(self, task: Call | Program) -> Future[Any]:
+        """Submit what :func:`swarm.task` or :func:`swarm.program` made; as :meth:`swarm.Mesh.submit`."""
+        return cast("Future[Any]", self._job.builder.add_task(task))
+
+    def put(self, value: object) -> Future[Any]:
+        """Store a value once, for many tasks to use; as :meth:`swarm.Mesh.put`."""
+        return cast("Future[Any]", self._job.builder.add_value(value))
+
+    def gather(self, futures: Iterable[Future[T]]) -> list[T]:
+        """Return the results of futures in order.
+
+        Raises:
+            TaskError: one has failed. The error is that of the first task of the job that failed, which says
+                more than that of a task that was not run because of it.
+        """
+        everything = list(futures)
+        try:
+            with Progress(everything, self._job):
+                return gather(everything)
+        except TaskFailed as error:
+            first = next(iter(self._job.failures.copy().values()), error)
+        raise fresh(first)
+
+    def close(self, cancel: bool = False) -> None:
+        """Wait for all tasks, or cancel them, and end the job; harmless the second time.
+
+        Raises:
+            ConnectionLost: the mesh went away while it was waited for.
+        """
+        self._close(self._job, cancel)
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(
+        self,
+        kind: type[BaseException] | None,
+        error: BaseException | None,
+        traceback: types.TracebackType | None,
+    ) -> None:
+        self.close(cancel=error is not None)

@@ -1,0 +1,75 @@
+"""Jobs beside that of the session, and the mesh that libraries use."""
+
+from __future__ import annotations
+
+import operator
+import time
+
+import pytest
+
+import swarm
+from swarm.client.mesh import current_mesh, default_mesh
+from swarm.core.errors import LocalProtocolError
+from tests.mesh_processes import wait_for
+
+
+@pytest.fixture(scope="module")
+def mesh():
+    with swarm.local(nodes=1, cores=2) as mesh:
+        yield mesh
+
+
+def states(mesh, name):
+    return [job["state"] for job in mesh.jobs() if job["name"] == name]
+
+
+def test_a_job_ends_when_it_is_closed(mesh):
+    with mesh.open_job("sum") as job:
+        total = job.submit(swarm.task(sum, job.put([1, 2, 3])))
+    assert total.result() == 6
+    assert states(mesh, "sum") == ["done"]
+    with pytest.raises(LocalProtocolError, match="this job is closed"):
+        job.put(1)
+
+
+def test_a_cancel_right_after_the_submission_ends_only_its_job(mesh):
+    other = mesh.submit(time.sleep, 0.2)
+    job = mesh.open_job("sleep")
+    sleeping = job.submit(swarm.task(time.sleep, 600))
+    job.close(cancel=True)
+    assert sleeping.cancelled()
+    wait_for(lambda: states(mesh, "sleep") == ["cancelled"])
+    assert other.result(60) is None
+
+
+def test_gather_raises_the_error_of_the_task_that_failed_first(mesh):
+    with mesh.open_job("failure") as job:
+        last = job.submit(swarm.task(abs, swarm.task(operator.truediv, 1, 0)))
+        with pytest.raises(swarm.TaskFailed, match="ZeroDivisionError"):
+            job.gather([last])
+
+
+def test_the_default_is_the_innermost_mesh(mesh):
+    with default_mesh() as found:
+        assert found is mesh
+        assert found.slots() == 2
+
+
+def test_without_an_open_mesh_the_default_is_a_connection_that_nobody_else_finds(mesh):
+    def inside():
+        with default_mesh() as own:
+            try:
+                return current_mesh().name
+            except LocalProtocolError:
+                return own.slots()
+
+    assert mesh.submit(inside).result(60) == 2
+
+
+def test_closing_a_mesh_ends_its_open_jobs(mesh):
+    inner = swarm.connect(mesh=mesh.nodes_started.invitation.to_text())
+    inner.open_job("empty")
+    future = inner.open_job("left open").submit(swarm.task(abs, -1))
+    inner.close()
+    assert future.result() == 1
+    assert states(mesh, "left open") == ["done"]
