@@ -16,7 +16,16 @@ from __future__ import annotations
 import contextlib
 import math
 import sys
-from collections.abc import AsyncGenerator, AsyncIterator, Callable, Hashable, Iterable, Mapping
+from collections.abc import (
+    AsyncGenerator,
+    AsyncIterable,
+    AsyncIterator,
+    Callable,
+    Generator,
+    Hashable,
+    Iterable,
+    Mapping,
+)
 from pathlib import Path
 from typing import Any, Final, TypeVar, cast, final, overload
 
@@ -25,16 +34,19 @@ import trio
 from swarm.client.connection.idempotency import name_work
 from swarm.client.connection.locate import find_reach
 from swarm.client.connection.transport import NetTransport
-from swarm.client.errors import Refused, fresh
+from swarm.client.errors import Refused
 from swarm.client.jobs.events import ItemFeed
 from swarm.client.jobs.futures import ALL_COMPLETED, FIRST_COMPLETED, FIRST_EXCEPTION, BaseFuture, items_of
 from swarm.client.jobs.graphs import add_graph, new_job
 from swarm.client.jobs.job import ClientJob
-from swarm.client.mesh_base import MeshBase, info_in, session_name
+from swarm.client.jobs.task_errors import fresh
+from swarm.client.mesh_base import MeshBase, in_flight_for, info_in, session_name, slots_in
 from swarm.client.remote import remote
+from swarm.client.submitter import Start
 from swarm.client.task_output import is_shown
 from swarm.client.tasks import as_file, program, result_of, task
 from swarm.client.waiting import checked_count, futures_in, split_ready
+from swarm.client.window import Window
 from swarm.core.errors import LocalProtocolError, SwarmError, TaskCancelled
 from swarm.core.ids import short
 from swarm.exec.runtime.progress_reporting import step_aside
@@ -82,8 +94,7 @@ class Future(BaseFuture[T]):
         """
         with _deadline(timeout, f"{self!r} is not done"):
             await self.wait_done()
-            output = self._unfetched()
-            if output is None:
+            if not self._must_fetch():
                 return self._load()
             return self._load(await self.job.fetch(self.task, self.output))
 
@@ -104,14 +115,14 @@ class Future(BaseFuture[T]):
 
             feed = ItemFeed(self.task, send.send_nowait)
             self.job.open_feed(feed)
-            self.add_done_callback(on_done)
+            self.add_waker(on_done)
             step_aside()
             try:
                 while (item := await receive.receive()) is not None:
                     count += 1
                     yield load_value(*item)
             finally:
-                self.remove_done_callback(on_done)
+                self.remove_waker(on_done)
                 self.job.close_feed(feed)
         for value in items_of(self, await self.result())[count:]:
             yield value
@@ -129,20 +140,16 @@ class Future(BaseFuture[T]):
         def on_done(_future: object) -> None:
             done.set()
 
-        self.add_done_callback(on_done)
+        self.add_waker(on_done)
         step_aside()
         try:
             await done.wait()
         finally:
-            self.remove_done_callback(on_done)
+            self.remove_waker(on_done)
 
-    def cancel(self) -> bool:
-        """Say that the result is not wanted; return whether it was early enough."""
-        if self._outcome is not None:
-            return False
-        self.settle(TaskCancelled(f"{self.job.task_name(self.task)} was cancelled by its submitter"))
-        self.job.cancel_task(self.task)
-        return self.cancelled()
+    def __await__(self) -> Generator[Any, None, T]:
+        """Wait for the result: ``await future`` is ``await future.result()``."""
+        return self.result().__await__()
 
 
 class Mesh(MeshBase[Future[Any]]):
@@ -171,6 +178,52 @@ class Mesh(MeshBase[Future[Any]]):
             return cast(GraphJob, self._once[job.job])
         self._start_job(job)
         return GraphJob(self, job, kept)
+
+    def imap(
+        self,
+        function: Callable[..., Any],
+        /,
+        *iterables: Iterable[Any] | AsyncIterable[Any],
+        ordered: bool = True,
+        in_flight: int | None = None,
+        **options: Any,
+    ) -> AsyncGenerator[Any, None]:
+        """Yield the result of a call for each item; as `imap` of the sync face, but the input may be async.
+
+        Use `contextlib.aclosing` around a loop that may end early.
+        """
+        submitter, kwargs = self._for_each(function, len(iterables), options)
+        results = submitter.imap(function, *iterables, ordered=ordered, in_flight=in_flight, **kwargs)
+        return cast("AsyncGenerator[Any, None]", results)
+
+    async def results_of(
+        self, start: Start[Any], iterables: tuple[Any, ...], ordered: bool, in_flight: int | None
+    ) -> AsyncGenerator[Any, None]:
+        """Return the iterator of :meth:`imap`."""
+        sources: list[Any] = [
+            aiter(items) if isinstance(items, AsyncIterable) else iter(items) for items in iterables
+        ]
+        changed = trio.lowlevel.ParkingLot()
+        size = in_flight or in_flight_for(slots_in(await self.nodes()))
+        window = Window[Future[Any]](size, ordered, changed.unpark)
+        try:
+            while not window.is_over():
+                if (future := window.take()) is not None:
+                    yield await future.result()
+                if window.has_room():
+                    try:
+                        args = []
+                        for source in sources:
+                            is_async = isinstance(source, AsyncIterator)
+                            args.append(await anext(source) if is_async else next(source))
+                        window.add(start(tuple(args)))
+                    except Exception as error:  # noqa: BLE001 - raised after the results before it
+                        window.end = error
+                elif future is None:
+                    step_aside()
+                    await changed.park()
+        finally:
+            window.cancel()
 
     async def call(self, op: str, args: Mapping[str, object] | None = None) -> Any:
         """Return the mesh's answer to a question of the session protocol."""
@@ -224,7 +277,7 @@ class Mesh(MeshBase[Future[Any]]):
             async with contextlib.aclosing(as_completed(everything)) as completed:
                 done = 0
                 while done < count:
-                    await anext(completed)
+                    _ = await anext(completed)
                     done += 1
         return split_ready(everything, count)
 
@@ -256,6 +309,8 @@ class Mesh(MeshBase[Future[Any]]):
             return
         if self._session_job is not None:
             await self._end_session_job(self._session_job, cancel)
+            if not cancel:
+                await self.keep_results(self._session_job)
         if not cancel:
             for job in self.engine.unaccepted_jobs():
                 await self.engine.wait_accepted(job)
@@ -387,7 +442,7 @@ async def as_completed(given: Iterable[Future[T]]) -> AsyncGenerator[Future[T], 
     pending = dict.fromkeys(given)
     send, receive = trio.open_memory_channel[Future[T]](math.inf)
     for future in pending:
-        future.add_done_callback(send.send_nowait)
+        future.add_waker(send.send_nowait)
     try:
         while pending:
             if not receive.statistics().current_buffer_used:
@@ -397,7 +452,7 @@ async def as_completed(given: Iterable[Future[T]]) -> AsyncGenerator[Future[T], 
             yield future
     finally:
         for future in pending:
-            future.remove_done_callback(send.send_nowait)
+            future.remove_waker(send.send_nowait)
 
 
 async def wait(

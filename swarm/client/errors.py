@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import copy
 from collections.abc import Iterator
 from typing import Final
 
@@ -11,21 +10,6 @@ from swarm.core.errors import SwarmError, TaskFailed
 
 CODE_NO_MESH: Final = 3
 """Nobody could answer at present: whoever asks again later may get an answer."""
-
-
-def fresh(error: SwarmError) -> SwarmError:
-    """Return an error like one that is kept, to be raised in its place.
-
-    An error that was raised keeps the frames that it went through, with all their variables.
-    """
-    again = copy.copy(error)
-    again.__cause__ = error.__cause__
-    if error.__cause__ is not None:
-        with contextlib.suppress(Exception):  # classes of the user's may not allow it
-            cause = copy.copy(error.__cause__)
-            cause.args = error.__cause__.args  # its `__init__` has run on what it had made itself
-            again.__cause__ = cause
-    return again
 
 
 @contextlib.contextmanager
@@ -41,7 +25,8 @@ def original_errors() -> Iterator[None]:
         if error.__cause__ is None:
             raise
         original = error.__cause__
-        told = TaskFailed(error.args[0], error.task, error.node, error.remote_traceback)
+        text = str(error).removesuffix(f"\n\n{error.remote_traceback.rstrip()}")
+        told = TaskFailed(text, error.task, error.node, error.remote_traceback)
         raise original from told
 
 

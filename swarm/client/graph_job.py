@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Hashable, Mapping
 from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar, final
 
-from swarm.client.errors import fresh
 from swarm.client.jobs.futures import BaseFuture, Future
+from swarm.client.jobs.task_errors import fresh
 from swarm.client.progress import Progress
 from swarm.core.ids import short
 from swarm.exec.runtime.progress_reporting import step_aside

@@ -6,16 +6,17 @@ The session runs in a thread of its own with a trio loop; methods that only add 
 from __future__ import annotations
 
 import contextlib
-import math
+import functools
 import os
 import threading
 import types
-from collections.abc import Awaitable, Callable, Collection, Hashable, Iterable, Iterator, Mapping
+from collections.abc import Awaitable, Callable, Collection, Generator, Hashable, Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import Any, Final, Self, TypeVar, cast, overload
 
 import trio
 
+from swarm.client.callback_thread import CallbackThread
 from swarm.client.connection.engine import single_error
 from swarm.client.connection.idempotency import name_work
 from swarm.client.connection.locate import find_reach
@@ -29,10 +30,12 @@ from swarm.client.jobs.graphs import add_graph, new_job
 from swarm.client.jobs.job import ClientJob
 from swarm.client.jobs.open_job import OpenJob
 from swarm.client.jobs.reruns import Rerun, caller, script_folder, script_job
-from swarm.client.mesh_base import CLOSED, MeshBase, info_in, session_name
+from swarm.client.mesh_base import CLOSED, MeshBase, in_flight_for, info_in, session_name, slots_in
 from swarm.client.progress import Progress
+from swarm.client.submitter import Start
 from swarm.client.task_output import is_shown, show_output
 from swarm.client.waiting import futures_in, wait_for_some
+from swarm.client.window import Window
 from swarm.core.errors import ConnectionLost, LocalProtocolError, SwarmError, TaskCancelled
 from swarm.core.ids import Address
 from swarm.exec.runtime.progress_reporting import step_aside
@@ -64,6 +67,7 @@ class Mesh(MeshBase[Future[Any]]):
         self._closer = 0
         self._open_jobs: dict[ClientJob, bool] = {}
         self._is_private = False
+        self._callbacks = CallbackThread()
         self._thread = threading.Thread(target=self._main, name="swarm session", daemon=True)
 
     def open(self) -> Self:
@@ -146,6 +150,54 @@ class Mesh(MeshBase[Future[Any]]):
         self._open_jobs[job] = True
         return OpenJob(job, self._end_open_job)
 
+    def imap(
+        self,
+        function: Callable[..., Any],
+        /,
+        *iterables: Iterable[Any],
+        ordered: bool = True,
+        in_flight: int | None = None,
+        **options: Any,
+    ) -> Generator[Any, None, None]:
+        """Yield the result of a call for each item, taking only as much input as keeps the mesh busy.
+
+        The input may be endless. What is in flight is cancelled when the iterator is closed or dropped.
+
+        Args:
+            function, iterables, options: as for :meth:`map`.
+            ordered: yield in the order of the input; else as the tasks end.
+            in_flight: how many calls may be submitted and not yet yielded. By default 4 for each slot of the
+                mesh, at least 32.
+
+        Raises:
+            TaskError: a task has failed; raised in the place of its result, and ends the iteration.
+        """
+        submitter, kwargs = self._for_each(function, len(iterables), options)
+        results = submitter.imap(function, *iterables, ordered=ordered, in_flight=in_flight, **kwargs)
+        return cast("Generator[Any, None, None]", results)
+
+    def results_of(
+        self, start: Start[Any], iterables: tuple[Any, ...], ordered: bool, in_flight: int | None
+    ) -> Generator[Any, None, None]:
+        """Return the iterator of :meth:`imap`."""
+        rows, changed = zip(*iterables, strict=False), threading.Event()
+        window = Window[Future[Any]](in_flight or in_flight_for(self.slots()), ordered, changed.set)
+        try:
+            while not window.is_over():
+                if (future := window.take()) is not None:
+                    yield future.result()
+                if window.has_room():
+                    try:
+                        window.add(start(next(rows)))
+                    except Exception as error:  # the results before it come first
+                        window.end = error
+                elif future is None:
+                    step_aside()
+                    changed.wait()
+                    changed.clear()
+        finally:
+            window.cancel()
+
     def start_job(self, job: ClientJob, with_output: bool = False) -> None:
         """Send a job and follow it."""
         with self._lock:
@@ -163,7 +215,7 @@ class Mesh(MeshBase[Future[Any]]):
 
     def slots(self) -> int:
         """Return how many tasks of one core the living nodes can run at once."""
-        return sum([math.ceil(node["slots"] or 0) for node in self.nodes() if node["state"] == "alive"])
+        return slots_in(self.nodes())
 
     def jobs(self) -> list[dict[str, Any]]:
         """Return one mapping for each job that the mesh knows."""
@@ -255,7 +307,8 @@ class Mesh(MeshBase[Future[Any]]):
         """Wait for everything submitted (or cancel it) and end the session; harmless the second time.
 
         While another thread closes it, this waits for that one, or ends its waiting with `cancel`. Graphs are
-        jobs of their own: they are waited for only until the mesh has them, and go on.
+        jobs of their own: they are waited for only until the mesh has them, and go on. Done callbacks have
+        run when this returns. Results that are held can be read afterwards, large ones up to a bound.
 
         Raises:
             Refused: the mesh did not take a graph.
@@ -265,7 +318,8 @@ class Mesh(MeshBase[Future[Any]]):
             was_closing, self._is_closing = self._is_closing, True
             self._closer = self._closer or threading.get_ident()
         if was_closing and not cancel and self._closer != threading.get_ident():
-            self._thread.join()
+            if not self._callbacks.is_current():  # else the two would wait for each other
+                self._thread.join()
             return
         try:
             for opened in list(self._open_jobs):
@@ -274,6 +328,9 @@ class Mesh(MeshBase[Future[Any]]):
             for job in [*older, self._session_job]:
                 if not was_closing and job is not None and self._thread.is_alive():
                     self._end_session_job(job, cancel)
+                    self._callbacks.drain()
+                    if not cancel:
+                        self.run_trio(functools.partial(self.keep_results, job))
             if not was_closing and not cancel and self._thread.is_alive():
                 self._wait_all_accepted()
         finally:
@@ -283,6 +340,7 @@ class Mesh(MeshBase[Future[Any]]):
                 with contextlib.suppress(trio.RunFinishedError):
                     self._token.run_sync_soon(self._scope.cancel)
                 self._thread.join()
+            self._callbacks.drain()
 
     def __enter__(self) -> Self:
         return self
@@ -311,7 +369,29 @@ class Mesh(MeshBase[Future[Any]]):
 
     def fetch_blocking(self, job: ClientJob, task: int, output: int, timeout: float | None) -> bytes:
         """Return the bytes of a large result."""
-        return self.run_trio(lambda: self.fetch(job, task, output), timeout)
+        try:
+            return self.run_trio(lambda: self.fetch(job, task, output), timeout)
+        except ConnectionLost as error:
+            if not self._is_closing:
+                raise
+            name = job.task_name(task)
+            raise ConnectionLost(
+                f"the result of {name!r} stayed in the mesh; read large results before closing it"
+            ) from error
+
+    def call_back(self, function: Callable[[], object], is_later: bool = False) -> None:
+        """Call a function of the user's, but never in the session's thread."""
+        if is_later or threading.current_thread() is self._thread:
+            self._callbacks.put(function)
+        else:
+            function()
+
+    def is_running(self, job: ClientJob, task: int) -> bool:
+        """Ask the mesh whether a node has a task."""
+        try:
+            return bool(info_in(self.call("job", {"job": job.job, "task": task}))["state"] == "running")
+        except SwarmError:  # it has not arrived there, or the session is over
+            return False
 
     def run_trio(self, function: Callable[[], Awaitable[T]], timeout: float | None = None) -> T:
         """Run an async function in the session's thread and return its result.
@@ -577,6 +657,7 @@ def _close_copies() -> None:
     for mesh in open_meshes:
         mesh._lock = threading.Lock()
         mesh._is_closing = True
+        mesh._callbacks = CallbackThread()
         for job in (*mesh.engine._jobs.values(), mesh._session_job):
             if job is not None:
                 job.table.leave_behind(error)

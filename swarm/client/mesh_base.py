@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import contextlib
+import math
 import os
 import sys
 import threading
@@ -9,6 +11,8 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 from typing import Any, Final, Generic, TypeVar, cast
+
+import trio
 
 from swarm.client.connection.engine import Engine
 from swarm.client.connection.session import Session
@@ -19,23 +23,38 @@ from swarm.client.jobs.futures import BaseFuture
 from swarm.client.jobs.graphs import new_job
 from swarm.client.jobs.job import ClientJob
 from swarm.client.jobs.reruns import caller
-from swarm.client.specs.options import OPTION_NAMES, make_options
+from swarm.client.specs.options import OPTION_NAMES
 from swarm.client.specs.sendable import checked_text, readable
-from swarm.client.specs.tasks import Call, Preset, Program, split_options
+from swarm.client.specs.signatures import open_parameters
+from swarm.client.specs.tasks import Call, Preset, Program, take_options
+from swarm.client.submitter import Start, Submitter
 from swarm.client.task_output import show_output
-from swarm.core.errors import LocalProtocolError
+from swarm.core.errors import LocalProtocolError, SwarmError
 from swarm.core.ids import Address, JobId
 from swarm.exec.runtime.this_task import this_task
-from swarm.serialization.serialize import function_name
 
 F = TypeVar("F", bound=BaseFuture[Any])
 
+KEPT_BYTES_MAX: Final = 256 * 1024 * 1024
+KEEP_S: Final = 30.0
+IN_FLIGHT_MIN: Final = 32
+IN_FLIGHT_PER_SLOT: Final = 4
 CLOSED: Final = "this mesh is closed; open another with swarm.connect(), as a forked child has to"
 
 
 def info_in(answer: Mapping[str, Any]) -> dict[str, Any]:
     """Return the row about a task in the mesh's answer to a question about that task."""
     return dict(answer["tasks_detail"][0])
+
+
+def slots_in(nodes: Iterable[Mapping[str, Any]]) -> int:
+    """Return the slots of the living nodes in the mesh's answer to "nodes"."""
+    return sum([math.ceil(node["slots"] or 0) for node in nodes if node["state"] == "alive"])
+
+
+def in_flight_for(slots: int) -> int:
+    """Return how many calls `imap` keeps in flight by default on a mesh with so many slots."""
+    return max(IN_FLIGHT_MIN, IN_FLIGHT_PER_SLOT * slots)
 
 
 def session_name(name: str) -> str:
@@ -68,6 +87,7 @@ class MeshBase(ABC, Generic[F]):
         self._lock = threading.Lock()
         self._naming = threading.Lock()  # one thread at a time asks whether a job of some name is there
         self._is_closing = False
+        self._plain: Final[Submitter[F]] = Submitter(self, {})
 
     def use_environment(self, environment: Mapping[str, Any] | None) -> None:
         """Run what is submitted from now on in an environment, unless it names one.
@@ -92,6 +112,8 @@ class MeshBase(ABC, Generic[F]):
 
         The keywords `cpus`, `memory`, `disk`, `resources`, `retries`, `timeout_s`, `tags`, `python`,
         `environment`, `name` and `outputs` are options (see :func:`swarm.task`); others go to the function.
+        So does one of these that the function declares by name, unless a positional argument has filled it;
+        :meth:`options` keeps the two apart.
         Futures and tasks anywhere inside the arguments are dependencies: the function gets their results.
 
         Args:
@@ -113,57 +135,60 @@ class MeshBase(ABC, Generic[F]):
             if args or kwargs:
                 raise LocalProtocolError(_why_no_more(function, kwargs))
             return self.submit_task(function)
-        outputs: tuple[str, ...] = ()
-        name, options = "", make_options()
-        if not OPTION_NAMES.isdisjoint(kwargs) or isinstance(function, Preset):
-            chosen = {key: kwargs.pop(key) for key in list(kwargs) if key in OPTION_NAMES}
-            if isinstance(function, Preset):
-                chosen = {**function.chosen, **chosen}
-            outputs, name, options = split_options(chosen)
-        name = name or function_name(function)
+        chosen = take_options(function, len(args), kwargs)
+        return (Submitter(self, chosen) if chosen else self._plain).submit(function, *args, **kwargs)
 
-        def add(builder: JobBuilder) -> BaseFuture[Any]:
-            return builder.add_call(function, args, kwargs, options, name, outputs)
+    def options(self, **options: Any) -> Submitter[F]:
+        """Return an object whose `submit`, `map` and `imap` use these options and pass on all their keywords.
 
-        return self._added(add)
+        ::
+
+            mesh.options(retries=2, name="export").submit(export, rows, name="march")
+
+        Args:
+            options: see :func:`swarm.task`.
+
+        Raises:
+            ConfigError: an unknown option, or a faulty value.
+        """
+        return Submitter(self, options)
 
     def submit_task(self, task: Call | Program) -> F:
         """Submit what :func:`swarm.task` or :func:`swarm.program` made; as :meth:`submit`."""
-        return self._added(lambda builder: builder.add_task(task))
+        return self.add_work(lambda builder: builder.add_task(task))
 
     def map(self, function: Callable[..., Any], /, *iterables: Iterable[Any], **options: Any) -> list[F]:
         """Submit one call for each item and return the futures in order.
 
+        Work starts while a generator is still producing items. For endless input see :meth:`imap`.
+
         Args:
             function: called with one item of each iterable; stops at the shortest.
             iterables: the arguments.
-            options: as for :meth:`submit`; they hold for every call.
+            options: as for :meth:`submit`; they hold for every call. A keyword that the function declares
+                goes to it.
 
         Raises:
             TypeError: the function takes another number of arguments.
             SerializationError: the function or an item cannot travel; items before it were submitted.
         """
-        return self.map_with(function, iterables, options)
+        submitter, kwargs = self._for_each(function, len(iterables), options)
+        return submitter.map(function, *iterables, **kwargs)
+
+    def _for_each(
+        self, function: Callable[..., Any], given: int, keywords: dict[str, Any]
+    ) -> tuple[Submitter[F], dict[str, Any]]:
+        """Split the keywords of a map: what the function does not declare has to be an option."""
+        called = function.function if isinstance(function, Preset) else function
+        declared = open_parameters(called, given) if keywords else set()
+        kwargs = {key: keywords.pop(key) for key in list(keywords) if key in declared}
+        return Submitter(self, keywords), kwargs
 
     def map_with(
         self, function: Callable[..., Any], iterables: tuple[Iterable[Any], ...], options: Mapping[str, Any]
     ) -> list[F]:
-        """Do what :meth:`map` does, with the options in a mapping."""
-        if not iterables:
-            raise LocalProtocolError("map() takes a function and at least one iterable")
-        chosen = {**function.chosen, **options} if isinstance(function, Preset) else options
-        outputs, name, checked = split_options(chosen)
-        name = name or function_name(function)
-        made: list[F] = []
-        rows = list(zip(*iterables, strict=False))  # may wait for results, which a bunch holds back
-        with self.engine.bunch():
-            for args in rows:
-
-                def add(builder: JobBuilder, args: tuple[Any, ...] = args) -> BaseFuture[Any]:
-                    return builder.add_call(function, args, {}, checked, name, outputs)
-
-                made.append(self._added(add))
-        return made
+        """Do what :meth:`map` does, with a mapping of nothing but options."""
+        return Submitter(self, options).map(function, *iterables)
 
     def put(self, value: object) -> F:
         """Bring a value into the mesh once, for many tasks to use, and return its future.
@@ -171,7 +196,7 @@ class MeshBase(ABC, Generic[F]):
         Raises:
             SerializationError: it cannot travel.
         """
-        return self._added(lambda builder: builder.add_value(value))
+        return self.add_work(lambda builder: builder.add_value(value))
 
     def wake(self) -> None:
         """Have what was added sent soon; the jobs call this themselves."""
@@ -184,6 +209,20 @@ class MeshBase(ABC, Generic[F]):
     @abstractmethod
     def in_session(self, function: Callable[[], object]) -> None:
         """Have a function called where the session lives."""
+
+    @abstractmethod
+    def results_of(
+        self, start: Start[Any], iterables: tuple[Any, ...], ordered: bool, in_flight: int | None
+    ) -> Any:
+        """Return the iterator of `imap` of this face."""
+
+    def call_back(self, function: Callable[[], object], is_later: bool = False) -> None:
+        """Call a function of the user's; a face with a thread for the session calls it in another one."""
+        function()
+
+    def is_running(self, job: ClientJob, task: int) -> bool:
+        """Ask the mesh whether a node has a task (sync face)."""
+        raise LocalProtocolError("await mesh.info(future) to learn how a task of a trio mesh stands")
 
     def want_output(self, job: ClientJob) -> None:
         """Have what a job's tasks say sent here from now on."""
@@ -202,7 +241,23 @@ class MeshBase(ABC, Generic[F]):
         data, _ = await self.engine.results.fetch(job.job, task, output)
         return data
 
-    def _added(self, add: Callable[[JobBuilder], BaseFuture[Any]]) -> F:
+    async def keep_results(self, job: ClientJob) -> None:
+        """Fetch the large results that are held and were not read, so that they outlive the session.
+
+        The smallest come first, for `KEEP_S` and up to `KEPT_BYTES_MAX` or an eighth of the memory: a program
+        may hold the futures of intermediate values that this host has no room for.
+        """
+        unread = [(output, future) for future in job.table.held() if (output := future.unfetched())]
+        unread.sort(key=lambda pair: (pair[0].size.bit_length(), pair[1].task))
+        room = min(KEPT_BYTES_MAX, os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") // 8)
+        with trio.move_on_after(KEEP_S):
+            for output, future in unread:
+                room -= output.size
+                if room >= 0 and future.unfetched() is output:
+                    with contextlib.suppress(SwarmError):  # whoever reads it later is told
+                        future.supply(output, await self.fetch(job, future.task, future.output))
+
+    def add_work(self, add: Callable[[JobBuilder], BaseFuture[Any]]) -> F:
         """Add something to the session's job, or to the next one where a script does not repeat itself."""
         while True:
             job = self._interactive_job()

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any
 
-from swarm.client.specs.options import OPTION_NAMES, make_options
+from swarm.client.specs.options import make_options
 from swarm.client.specs.signatures import check_call
 from swarm.client.specs.tasks import (
     Call,
@@ -20,6 +20,7 @@ from swarm.client.specs.tasks import (
     program,
     result_of,
     split_options,
+    take_options,
 )
 from swarm.serialization.serialize import function_name
 
@@ -54,8 +55,8 @@ def task(function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Task:
 
     The keywords `cpus`, `memory`, `disk`, `resources`, `retries`, `timeout_s`, `tags`, `python`,
     `environment`, `name` and `outputs` say what the task asks for (see
-    :func:`swarm.client.specs.options.make_options`); all others go to the function. A function with such a
-    parameter of its own takes it by position.
+    :func:`swarm.client.specs.options.make_options`); all others go to the function. So does one of these
+    that the function declares by name, unless a positional argument has filled it.
 
     `outputs` is how many values the function returns, each with a future of its own. Or it is a list of their
     names: then the function may also return a mapping with these names.
@@ -65,9 +66,7 @@ def task(function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Task:
         TypeError: an argument is too many; the message names it. One that is missing may still come from the
             edges of a graph; else whoever submits the task is told.
     """
-    chosen: dict[str, Any] = {}
-    if not OPTION_NAMES.isdisjoint(kwargs):
-        chosen = {name: kwargs.pop(name) for name in list(kwargs) if name in OPTION_NAMES}
+    chosen = take_options(function, len(args), kwargs)
     check_call(function, args, kwargs, is_whole=False)
     if chosen:
         return task_of(function, args, kwargs, chosen)

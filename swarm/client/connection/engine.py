@@ -15,6 +15,7 @@ from typing import Any, Final, final
 
 import trio
 
+from swarm.client.connection.cancels import Cancels
 from swarm.client.connection.large_results import LargeResults
 from swarm.client.connection.session import Session, is_welcome
 from swarm.client.connection.transport import Link, Transport
@@ -73,6 +74,7 @@ class Engine:
         self.results: Final = LargeResults(
             session, transport, self.call, lambda: self._address, self._is_going_on
         )
+        self._cancels: dict[JobId, Cancels] = {}
         self._unwatched: dict[JobId, bool] = {}
         self._token: trio.lowlevel.TrioToken | None = None
         self._is_waking = False
@@ -414,6 +416,8 @@ class Engine:
                 scope.cancel()
                 return
             self.session.retry_watches()
+            for cancels in self._cancels.values():
+                cancels.retry()
             self._tell_standstills()
             self._work.set()
 
@@ -444,7 +448,10 @@ class Engine:
                     self.session.watch(job.job, self._unwatched.pop(job.job), job)
             if not open_parts:
                 self.session.release(job.job, job.table.take_released(), job.builder.parts_taken)
+            if job.table.unsent and not job.is_finished():
+                self._cancels.setdefault(job.job, Cancels(job, self.session)).send()
             if job.is_finished():
+                self._cancels.pop(job.job, None)
                 self.session.unwatch(job.job)
                 if not job.table.has_kept():
                     self._jobs.pop(job.job, None)

@@ -23,12 +23,14 @@ class FutureTable:
     Attributes:
         dropped: tasks whose future is gone or cancelled.
         cancelled: tasks that were cancelled by their submitter, whatever became of them.
+        unsent: those of them of which the mesh has not been told.
         remembers: whether all outcomes are kept, see :meth:`remember`.
     """
 
     def __init__(self) -> None:
         self.dropped: Final[deque[int]] = deque()
         self.cancelled: Final[dict[int, None]] = {}
+        self.unsent: Final[deque[int]] = deque()
         self._lock = threading.Lock()
         self._first: dict[int, weakref.ref[BaseFuture[Any]]] = {}
         self._others: dict[int, list[weakref.ref[BaseFuture[Any]]]] = {}
@@ -83,6 +85,7 @@ class FutureTable:
     def cancel(self, task: int) -> None:
         """Take that the submitter cancelled a future of the task."""
         self.cancelled[task] = None
+        self.unsent.append(task)
         self.dropped.append(task)
 
     def is_given_up(self, task: int) -> bool:
@@ -137,6 +140,11 @@ class FutureTable:
                 released.append(task)
         return released
 
+    def held(self) -> list[BaseFuture[Any]]:
+        """Return the futures that somebody holds."""
+        references = [*self._first.values(), *[other for row in list(self._others.values()) for other in row]]
+        return [future for reference in references if (future := reference()) is not None]
+
     def unsettled_count(self) -> int:
         """Return how many futures that somebody holds are not done."""
         count = 0
@@ -148,10 +156,8 @@ class FutureTable:
     def leave_behind(self, error: SwarmError) -> None:
         """Do what :meth:`end` does in a forked child: threads that held a lock are gone."""
         self._lock, self._error = threading.Lock(), error
-        for reference in [*self._first.values(), *[other for row in self._others.values() for other in row]]:
-            future = reference()
-            if future is not None:
-                future.leave_behind(error)
+        for future in self.held():
+            future.leave_behind(error)
 
     def end(self, error: SwarmError) -> None:
         """Settle every future that is left, and every later one, with an error."""

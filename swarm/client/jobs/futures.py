@@ -5,43 +5,37 @@ a large one is fetched by :meth:`Future.result`. Bytes are unpickled in the call
 future that nobody holds any more tells the mesh that its result is not wanted.
 
 The state of a future changes exactly once, in the thread of its session; `_lock` guards only the race
-between that change and a waiter that registers itself.
+between that change and a waiter that registers itself. *Wakers* are the client's own and run in that thread.
+*Callbacks* are the user's and run wherever the face of the mesh lets them block.
 """
 
 from __future__ import annotations
 
+import concurrent.futures
+import contextlib
+import functools
+import sys
 import threading
 import time
 import traceback
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Generator, Iterable, Iterator
 from queue import Empty, SimpleQueue
-from typing import Any, Final, Generic, Protocol, TypeVar, cast
+from typing import Any, Final, Generic, NoReturn, Protocol, TypeVar, cast
 
-from swarm.client.errors import fresh
 from swarm.client.jobs.events import ItemFeed
 from swarm.client.jobs.stall_notice import Standstill
+from swarm.client.jobs.standard_state import StandardState
+from swarm.client.jobs.task_errors import fresh
 from swarm.client.stderr import say
 from swarm.core.errors import (
-    AttemptsExhausted,
     LocalProtocolError,
     SwarmError,
     TaskCancelled,
-    TaskError,
-    TaskFailed,
-    TaskTimedOut,
 )
 from swarm.core.ids import JobId
 from swarm.exec.runtime.progress_reporting import step_aside
-from swarm.serialization.serialize import Reference, load_exception, load_value
-from swarm.wire.facts import Failure, Output
-from swarm.wire.messages import (
-    ERROR_CANCELLED,
-    ERROR_DEPENDENCY,
-    ERROR_DEPENDENCY_CANCELLED,
-    ERROR_EXECUTOR_DIED,
-    ERROR_NODE,
-    ERROR_TIMEOUT,
-)
+from swarm.serialization.serialize import Reference, load_value
+from swarm.wire.facts import Output
 
 T = TypeVar("T")
 
@@ -49,7 +43,12 @@ FIRST_COMPLETED: Final = "FIRST_COMPLETED"
 FIRST_EXCEPTION: Final = "FIRST_EXCEPTION"
 ALL_COMPLETED: Final = "ALL_COMPLETED"
 
+FETCH_GRACE_S: Final = 30.0
+"""A timeout is for the task: the download of its result gets at least so long."""
+
 _lock = threading.Lock()
+_held: Final[set[BaseFuture[Any]]] = set()
+"""Futures with callbacks that have not run: their results are wanted, whoever else holds them."""
 _NOT_LOADED: Final = object()
 
 
@@ -68,6 +67,12 @@ class FutureJob(Protocol):
 
     def cancel_task(self, task: int) -> None:
         """Take that a future of the task was cancelled."""
+
+    def is_running(self, task: int) -> bool:
+        """Ask the mesh whether a node has the task."""
+
+    def call_back(self, function: Callable[[], object], is_later: bool = False) -> None:
+        """Have a function of the user's called where it may block; with `is_later`, not in this thread."""
 
     def task_name(self, task: int) -> str:
         """Return the name of a task."""
@@ -104,7 +109,17 @@ class BaseFuture(Reference, Generic[T]):
         output: which output of the task.
     """
 
-    __slots__ = ("__weakref__", "_callbacks", "_is_read", "_outcome", "_value", "job", "output", "task")
+    __slots__ = (
+        "__weakref__",
+        "_callbacks",
+        "_is_read",
+        "_outcome",
+        "_value",
+        "_wakers",
+        "job",
+        "output",
+        "task",
+    )
 
     def __init__(self, job: FutureJob, task: int, output: int = 0) -> None:
         self.job: Final = job
@@ -112,6 +127,7 @@ class BaseFuture(Reference, Generic[T]):
         self.output: Final = output
         self._outcome: Output | SwarmError | None = None
         self._callbacks: list[Callable[[Any], object]] | None = None
+        self._wakers: list[Callable[[Any], object]] | None = None
         self._value: Any = _NOT_LOADED
         self._is_read = False
 
@@ -137,25 +153,55 @@ class BaseFuture(Reference, Generic[T]):
         """Return whether the task was cancelled, or needed one that was."""
         return isinstance(self._outcome, TaskCancelled)
 
+    def cancel(self) -> bool:
+        """Take the task out of the mesh; return False when it has ended already.
+
+        The future is cancelled at once. A task that waits is not run, and one that runs is killed. It goes on
+        only while a task that was submitted before, or the future of another output, needs it.
+        """
+        if self._outcome is None:
+            self.settle(TaskCancelled(f"{self.job.task_name(self.task)} was cancelled by its submitter"))
+            if self.cancelled():
+                self.job.cancel_task(self.task)
+        return self.cancelled()
+
     def add_done_callback(self, callback: Callable[[Any], object]) -> None:
         """Call `callback(future)` once when the task has ended; at once when it already has.
 
-        It runs in the thread of the session: it must be quick and must not wait for futures. An error that it
-        raises is printed, and changes nothing else.
+        It is called whether or not the caller keeps the future. The callbacks of a mesh run one after the
+        other in a thread of their own, and may wait for results; those of `swarm.aio` run in its event loop.
+        An error that one raises is printed, and changes nothing else.
         """
         with _lock:
             if self._outcome is None:
-                if self._callbacks is None:
-                    self._callbacks = []
-                self._callbacks.append(callback)
+                self._callbacks = [*(self._callbacks or ()), callback]
+                _held.add(self)
                 return
-        self._call(callback)
+        self._call([callback])
 
     def remove_done_callback(self, callback: Callable[[Any], object]) -> None:
         """Forget a callback that has not run yet; one that is not there is no error."""
         with _lock:
             if self._callbacks is not None and callback in self._callbacks:
                 self._callbacks.remove(callback)
+                if not self._callbacks:
+                    _held.discard(self)
+
+    def add_waker(self, waker: Callable[[Any], object]) -> None:
+        """Call `waker(future)` in the thread that ends the task, or at once; it must not block or fail."""
+        with _lock:
+            if self._outcome is None:
+                if self._wakers is None:
+                    self._wakers = []
+                self._wakers.append(waker)
+                return
+        waker(self)
+
+    def remove_waker(self, waker: Callable[[Any], object]) -> None:
+        """Forget a waker, if it has not run yet."""
+        with _lock:
+            if self._wakers is not None and waker in self._wakers:
+                self._wakers.remove(waker)
 
     def __getitem__(self, name: str | int) -> BaseFuture[Any]:
         """Return the future of another output: a program's file by name, or an output by number.
@@ -189,22 +235,27 @@ class BaseFuture(Reference, Generic[T]):
                     self._outcome = outcome
                 return
             self._outcome = outcome
+            wakers, self._wakers = self._wakers, None
             callbacks, self._callbacks = self._callbacks, None
-        if callbacks is not None:
-            for callback in callbacks:
-                self._call(callback)
+        if wakers is not None:
+            for waker in wakers:
+                waker(self)
+        if callbacks:
+            _held.discard(self)
+            self.job.call_back(functools.partial(self._call, callbacks))
 
-    def _call(self, callback: Callable[[Any], object]) -> None:
-        try:
-            callback(self)
-        except KeyboardInterrupt:
-            raise
-        except BaseException:  # others wait for what comes after it; also `sys.exit()` would end the session
-            say(f"swarm: a done callback of {self!r} has failed:\n{traceback.format_exc()}")
+    def _call(self, callbacks: list[Callable[[Any], object]]) -> None:
+        for callback in callbacks:
+            try:
+                callback(self)
+            except KeyboardInterrupt:
+                raise
+            except BaseException:  # others come after it; also `sys.exit()` would end their thread
+                say(f"swarm: a done callback of {self!r} has failed:\n{traceback.format_exc()}")
 
     def leave_behind(self, error: SwarmError) -> None:
         """Be done with an error, if not yet with anything, without callbacks: this is a forked child."""
-        self._callbacks = None
+        self._callbacks = self._wakers = None
         if self._outcome is None:
             self._outcome = error
 
@@ -212,12 +263,22 @@ class BaseFuture(Reference, Generic[T]):
         """Return the error of a task that has ended badly, None of any other; does not wait."""
         return self._outcome if isinstance(self._outcome, SwarmError) else None
 
-    def _unfetched(self) -> Output | None:
+    def unfetched(self) -> Output | None:
         """Return the output whose bytes are still in the mesh, None when there is nothing to fetch."""
-        self._is_read = self._outcome is not None
         if self._value is _NOT_LOADED and isinstance(self._outcome, Output) and self._outcome.data is None:
             return self._outcome
         return None
+
+    def supply(self, output: Output, data: bytes) -> None:
+        """Take the bytes of a result before anybody asks for them, unless it was replaced meanwhile."""
+        with _lock:
+            if self.unfetched() is output:
+                self._outcome = Output(output.digest, output.size, output.encoding, data)
+
+    def _must_fetch(self) -> bool:
+        """Begin to read the result, which stays the same from now on; return whether it has to be fetched."""
+        self._is_read = True
+        return self.unfetched() is not None
 
     def fetched(self) -> tuple[bytes, int]:
         """Return the bytes and the encoding of the result, waiting for them; only the sync face can.
@@ -240,22 +301,25 @@ class BaseFuture(Reference, Generic[T]):
         return cast(T, self._value)
 
 
-class Future(BaseFuture[T]):
-    """A future of the sync face; see the methods of `concurrent.futures.Future`, which it resembles."""
+class Future(BaseFuture[T], concurrent.futures.Future[T]):
+    """A future of the sync face: a `concurrent.futures.Future` that asyncio and trio can also await."""
 
-    __slots__ = ()
+    # Most futures never meet the standard library, so what it needs of one is made when it first asks.
+    _standard: StandardState | None = None
+    _load_error: Exception | None = None
 
     def result(self, timeout: float | None = None) -> T:
         """Return the task's result, waiting for it.
 
         Args:
-            timeout: seconds to wait, None for ever.
+            timeout: seconds to wait for the task, None for ever. The download of a large result may take
+                `FETCH_GRACE_S` more.
 
         Raises:
             TimeoutError: not done in time; the task goes on.
-            TaskFailed: the task's own error, with its traceback; `__cause__` is the exception itself when
-                it can be rebuilt here.
-            TaskCancelled: it was cancelled, or needed one that was.
+            TaskFailed: the task's own error, with its traceback. It is also an instance of the class that the
+                task raised, and has that exception as its `__cause__`.
+            TaskCancelled: it was cancelled, or needed one that was; also a `CancelledError`.
             ConnectionLost: no node of the mesh answers any more.
         """
         if self._outcome is None:
@@ -263,9 +327,9 @@ class Future(BaseFuture[T]):
             if not self._wait(timeout):
                 raise TimeoutError(f"{self!r} is not done after {timeout} s ({self.job.reason_text()})")
             timeout = None if deadline is None else max(0.0, deadline - time.monotonic())
-        output = self._unfetched()
-        if output is None:
+        if not self._must_fetch():
             return self._load()
+        timeout = None if timeout is None else max(timeout, FETCH_GRACE_S)
         return self._load(self.job.fetch_blocking(self.task, self.output, timeout))
 
     def stream(self, timeout: float | None = None) -> Iterator[Any]:
@@ -291,13 +355,13 @@ class Future(BaseFuture[T]):
 
             feed = ItemFeed(self.task, arrived.put)
             self.job.open_feed(feed)
-            self.add_done_callback(on_done)
+            self.add_waker(on_done)
             try:
                 while (item := self._next_item(arrived, timeout)) is not None:
                     count += 1
                     yield load_value(*item)
             finally:
-                self.remove_done_callback(on_done)
+                self.remove_waker(on_done)
                 self.job.close_feed(feed)
         yield from items_of(self, self.result(timeout))[count:]
 
@@ -330,24 +394,95 @@ class Future(BaseFuture[T]):
     def exception(self, timeout: float | None = None) -> BaseException | None:
         """Return the task's error, None when it succeeded, waiting until it has ended.
 
+        Of a cancelled task that is `TaskCancelled`, which other futures raise here.
+
         Raises:
             TimeoutError: not done in time.
         """
         if not self._wait(timeout):
             raise TimeoutError(f"{self!r} is not done after {timeout} s ({self.job.reason_text()})")
-        return self.failure()
+        return self.failure() or self._load_error
 
-    def cancel(self) -> bool:
-        """Say that the result is not wanted; return whether it was early enough.
+    def running(self) -> bool:
+        """Return whether the task was given to a node and has not ended; this asks the mesh."""
+        return self._outcome is None and self.job.is_running(self.task)
 
-        The future is cancelled at once. The mesh may still run the task, because others may wait for it; but
-        closing the mesh does not wait for tasks that were cancelled, and ends them.
+    def add_done_callback(self, callback: Callable[[Any], object]) -> None:
+        """Call `callback(future)` when the task has ended; see :meth:`BaseFuture.add_done_callback`.
+
+        One that is added under asyncio finds the result loaded, so that it holds up no event loop.
         """
-        if self._outcome is not None:
-            return False
-        self.settle(TaskCancelled(f"{self.job.task_name(self.task)} was cancelled by its submitter"))
-        self.job.cancel_task(self.task)
-        return self.cancelled()
+        if not _is_under_asyncio():
+            super().add_done_callback(callback)
+        elif self.unfetched() is not None:
+            self.job.call_back(functools.partial(self._call, [Future._preload, callback]), is_later=True)
+        else:
+            super().add_done_callback(Future._preload)
+            super().add_done_callback(callback)
+
+    def _preload(self) -> None:
+        try:
+            if self.failure() is None:
+                self.result()
+        except Exception as error:  # asyncio asks `exception()`, and waits for ever if `result()` then raises
+            self._load_error = error
+
+    def __await__(self) -> Generator[Any, None, T]:
+        """Wait for the result under asyncio, as `asyncio.wrap_future` does, or under trio."""
+        if _is_under_asyncio():
+            import asyncio  # it is loaded already; other programs need not pay for it
+
+            step_aside()
+            return asyncio.wrap_future(self).__await__()
+        return self._under_trio().__await__()
+
+    async def _under_trio(self) -> T:
+        import trio  # executors load this module, and most of them no trio
+
+        done, token = trio.Event(), trio.lowlevel.current_trio_token()
+
+        def wake(_future: object) -> None:
+            with contextlib.suppress(trio.RunFinishedError):
+                token.run_sync_soon(done.set)
+
+        self.add_waker(wake)
+        step_aside()
+        try:
+            await done.wait()
+        finally:
+            self.remove_waker(wake)
+        if self.unfetched() is None:
+            return self.result()
+        return await trio.to_thread.run_sync(self.result, abandon_on_cancel=True)
+
+    def _refuse(self, *_args: Any, **_kwargs: Any) -> NoReturn:
+        """Raise InvalidStateError: only the mesh settles its futures."""
+        raise concurrent.futures.InvalidStateError(f"{self!r} is settled by the mesh; cancel() it instead")
+
+    set_result = set_exception = set_running_or_notify_cancel = _refuse
+
+    @property
+    def _condition(self) -> threading.Condition:  # type: ignore[override]  # only read
+        standard = self._standard_state()
+        if self._outcome is not None:  # its waker may be yet to run
+            standard.finish(self)
+        return standard.condition
+
+    @property
+    def _state(self) -> str:  # type: ignore[override]  # only read
+        return self._standard_state().state
+
+    @property
+    def _waiters(self) -> list[Any]:  # type: ignore[override]  # only read
+        return self._standard_state().waiters
+
+    def _standard_state(self) -> StandardState:
+        if self._standard is None:
+            made = StandardState()
+            self._standard = vars(self).setdefault("_standard", made)  # two threads may get here
+            if self._standard is made:
+                self.add_waker(made.finish)
+        return self._standard
 
     def __getitem__(self, name: str | int) -> Future[Any]:
         """Return the future of another output of the task; KeyError when it has no such output."""
@@ -362,12 +497,17 @@ class Future(BaseFuture[T]):
         def open_gate(_future: object) -> None:
             gate.release()
 
-        self.add_done_callback(open_gate)
+        self.add_waker(open_gate)
         step_aside()
         if gate.acquire(timeout=-1 if timeout is None else min(max(0.0, timeout), threading.TIMEOUT_MAX)):
             return True
-        self.remove_done_callback(open_gate)
+        self.remove_waker(open_gate)
         return self._outcome is not None
+
+
+def _is_under_asyncio() -> bool:
+    """Return whether an event loop of asyncio runs in this thread."""
+    return "asyncio" in sys.modules and sys.modules["asyncio"]._get_running_loop() is not None
 
 
 def replaces(later: Output | SwarmError, earlier: Output | SwarmError) -> bool:
@@ -388,39 +528,6 @@ def items_of(future: BaseFuture[Any], result: object) -> list[Any]:
     return result
 
 
-def error_of(failure: Failure, name: str, node: str) -> TaskError:
-    """Return the exception that a failure is raised as.
-
-    Args:
-        failure: what the mesh reported.
-        name: of the task.
-        node: name of the node that ran it.
-    """
-    where = f" on {node}" if node else ""
-    message = f"{failure.type_name}: {failure.message}" if failure.type_name else failure.message
-    text = f"task {name!r} failed{where}: {message}"
-    error: TaskFailed
-    if failure.kind == ERROR_CANCELLED:
-        return TaskCancelled(f"task {name!r} was cancelled")
-    if failure.kind in (ERROR_DEPENDENCY, ERROR_DEPENDENCY_CANCELLED):
-        text = f"task {name!r} was not run: {failure.message.removeprefix('not run: ')}"
-        if failure.kind == ERROR_DEPENDENCY_CANCELLED:
-            return TaskCancelled(text)
-        error = TaskFailed(text, name, node, failure.traceback)
-    elif failure.kind == ERROR_TIMEOUT:
-        error = TaskTimedOut(text, name, node, failure.traceback)
-    elif failure.kind in (ERROR_EXECUTOR_DIED, ERROR_NODE):
-        error = AttemptsExhausted(text, name, node, failure.traceback)
-    else:
-        error = TaskFailed(text, name, node, failure.traceback)
-    if failure.status.isdecimal() and failure.status.isascii():
-        error.exit_code = int(failure.status[:10])
-    elif failure.status:
-        error.signal = failure.status
-    error.__cause__ = load_exception(failure.pickled)
-    return error
-
-
 def as_completed(futures: Iterable[Future[T]], timeout: float | None = None) -> Iterator[Future[T]]:
     """Yield futures as their tasks end, those already done first.
 
@@ -435,7 +542,7 @@ def as_completed(futures: Iterable[Future[T]], timeout: float | None = None) -> 
     finished: SimpleQueue[Future[T]] = SimpleQueue()
     deadline = None if timeout is None else time.monotonic() + timeout
     for future in pending:
-        future.add_done_callback(finished.put)
+        future.add_waker(finished.put)
     count = len(pending)
     try:
         while pending:
@@ -454,7 +561,7 @@ def as_completed(futures: Iterable[Future[T]], timeout: float | None = None) -> 
             yield future
     finally:
         for future in pending:
-            future.remove_done_callback(finished.put)
+            future.remove_waker(finished.put)
 
 
 def wait(

@@ -12,8 +12,9 @@ from typing import TYPE_CHECKING, Any, Final, Protocol
 from swarm.client.jobs.builder import JobBuilder
 from swarm.client.jobs.events import ItemFeed, TaskNews
 from swarm.client.jobs.future_table import FutureTable
-from swarm.client.jobs.futures import BaseFuture, error_of
+from swarm.client.jobs.futures import BaseFuture
 from swarm.client.jobs.stall_notice import Standstill
+from swarm.client.jobs.task_errors import error_of
 from swarm.core.errors import DecodeError, SwarmError, TaskCancelled
 from swarm.core.ids import JobId
 from swarm.wire.facts import completion_untrusted, outputs_untrusted
@@ -54,6 +55,12 @@ class Owner(Protocol):
 
     def in_session(self, function: Callable[[], object]) -> None:
         """Have a function called in the thread of the session, soon; of one that has ended, never."""
+
+    def call_back(self, function: Callable[[], object], is_later: bool = False) -> None:
+        """Have a function of the user's called where it may block; with `is_later`, not in this thread."""
+
+    def is_running(self, job: ClientJob, task: int) -> bool:
+        """Ask the mesh whether a node has a task (sync face only)."""
 
     def want_output(self, job: ClientJob) -> None:
         """Have what the job's tasks say sent here from now on (thread of the session)."""
@@ -136,6 +143,15 @@ class ClientJob:
     def cancel_task(self, task: int) -> None:
         """Take that a future of the task was cancelled."""
         self.table.cancel(task)
+        self._owner.wake()
+
+    def is_running(self, task: int) -> bool:
+        """Ask the mesh whether a node has the task."""
+        return self._owner.is_running(self, task)
+
+    def call_back(self, function: Callable[[], object], is_later: bool = False) -> None:
+        """Have a function of the user's called; see :class:`Owner`."""
+        self._owner.call_back(function, is_later)
 
     def task_name(self, task: int) -> str:
         """Return the name of a task."""

@@ -6,9 +6,9 @@ import types
 from collections.abc import Callable, Iterable
 from typing import Any, Self, TypeVar, cast, final
 
-from swarm.client.errors import fresh
 from swarm.client.jobs.futures import Future, gather
 from swarm.client.jobs.job import ClientJob
+from swarm.client.jobs.task_errors import fresh
 from swarm.client.progress import Progress
 from swarm.client.specs.tasks import Call, Program
 from swarm.core.errors import TaskFailed

@@ -28,7 +28,13 @@ WISHES: Final = (
 )
 """What :func:`make_options` takes."""
 OPTION_NAMES: Final = frozenset({*WISHES, "name", "outputs"})
-"""Keywords that `submit`, `map`, `task` and `remote` keep for themselves."""
+"""What `mesh.options`, `remote` and `program` take."""
+KEYWORD_OPTIONS: Final = frozenset(
+    "cpus memory disk retries timeout_s tags python replicas environment resources name outputs".split()  # noqa: SIM905 - one line
+)
+"""Keywords of `submit`, `map` and `task` that are options unless the function declares them.
+
+Never add one: programs pass it to functions that take `**kwargs`."""
 
 RETRIES_MAX: Final = 1_000
 REPLICAS_MAX: Final = 16

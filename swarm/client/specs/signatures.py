@@ -33,6 +33,26 @@ def check_call(
     check_signature(function, inspect.signature(function, follow_wrapped=False), args, kwargs, is_whole)
 
 
+def open_parameters(function: Callable[..., Any], given: int) -> set[str]:
+    """Return the keywords that a function declares by name and that `given` positional arguments leave open.
+
+    A decorated function declares what its wrapper does, and what the function inside does.
+    """
+    names: set[str] = set()
+    for is_inside in (False, True):
+        try:
+            parameters = inspect.signature(function, follow_wrapped=is_inside).parameters.values()
+        except (ValueError, TypeError):  # some functions of C do not tell theirs
+            continue
+        for position, parameter in enumerate(parameters):
+            is_open = parameter.kind is parameter.POSITIONAL_OR_KEYWORD and position >= given
+            if is_open or parameter.kind is parameter.KEYWORD_ONLY:
+                names.add(parameter.name)
+        if not any(parameter.kind is parameter.VAR_KEYWORD for parameter in parameters):
+            break  # it passes on no others
+    return names
+
+
 def check_signature(
     function: object,
     signature: inspect.Signature,

@@ -12,9 +12,10 @@ from collections import Counter
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final, TypeAlias, final
 
-from swarm.client.specs.options import OPTION_NAMES, make_options
+from swarm.client.specs.options import KEYWORD_OPTIONS, OPTION_NAMES, make_options
 from swarm.client.specs.parts import Data
 from swarm.client.specs.sendable import checked_text
+from swarm.client.specs.signatures import open_parameters
 from swarm.core.errors import ConfigError
 from swarm.serialization.serialize import FileOf, Reference, dump_value, function_name
 
@@ -263,6 +264,20 @@ def call_of(
     """
     outputs, name, options = split_options(chosen)
     return Call(function, args, kwargs, options, name or function_name(function), outputs)
+
+
+def take_options(function: Callable[..., Any], given: int, kwargs: dict[str, Any]) -> dict[str, Any]:
+    """Remove from the keywords of a call those that are options, and return them.
+
+    Args:
+        function: keeps the keywords that it declares.
+        given: how many positional arguments it gets.
+        kwargs: the keywords.
+    """
+    if KEYWORD_OPTIONS.isdisjoint(kwargs):
+        return {}
+    declared = open_parameters(function.function if isinstance(function, Preset) else function, given)
+    return {key: kwargs.pop(key) for key in list(kwargs) if key in KEYWORD_OPTIONS and key not in declared}
 
 
 def split_options(chosen: Mapping[str, Any]) -> tuple[tuple[str, ...], str, TaskOptions]:

@@ -2,11 +2,16 @@
 
 from __future__ import annotations
 
+from typing import Final
+
 from swarm.core.ids import NodeId
 from swarm.scheduler.jobs.task_states import CANCELLED, DONE, Task
 from swarm.wire.facts import Completion, Failure, Output, digest_of_inputs
 from swarm.wire.job_part import JobPart
 from swarm.wire.messages import ERROR_CANCELLED, ERROR_DEPENDENCY, ERROR_DEPENDENCY_CANCELLED
+
+PASSED_ON_BYTES_MAX: Final = 4096
+"""An exception up to this size is also raised for every task that needed the failed one."""
 
 
 def producers_of(task: Task) -> list[int]:
@@ -59,7 +64,9 @@ def dependency_failure(needed: Task) -> Failure:
     kind, fate = ERROR_DEPENDENCY, "failed"
     if needed.state == CANCELLED or cause in (ERROR_CANCELLED, ERROR_DEPENDENCY_CANCELLED):
         kind, fate = ERROR_DEPENDENCY_CANCELLED, "was cancelled"
-    return Failure(kind, "", f"not run: it needs {needed.spec.name}, which {fate}", "", b"")
+    pickled = b"" if needed.failure is None else needed.failure.pickled
+    passed_on = pickled if len(pickled) <= PASSED_ON_BYTES_MAX else b""
+    return Failure(kind, "", f"not run: it needs {needed.spec.name}, which {fate}", "", passed_on)
 
 
 def give_up_outputs(task: Task) -> list[NodeId]:

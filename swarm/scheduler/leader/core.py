@@ -31,7 +31,7 @@ from swarm.scheduler.jobs.task_states import DONE, Task
 from swarm.scheduler.leader.intake import is_coming_back, take_end, take_intent, take_part
 from swarm.scheduler.leader.job_cleanup import ask_for_ends, crowded_out, finish_job, tell_end, ttl_of
 from swarm.scheduler.leader.outcomes import take_failure, take_success
-from swarm.scheduler.leader.queries import CODE_FAILED, answer_question, find_job, why_no_task
+from swarm.scheduler.leader.queries import CODE_FAILED, CODE_NO_MESH, answer_question, find_job, why_no_task
 from swarm.scheduler.leader.reports import (
     completions_untrusted,
     drop_released,
@@ -46,7 +46,13 @@ from swarm.scheduler.leader.reports import (
 )
 from swarm.scheduler.leader.subscriptions import Watches
 from swarm.scheduler.leader.suspension import SUSPENDING_OPS, mode_asked, suspend, take_suspension
-from swarm.scheduler.leader.task_intents import heed_task_intents, intend_for_task, is_overruled
+from swarm.scheduler.leader.task_intents import (
+    cancellation_of,
+    heed_task_intents,
+    intend_for_task,
+    is_needed,
+    is_overruled,
+)
 from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.placement.node_deaths import note_death
 from swarm.scheduler.placement.quarantine import Quarantine
@@ -354,6 +360,11 @@ class Scheduler:
             if len(self._questions) < QUESTIONS_MAX:
                 self._questions.append((sender, [request, op, args]))
             return
+        tasks = args.get("task")
+        if op == "cancel" and isinstance(tasks, list) and "parts" in args:
+            answer = self._cancel_futures(args, tasks, now)
+            self._effects.append(Message(sender, ANSWER, [request, "needed" in answer, answer]))
+            return
         refusal = self._take_wish(op, args, now) if op == "cancel" or op in SUSPENDING_OPS else ""
         if refusal:
             told: dict[str, object] = {"code": CODE_FAILED, "message": refusal}
@@ -624,6 +635,25 @@ class Scheduler:
             self._touched[job.job] = True
             return refusal
         return ""
+
+    def _cancel_futures(self, args: dict[str, object], tasks: list[object], now: float) -> dict[str, object]:
+        """Cancel the tasks whose futures their submitter has cancelled; the answer names those that go on."""
+        job, parts = find_job(self.jobs, args.get("job")), args.get("parts")
+        if not isinstance(job, Job) or not isinstance(parts, int) or job.parts_added < parts:
+            return {"code": CODE_NO_MESH, "message": "not all parts of the job have reached the leader"}
+        indexes = [index for index in tasks if isinstance(index, int) and not why_no_task(job, index)]
+        needed: list[object] = []
+        for index in sorted(indexes, reverse=True):  # what needs a task comes behind it
+            task = job.tasks[index]
+            if task.is_final():
+                continue
+            if is_needed(job, task):
+                needed.append(index)
+                continue
+            completion = cancellation_of(task)
+            self._records.add_completion(job.job, completion)
+            self._take_completion(job.job, completion, False, now)
+        return {"needed": needed}
 
     def _want_comparison(self, job_id: JobId, now: float) -> None:
         self._uncompared[job_id] = True

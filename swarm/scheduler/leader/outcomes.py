@@ -12,7 +12,7 @@ from swarm.scheduler.jobs.task_graph import is_available
 from swarm.scheduler.jobs.task_states import DONE, Task
 from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.wire.facts import Completion, Failure
-from swarm.wire.messages import ERROR_EXECUTOR_DIED, ERROR_NODE
+from swarm.wire.messages import ERROR_CANCELLED, ERROR_EXECUTOR_DIED, ERROR_NODE
 
 BACKOFF_MAX_S: Final = 10.0
 
@@ -82,7 +82,9 @@ def take_failure(
     job.stop(task, completion.attempt, completion.node)
     if task.is_final():
         return
-    if failure.kind == ERROR_EXECUTOR_DIED:
+    if failure.kind == ERROR_CANCELLED:
+        is_over = True
+    elif failure.kind == ERROR_EXECUTOR_DIED:
         task.deaths += 1
         is_over = task.deaths >= config.executor_deaths_max
         if is_over:

@@ -7,20 +7,23 @@ whatever retries it had left: what needs it fails too, and so does a job that en
 A success that crossed the cancel outranks it for every leader that knows of both, as it outranks any failure
 (P3): some leader may have told it. Only once the job has ended as failed the cancel counts, or the next
 leader would take that end back.
+
+The futures of a session are cancelled by the thousand. Each of those is a failure among the facts of the job
+instead (:func:`cancellation_of`), and so needs no room here.
 """
 
 from __future__ import annotations
 
 from typing import Final
 
-from swarm.core.ids import short
+from swarm.core.ids import NODE_ID_SIZE, short
 from swarm.scheduler.jobs.job import VERDICT_DONE, VERDICT_FAILED, VERDICTS, Job
 from swarm.scheduler.jobs.task_states import READY, STATE_NAMES, Task
 from swarm.scheduler.leader.suspension import GOES_ON, MODE_COUNT, STANDS_STILL, mode_asked, next_value
 from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.records.core import SUSPENSIONS_MAX, TASK_INTENTS_MAX, JobRecords
 from swarm.scheduler.records.job_facts import JobRecord
-from swarm.wire.facts import Failure
+from swarm.wire.facts import Completion, Failure
 from swarm.wire.messages import ERROR_CANCELLED
 
 IS_CANCELLED: Final = SUSPENSIONS_MAX
@@ -58,6 +61,17 @@ def intend_for_task(job: Job, task: Task, op: str, args: dict[str, object], reco
         return f"{len(known)} tasks of this job were named one by one, the most there can be; {whole}"
     records.intend_for_tasks(job.job, {task.index: value})
     return ""
+
+
+def is_needed(job: Job, task: Task) -> bool:
+    """Return whether a task must go on although its future was cancelled: the job would suffer else."""
+    return task.consumers_left > 0 or task.lost is not None or job.fails_whole or not job.is_session
+
+
+def cancellation_of(task: Task) -> Completion:
+    """Return the fact that a task's future was cancelled: a final failure on no node."""
+    failure = Failure(ERROR_CANCELLED, "", "it was cancelled", "", b"")
+    return Completion(task.index, max(task.attempts, 1), bytes(NODE_ID_SIZE), b"", 0.0, None, failure)
 
 
 def heed_task_intents(job: Job, records: JobRecords, dispatcher: Dispatcher) -> None:

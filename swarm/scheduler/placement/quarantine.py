@@ -25,7 +25,7 @@ from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.jobs.task_states import Task
 from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.placement.workers import Worker
-from swarm.wire.messages import ERROR_EXECUTOR_DIED, ERROR_NODE, QUARANTINED
+from swarm.wire.messages import ERROR_CANCELLED, ERROR_EXECUTOR_DIED, ERROR_NODE, QUARANTINED
 
 FAILURES_MAX: Final = 1000
 """Failed tasks that are remembered of a node."""
@@ -66,6 +66,8 @@ class Quarantine:
         self, job: JobId, task: Task, node: NodeId, kind: int, dispatcher: Dispatcher, now: float
     ) -> None:
         """Take that an attempt on a node failed, in a way that is an ERROR_ of `swarm.wire.messages`."""
+        if kind == ERROR_CANCELLED:
+            return
         task.note_failed_on(node)
         failed = self._failed.setdefault(node, {})
         if len(failed) < FAILURES_MAX:

@@ -162,6 +162,9 @@ class FakeLink:
         mesh = self.mesh
         if op == "close":
             mesh.closed[args["job"]] = args["parts"]
+        elif op == "cancel" and "task" in args:  # as a leader of 0.1.0
+            self.say(CLIENT_REPLY, request, False, {"code": 1, "message": "no such task"})
+            return
         elif op == "cancel":
             mesh.cancelled.append(args["job"])
         elif op in ("locate", "fetch") and mesh.refusals:

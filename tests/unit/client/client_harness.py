@@ -40,6 +40,9 @@ class FakeOwner:
     def in_session(self, function: Callable[[], object]) -> None:
         function()
 
+    def call_back(self, function: Callable[[], object], is_later: bool = False) -> None:
+        function()
+
     def want_output(self, job: ClientJob) -> None:
         self.wanted.append(job)
 

@@ -9,9 +9,9 @@ from typing import Any
 import cloudpickle
 import pytest
 
-from swarm.client.errors import fresh
 from swarm.client.jobs import stall_notice
 from swarm.client.jobs.job import ClientJob
+from swarm.client.jobs.task_errors import fresh
 from swarm.core.errors import SwarmError
 from swarm.wire.messages import KIND_PYTHON
 from tests.unit.client.client_harness import FakeOwner, arguments, call, take

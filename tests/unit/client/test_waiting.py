@@ -73,7 +73,7 @@ def test_whoever_has_waited_leaves_no_callbacks() -> None:
     assert wait_for_some(everything, None, 1) == ([first], [second, last])
     assert wait(everything, None, FIRST_COMPLETED) == ({first}, {second, last})
     assert wait_for_some([second, last], 0.0, 1) == ([], [second, last])
-    assert not last._callbacks
+    assert not last._wakers
 
 
 def test_futures_that_nobody_else_holds_are_waited_for() -> None:

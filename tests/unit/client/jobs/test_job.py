@@ -319,7 +319,7 @@ def test_cancelled_futures_are_released(job: ClientJob) -> None:
     future = call(job, max, 1, 2)
     take(job)
     assert future.cancel()
-    assert not future.cancel()
+    assert future.cancel(), "as other futures say the second time"
     with pytest.raises(TaskCancelled):
         future.result()
     assert job.table.take_released() == [1]

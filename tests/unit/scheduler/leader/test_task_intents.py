@@ -275,3 +275,27 @@ def test_a_job_does_not_wait_for_a_task_that_fitted_nowhere_and_was_cancelled() 
     assert env.job().told_reason() == "", "nothing is ready"
     env.done(given)
     assert env.job().told_reason() == "", "other tasks are ready"
+
+
+def cancel_futures(env: SchedulerEnv, tasks: list[object], parts: int = 1) -> dict[str, object]:
+    env.ask("cancel", job=JOB, task=tasks, parts=parts)
+    ((_, _, value),) = env.take(ANSWER)
+    return value
+
+
+def test_cancelled_futures_stay_cancelled_under_a_new_leader() -> None:
+    env = SchedulerEnv(2)
+    retried = TaskOptions(retries=3)
+    env.submit(part(task(options=retried), task(0), task(), task(2), session=True))
+    assert cancel_futures(env, [0, 1, 2, 99, "x"]) == {"needed": [2]}
+    assert [env.job().tasks[index].failure.kind for index in (0, 1)] == [ERROR_CANCELLED] * 2
+    lead_anew(env)
+    assert [env.job().tasks[index].failure.kind for index in (0, 1)] == [ERROR_CANCELLED] * 2
+    assert not env.job().tasks[2].is_final()
+
+
+def test_futures_are_not_cancelled_where_the_job_would_suffer() -> None:
+    env = SchedulerEnv(1)
+    env.submit(bag(2))
+    assert cancel_futures(env, [0]) == {"needed": [0]}
+    assert cancel_futures(env, [0], parts=2)["code"] == 3, "a task that needs it may be on its way"

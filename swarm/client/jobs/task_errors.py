@@ -1,0 +1,159 @@
+"""The exceptions that futures raise: a task's error is a `TaskFailed` and an instance of its own class."""
+
+from __future__ import annotations
+
+import concurrent.futures
+import contextlib
+import copy
+import functools
+import sys
+from types import MemberDescriptorType
+from typing import Any, Final, cast
+
+from swarm.core.errors import (
+    AttemptsExhausted,
+    SwarmError,
+    TaskCancelled,
+    TaskError,
+    TaskFailed,
+    TaskTimedOut,
+)
+from swarm.serialization.serialize import load_exception
+from swarm.wire.facts import Failure
+from swarm.wire.messages import (
+    ERROR_CANCELLED,
+    ERROR_DEPENDENCY,
+    ERROR_DEPENDENCY_CANCELLED,
+    ERROR_EXECUTOR_DIED,
+    ERROR_NODE,
+    ERROR_TASK,
+    ERROR_TIMEOUT,
+)
+
+_ONLY_CAUSES: Final = (TaskError, concurrent.futures.CancelledError, StopIteration, StopAsyncIteration)
+"""Raised as themselves, these would tell the fate of another task, or silently end the caller's loop."""
+
+
+class Cancelled(TaskCancelled, concurrent.futures.CancelledError):
+    """What a cancelled future raises."""
+
+
+class _OwnClass(TaskFailed):
+    """The first base of an error that has the class of its cause as the second."""
+
+    _parts: tuple[TaskFailed, BaseException]
+
+    __setattr__ = BaseException.__setattr__  # a frozen dataclass would refuse its traceback
+
+    def __str__(self) -> str:
+        return str(self._parts[0])
+
+    def __repr__(self) -> str:
+        return f"TaskFailed({self._parts[1]!r})"
+
+    def __copy__(self) -> TaskFailed:
+        return with_cause(*self._parts)
+
+    def __reduce_ex__(self, protocol: object) -> Any:
+        return with_cause, self._parts
+
+
+def error_of(failure: Failure, name: str, node: str) -> TaskError:
+    """Return the exception that a failure is raised as.
+
+    Args:
+        failure: what the mesh reported.
+        name: of the task.
+        node: name of the node that ran it.
+    """
+    where = f" on {node}" if node else ""
+    message = f"{failure.type_name}: {failure.message}" if failure.type_name else failure.message
+    text = f"task {name!r} failed{where}: {message}"
+    error: TaskFailed
+    if failure.kind == ERROR_CANCELLED:
+        return TaskCancelled(f"task {name!r} was cancelled")
+    if failure.kind in (ERROR_DEPENDENCY, ERROR_DEPENDENCY_CANCELLED):
+        text = f"task {name!r} was not run: {failure.message.removeprefix('not run: ')}"
+        if failure.kind == ERROR_DEPENDENCY_CANCELLED:
+            return TaskCancelled(text)
+        error = TaskFailed(text, name, node, failure.traceback)
+    elif failure.kind == ERROR_TIMEOUT:
+        error = TaskTimedOut(text, name, node, failure.traceback)
+    elif failure.kind in (ERROR_EXECUTOR_DIED, ERROR_NODE):
+        error = AttemptsExhausted(text, name, node, failure.traceback)
+    else:
+        error = TaskFailed(text, name, node, failure.traceback)
+    cause = load_exception(failure.pickled)
+    if cause is None and failure.kind == ERROR_TASK:
+        cause = _named_error(failure.type_name, failure.message)
+    if failure.status.isdecimal() and failure.status.isascii():
+        error.exit_code = int(failure.status[:10])
+    elif failure.status:
+        error.signal = failure.status
+    return error if cause is None else with_cause(error, cause)
+
+
+def with_cause(plain: TaskFailed, cause: BaseException) -> TaskFailed:
+    """Return an error like `plain` that also has the class, the arguments and the attributes of its cause.
+
+    Where the class does not allow that, or is no `Exception`, the cause is only its `__cause__`.
+    """
+    own = cause._parts[1] if isinstance(cause, _OwnClass) else cause  # of a task that the task waited for
+    error = copy.copy(plain)
+    if isinstance(own, Exception) and not isinstance(own, _ONLY_CAUSES):
+        with contextlib.suppress(Exception):  # a final class, or whatever the user's hooks raise
+            both = _blank(_class_for(cast(Any, type(own))), own)
+            vars(both).update({**vars(plain), **vars(own), "_parts": (plain, own)})
+            error = cast(TaskFailed, both)
+    error.__cause__ = cause
+    return error
+
+
+def fresh(error: SwarmError) -> SwarmError:
+    """Return an error like one that is kept, to be raised in its place.
+
+    An error that was raised keeps the frames that it went through, with all their variables.
+    """
+    again = Cancelled(*error.args) if type(error) is TaskCancelled else copy.copy(error)
+    again.__cause__ = error.__cause__
+    if error.__cause__ is not None:
+        with contextlib.suppress(Exception):  # classes of the user's may not allow it
+            cause = copy.copy(error.__cause__)
+            cause.args = error.__cause__.args  # its `__init__` has run on what it had made itself
+            again.__cause__ = cause
+    return again
+
+
+@functools.lru_cache(maxsize=128)
+def _class_for(own: type) -> type[Exception]:
+    names = {"__module__": "swarm", "__qualname__": f"TaskFailed({own.__name__})"}
+    return type("TaskFailed", (_OwnClass,) if issubclass(TaskFailed, own) else (_OwnClass, own), names)
+
+
+def _blank(kind: type[Exception], like: Exception) -> Exception:
+    """Return an instance with the arguments and slots of another error; no code of its class runs."""
+    builtin = next(base for base in kind.__mro__ if base.__module__ == "builtins")
+    args = (like.message, like.exceptions) if isinstance(like, ExceptionGroup) else like.args
+    error = cast(Exception, cast(Any, builtin).__new__(kind, *args))
+    BaseException.__setattr__(error, "args", like.args)
+    for base in type(like).__mro__:
+        for slot in vars(base).values():
+            if isinstance(slot, MemberDescriptorType):  # such as `errno`
+                with contextlib.suppress(AttributeError):
+                    if (value := slot.__get__(like)) is not None:
+                        slot.__set__(error, value)
+    return error
+
+
+def _named_error(type_name: str, message: str) -> Exception | None:
+    """Return an error of which only the name and the text travelled, if its class is loaded here."""
+    words = type_name.split(".")
+    places = [(".".join(words[:cut]), words[cut:]) for cut in range(len(words) - 1, 0, -1)]
+    for module, path in [*places, ("__main__", words), ("builtins", words)]:
+        found: object = sys.modules.get(module)
+        for word in path:
+            found = getattr(found, "__dict__", {}).get(word)
+        if isinstance(found, type) and issubclass(found, Exception):
+            with contextlib.suppress(TypeError):  # it cannot be made of a text
+                return _blank(found, Exception(message))
+    return None
