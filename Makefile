@@ -31,7 +31,7 @@ BIN := $(abspath $(VENV))/bin
 PURE_BIN := $(abspath $(PURE))/bin
 WHEELS := $(WORK)/$(notdir $(VENV))
 PACKAGED := $(shell find swarm sims -type f -not -name '*.pyc') setup.py README.md LICENSE
-LINTED := swarm sims tools tests examples setup.py
+LINTED := swarm sims tools tests examples docs/conf.py setup.py
 PIP := -m pip --quiet --disable-pip-version-check
 
 # Tests run on what is installed, never on the sources: from a copy that has no swarm beside it, where
@@ -44,7 +44,7 @@ cd $(RUN) && env PYTHONPATH=$(abspath $(RUN)) SWARM_REPOSITORY=$(ROOT) SWARM_EXP
 	$(2)/python -P -m pytest $(PYTEST_ARGUMENTS) $(3) $(ARGS)
 endef
 
-.PHONY: help venv build demo test test-slow check fmt lint types contracts tidy unit cores sockets netns e2e pure pure-all parity sim \
+.PHONY: help venv build demo test test-slow check fmt lint types contracts docs tidy unit cores sockets netns e2e pure pure-all parity sim \
 	calibrate bench failover membership soak endure planted model fuzz chaos versions mixed test-phone clean
 
 help:  ## list the targets
@@ -72,6 +72,12 @@ $(VENV)/.dev $(PURE)/.dev: %/.dev: %/.runtime
 	@echo "installing the tools of developers into $*"
 	@$*/bin/python tools/requirements.py dev > $*/requirements.txt
 	@$*/bin/python $(PIP) install --no-compile -c tools/constraints.txt -r $*/requirements.txt
+	@touch $@
+
+$(PURE)/.docs: $(PURE)/.runtime
+	@echo "installing Sphinx into $(PURE)"
+	@$(PURE_BIN)/python tools/requirements.py docs > $(PURE)/requirements.txt
+	@$(PURE_BIN)/python $(PIP) install --no-compile -c tools/constraints.txt -r $(PURE)/requirements.txt
 	@touch $@
 
 $(VENV)/.bench: $(VENV)/.dev
@@ -109,7 +115,7 @@ test: $(PURE)/.dev $(PURE)/.swarm  ## the quick tests, on the pure build; needs 
 test-slow: $(VENV)/.dev $(VENV)/.swarm $(PURE)/.swarm  ## all tests on the compiled build, with namespaces (as root) and parity
 	@$(BIN)/python tools/side_by_side.py netns "$(MAKE) netns" e2e "$(MAKE) e2e" cores "$(MAKE) cores sockets parity"
 
-check: lint types contracts test test-slow sim  ## what a change must pass: every check there is
+check: lint types contracts docs test test-slow sim  ## what a change must pass: every check there is
 
 # Checks of the text -------------------------------------------------------------------------------------
 
@@ -128,6 +134,10 @@ types: $(VENV)/.dev  ## mypy, strict
 
 contracts: $(VENV)/.dev  ## who may import whom
 	PYTHONPATH=$(ROOT) $(BIN)/lint-imports --config pyproject.toml --no-cache
+
+# The references are generated from the installed pure build: compiled code has no docstrings.
+docs: $(PURE)/.docs $(PURE)/.swarm  ## build the manual into .build/docs; warnings are errors
+	env -u PYTHONPATH $(PURE_BIN)/python -P -m sphinx -q -E -W --keep-going -b html docs $(WORK)/docs
 
 tidy: $(VENV)/.dev $(VENV)/.swarm  ## sizes, names, docstrings, documents
 	$(call run_tests,,$(BIN),tests/test_tidy.py tests/test_repository.py)

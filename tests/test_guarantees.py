@@ -1,4 +1,4 @@
-"""docs/reference/guarantees.md names only what exists: checkers, planted bugs, models, tests."""
+"""docs/reference/guarantees.md names only checkers, planted bugs, models and tests that exist."""
 
 from __future__ import annotations
 
@@ -13,19 +13,10 @@ from sims.planted.bugs import load_bugs
 
 ROOT = Path(os.environ.get("SWARM_REPOSITORY", Path(__file__).resolve().parents[1]))
 TEXT = (ROOT / "docs/reference/guarantees.md").read_text(encoding="utf-8")
-QUOTED = re.findall(r"`([^`]+)`", TEXT)
+MODELS = (ROOT / "docs/internals/model-checking.md").read_text(encoding="utf-8")
+QUOTED = re.findall(r"`([^`]+)`", TEXT + MODELS)
 CHECKER = re.compile(r"[A-Z]\d+")
 BUG = re.compile(r"[a-z]+(?:-[a-z]+)+")
-
-
-def rows() -> dict[str, list[str]]:
-    """Return the cells of the table of promises, by promise."""
-    found: dict[str, list[str]] = {}
-    for line in TEXT.splitlines():
-        match = re.match(r"\| \*\*(P\d+)\*\*", line)
-        if match:
-            found[match.group(1)] = [cell.strip() for cell in line.strip("|").split("|")]
-    return found
 
 
 def sources(*folders: str) -> str:
@@ -36,13 +27,12 @@ def sources(*folders: str) -> str:
     )
 
 
-def test_every_promise_has_a_row_with_all_its_cells() -> None:
-    found = rows()
-    assert list(found) == [f"P{number}" for number in range(1, 11)]
-    for promise, cells in found.items():
-        assert len(cells) == 4, promise
-        assert all(cells), promise
-        assert "`" in cells[3], f"{promise} is watched by nobody"
+def test_every_guarantee_states_its_limits_and_checks() -> None:
+    sections = dict(re.findall(r"^## (P\d+)\. (.*?)(?=^## |\Z)", TEXT, re.MULTILINE | re.DOTALL))
+    assert list(sections) == [f"P{number}" for number in range(1, 11)]
+    for guarantee, text in sections.items():
+        assert "**Limits.** " in text, guarantee
+        assert "`" in text.partition("**Checked by**")[2], f"nothing checks {guarantee}"
 
 
 def test_every_checker_named_fires_somewhere() -> None:
@@ -53,12 +43,7 @@ def test_every_checker_named_fires_somewhere() -> None:
 
 def test_every_planted_bug_named_is_planted() -> None:
     known = [bug.name for bug in load_bugs()]
-    named = [
-        name
-        for cells in rows().values()
-        for name in re.findall(r"`([^`]+)`", cells[3])
-        if BUG.fullmatch(name)
-    ]
+    named = [name for name in QUOTED if BUG.fullmatch(name)]
     assert named
     assert [name for name in named if name not in known] == []
 
@@ -81,5 +66,4 @@ def test_every_test_named_is_there(name: str) -> None:
 
 
 def test_the_number_of_planted_mistakes_is_told() -> None:
-    assert len(PLANTED) == 27
-    assert "Twenty-seven mistakes planted" in TEXT
+    assert f"plants {len(PLANTED)} mistakes" in MODELS

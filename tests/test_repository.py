@@ -21,7 +21,6 @@ from swarm.version import __version__, is_compiled
 
 ROOT = Path(os.environ.get("SWARM_REPOSITORY", Path(__file__).resolve().parents[1]))
 PYPROJECT: dict[str, Any] = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))
-FRAGMENT = re.compile(r"[a-z0-9-]+\.(added|changed|fixed|removed|security)\.md")
 IS_INSTALLED_RUN = "SWARM_EXPECT_COMPILED" in os.environ
 installed_run_only = pytest.mark.skipif(not IS_INSTALLED_RUN, reason="only `make` tests an installed package")
 
@@ -134,9 +133,19 @@ def test_pure_packages_are_the_ones_under_contract() -> None:
     assert forbidden["source_modules"] == PYPROJECT["tool"]["swarm"]["pure"]
 
 
-def test_changelog_fragments() -> None:
-    names = [path.name for path in (ROOT / "changelog.d").iterdir() if path.name != "README.md"]
-    assert [name for name in names if not FRAGMENT.fullmatch(name)] == []
+@pytest.mark.parametrize("page", ["task-path", "protocol", "testing", "simulation-testing"])
+def test_internals_name_files_that_exist(page: str) -> None:
+    text = (ROOT / f"docs/internals/{page}.md").read_text(encoding="utf-8")
+    named = re.findall(r"`((?:swarm|sims|tests)/[\w./]*)`", text)
+    assert named
+    assert [name for name in named if not (ROOT / name).exists()] == []
+
+
+@pytest.mark.parametrize("page", ["README.md", "CONTRIBUTING.md", "CHANGELOG.md"])
+def test_links_outside_the_manual_lead_somewhere(page: str) -> None:
+    """Sphinx checks the links inside docs/."""
+    targets = re.findall(r"\]\(([^):#]+)[)#]", (ROOT / page).read_text(encoding="utf-8"))
+    assert [target for target in targets if not (ROOT / target).exists()] == []
 
 
 def test_makefile_lists_itself() -> None:

@@ -14,7 +14,7 @@ ROOT = Path(os.environ.get("SWARM_REPOSITORY", Path(__file__).resolve().parents[
 TEXT_SUFFIXES = (".py", ".pyi", ".md", ".toml", ".txt", ".sh", ".svg", "")
 UNREAD = ("LICENSE", ".git")
 """Files beside the sources that nobody reads: a text of others, and where a worktree keeps its repository."""
-TEXT_FOLDERS = (".ci", "changelog.d", "docs", "examples", "sims", "swarm", "tests", "tools", "typings")
+TEXT_FOLDERS = (".ci", "docs", "examples", "sims", "swarm", "tests", "tools", "typings")
 
 
 def python_files(*folders: str) -> dict[str, str]:

@@ -1,0 +1,51 @@
+"""The quickstart works as printed: its machines are two homes on loopback, without multicast."""
+
+from __future__ import annotations
+
+import os
+import re
+import shlex
+from pathlib import Path
+
+import pytest
+
+from tests.mesh_processes import Host
+
+ROOT = Path(os.environ.get("SWARM_REPOSITORY", Path(__file__).resolve().parents[2]))
+BLOCK = re.compile(r"^```(\w+)\n(.*?)^```", re.MULTILINE | re.DOTALL)
+COMMAND = re.compile(r"^(\w+)\$ (.*)\n((?:(?!\w+\$ ).*\n)*)", re.MULTILINE)
+LOOPBACK = {"SWARM_LISTEN": "127.0.0.1", "SWARM_PORT": "0", "SWARM_NO_MULTICAST": "1"}
+
+
+def run(host: Host, machine: str, line: str) -> str:
+    """Run a command line on one of the page's machines and return what it printed."""
+    program, *words = shlex.split(line)
+    start = {"swarm": [host.python, "-m", "swarm"], "python": [host.python]}[program]
+    process = host.spawn(*start, *words, environment={"SWARM_HOME": str(host.folder / machine), **LOOPBACK})
+    output, errors = process.communicate(timeout=120)
+    assert process.returncode == 0, f"{machine}$ {line}\n{output}{errors}"
+    return output
+
+
+def assert_shown(expected: str, output: str) -> None:
+    """Check that each expected line was printed; ``...`` stands for any text."""
+    for line in expected.splitlines():
+        pattern = ".*".join(re.escape(piece.strip()) for piece in line.split("..."))
+        assert re.search(rf"^\s*{pattern}\s*$", output, re.MULTILINE), f"{line!r} is not in:\n{output}"
+
+
+@pytest.mark.smoke
+def test_the_quickstart(host: Host) -> None:
+    nodes = {name: host.node(name) for name in ("laptop", "attic")}  # killed in the end, whatever happens
+    invitation, commands = "", []
+    for language, text in BLOCK.findall((ROOT / "docs/quickstart.md").read_text(encoding="utf-8")):
+        if language == "python":
+            (host.folder / text.split()[1]).write_text(text, encoding="utf-8")  # "# name.py" comes first
+            continue
+        assert COMMAND.match(text), f"a block that this test does not run:\n{text}"
+        for machine, line, expected in COMMAND.findall(text):
+            output = run(host, nodes[machine].name, line.replace("swarm1:...", invitation))
+            assert_shown(expected, output)
+            invitation = invitation or re.findall(r"swarm1:\w+", output)[0]
+            commands.append(line)
+    assert "swarm submit primes.py" in commands
