@@ -29,7 +29,7 @@ ALONE = ("--no-multicast", "--listen", "127.0.0.1", "--cores", "1")
 DAEMON_ON_A_MACHINE = """
 import sys
 from pathlib import Path
-from swarm.daemon import sensors
+from swarm.daemon.sensors import readings as sensors
 root = Path(sys.argv[1])
 sensors.SYSTEM_FOLDER, sensors.PROCESS_FOLDER = root / "sys", root / "proc"
 from swarm.daemon.daemon import main

@@ -20,7 +20,7 @@ SIZE = 32_000_000
 # The daemon's own main function. It copies as from another host, and is killed when such a share has come.
 DAEMON = """
 import os, signal, sys
-from swarm.net import drafts, object_client
+from swarm.net.transfer import object_client, partial_downloads as drafts
 object_client.link_untrusted = lambda *_: False
 add = drafts.Draft.add
 def add_or_die(draft, blocks):

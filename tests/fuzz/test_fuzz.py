@@ -199,6 +199,7 @@ def test_finds_are_kept_as_files(tmp_path: Path) -> None:
     assert path.name.startswith("frame-")
 
 
+@pytest.mark.slow
 def test_another_seed_draws_other_examples() -> None:
     drawn: list[set[bytes]] = [set(), set()]
     for seed, examples in enumerate(drawn):
@@ -213,7 +214,7 @@ PRIVATE = {
     ("job_part.py", "_options_untrusted"): "job-part",
     ("job_part.py", "_task_untrusted"): "job-part",
     ("orders.py", "_input_untrusted"): "assignment",
-    ("own_frames.py", "_frame_untrusted"): "own-frames",
+    ("external_frames.py", "_frame_untrusted"): "own-frames",
     ("service_finder.py", "_match_untrusted"): "service-answer",
 }
 """The row that reaches each private decoder."""

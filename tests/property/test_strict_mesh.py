@@ -190,6 +190,7 @@ def test_a_voter_that_lost_its_disk_is_replaced_by_itself() -> None:
         assert dict(mesh.latest().voters)[mesh.nodes[victim].node_id] != mark
 
 
+@pytest.mark.slow
 def test_a_lost_voter_is_replaced_by_a_spare_and_a_quiet_mesh_changes_nothing() -> None:
     for seed in range(6):
         mesh = new_strict_mesh(f"spare:{seed}", 6)

@@ -394,6 +394,7 @@ trio.run(main, Path({folder!r}))
 
 
 @pytest.mark.parametrize("sign", [signal.SIGKILL, signal.SIGTERM])
+@pytest.mark.slow
 def test_daemon_dies(tmp_path: Path, sign: signal.Signals) -> None:
     """Nothing is left of a daemon that was killed: busy task, program with a child, session, orphan, idle."""
     source = DAEMON.format(root=str(HERE.parents[2]), folder=str(tmp_path))

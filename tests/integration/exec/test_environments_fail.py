@@ -21,6 +21,7 @@ HAS_PIP = any(importlib.metadata.distributions(name="pip"))
 
 
 @pytest.mark.skipif(not HAS_PIP, reason="this Python has no pip")
+@pytest.mark.slow
 def test_the_last_words_of_pip_are_the_tasks_error(tmp_path: Path) -> None:
     home = tmp_path / "home"
     home.mkdir()

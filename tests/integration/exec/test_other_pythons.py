@@ -200,6 +200,7 @@ def find(version: str) -> str:
 
 
 @pytest.mark.parametrize("version", [version for version in VERSIONS if version != OWN])
+@pytest.mark.slow
 def test_functions_and_results_travel_both_ways(tmp_path: Path, libraries: Path, version: str) -> None:
     other = find(version)
     if not other:

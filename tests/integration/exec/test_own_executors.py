@@ -168,6 +168,7 @@ def test_c_and_cpp(
     run_with(monkeypatch, tmp_path, {"words": [str(tmp_path / "words")]}, test)
 
 
+@pytest.mark.slow
 def test_java(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     if shutil.which("javac") is None or shutil.which("java") is None:
         pytest.skip("there is no Java compiler here")

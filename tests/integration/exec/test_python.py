@@ -161,6 +161,7 @@ def test_exception_carries_type_message_and_only_the_users_frames(tmp_path: Path
     run_with_pool(tmp_path, test)
 
 
+@pytest.mark.slow
 def test_exceptions_whose_text_is_no_utf8(tmp_path: Path) -> None:
     def fail() -> None:
         raise ValueError("\udcff bad ✓")

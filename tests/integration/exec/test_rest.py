@@ -22,7 +22,7 @@ PROBE = 'import os; print(os.environ["SWARM_HOME"], end="")'
 def hasty(monkeypatch: pytest.MonkeyPatch) -> None:
     """Have fork servers begin anew after a moment without executors."""
     assert MAIN in server_process._PROGRAM
-    haste = "import swarm.exec.runtime.forkserver\nswarm.exec.forkserver.REST_S = 0.2"
+    haste = "import swarm.exec.runtime.forkserver\nswarm.exec.runtime.forkserver.REST_S = 0.2"
     monkeypatch.setattr(server_process, "_PROGRAM", server_process._PROGRAM.replace(MAIN, f"{haste}\n{MAIN}"))
 
 

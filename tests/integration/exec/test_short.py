@@ -43,6 +43,7 @@ def test_four_times_its_memory_for_a_moment(tmp_path: Path, is_program: bool) ->
     run_with_pool(tmp_path, test)
 
 
+@pytest.mark.slow
 def test_neither_an_earlier_peak_nor_a_large_executor_is_the_tasks(tmp_path: Path) -> None:
     churn = f"for _ in range(12): __import__('mmap').mmap(-1, {MEMORY // 3}).write(bytes({MEMORY // 3}))"
 

@@ -23,6 +23,7 @@ def add(a: int, b: int) -> int:
     return a + b
 
 
+@pytest.mark.slow
 def test_ten_thousand_tiny_tasks_in_batches(tmp_path: Path, time_limit) -> None:
     async def test(h: Harness) -> None:
         best_us = math.inf  # other tests may keep the processor for a while

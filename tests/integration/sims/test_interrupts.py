@@ -58,6 +58,7 @@ def interrupted(program: list[str]) -> tuple[int, str, str]:
     return process.returncode, printed, complained
 
 
+@pytest.mark.slow
 def test_a_soak_keeps_what_has_ended(tmp_path: Path) -> None:
     state = tmp_path / "state.json"
     words = ["--profile", "pair", "--seeds", "100000", "--processes", "2", "--json", "--state", str(state)]

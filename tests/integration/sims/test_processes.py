@@ -43,6 +43,7 @@ def test_a_run_without_a_file_ends_with_one_line_of_json() -> None:
 
 
 @pytest.mark.parametrize(("name", "seconds"), [("churn", "100"), ("home", "100"), ("hard-disks", "180")])
+@pytest.mark.slow
 def test_hash_seeds_do_not_matter(name: str, seconds: str, tmp_path: Path) -> None:
     arguments = ["run", name, "--seconds", seconds, "--json", "--trace", "csv"]
     runs = []

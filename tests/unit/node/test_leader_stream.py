@@ -94,7 +94,7 @@ def test_pauses_between_streams_that_break_grow_until_the_leader_speaks() -> Non
 def test_a_node_speaks_to_a_new_leader_and_again_after_the_stream_broke() -> None:
     env = NodeEnv()
     for _ in range(2):
-        env.now = env.node._leader_stream.opens_at
+        env.now = env.node._router.leader_stream.opens_at
         assert env.now < math.inf
         assert env.node.next_deadline() <= env.now
         env.node.handle_deadline(env.now)
@@ -103,4 +103,4 @@ def test_a_node_speaks_to_a_new_leader_and_again_after_the_stream_broke() -> Non
         env.node.on_peer_lost(ONE, False, env.now)
         env.pump()
     env.receive(REPORT_WANTED, [1], ONE, BALLOT)
-    assert env.node._leader_stream.opens_at == math.inf
+    assert env.node._router.leader_stream.opens_at == math.inf

@@ -263,7 +263,7 @@ ENTER = """
 import os, sys, time
 from pathlib import Path
 from types import SimpleNamespace
-from swarm.exec import environments
+from swarm.exec.runtime import environments
 
 def install(_requirements, _wheels, folder):
     (folder / "inner").mkdir()

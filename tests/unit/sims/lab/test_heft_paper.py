@@ -37,6 +37,7 @@ def test_the_same_point_gives_the_same_row() -> None:
     assert len(points(TASKS, CCRS, 2)) == 50
 
 
+@pytest.mark.slow
 def test_the_experiment_writes_its_table_and_its_plots(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:

@@ -98,6 +98,7 @@ def test_medians_count_never_as_infinite() -> None:
     assert medians_by_size(rows, "y") == [(10, 1.5)]
 
 
+@pytest.mark.slow
 def test_the_command_goes_on_where_its_file_ends(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     out, plots = tmp_path / "curves.json", tmp_path / "plots"
     words = ["x", "--out", str(out), "--sizes", "4,5", "--seeds", "1", "--only", "growth", "--processes", "1"]

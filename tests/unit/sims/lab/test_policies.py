@@ -270,6 +270,7 @@ def matches(ratios: list[float]) -> int:
     return sum(abs(ratio - 1) < 2e-5 for ratio in ratios)
 
 
+@pytest.mark.slow
 def test_heft_has_the_makespans_of_an_independent_implementation() -> None:
     simple = reference_ratios("heft", "simple")
     assert (len(simple), matches(simple)) == (14, 14)

@@ -199,6 +199,7 @@ def test_notebooks_show_pictures_without_pyplot() -> None:
     assert busy().plot("leaders")._repr_png_().startswith(b"\x89PNG")
 
 
+@pytest.mark.slow
 def test_equal_runs_give_equal_pictures(tmp_path: Path) -> None:
     for ending in ("png", "svg", "pdf"):
         for name in ("one", "two"):
