@@ -1,4 +1,4 @@
-"""Sphinx settings. `make docs` builds the manual into .build/docs."""
+"""Sphinx settings. `make docs` builds the manual into .build/docs."""  # noqa: INP001 - Sphinx executes it
 
 from __future__ import annotations
 
@@ -32,7 +32,8 @@ autodoc_default_options = {"members": True, "inherited-members": "BaseException"
 PLUMBING = """
     add_waker add_work call_back failure fetch fetch_blocking fetch_output fetched follow follow_job
     in_session is_running keep_results leave_behind make_future map_with node_name open remove_waker
-    results_of run_trio settle start_job submit_task wait_accepted wake want_output
+    results_of run_trio set_exception set_result set_running_or_notify_cancel settle start_job
+    submit_task supply unfetched wait_accepted wake want_output
 """.split()  # noqa: SIM905
 """Methods of meshes and futures that only other parts of swarm call."""
 

@@ -1,7 +1,7 @@
 """Debian userlands of other architectures, run by an emulator: boards in folders, with swarm inside.
 
 `debootstrap` fetches the packages, which are unpacked as they are: what their scripts would set up, no Python
-needs, and running those emulated takes ten minutes. Then the lines of the README for a Raspberry Pi are run
+needs, and running those emulated takes ten minutes. Then the lines of install.md for a Raspberry Pi are run
 inside, by the userland's own Python and pip. Everything is kept: the second run only exchanges swarm itself.
 Root on Linux only; :func:`why_not` says what is missing.
 """
@@ -21,7 +21,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 PACKAGES = ("python3-venv", "python3-cryptography", "python3-msgpack")
-"""Those that the README has installed on a Raspberry Pi."""
+"""Those that docs/install.md installs on a Raspberry Pi."""
 
 IMPLIED = ("python3-cffi-backend",)
 """What apt adds to them and debootstrap does not, because it is asked for by what it provides."""
@@ -225,7 +225,7 @@ class Userland:
         (self.root / "etc/group").write_text("root:x:0:\n", encoding="utf-8")
 
     def _make_environment(self) -> None:
-        """Make the environment of the README; Debian's pip does not start without certificates."""
+        """Make the environment of docs/install.md; Debian's pip does not start without certificates."""
         name = "etc/ssl/certs/ca-certificates.crt"
         shutil.copy(Path("/", name), self.root / name)
         folder = str(Path(PYTHON).parents[1])

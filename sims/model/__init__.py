@@ -4,5 +4,5 @@
 `sims.model.keeping`), tries the laws of merging on the real records (`sims.model.merging`), plants mistakes
 that must be found (`sims.model.mistakes`), and holds traces of the simulator against the model
 (`sims.model.replay`, `sims.model.strict_replay`).
-docs/reference/guarantees.md says what follows from it and what does not.
+docs/internals/model-checking.md says what follows from it and what does not.
 """

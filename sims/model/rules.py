@@ -10,7 +10,7 @@ sent when it is on disk, inputs are taken meanwhile, and a crash loses the write
 that wait for no write leave at once, which loses no behaviour: a message that was sent and never arrives is
 the same as one that was never sent.
 
-Invariants, by the numbers of docs/reference/guarantees.md:
+Invariants, by the numbers of docs/internals/simulation-testing.md:
 
 S1 A node grants no ballot below one that it granted before, no counter to two owners, and nothing that is
    not on its disk.

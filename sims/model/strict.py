@@ -14,7 +14,7 @@ Two reductions, of which neither loses a violation of the protocol:
 What is bounded is how often each node may stand, how often voters change, and how many ledgers are lost;
 crashes and messages are not.
 
-Invariants, by the numbers of docs/reference/guarantees.md:
+Invariants, by the numbers of docs/internals/simulation-testing.md:
 
 S1  A seat (a node with the mark of its ledger) votes for no ballot below one that it voted for before.
 S4  No two nodes have a lease at the same time.

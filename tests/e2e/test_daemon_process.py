@@ -125,7 +125,7 @@ def test_start_status_and_stop(homes: Callable[[str], Path]) -> None:
 
 
 def test_idle_weight(homes: Callable[[str], Path]) -> None:
-    """Bounds above what docs/operations/platforms.md says, and below what it was when nobody looked."""
+    """Bounds above what docs/reference/benchmarks.md says, and below what it was when nobody looked."""
     pid = start(homes("a")).ready["pid"]
     if not Path(f"/proc/{pid}/statm").exists():
         pytest.skip("this system does not tell how much memory is resident")

@@ -1,6 +1,6 @@
 """Ten quiet minutes of whole nodes: one leader soon, the same one all along, little traffic (L1, L4, L5).
 
-Trials judge these after a minute of faults, by wider bounds; docs/simulator/index.md says why.
+Trials judge these after a minute of faults, by wider bounds (docs/internals/simulation-testing.md).
 """
 
 from __future__ import annotations
