@@ -1,7 +1,7 @@
 """The figures of the SWIM and Lifeguard papers, simulated: ``python -m sims.lab.papers --out FOLDER``.
 
 Writes `detection.csv` and `false_positives.csv` with one row for each run, and a plot of each, and prints
-docs/reference/benchmarks.md. `--quick` takes fewer and smaller runs. Runs go over processes;
+tables for docs/reference/benchmarks.md. `--quick` takes fewer and smaller runs. Runs go over processes;
 progress is shown on a terminal.
 """
 
