@@ -27,6 +27,7 @@ MOVED: Final = {
     "swarm.exec.class_fields": "swarm.serialization.class_fields",
     "swarm.exec.core": "swarm.exec.worker.core",
     "swarm.exec.directories": "swarm.serialization.directories",
+    "swarm.exec.environments": "swarm.exec.runtime.environments",
     "swarm.exec.instances": "swarm.serialization.instances",
     "swarm.exec.labels": "swarm.serialization.labels",
     "swarm.exec.leftovers": "swarm.exec.runtime.leak_check",

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-__version__ = "0.1.0"
+__version__ = "0.2.0"
 
 _WITNESS = "swarm.core.timers"
 
@@ -18,3 +18,10 @@ def is_compiled() -> bool:
     assert spec is not None, f"{_WITNESS} is part of every installation"
     assert spec.origin is not None, f"{_WITNESS} has a file"
     return not spec.origin.endswith((".py", ".pyc"))
+
+
+def loads_pickles_of_0_2(_refusal: str, _variables: object) -> None:
+    """Do nothing: pickles call this marker where it exists (`swarm.serialization.release_check`).
+
+    A release whose pickles name something new adds a marker of its own, and keeps the earlier ones.
+    """

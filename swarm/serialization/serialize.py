@@ -27,6 +27,7 @@ from swarm.core.errors import SerializationError, SwarmError
 from swarm.serialization.buffers import Buffers, Piece, load_copied, load_mapped, without_gaps
 from swarm.serialization.local_modules import LocalModules
 from swarm.serialization.pickle_errors import explain, explain_call
+from swarm.serialization.release_check import with_release_check
 from swarm.wire.messages import ENCODING_BUFFERS, ENCODING_DIRECTORY, ENCODING_PICKLE, ENCODING_RAW
 
 PROTOCOL: Final = 5
@@ -102,7 +103,7 @@ def dump_plain_call(args: tuple[object, ...], kwargs: dict[str, object]) -> byte
         data = pickle.dumps((args, kwargs), PROTOCOL)
     except Exception:  # pickling runs the user's code; the long way says what is wrong
         return None
-    return data if _is_universal(data) else None
+    return with_release_check(data) if _is_universal(data) else None
 
 
 def dump_call(args: tuple[object, ...], kwargs: dict[str, object], input_of: InputOf) -> tuple[bytes, str]:
@@ -129,7 +130,7 @@ def dump_call(args: tuple[object, ...], kwargs: dict[str, object], input_of: Inp
     except Exception:  # pickling runs the user's code; by value may work where by name did not
         data = b""
     if data and _is_universal(data):
-        return data, ""
+        return with_release_check(data), ""
     try:
         return _dump_by_value(call, input_of)
     except SwarmError:
@@ -218,7 +219,7 @@ def _dump(value: object, what: str, buffers: Buffers | None = None) -> tuple[byt
     try:
         data = pickle.dumps(value, PROTOCOL, buffer_callback=None if buffers is None else buffers.take)
         if _is_universal(data) and not (buffers is not None and buffers.has_read_only):
-            return data, ""
+            return with_release_check(data), ""
     except SwarmError:
         raise
     except Exception:  # pickling runs the user's code; by value may work where by name did not
@@ -239,7 +240,7 @@ def _dump_by_value(value: object, input_of: InputOf, buffers: Buffers | None = N
     file = io.BytesIO()
     pickler = _by_value_pickler()(file, input_of, buffers)
     pickler.dump(value)
-    return file.getvalue(), pickler.sourceless
+    return with_release_check(file.getvalue()), pickler.sourceless
 
 
 def _dump_any(value: object) -> bytes:

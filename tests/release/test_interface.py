@@ -1,0 +1,109 @@
+"""A program written against a release keeps working: its names, parameters, commands and flags remain."""
+
+import importlib
+import inspect
+import pkgutil
+
+import pytest
+
+from swarm.aliases import MOVED
+from tests.release.recorded import RELEASES, read, recorder
+
+each_release = pytest.mark.parametrize("release", RELEASES, ids=lambda path: path.name)
+
+
+def is_command(key):
+    return key.split()[0] == "swarm"
+
+
+def accepts_calls(old, new):
+    """Return whether every call that fits the old parameters fits the new ones, with the same meaning."""
+    before, now = (inspect.signature(eval(f"lambda {text}: 0")) for text in (old, new))
+    given = list(before.parameters.values())
+    positional = [one for one in given if one.kind <= one.POSITIONAL_OR_KEYWORD]
+    unnamed = [one for one in given if one.kind == one.POSITIONAL_ONLY]
+    named = [one for one in given if one.kind in (one.POSITIONAL_OR_KEYWORD, one.KEYWORD_ONLY)]
+    required = {one.name: 0 for one in named if one.default is one.empty}
+    try:
+        now.bind(*unnamed, **{one.name: 0 for one in named})
+        now.bind(*[one for one in unnamed if one.default is one.empty], **required)
+        bound = now.bind_partial(*positional).arguments
+    except TypeError:
+        return False
+    kinds = {one.kind for one in now.parameters.values()}
+    return all(bound.get(one.name) is one for one in positional if one not in unnamed) and all(
+        one.kind in kinds for one in given if one.kind in (one.VAR_POSITIONAL, one.VAR_KEYWORD)
+    )
+
+
+def changed_calls(name, old, item):
+    new = None if old is None else recorder.parameters(item)
+    return [] if new is None or accepts_calls(old, new) else [f"{name}({old}) became ({new})"]
+
+
+def breaks(name, old):
+    try:
+        item = pkgutil.resolve_name(name)
+    except (ImportError, AttributeError):
+        return [f"{name} is gone; if it moved, add its module to swarm/aliases.py or keep the name"]
+    found = changed_calls(name, old.get("parameters"), item)
+    for base in old.get("bases", ()):
+        if base not in [kind.__name__ for kind in item.__mro__]:
+            found.append(f"{name} is no {base} any more")
+    for member, parameters in old.get("members", {}).items():
+        if member not in recorder.members(item):
+            found.append(f"{name}.{member} is gone")
+        elif parameters is not None:
+            found += changed_calls(f"{name}.{member}", parameters, getattr(item, member))
+    return found
+
+
+@each_release
+def test_names_and_parameters_remain(release):
+    names = {name: old for name, old in read(release / "interface.json").items() if not is_command(name)}
+    assert len(names) > 100
+    assert [line for name, old in names.items() for line in breaks(name, old)] == []
+
+
+@each_release
+def test_commands_and_flags_remain(release):
+    now, found = recorder.commands(), []
+    for command, old in read(release / "interface.json").items():
+        if not is_command(command):
+            continue
+        assert command in now
+        for word, traits in old.items():
+            lost = set(traits) - set(now[command].get(word, ()))
+            found += [f"{command} {word} lost {sorted(lost)}"] if lost else []
+        added = [
+            word for word, traits in now[command].items() if word not in old and "optional" not in traits
+        ]
+        found += [f"{command} demands {word}" for word in added]
+    assert found == []
+
+
+@pytest.mark.parametrize(("old", "new"), MOVED.items())
+def test_an_alias_is_the_moved_module(old, new):
+    module = importlib.import_module(old)
+    assert module is importlib.import_module(new)
+    assert module.__spec__.name == new
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "is_compatible"),
+    [
+        ("a, b=...", "a, b=..., c=..., *, d=...", True),
+        ("a, /", "other, /", True),
+        ("*, a=...", "**options", True),
+        ("a, b=...", "a, b", False),
+        ("a, b", "b, a", False),
+        ("a, b", "a, *, b", False),
+        ("a", "a, /", False),
+        ("a", "a, *, b", False),
+        ("a, *, b=...", "a", False),
+        ("a, **options", "a", False),
+        ("a, /", "a, b, /", False),
+    ],
+)
+def test_the_comparison_of_parameters(old, new, is_compatible):
+    assert accepts_calls(old, new) is is_compatible

@@ -1,0 +1,58 @@
+"""What a release stored opens whole, its jobs finish, and the commands report the same JSON fields."""
+
+import json
+
+import pytest
+
+from tests.mesh_processes import Host, clean_environment, wait_for
+from tests.release.recorded import RELEASES, read, recorder
+
+pytestmark = [pytest.mark.e2e, pytest.mark.slow]
+
+
+@pytest.fixture(params=RELEASES, ids=lambda path: path.name)
+def stored(request, monkeypatch):
+    """Yield a release and a node, not started yet, in the home that the release wrote."""
+    for name, value in clean_environment().items():
+        monkeypatch.setenv(name, value)
+    host = Host()
+    try:
+        recorder.unpack_home(request.param / "home.tar.gz", host.folder)
+        yield request.param, host.node("home")
+    finally:
+        host.close()
+
+
+def saved_result(node, name):
+    job = next(job["job"] for job in node.ask("jobs") if job["name"] == name)
+    folder = node.host.folder / name
+    recorder.run(node.home.root, "-m", "swarm", "results", job, "-o", str(folder))
+    [file] = folder.iterdir()
+    return file.read_bytes()
+
+
+def test_a_stored_home_opens_and_finishes(stored):
+    release, node = stored
+    home, facts = node.home.root, read(node.host.folder / "facts.json")
+    recorder.finish_jobs(home)
+
+    assert node.ask("status")["node"] == facts["node"]
+    keys = recorder.ask(home, "key list")["keys"]
+    assert [key["fingerprint"] for key in keys if key["state"] == "primary"] == [facts["key"]]
+    rules = {rule["rule"]: rule["value"] for rule in recorder.ask(home, "policy")["rules"]}
+    assert (rules["frozen_s"], rules["upload_rate"]) == (77, 5_000_000)
+    jobs = {job["name"]: (job["state"], job["attempts"]) for job in node.ask("jobs")}
+    assert (jobs["finished"], jobs["unfinished"]) == (("done", 1), ("done", 2)), "nothing ran again"
+    described = json.loads(saved_result(node, "unfinished"))
+    assert described == ["LARGE", "RED", "shelf/3", True, True, 40, 7, 10, 9]
+
+    now = recorder.reports(home)
+    for command, old in read(release / "reports.json").items():
+        typed = {field.partition(":")[0] for field in now[command] if ":" in field}
+        # A sensor that this machine lacks is null here, and has no type.
+        expected = {field for field in old if ":" not in field or field.partition(":")[0] in typed}
+        assert sorted(expected - set(now[command])) == [], f"swarm {command} --json lost fields"
+
+    node.host.spawn(node.host.python, "-P", "-m", "swarm.daemon", "--home", str(home))  # as service files do
+    wait_for(lambda: len(node.ask("jobs")) >= len(jobs), what="the jobs after a restart")
+    assert saved_result(node, "finished") == bytes(range(256)) * 8192

@@ -1,0 +1,296 @@
+"""Record what a release promises, for the tests in tests/release.
+
+    PYTHON tools/record_release.py SOURCE
+
+PYTHON has the release installed without compilation (SWARM_MYPYC=0), and SOURCE is its source tree. Write
+tests/release/VERSION/names.txt first, starting from that of the release before. Beside it this writes
+interface.json (names, parameters, commands), home.tar.gz (a home with jobs) and reports.json (JSON fields).
+The tests describe the current build with the same functions.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import dis
+import inspect
+import json
+import os
+import pkgutil
+import re
+import shutil
+import socket
+import subprocess
+import sys
+import tarfile
+import tempfile
+import time
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import click
+
+import swarm
+from swarm.cli.main import cli
+
+RELEASES = Path(__file__).resolve().parents[1] / "tests" / "release"
+PROTOCOLS = ("__aenter__", "__aiter__", "__await__", "__call__", "__enter__", "__getitem__", "__iter__")
+INTERNAL = re.compile(r"\b(ClientJob|JobBuilder|LocalNodes|Owner|TaskOptions|Transport)\b")
+"""A method that takes or returns one of these is not for users, though its name has no underscore."""
+PLUMBING = re.compile(
+    "engine|failure|fetch_output|fetched|in_session|leave_behind|map_with|node_name|run_trio|settle"
+    "|shows_output|use_environment|wake"
+)
+"""Nor are these members, by which the parts of the client call each other."""
+REPORTS = (
+    "status", "nodes", "jobs", "job {finished}", "job {finished} 1", "job {unfinished}",
+    "results {finished}", "logs {script}", "attach {unfinished}", "events", "policy", "key list", "invite",
+    "service publish demo", "service list", "pause", "resume", "submit --command -- true",
+    "run --all -- true", "stop",
+)  # fmt: skip
+SCRIPT = "import swarm\nwith swarm.connect() as mesh:\n    print(sum(mesh.gather(mesh.map(abs, [-3]))))\n"
+# Under a relative name and as nobody in particular: nothing of the recording machine gets into the home.
+SUBMIT = (
+    "import runpy, socket, sys; socket.gethostname = lambda: 'host'; "
+    "sys.path[0] = '/proc/self/cwd'; del sys.argv[0]; "
+    "(runpy.run_path if sys.argv[0].endswith('.py') else runpy.run_module)(sys.argv[0], run_name='__main__')"
+)
+
+# Names
+
+
+def parameters(item: Any, *, by_position: bool = False) -> str | None:
+    """Return the parameters of a callable as `lambda` takes them; None where Python does not know them."""
+    try:
+        found = list(inspect.signature(item).parameters.values())
+    except (TypeError, ValueError):
+        return None
+    bare = [
+        one.replace(
+            annotation=one.empty,
+            default=one.empty if one.default is one.empty else 0,
+            kind=one.POSITIONAL_ONLY if by_position and one.kind == one.POSITIONAL_OR_KEYWORD else one.kind,
+        )
+        for one in found
+    ]
+    return str(inspect.Signature(bare))[1:-1].replace("=0", "=...")
+
+
+def members(kind: type) -> set[str]:
+    """Return the public methods and attributes of a class, with those that its methods give to instances."""
+    names = set(getattr(kind, "__dataclass_fields__", ()))
+    for base in kind.__mro__:
+        if base.__module__.partition(".")[0] in ("swarm", "sims"):
+            names |= set(vars(base))
+            start = vars(base).get("__init__")
+            if inspect.isfunction(start):
+                names |= {step.argval for step in dis.get_instructions(start) if step.opname == "STORE_ATTR"}
+    return {name for name in names if not name.startswith("_") or name in PROTOCOLS}
+
+
+def is_internal(item: Any) -> bool:
+    return inspect.isfunction(item) and bool(INTERNAL.search(str(item.__annotations__)))
+
+
+def describe(item: Any) -> dict[str, Any]:
+    """Return what callers rely on: the parameters of a function; of a class also bases and members."""
+    if inspect.isclass(item):
+        inside = {name: getattr(item, name, None) for name in sorted(members(item))}
+        return {
+            "parameters": None if is_internal(item.__init__) else parameters(item),
+            "bases": [base.__name__ for base in item.__mro__[1:] if issubclass(base, Exception)],
+            "members": {
+                name: parameters(member) if inspect.isroutine(member) else None
+                for name, member in inside.items()
+                if not is_internal(member) and not PLUMBING.fullmatch(name)
+            },
+        }
+    return {"parameters": parameters(item)} if inspect.isroutine(item) else {}
+
+
+def public_names(module: Any) -> list[str]:
+    own = [name for name, item in vars(module).items() if getattr(item, "__module__", "") == module.__name__]
+    return [name for name in getattr(module, "__all__", own) if not name.startswith("_")]
+
+
+def documented(source: Path) -> Iterator[str]:
+    """Yield the dotted names that manual and examples mention or import."""
+    for path in [source / "README.md", *source.glob("docs/**/*.md"), *source.glob("examples/**/*.py")]:
+        text = path.read_text(encoding="utf-8")
+        yield from re.findall(r"\b(?:swarm|sims)(?:\.\w+)+", text)
+        for module, names in re.findall(r"from ((?:swarm|sims)[\w.]*) import ([\w, ]+)", text):
+            yield from (f"{module}.{name.strip()}" for name in names.split(","))
+
+
+def names_of(source: Path, listed: list[str]) -> dict[str, Any]:
+    """Return a description of each public name, and the names by which pickles call them."""
+    wanted = [name for name in listed if not name.endswith((".*", "()"))]
+    for module in [name.removesuffix(".*") for name in listed if name.endswith(".*")]:
+        wanted += [f"{module}.{name}" for name in public_names(pkgutil.resolve_name(module))]
+    found: dict[str, Any] = {}
+    for name in documented(source):
+        with contextlib.suppress(AttributeError):  # such as the file swarm.toml
+            item = pkgutil.resolve_name(name)
+            # Pages on internals name parts of swarm: their paths remain, their insides may change.
+            found[name] = describe(item) if name.startswith("sims.") else {}
+    for name in wanted:
+        item = pkgutil.resolve_name(name)
+        found[name] = describe(item)
+        if inspect.isclass(item) or inspect.isfunction(item):
+            found.setdefault(f"{item.__module__}.{item.__qualname__}", {})
+    for name in [name.removesuffix("()") for name in listed if name.endswith("()")]:
+        found.setdefault(name, {})["parameters"] = parameters(pkgutil.resolve_name(name), by_position=True)
+    return found
+
+
+# Commands
+
+
+def commands(command: click.Command = cli, path: str = "swarm") -> dict[str, dict[str, list[str]]]:
+    """Return for each command what its options, and its arguments by position, accept and demand."""
+    context = click.Context(command)
+    words: dict[str, list[str]] = {}
+    arguments = [one for one in command.params if isinstance(one, click.Argument)]
+    for one in command.params:
+        traits = ["flag" if getattr(one, "is_flag", False) else "value"]
+        traits += [] if one.required else ["optional"]
+        traits += ["many"] if one.multiple or one.nargs < 0 else []
+        traits += [f"={choice}" for choice in getattr(one.type, "choices", ())]
+        is_argument = isinstance(one, click.Argument)
+        names = [f"argument {arguments.index(one) + 1}"] if is_argument else one.opts + one.secondary_opts  # type: ignore[arg-type]  # it is one
+        words |= dict.fromkeys(names, traits)
+    found = {path: words}
+    if isinstance(command, click.Group):
+        for name in command.list_commands(context):
+            below = command.get_command(context, name)
+            assert below is not None, f"{path} lists {name}"
+            found |= commands(below, f"{path} {name}")
+    return found
+
+
+# A home and its reports
+
+
+def run(home: Path, *words: str) -> str:
+    """Return what Python prints when it is run beside a home."""
+    environment = {key: value for key, value in os.environ.items() if not key.startswith("SWARM_")}
+    environment |= {"SWARM_HOME": str(home), "SWARM_EXECUTOR_PRIORITY": "normal", "LOGNAME": "user"}
+    done = subprocess.run(
+        [sys.executable, *words],
+        cwd=home.parent, env=environment, capture_output=True, text=True, timeout=240, check=False,
+    )  # fmt: skip
+    assert done.returncode == 0, f"{words} ended with {done.returncode}:\n{done.stdout}\n{done.stderr}"
+    return done.stdout
+
+
+def ask(home: Path, command: str) -> Any:
+    """Return the first line of what a command prints with --json."""
+    words, dashes, rest = command.partition(" -- ")
+    text = run(home, "-m", "swarm", *f"{words} --json{dashes}{rest}".split())
+    return json.loads(text.splitlines()[0])
+
+
+def join(home: Path, options: str) -> None:
+    with socket.create_server(("127.0.0.1", 0)) as unused:
+        port = unused.getsockname()[1]
+    ask(home, f"join --port {port} {options}")
+
+
+def fields(value: object, path: str = "") -> set[str]:
+    """Return the path of everything in a JSON value, and again with its type unless that is null."""
+    found = {path}
+    if isinstance(value, dict):
+        found = found.union(*[fields(item, f"{path}.{key}") for key, item in value.items()])
+    elif isinstance(value, list):
+        found = found.union(*[fields(item, f"{path}[]") for item in value])
+    if value is not None:
+        found.add(f"{path}: {'number' if type(value) in (int, float) else type(value).__name__}")
+    return found
+
+
+def reports(home: Path) -> dict[str, list[str]]:
+    """Return the fields that commands report about a recorded home whose jobs are done; stop its node."""
+    jobs = {job["name"]: job["job"] for job in ask(home, "jobs")}
+    found = {command: ask(home, command.format_map(jobs)) for command in REPORTS}
+    found["events"] = {key: found["events"][key] for key in ("event", "time")}  # which comes first varies
+    return {command: sorted(fields(value)) for command, value in found.items()}
+
+
+def write_home(home: Path) -> None:
+    """Let the release write a home: jobs that are finished and not, a policy, and a key that was rotated."""
+    for name in ("stored_jobs.py", "stored_module.py"):
+        shutil.copy(RELEASES / name, home.parent)
+    (home.parent / "script.py").write_text(SCRIPT, encoding="utf-8")
+    join(home, "--new --name stored --no-multicast --listen 127.0.0.1 --preset local --cores 1")
+    ask(home, "policy set frozen_s=77 upload_rate=5000000")
+    ask(home, "key rotate")
+    run(home, "-c", SUBMIT, "stored_jobs.py")
+    run(home, "-c", SUBMIT, "swarm", "submit", "--detach", "--name=script", "--tag=gate=open", "script.py")
+    while sum(job["tasks"]["done"] for job in ask(home, "jobs")) < 2:
+        time.sleep(0.2)  # the first task of the unfinished job is to be done
+    facts = {"node": ask(home, "status")["node"], "key": ask(home, "key list")["keys"][0]["fingerprint"]}
+    (home.parent / "facts.json").write_text(json.dumps(facts), encoding="utf-8")
+    ask(home, "stop")
+    (home / "daemon.log").unlink()
+    (home / "machine").write_text("0" * 16 + "\n", encoding="ascii")  # a moved home, wherever it is opened
+
+
+def pack_home(home: Path, archive: Path) -> None:
+    def anonymous(entry: tarfile.TarInfo) -> tarfile.TarInfo:
+        entry.uid, entry.gid, entry.uname, entry.gname = 0, 0, "", ""
+        # The journal knows a result by the time of its file, to the nanosecond; tar would round it.
+        entry.pax_headers = {"SWARM.mtime_ns": str((home.parent / entry.name).stat().st_mtime_ns)}
+        return entry
+
+    with tarfile.open(archive, "w:gz") as tar:
+        for name in (home.name, "facts.json"):
+            tar.add(home.parent / name, name, filter=anonymous)
+
+
+def unpack_home(archive: Path, folder: Path) -> Path:
+    """Return the recorded home, unpacked in a folder beside its facts.json."""
+    with tarfile.open(archive) as tar:
+        for entry in tar:
+            path, content = folder / entry.name, tar.extractfile(entry)
+            if content is None:
+                path.mkdir()
+            else:
+                path.write_bytes(content.read())
+            path.chmod(entry.mode)
+            os.utime(path, ns=(int(entry.pax_headers["SWARM.mtime_ns"]),) * 2)
+    return folder / "home"
+
+
+def finish_jobs(home: Path) -> None:
+    """Start the node of a recorded home with the tag that its jobs wait for, and wait for them."""
+    join(home, "--tag gate=open")
+    for job in ask(home, "jobs"):
+        run(home, "-m", "swarm", "attach", job["job"])
+
+
+def write_json(path: Path, value: dict[str, Any]) -> None:
+    lines = [f"{json.dumps(key)}: {json.dumps(item)}" for key, item in sorted(value.items())]
+    path.write_text("{\n" + ",\n".join(lines) + "\n}\n", encoding="utf-8")
+
+
+def main() -> None:
+    if len(sys.argv) != 2:
+        sys.exit(__doc__)
+    folder = RELEASES / swarm.__version__
+    lines = (folder / "names.txt").read_text(encoding="utf-8").splitlines()
+    listed = [line for line in lines if line and not line.startswith("#")]
+    write_json(folder / "interface.json", names_of(Path(sys.argv[1]), listed) | commands())
+    with tempfile.TemporaryDirectory() as scratch:
+        home = Path(scratch) / "home"
+        try:
+            write_home(home)
+            pack_home(home, folder / "home.tar.gz")
+            finish_jobs(home)
+            write_json(folder / "reports.json", reports(home))
+        finally:
+            with contextlib.suppress(AssertionError):  # it has stopped, unless something failed
+                ask(home, "stop")
+
+
+if __name__ == "__main__":
+    main()
