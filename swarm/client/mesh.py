@@ -132,20 +132,27 @@ class Mesh(MeshBase[Future[Any]]):
             self.start_job(job)
         return GraphJob(self, job, kept)
 
-    def open_job(self, name: str, *, in_order: bool = False) -> OpenJob:
+    def open_job(
+        self, name: str, *, in_order: bool = False, fail_fast: bool = False, detached: bool = False
+    ) -> OpenJob:
         """Return a new job for tasks and values that are cancelled and freed together.
 
-        It ends with this mesh at the latest.
+        It ends with this mesh at the latest, unless it is detached.
 
         Args:
             name: of the job, for people.
             in_order: of the tasks that are ready, the one that was submitted first starts first; by default
                 the one with the longest path to the end of the job does.
+            fail_fast: the first task that fails cancels all others.
+            detached: it goes on without this client, as a graph does. Closing it, or the mesh, waits only
+                until the mesh has all its tasks; only its own ``close(cancel=True)`` cancels it.
 
         Raises:
             LocalProtocolError: the mesh is closed.
         """
-        job = new_job(self, name, is_session=True, more={**caller(), "in_order": in_order})
+        more = {**({} if detached else caller()), "in_order": in_order}
+        on_error = "fail" if fail_fast else "continue"
+        job = new_job(self, name, is_session=not detached, on_error=on_error, more=more)
         self.start_job(job)
         self._open_jobs[job] = True
         return OpenJob(job, self._end_open_job)
@@ -323,7 +330,7 @@ class Mesh(MeshBase[Future[Any]]):
             return
         try:
             for opened in list(self._open_jobs):
-                self._end_open_job(opened, cancel)
+                self._end_open_job(opened, cancel and bool(opened.meta["session"]))
             older = [] if self._rerun is None else self._rerun.older
             for job in [*older, self._session_job]:
                 if not was_closing and job is not None and self._thread.is_alive():
@@ -495,7 +502,8 @@ class Mesh(MeshBase[Future[Any]]):
         return job
 
     def _end_open_job(self, job: ClientJob, cancel: bool) -> None:
-        if not self._open_jobs.pop(job, False) or not self._thread.is_alive():
+        may_be_running = cancel and not job.meta["session"]
+        if not (self._open_jobs.pop(job, False) or may_be_running) or not self._thread.is_alive():
             return
         closed = LocalProtocolError("this job is closed; open another with open_job()")
         job.builder.end(closed)
@@ -503,7 +511,8 @@ class Mesh(MeshBase[Future[Any]]):
             with contextlib.suppress(SwarmError, TimeoutError):
                 self.run_trio(lambda: self.engine.wait_accepted(job), CLOSE_TIMEOUT_S)
         self._end_session_job(job, cancel)
-        if not job.is_finished():  # the mesh has never heard of a job without tasks
+        goes_on = not job.meta["session"] and job.builder.parts_taken
+        if not job.is_finished() and not goes_on:  # the mesh has never heard of a job without tasks
             job.end(closed)
 
     def _end_session_job(self, job: ClientJob, cancel: bool) -> None:
@@ -521,7 +530,10 @@ class Mesh(MeshBase[Future[Any]]):
             self._thread.join(0.005)
         if job.builder.parts_taken and not job.is_finished():
             self.call("close", {"job": job.job, "parts": job.builder.parts_taken})
-            self.follow(job, self._give_up)
+            if job.meta.get("session") is False:
+                self.wait_accepted(job)
+            else:
+                self.follow(job, self._give_up)
 
     def _wait_all_accepted(self) -> None:
         """Wait until the mesh has all of the graphs, which go on without this client."""

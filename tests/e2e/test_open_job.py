@@ -73,3 +73,32 @@ def test_closing_a_mesh_ends_its_open_jobs(mesh):
     inner.close()
     assert future.result() == 1
     assert states(mesh, "left open") == ["done"]
+
+
+def test_the_first_failure_of_a_fail_fast_job_cancels_the_other_tasks(mesh):
+    with mesh.open_job("fail fast", fail_fast=True) as job:
+        sleeping = job.submit(swarm.task(time.sleep, 600))
+        job.submit(swarm.task(operator.truediv, 1, 0))
+        assert isinstance(sleeping.exception(60), swarm.TaskCancelled)
+        assert "division by zero" in job.reason
+
+
+def test_a_detached_job_outlives_its_client(mesh, tmp_path):
+    def wait_for_file(path):
+        while not path.exists():
+            time.sleep(0.01)
+
+    inner = swarm.connect(mesh=mesh.nodes_started.invitation.to_text())
+    job = inner.open_job("detached", detached=True)
+    job.submit(swarm.task(wait_for_file, tmp_path / "go"))
+    inner.close(cancel=True)
+    assert mesh.call("job", {"job": job.id})["state"] == "running"
+    (tmp_path / "go").touch()
+    wait_for(lambda: states(mesh, "detached") == ["done"])
+
+
+def test_a_future_knows_where_and_how_long_its_task_ran(mesh):
+    future = mesh.submit(time.sleep, 0.05)
+    future.result(60)
+    assert future.ran[0] == "local-1"
+    assert future.ran[1] >= 0.05

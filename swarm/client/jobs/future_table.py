@@ -100,12 +100,19 @@ class FutureTable:
         """Return whether the mesh keeps results for us."""
         return bool(self._kept)
 
-    def settle(self, task: int, outcomes: Sequence[Output | SwarmError], has_others: bool) -> None:
+    def settle(
+        self,
+        task: int,
+        outcomes: Sequence[Output | SwarmError],
+        has_others: bool,
+        ran: tuple[str, float] | None = None,
+    ) -> None:
         """Give the futures of a task their outcomes; see `BaseFuture.settle` for later ones.
 
         Args:
             outcomes: one for each output, or a single error.
             has_others: the task has several outputs, so that futures of them may still be asked for.
+            ran: see `BaseFuture.ran`.
         """
         others: Sequence[weakref.ref[BaseFuture[Any]]] = ()
         if has_others or self.remembers:
@@ -118,6 +125,7 @@ class FutureTable:
         reference = self._first.get(task)
         future = None if reference is None else reference()
         if future is not None:
+            future.ran = ran
             future.settle(outcomes[0])
         if others:
             for other in others:

@@ -107,6 +107,8 @@ class BaseFuture(Reference, Generic[T]):
         job: the job that the task belongs to.
         task: index of the task in its job.
         output: which output of the task.
+        ran: the name of the node that ran the task and how many seconds it took; None until it has succeeded,
+            and in the futures of further outputs.
     """
 
     __slots__ = (
@@ -118,6 +120,7 @@ class BaseFuture(Reference, Generic[T]):
         "_wakers",
         "job",
         "output",
+        "ran",
         "task",
     )
 
@@ -125,6 +128,7 @@ class BaseFuture(Reference, Generic[T]):
         self.job: Final = job
         self.task: Final = task
         self.output: Final = output
+        self.ran: tuple[str, float] | None = None
         self._outcome: Output | SwarmError | None = None
         self._callbacks: list[Callable[[Any], object]] | None = None
         self._wakers: list[Callable[[Any], object]] | None = None

@@ -256,7 +256,8 @@ class ClientJob:
             task, outputs = row[0], row[5]
             if isinstance(outputs, list) and isinstance(task, int):
                 if self.table.is_wanted(task):
-                    self.table.settle(task, outputs_untrusted(outputs), bool(self.builder.output_names(task)))
+                    has_others = bool(self.builder.output_names(task))
+                    self.table.settle(task, outputs_untrusted(outputs), has_others, self._ran(row[2], row[4]))
             else:
                 self._on_failure(completion_untrusted(row))
         numbers = [number for number in counts if isinstance(number, int)]
@@ -308,6 +309,11 @@ class ClientJob:
         """Call everybody who follows the job."""
         for callback in list(self.on_change):
             callback(self)
+
+    def _ran(self, node: object, duration_s: object) -> tuple[str, float] | None:
+        if isinstance(node, bytes) and isinstance(duration_s, (int, float)):
+            return self._owner.node_name(node), duration_s
+        return None
 
     def _on_failure(self, completion: Completion) -> None:
         task, failure = completion.task, completion.failure

@@ -12,6 +12,7 @@ from swarm.client.jobs.task_errors import fresh
 from swarm.client.progress import Progress
 from swarm.client.specs.tasks import Call, Program
 from swarm.core.errors import TaskFailed
+from swarm.core.ids import short
 
 T = TypeVar("T")
 
@@ -27,6 +28,16 @@ class OpenJob:
     def __init__(self, job: ClientJob, close: Callable[[ClientJob, bool], None]) -> None:
         self._job = job
         self._close = close
+
+    @property
+    def id(self) -> str:
+        """The short form of the job's id, as `swarm jobs` shows it."""
+        return short(self._job.job)
+
+    @property
+    def reason(self) -> str:
+        """Why the job cannot go on at present, or why it has ended; "" while it runs."""
+        return self._job.reason
 
     def submit(self, task: Call | Program) -> Future[Any]:
         """Submit what :func:`swarm.task` or :func:`swarm.program` made; as :meth:`swarm.Mesh.submit`."""
