@@ -86,7 +86,7 @@ class Settings:
         use_multicast: whether to look for others by multicast and broadcast.
         use_scan: whether to ask every host of the own network.
         preset: which times of gossip suit the network, a name of `swarm.gossip.config.PRESETS`.
-        cores: share of the machine for tasks, in cores, > 0.
+        cores: share of the machine for tasks, in cores; 0 for a node that runs none.
         memory_bytes: for tasks, > 0.
         store_bytes_max: for objects on disk, or `swarm.exec.ipc.store_quota.HALF`.
         tags: texts ``key`` or ``key=value``, sorted; one for each own executor too.
@@ -381,8 +381,8 @@ def _cores(source: _Source, memory_bytes: int) -> float:
     try:
         cores = float(text)
     except ValueError:
-        cores = 0.0
-    if not 0 < cores <= 4096:
+        cores = -1.0
+    if not 0 <= cores <= 4096:
         raise ConfigError(f"{where} is {text!r}; write how many cores the mesh may use, for example 2 or 0.5")
     return cores
 

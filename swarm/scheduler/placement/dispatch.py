@@ -29,7 +29,7 @@ from swarm.scheduler.placement.node_choice import (
 )
 from swarm.scheduler.placement.node_deaths import why_spared
 from swarm.scheduler.placement.reservations import Reservations
-from swarm.scheduler.placement.workers import Worker
+from swarm.scheduler.placement.workers import RUNS_NOTHING, Worker
 from swarm.wire.batches import BYTES_MAX, cut_rows, weight_of
 from swarm.wire.job_part import TaskOptions
 from swarm.wire.messages import ASSIGN, CANCEL_ATTEMPTS, OBJECT_GIVE, RELEASE_OBJECTS, RETRACT
@@ -228,7 +228,8 @@ class Dispatcher:
                 held.append(worker.held)
         if held:
             return f"waiting: {len(held)} of {len(reasons)} nodes fit and hold back; for one, {held[0]}"
-        first = reasons[0] if reasons else "no node runs tasks"
+        telling = [why for why in reasons if why != RUNS_NOTHING]
+        first = telling[0] if telling else "no node runs tasks"
         more = " (what has no source text needs the Python that sent it)" if options.python else ""
         return f"waiting: no node of {len(reasons)} fits {task.spec.name!r}; for one, {first}{more}"
 

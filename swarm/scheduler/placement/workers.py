@@ -22,6 +22,8 @@ STUCK_S: Final = 1.0
 """A queue behind tasks that take longer than they were estimated is left alone for so long."""
 UNKNOWN_S: Final = 1.0
 """What a task of which nothing is known is taken for where a node is kept free for another one."""
+RUNS_NOTHING: Final = "it runs no tasks"
+"""Why a node without cores fits no task, not even one that asks for none."""
 CUT_S: Final = 120.0
 """How long a way that an object did not take is avoided, where a task can run elsewhere."""
 
@@ -204,6 +206,8 @@ class Worker:
 
     def why_unfit(self, options: TaskOptions) -> str:
         """Return why this node could never run a task with these options, "" when it could."""
+        if self.cores == 0:
+            return RUNS_NOTHING
         if options.cpus > self.cores:
             return f"it has {self.cores:g} cores of the {options.cpus:g} asked for"
         if options.memory_bytes and options.memory_bytes > self.memory_bytes:

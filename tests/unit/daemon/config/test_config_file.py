@@ -148,7 +148,7 @@ def test_options_win_over_all(tmp_path: Path) -> None:
         (DaemonOptions(peer=tuple([f"h{number}" for number in range(65)])), "--peer names 65 addresses"),
         (DaemonOptions(preset="moon"), "--preset is 'moon'; there are lan, local, wan, phone"),
         (DaemonOptions(cores="many"), "--cores is 'many'; write how many cores"),
-        (DaemonOptions(cores="0"), "--cores is '0'"),
+        (DaemonOptions(cores="-1"), "--cores is '-1'"),
         (DaemonOptions(memory="lots"), "--memory is 'lots', which is no size; write for example 500M"),
         (DaemonOptions(disk="0"), "--disk is '0'"),
         (DaemonOptions(resource=("gpu=half",)), "--resource has 'half' of gpu"),
