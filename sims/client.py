@@ -5,6 +5,7 @@ from __future__ import annotations
 from hashlib import blake2b
 from typing import Final, final
 
+from sims.checkpointing import Checkpointing
 from sims.cluster import Cluster
 from swarm.core.ids import JOB_ID_SIZE, NO_BALLOT, JobId
 from swarm.wire.codec import Body, Stamp, pack, pack_frame, unpack_frame_untrusted
@@ -24,6 +25,7 @@ from swarm.wire.messages import (
 
 CANCEL_REQUEST: Final = 3
 OTHER_REQUEST: Final = 4
+CHECKPOINT_REQUEST: Final = 5
 CONTINUE_AGAIN_S: Final = 5.0
 """How often a client says that its job is to go on, until it has ended: a leader may die with the word."""
 OPTIONS: Final = TaskOptions(cpus=1.0)
@@ -67,6 +69,7 @@ class Rest:
         is_session: only the client knows when no part follows any more, and says so then.
         brought: task -> (digest, size) of bytes that it puts into the store of the node it is attached to.
         released: tasks whose results it wants no more once all parts are acknowledged.
+        checkpointing: of a session that drops its futures as it goes, None for others.
     """
 
     def __init__(
@@ -76,12 +79,14 @@ class Rest:
         is_session: bool = False,
         brought: dict[int, tuple[bytes, int]] | None = None,
         released: list[int] | None = None,
+        checkpointing: Checkpointing | None = None,
     ) -> None:
         self.parts: Final = parts
         self.pause_s: Final = pause_s
         self.is_session: Final = is_session
         self.brought: Final[dict[int, tuple[bytes, int]]] = {} if brought is None else brought
         self.released: Final[list[int]] = [] if released is None else released
+        self.checkpointing: Final = checkpointing
 
 
 @final
@@ -107,6 +112,12 @@ class SimulatedClient:
         self._cluster: Final = cluster
         self.job: Final[JobId] = blake2b(name.encode(), digest_size=JOB_ID_SIZE).digest()
         self._blobs: Final = [part.to_wire() for part in [part, *self._rest.parts]]
+        self._ends: Final = [one.first_task + len(one.tasks) for one in [part, *self._rest.parts]]
+        self.checkpointing: Final = self._rest.checkpointing
+        self._checkpoint_count = 0
+        self._uploads = {(self.job, task, 0): (0, *row) for task, row in self._rest.brought.items()}
+        if self.checkpointing is not None:
+            self.checkpointing.uploads = self._uploads
         self._begun_at = -1.0
         self._said = 0
         self._released: list[int] = []
@@ -131,9 +142,7 @@ class SimulatedClient:
         self.attached = index
         self._session = self._cluster.attach(index)
         self._epoch = self._cluster.hosts[index].epoch
-        for task, (digest, size) in self._rest.brought.items():
-            if self._is_attached() and not self.is_final():
-                self._cluster.put(index, (self.job, task, 0), digest, size)
+        self._upload(0)
         if not self._is_attached():
             return  # it was about to leave
         self._begun_at = self._cluster.engine.now if self._begun_at < 0 else self._begun_at
@@ -197,6 +206,11 @@ class SimulatedClient:
             self._cluster.detach(self.attached, self._session)
         self._session = -1
 
+    def is_idle(self) -> bool:
+        """Return whether a session that stays open has submitted all its tasks, and has seen them end."""
+        is_open = self.checkpointing is not None and not self.checkpointing.may_close
+        return is_open and len(self.kept) == len(self._blobs) and 0 < self.counts[0] == self.counts[1]
+
     def is_final(self) -> bool:
         """Return whether the job has ended as far as this client knows."""
         return self.state in ("done", "failed", "cancelled")
@@ -205,16 +219,46 @@ class SimulatedClient:
         """Submit the parts that are due, and say so when all are acknowledged."""
         count = len(self._blobs)
         while self._said < count:
-            if self._cluster.engine.now < self._begun_at + self._said * self._rest.pause_s:
-                return
+            due_s = self._begun_at + (self._said - self._checkpoint_count) * self._rest.pause_s
+            if self._cluster.engine.now < due_s:
+                break
             self._said += 1
             self._submit(self._said - 1)
-        if not self._is_closed and len(self.kept) == count:
+        if self.checkpointing is not None and not self.checkpointing.may_close:
+            self._go_on_checkpointing(self.checkpointing)
+        elif not self._is_closed and len(self.kept) == count:
             self._is_closed = True
             if self._rest.released and not self._released:
                 self.release(self._rest.released)
             if self._rest.is_session:
                 self._send(CLIENT_CALL, [OTHER_REQUEST, "close", {"job": self.job, "parts": count}])
+
+    def _go_on_checkpointing(self, checkpointing: Checkpointing) -> None:
+        """Release what no later part needs, ask for a checkpoint, and submit one that was proposed."""
+        task_count = self._ends[self._said - 1]
+        released = checkpointing.take_released(task_count)
+        if released:
+            self.release(released)
+            self.results = {task: one for task, one in self.results.items() if task not in released}
+        if len(self.kept) < self._said:
+            return
+        part = checkpointing.take_part(self._cluster, self.job, self._said, task_count)
+        if part is not None:
+            self._blobs.insert(self._said, part.to_wire())
+            self._ends.insert(self._said, task_count)
+            self._uploads = checkpointing.uploads
+            self._said, self._checkpoint_count = self._said + 1, self._checkpoint_count + 1
+            self._upload(self._said - 1)
+            self._submit(self._said - 1)
+        elif checkpointing.is_asking(self._cluster.engine.now):
+            args: dict[str, object] = {"job": self.job, "after": checkpointing.after}
+            self._send(CLIENT_CALL, [CHECKPOINT_REQUEST, "checkpoint", args])
+
+    def _upload(self, first_part: int) -> None:
+        """Put the bytes of the parts from this one on into the store of the attached node."""
+        for name, (number, digest, size) in self._uploads.items():
+            if number >= first_part and self._is_attached() and not self.is_final():
+                self._cluster.put(self.attached, name, digest, size)
 
     def _submit(self, number: int) -> None:
         is_last = number == len(self._blobs) - 1 and not self._rest.is_session
@@ -229,20 +273,30 @@ class SimulatedClient:
         payload = pack_frame(kind, Stamp(b"", NO_BALLOT, 0), body)
         self._cluster.send_from_client(self.attached, self._session, payload)
 
+    def _take_accepted(self, body: Body) -> None:
+        body.take_int(), body.take_bytes()
+        number = body.take_int()
+        self.kept[number] = True
+        keepers = [str(name) for name in body.take_list()]
+        if number == 0:
+            self.accepted = keepers
+        if self.checkpointing is not None and len(keepers) > 1:
+            for name in [name for name, row in self._uploads.items() if row[0] == number]:
+                del self._uploads[name]
+
     def _take(self, payload: bytes) -> None:
         frame = unpack_frame_untrusted(payload)
         body = Body(frame.body)
         if frame.kind == CLIENT_ACCEPTED:
-            body.take_int(), body.take_bytes()
-            number = body.take_int()
-            self.kept[number] = True
-            if number == 0:
-                self.accepted = [str(name) for name in body.take_list()]
+            self._take_accepted(body)
         elif frame.kind == CLIENT_REFUSED:
             body.take_int(), body.take_int()
             self.refused = body.take_text()
         elif frame.kind == CLIENT_REPLY:
-            is_cancelled = body.take_int() == CANCEL_REQUEST and body.take_bool()
+            request, is_ok = body.take_int(), body.take_bool()
+            if request == CHECKPOINT_REQUEST and self.checkpointing is not None:
+                self.checkpointing.take_answer(body.take_any(), self._cluster.engine.now)
+            is_cancelled = request == CANCEL_REQUEST and is_ok
             was_done = 0 < self.counts[0] == self.counts[1]
             if is_cancelled and not was_done and self.cancelled_at < 0:
                 self.cancelled_at = self._cluster.engine.now
@@ -257,5 +311,6 @@ class SimulatedClient:
                 # All there is, from a leader that may have other winners than the one before.
                 self.results = {}
             for completion in completions:
-                self.results[completion.task] = completion
+                if self.checkpointing is None or completion.task not in self.checkpointing.released:
+                    self.results[completion.task] = completion
             self.attempts = max(self.attempts, body.take_int())

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from sims.checkers.base import Checker, Truth
+from sims.checkers.checkpoints import is_closed
 from sims.checkers.frames import CLIENT_UPDATE, JOB_UPDATE, kind_of, read
 from sims.checkers.ways import Ways
 from sims.mesh.host import Host
@@ -87,7 +88,8 @@ class EndChecker(Checker):
         for other in self.cluster.hosts:
             if not self._has(other, "parts", job) and not self._has(other, "tombs", job):
                 continue
-            if not [task for task in shown if not self._has(other, "facts", job + task.to_bytes(4, "big"))]:
+            unsettled = [task for task in shown if not is_closed(other, job, task)]
+            if all([self._has(other, "facts", job + task.to_bytes(4, "big")) for task in unsettled]):
                 return
             is_well = self.truth.is_well(other.index, WELL_S) and self._ways.are_sound(teller, other, WELL_S)
             if is_well and not other.disk.is_lying and other.index not in held_up:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any, Final
 
 from sims.checkers.base import Checker, Truth
+from sims.checkers.checkpoints import JOB_SIZE, has_replacement, replaces
 from sims.checkers.frames import (
     CLIENT_ACCEPTED,
     CLIENT_UPDATE,
@@ -21,7 +22,6 @@ from sims.mesh.observer import MESSAGE
 from swarm.core.effects import Effect, Erase, Persist, SendMessage, SendToClient
 
 COPIES: Final = 3
-JOB_SIZE: Final = 10
 INLINE_BYTES: Final = 65536
 """Results up to this size travel inside messages (docs/internals/wire.md)."""
 CONFIRMED_S: Final = 10.0
@@ -48,7 +48,8 @@ class RecordChecker(Checker):
     """S6 an acknowledged part is on k disks when it is acknowledged, and on one as long as its job runs.
 
     S7 a node gives up its copy only together with a tombstone, or when as many others as there are to be
-    copies have one. S9 a tombstone stays for 30 days, longer
+    copies have one; a single part only for a checkpoint that replaces it, on its own disk or on as many
+    others. S9 a tombstone stays for 30 days, longer
     than any trial.
 
     A keeper is named, and of an identity that two hosts had, the name is that of either. What counts is who
@@ -100,6 +101,7 @@ class RecordChecker(Checker):
             self._take_acknowledgement(host, read(effect.payload).body)
 
     def on_effects(self, host: Host, effects: list[Effect], now: float) -> None:
+        trimmed: dict[bytes, bool] = {}
         for effect in effects:
             if isinstance(effect, Erase) and effect.table == "tombs":
                 self.fail("S9", f"{self.name(host)} forgets that job {effect.prefix.hex()[:6]} has ended")
@@ -109,8 +111,26 @@ class RecordChecker(Checker):
                 for other in effects:
                     if isinstance(other, Persist) and other.table == "tombs" and other.key == job:
                         has_tomb = True
-                if not has_tomb and not self._is_spare(host, job, now):
+                if len(effect.prefix) > JOB_SIZE:
+                    trimmed[job] = True
+                    self._judge_trim(host, effect.prefix, effects, now)
+                elif not has_tomb and job not in trimmed and not self._is_spare(host, job, now):
                     self.fail("S7", f"{self.name(host)} gives up its copy of job {job.hex()[:6]}")
+
+    def _judge_trim(self, host: Host, key: bytes, effects: list[Effect], now: float) -> None:
+        number = int.from_bytes(key[JOB_SIZE:], "big")
+        written = [one for one in effects if isinstance(one, Persist) and one.table == "parts"]
+        if any([one.key[:JOB_SIZE] == key[:JOB_SIZE] and replaces(one.value, number) for one in written]):
+            return
+        if has_replacement(host, key) or host.disk.is_lying or host.node_id in self.truth.forgot:
+            return
+        having = 0
+        for other in self.cluster.hosts:
+            is_doubtful = now - self.truth.troubled_at[other.index] < CONFIRMED_S
+            is_there = has_replacement(other, key) or is_doubtful or other.node_id in self.truth.forgot
+            having += 1 if other is not host and is_there else 0
+        if having < COPIES:
+            self.fail("S7", f"{self.name(host)} drops part {number} of job {key.hex()[:6]} for no checkpoint")
 
     def _is_spare(self, host: Host, job: bytes, now: float) -> bool:
         """Return whether enough others have all that a host has of a job, or had it a moment ago."""
@@ -119,7 +139,9 @@ class RecordChecker(Checker):
             if other.index == host.index:
                 continue
             parts = [key for key in host.disk.tables.get("parts", {}) if key.startswith(job)]
-            is_there = all([other.disk.row("parts", key) is not None for key in parts])
+            is_there = all(
+                [other.disk.row("parts", key) is not None or has_replacement(other, key) for key in parts]
+            )
             having += 1 if is_there or now - self.truth.troubled_at[other.index] < CONFIRMED_S else 0
         return having >= COPIES
 
@@ -191,6 +213,7 @@ class RecordChecker(Checker):
             self.fail("S6", f"{self.name(host)} puts copies on {len(used)} machines of {len(machines)}")
 
     def look(self, now: float) -> None:
+        replaced: list[bytes] = []
         for part in self.acknowledged.values():
             job = part.key[:JOB_SIZE]
             if job in self.ended:
@@ -202,8 +225,12 @@ class RecordChecker(Checker):
                     self._take_back(part, host)
                 elif host.disk.row("tombs", job) is not None:
                     is_safe = True
-            if not is_safe and not all([self._is_excused(part, *keeper) for keeper in part.keepers]):
+            if not is_safe and any([has_replacement(host, part.key) for host in self.cluster.hosts]):
+                replaced.append(part.key)  # the checkpoint is judged in its place, once it is acknowledged
+            elif not is_safe and not all([self._is_excused(part, *keeper) for keeper in part.keepers]):
                 self.fail("S6", f"job {job.hex()[:6]} was acknowledged and is on no disk")
+        for key in replaced:
+            del self.acknowledged[key]
 
     def _take_back(self, part: Acknowledged, host: Host) -> None:
         """Take that a copy is on a disk: whatever was lost there before excuses nothing any more."""

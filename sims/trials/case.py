@@ -59,6 +59,7 @@ class JobPlan:
             0 for none.
         pins: names of hosts; task n runs only on the n-th of them, and all others where they like.
         prints: whether tasks have a second output, a small one that nobody needs.
+        checkpoints: whether its client, a session, drops most futures as it goes and submits checkpoints.
     """
 
     at_s: float
@@ -84,6 +85,7 @@ class JobPlan:
     brought_bytes: int = 0
     pins: tuple[str, ...] = ()
     prints: bool = False
+    checkpoints: bool = False
 
 
 @dataclass(frozen=True, kw_only=True)

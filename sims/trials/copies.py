@@ -6,8 +6,9 @@ from itertools import pairwise
 from typing import Final
 
 from sims.checkers.base import Violation
+from sims.checkers.checkpoints import JOB_SIZE, has_replacement
 from sims.checkers.frames import read_intents
-from sims.checkers.records import COPIES, JOB_SIZE
+from sims.checkers.records import COPIES
 from sims.mesh.host import Host
 from sims.trials.trial import Trial
 from swarm.wire.messages import INLINE_SIZE_MAX
@@ -36,7 +37,9 @@ def judge_copies(trial: Trial, core: list[Host], since_s: float) -> None:
         job = key[:JOB_SIZE]
         if any([host.disk.row("tombs", job) is not None for host in core]):
             continue
-        having = [host for host in core if host.disk.row("parts", key) is not None]
+        having = [
+            host for host in core if host.disk.row("parts", key) is not None or has_replacement(host, key)
+        ]
         if not [host for host in having if host in sound]:
             continue
         wanted = COPIES - trial.records.misled_count(key)
@@ -65,7 +68,10 @@ def _judge_records(trial: Trial, sound: list[Host]) -> None:
 
 def records_differ(job: bytes, hosts: list[Host]) -> str:
     """Return how the records of a job differ on the disks of the hosts that keep it, "" when they do not."""
-    keepers = [host for host in hosts if host.disk.row("parts", job + bytes(4)) is not None]
+    first = job + bytes(4)
+    keepers = [
+        host for host in hosts if host.disk.row("parts", first) is not None or has_replacement(host, first)
+    ]
     for one, other in pairwise(keepers):
         names = f"{one.spec.name} and {other.spec.name}"
         if _end_of(one, job) != _end_of(other, job):

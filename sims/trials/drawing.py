@@ -33,7 +33,20 @@ def draw(seed: int, profile: str) -> Case:
         case = _singling_out(case, Rng(f"{profile}:{seed}:singling"))
     if profile in RELAYED:
         case = _relayed(case, Rng(f"{profile}:{seed}:relayed"))
-    return _talking(case, Rng(f"{profile}:{seed}:talking"))
+    case = _talking(case, Rng(f"{profile}:{seed}:talking"))
+    return _checkpointing(case, Rng(f"{profile}:{seed}:checkpoints")) if profile == "sessions" else case
+
+
+def _checkpointing(case: Case, rng: Rng) -> Case:
+    """Make every job a session of many parts that lasts through the faults."""
+    jobs: list[JobPlan] = []
+    for plan in case.jobs:
+        parts, at_s = rng.choose([4, 8, 16, 32]), round(rng.uniform(BEGIN_S - 2.0, 2 * BEGIN_S), 3)
+        pause_s = round(rng.uniform(0.5, 1.0) * (case.faults_s - at_s) / parts, 3)
+        long = replace(plan, at_s=at_s, parts=parts, pause_s=pause_s, width=4 + rng.below(5))
+        plain = replace(long, task_s=min(plan.task_s, 0.5), cancel_s=0.0, fails=False)
+        jobs.append(replace(plain, is_session=True, checkpoints=True))
+    return replace(case, jobs=tuple(jobs))
 
 
 def _talking(case: Case, rng: Rng) -> Case:
@@ -397,6 +410,13 @@ def _owners(seed: int, rng: Rng) -> Case:
     return replace(case, core=tuple(range(count)))
 
 
+def _sessions(seed: int, rng: Rng) -> Case:
+    """Every fault, while sessions forget what has ended; see `_checkpointing`."""
+    case = _mixed(seed, "sessions", rng, 1 + rng.below(6), 40.0)
+    jobs = [replace(plan, size_bytes=rng.choose([10, 1000, LARGE_BYTES])) for plan in case.jobs[:2]]
+    return replace(case, jobs=tuple([replace(plan, is_random=rng.unit() < 0.3) for plan in jobs]))
+
+
 PROFILES: Final[dict[str, Callable[[int, Rng], Case]]] = {
     "soak": _soak,
     "small": _small,
@@ -413,13 +433,14 @@ PROFILES: Final[dict[str, Callable[[int, Rng], Case]]] = {
     "strict": _strict,
     "lapse": _lapse,
     "owners": _owners,
+    "sessions": _sessions,
 }
 """soak: 5 to 8 nodes, a minute of every fault; small: 1 to 4 nodes; pair: 2 or 3 without loss; calm: only
 single crashes; handover: only crashes of leaders; lossy: no fault but loss; large: 12 to 24 nodes; apart:
 long cuts, and nobody restarts; ended: cancelled and forgotten jobs; versions: tasks that never give the
 same twice; crowd: many rumours and loss; star: in the end everybody is reached through one host only;
 strict: a mesh of voters, with drift and sleep; lapse: one whose leaders outlive their leases; owners: nodes
-that are held back."""
+that are held back; sessions: clients that drop futures and submit checkpoints."""
 RELAYED: Final = ("soak", "large")
 """Profiles of which some cases end like those of star."""
 SUSPENDING: Final = ("small", "large", "owners", "star")

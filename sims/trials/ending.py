@@ -1,4 +1,4 @@
-"""The second phase of a trial: faults stop for a core, and L1 to L7, E3, E4 and D1 are demanded of it.
+"""The second phase of a trial: faults stop for a core, and L1 to L7, E3, E4, M1, M2 and D1 are demanded.
 
 What the present stage does not promise is excused here and nowhere else, each with its reason (`EXCUSES`).
 """
@@ -10,6 +10,7 @@ from typing import Final
 
 from sims.checkers.base import Violation
 from sims.checkers.bursts import Silence, unseat
+from sims.checkers.checkpoints import has_replacement
 from sims.checkers.frames import read_intents
 from sims.checkers.strict import can_elect
 from sims.client import SimulatedClient
@@ -17,6 +18,7 @@ from sims.mesh.host import Host
 from sims.trials.case import JobPlan
 from sims.trials.copies import judge_copies
 from sims.trials.jobs import answers, task_count
+from sims.trials.releasing import judge_released
 from sims.trials.trial import Trial
 from swarm.core.quorums import STRICT
 
@@ -174,6 +176,10 @@ def _wait_for_jobs(trial: Trial, core: list[Host]) -> None:
         ]
         if not waiting:
             return
+        for plan, client in waiting:
+            if client.checkpointing is not None and client.is_idle():
+                judge_released(trial, plan, client, core)
+                client.checkpointing.may_close = True
         if _wait(trial, limit_s):
             plan, client = waiting[0]
             _fail(
@@ -220,7 +226,7 @@ def _is_elsewhere(trial: Trial, client: SimulatedClient, core: list[Host]) -> bo
         return False
     for part in client.kept:
         key = client.job + part.to_bytes(4, "big")
-        if not any([host.disk.row("parts", key) is not None for host in sound]):
+        if not any([host.disk.row("parts", key) is not None or has_replacement(host, key) for host in sound]):
             return True
     # Nobody who is there knows how many parts the job has, but somebody who is not does: it cannot end.
     others = [host for host in trial.cluster.hosts if host not in sound]
@@ -382,6 +388,8 @@ def _judge_stores(trial: Trial, core: list[Host]) -> None:
             continue
         # What a client brought stays as long as the job is known: nobody can make it again.
         kept = [len(answers(plan, client.job)) - 1, *([0] if plan.brought_bytes else [])]
+        if plan.checkpoints:
+            continue  # M2 has judged it
         for host in core:
             left = [name[1] for name in host.store if name[0] == client.job and name[1] not in kept]
             if left:

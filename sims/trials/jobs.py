@@ -6,6 +6,7 @@ from collections.abc import Callable
 from hashlib import blake2b
 from typing import Final
 
+from sims.checkpointing import Checkpointing
 from sims.client import Rest, simulated_task
 from sims.trials.case import JobPlan
 from swarm.core.resources import resources_of
@@ -26,6 +27,7 @@ def parts_of(plan: JobPlan) -> list[JobPart]:
     tasks: list[TaskSpec] = []
     pinned = [TaskOptions(cpus=plan.cpus, tags=(f"node={name}",)) for name in plan.pins]
     later = needed_later(plan) if plan.is_session else []
+    later += held_tasks(plan) if plan.checkpoints else []
     for number, producers in enumerate(needs):
         if number == 0 and plan.brought_bytes:
             payload = data_payload(_brought(plan.brought_bytes))
@@ -64,6 +66,8 @@ def rest_of(plan: JobPlan, parts: list[JobPart]) -> Rest:
     if plan.brought_bytes > INLINE_SIZE_MAX:
         output = _brought(plan.brought_bytes)
         brought[0] = (output.digest, output.size)
+    if plan.checkpoints:
+        return Rest(parts[1:], plan.pause_s, True, brought, [], Checkpointing(_last_uses(plan)))
     last = task_count(plan) - 1
     # Who submits a job as a whole holds nothing of it; a session holds what its later tasks need.
     is_held = plan.is_session and not plan.is_random and plan.shape != "bag"
@@ -71,6 +75,22 @@ def rest_of(plan: JobPlan, parts: list[JobPart]) -> Rest:
     return Rest(
         parts[1:], plan.pause_s, plan.is_session, brought, [task for task in released if task != last]
     )
+
+
+def held_tasks(plan: JobPlan) -> list[int]:
+    """Return the tasks whose futures a session with checkpoints never drops: some old ones, and the last."""
+    last = task_count(plan) - 1
+    return [task for task in range(last) if task % 16 in (2, 3)] + [last]
+
+
+def _last_uses(plan: JobPlan) -> dict[int, int]:
+    """Return for each task that is not held the first task of the last part that has it or needs it."""
+    needs, held = needs_of(plan), held_tasks(plan)
+    uses: dict[int, int] = {}
+    for first, end in _bounds(plan):
+        for task in range(first, end):
+            uses.update(dict.fromkeys([task, *needs[task]], first))
+    return {task: first for task, first in uses.items() if task not in held}
 
 
 def needs_of(plan: JobPlan) -> list[list[int]]:

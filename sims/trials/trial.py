@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from hashlib import blake2b
 from typing import Final
 
@@ -197,7 +198,9 @@ def _network_of(case: Case) -> Network:
 
 
 def _settings_of(case: Case) -> NodeSettings:
-    scheduler = SchedulerConfig(results_ttl_s=case.results_ttl_s) if case.results_ttl_s else SchedulerConfig()
+    scheduler = SchedulerConfig(checkpoint_bytes=0, checkpoint_copy_ratio=1e6)  # jobs of trials are small
+    if case.results_ttl_s:
+        scheduler = replace(scheduler, results_ttl_s=case.results_ttl_s)
     return NodeSettings(scheduler=scheduler, quorum=case.quorum, turn_s=case.turn_s)
 
 

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from typing import Final, final
+from collections.abc import Callable
+from typing import final
 
 from swarm.core.ids import JobId
 from swarm.core.spans import Spans
@@ -19,13 +20,21 @@ class Released:
     """
 
     def __init__(self) -> None:
-        self.tasks: Final = Spans()
+        self.tasks = Spans()
         self.parts = 0
 
     def add_untrusted(self, tasks: list[object], parts: int) -> None:
         """Add results; what is no number of a task is left out."""
         self.tasks.add_untrusted(tasks)
         self.parts = max(self.parts, parts)
+
+    def keep_only(self, is_needed: Callable[[int], bool]) -> None:
+        """Leave out the tasks that a checkpoint has forgotten."""
+        before, self.tasks = self.tasks, Spans()
+        for tasks in before.lists():
+            for task in tasks:
+                if is_needed(task):
+                    self.tasks.add(task)
 
     def bodies(self, job: JobId) -> list[list[object]]:
         """Return the bodies of the frames that tell all of it."""

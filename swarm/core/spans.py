@@ -5,6 +5,7 @@ from __future__ import annotations
 from bisect import bisect_right
 from typing import Final, final
 
+from swarm.core.errors import DecodeError
 from swarm.core.ids import INDEX_MAX
 
 LIST_MAX: Final = 10_000
@@ -17,8 +18,8 @@ class Spans:
 
     __slots__ = ("_bounds",)
 
-    def __init__(self) -> None:
-        self._bounds: Final[list[int]] = []  # first, end, first, end …, rising
+    def __init__(self, bounds: list[int] | None = None) -> None:
+        self._bounds: Final[list[int]] = [] if bounds is None else bounds  # first, end, first, end …, rising
 
     def __contains__(self, number: int) -> bool:
         return bisect_right(self._bounds, number) % 2 == 1
@@ -46,6 +47,10 @@ class Spans:
             if isinstance(number, int) and 0 <= number <= INDEX_MAX:
                 self.add(number)
 
+    def bounds(self) -> list[int]:
+        """Return first, end, first, end ... of the runs of numbers, rising."""
+        return self._bounds.copy()
+
     def lists(self, count_max: int = LIST_MAX) -> list[list[int]]:
         """Return all numbers, rising, in lists of at most `count_max` >= 1."""
         found: list[list[int]] = []
@@ -55,3 +60,15 @@ class Spans:
                     found.append([])
                 found[-1].append(number)
         return found
+
+
+def spans_untrusted(bounds: list[object], end: int) -> Spans:
+    """Return the set of numbers below `end` whose :meth:`Spans.bounds` somebody sent; raises DecodeError."""
+    checked: list[int] = []
+    for bound in bounds:
+        if not isinstance(bound, int) or not (checked[-1] if checked else -1) < bound <= end:
+            raise DecodeError(f"the bounds of a set of numbers rise from 0 to at most {end}")
+        checked.append(bound)
+    if len(checked) % 2:
+        raise DecodeError("the bounds of a set of numbers come in pairs")
+    return Spans(checked)

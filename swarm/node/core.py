@@ -164,7 +164,7 @@ class Node:
         self._out: list[Effect] = []
         self._inbox: list[tuple[int, list[object]]] = []
         self._led_ballot: Ballot = NO_BALLOT
-        self._brought: Final = Brought()
+        self._brought: Final = Brought(self.gateway.awaits_part)
         self._asked: Final = Asked()
 
     # Life
@@ -576,7 +576,7 @@ class Node:
         """Tell records and gateway of everybody; only clients need it."""
         view = view_of(self.gossip.members(), self._me, self.foreigners.ids)
         self.records.acceptances.on_keepers(view.mine, view.keepers, self._now)
-        self.gateway.set_peers(view.peers, view.names)
+        self.gateway.set_peers(view.peers, view.names, view.free)
 
     def _tell_reach(self) -> None:
         """Tell the election where everybody is."""

@@ -2,16 +2,17 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Final, final
 
 from swarm.core.effects import Effect, LeaderChanged, Message
-from swarm.core.ids import NodeId, ObjectName
+from swarm.core.ids import JobId, NodeId, ObjectName
 from swarm.exec.worker.core import ExecCore
 from swarm.node.reports import copy_rows
 from swarm.scheduler.gateway.core import Gateway
 from swarm.scheduler.leader.core import Scheduler
 from swarm.scheduler.records.core import JobRecords
-from swarm.scheduler.records.job_facts import NEWS_FORGET
+from swarm.scheduler.records.job_facts import NEWS_FORGET, NEWS_TRIM
 from swarm.wire.batches import cut_rows
 from swarm.wire.facts import Output
 from swarm.wire.messages import INTENT_CLOSE, OBJECT_COPIED
@@ -45,7 +46,19 @@ def pass_on(gateway: Gateway, records: JobRecords, core: ExecCore, scheduler: Sc
         if item.kind == NEWS_FORGET:
             core.forget_job(item.job, now)
             gateway.forget_job(item.job)
+        elif item.kind == NEWS_TRIM:
+            _trim(gateway, records, core, item.job, now)
     scheduler.on_news(news, now)
+
+
+def _trim(gateway: Gateway, records: JobRecords, core: ExecCore, job: JobId, now: float) -> None:
+    """Drop the objects of the tasks that a checkpoint has forgotten."""
+    record = records.record(job)
+    scope = None if record is None else record.trimmed
+    if scope is not None:
+        _, objects = core.inventory([job])
+        core.release([name for name, _, _, _ in objects if not scope.needs_task(name[1])], now)
+        gateway.trim_job(job, scope)
 
 
 def tell_fetched(gateway: Gateway, core: ExecCore) -> None:
@@ -68,7 +81,8 @@ class Brought:
     is. Who keeps one may not have said so yet; without its objects nobody could copy the part any more.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, awaits_part: Callable[[ObjectName], bool]) -> None:
+        self._awaits_part: Final = awaits_part
         self._untold: list[ObjectName] = []
         self._names: dict[ObjectName, bool] = {}
         self._names_max = NAMES_KEPT
@@ -86,7 +100,9 @@ class Brought:
         return self._tell(core, leader) if leader else []
 
     def is_part_of(self, records: JobRecords, name: ObjectName) -> bool:
-        """Return whether an object belongs to a part that is on the disk of this node."""
+        """Return whether an object belongs to a part that is on the disk of this node, or about to be."""
+        if self._awaits_part(name):
+            return True
         record = records.record(name[0]) if name in self._names else None
         return record is not None and record.is_kept
 

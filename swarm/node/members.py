@@ -16,6 +16,7 @@ from swarm.election.roster import Roster
 from swarm.gossip.core import Gossip
 from swarm.gossip.table.members import Member, MemberEntry
 from swarm.gossip.table.rumours import DEAD, STATE_NAMES
+from swarm.node.capacity import MEMORY_FREE
 from swarm.scheduler.leader.core import Scheduler
 from swarm.scheduler.records.replica_selection import Keeper
 
@@ -30,6 +31,7 @@ class MembersView:
         mine, keepers: this node, and the other present ones that stay, as keepers of records.
         names: of all.
         peers: [node, name, host, port] of the present ones, for clients.
+        free: bytes of memory that the present ones have free, as far as they tell.
     """
 
     def __init__(self, me: NodeId) -> None:
@@ -37,6 +39,7 @@ class MembersView:
         self.keepers: list[Keeper] = []
         self.names: dict[NodeId, str] = {}
         self.peers: list[list[object]] = []
+        self.free: dict[NodeId, int] = {}
 
 
 def view_of(members: list[Member], me: NodeId, foreign: dict[NodeId, bool] | None = None) -> MembersView:
@@ -55,6 +58,9 @@ def view_of(members: list[Member], me: NodeId, foreign: dict[NodeId, bool] | Non
         elif is_present:
             if member.facts.get("draining") is not True:
                 view.keepers.append(keeper)
+        free = member.facts.get(MEMORY_FREE)
+        if is_present and isinstance(free, int):
+            view.free[member.node_id] = free
         if is_present and member.addresses:
             place, port = address_for_others(member.addresses)
             view.peers.append([member.node_id, member.name, place, port])

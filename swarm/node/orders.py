@@ -112,9 +112,11 @@ def _assign(
     for row in rows:
         assignment = assignment_untrusted(Body([row]).take_list())
         verdict = records.verdict(assignment.job)
+        record = records.record(assignment.job)
         if verdict:
             ended[assignment.job] = verdict
-        else:
+        elif record is None or record.scope is None or record.scope.may_run(assignment.task):
+            # Else the leader has yet to hear of a checkpoint, whose objects a run could overwrite.
             wanted.append(assignment)
     core.assign(wanted, now)
     return [Message(leader, JOB_FORGET, [[[job, verdict]]]) for job, verdict in ended.items()]

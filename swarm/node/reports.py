@@ -82,7 +82,7 @@ def inventory_body(core: ExecCore, request: int, now: float) -> list[object]:
     beside, run_times = core.beside.attempts(), core.holding.run_times(now)
     rows: list[object] = [[*attempt, attempt in beside, run_times.get(attempt, 0)] for attempt in running]
     copies: list[object] = [[name[0], name[1], name[2], digest] for name, digest, _, _ in objects]
-    return [request, rows, copies]
+    return [request, rows, copies, True]
 
 
 def leadership_news(change: LeaderChanged) -> Notify:

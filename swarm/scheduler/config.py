@@ -61,6 +61,10 @@ class SchedulerConfig:
         ask_timeout_s: how long a question to the leader may stay open.
         output_bytes_max: printed output kept per job, the oldest dropped first.
         jobs_max: jobs that a node holds records of.
+        checkpoint_bytes: memory and disk that a checkpoint of a session has to free, >= 0: some two thousand
+            tasks, so that `swarm job` lists all tasks of a short session.
+        checkpoint_copy_ratio: bytes of large results that it may copy for each byte of lineage that this
+            frees, >= 0.
         steal_backlog_s: a node with less estimated work than this keeps its queue.
     """
 
@@ -95,6 +99,8 @@ class SchedulerConfig:
     ask_timeout_s: float = 10.0
     output_bytes_max: int = 1024 * 1024
     jobs_max: int = 10_000
+    checkpoint_bytes: int = 4 * 1024 * 1024
+    checkpoint_copy_ratio: float = 16.0
     steal_backlog_s: float = 0.05
 
     def __post_init__(self) -> None:
@@ -141,6 +147,8 @@ class SchedulerConfig:
             "tombstone_ttl_s",
             "orphan_s",
             "output_bytes_max",
+            "checkpoint_bytes",
+            "checkpoint_copy_ratio",
             "steal_backlog_s",
         ):
             value = getattr(self, name)

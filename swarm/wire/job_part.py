@@ -6,7 +6,8 @@ is one part; a session that submits task by task adds one part for each bunch.
 ``[1, first_task, meta, options, names, tasks]`` with
 
 * ``meta``: map; part 0 has name, session (bool: cancelled when its client is gone for good), submitter,
-  on_error ("fail" or "continue"), priority (int, higher first);
+  on_error ("fail" or "continue"), priority (int, higher first); a later part of a session may have
+  checkpoint (bytes, see `swarm.wire.checkpoint`) and no tasks;
 * ``options``: list of ``[cpus, memory_bytes, retries, timeout_s, tags, python, disk_bytes, replicas,
   environment, resources]``; the last four may be missing; resources are words such as ``gpu=1``;
 * ``names``: list of text;
@@ -22,15 +23,17 @@ from __future__ import annotations
 from typing import Final, final
 
 from swarm.core.errors import DecodeError
-from swarm.core.ids import DIGEST_SIZE
+from swarm.core.ids import DIGEST_SIZE, INDEX_MAX
 from swarm.core.records import Record
 from swarm.core.resources import Resources, resource_words, resources_untrusted
+from swarm.wire.checkpoint import NO_PART, Checkpoint, checkpoint_untrusted
 from swarm.wire.codec import Body, pack, unpack_untrusted
 from swarm.wire.facts import Output, digest_of
 from swarm.wire.messages import KIND_DATA, KIND_FOREIGN, KIND_PYTHON
 
 FORMAT: Final = 1
 TASKS_MAX: Final = 2_000_000
+"""Of a job at a time; a session goes on beyond that as its checkpoints forget tasks."""
 
 
 @final
@@ -154,14 +157,30 @@ class TaskSpec(Record):
 
 @final
 class JobPart(Record):
-    """A decoded part: `tasks[i]` is task `first_task + i` of the job."""
+    """A decoded part: `tasks[i]` is task `first_task + i` of the job; `checkpoint` is that in its meta."""
 
-    __slots__ = ("first_task", "meta", "tasks")
+    __slots__ = ("checkpoint", "first_task", "meta", "tasks")
 
     def __init__(self, first_task: int, meta: dict[str, object], tasks: list[TaskSpec]) -> None:
         self.first_task: Final = first_task
         self.meta: Final = meta
         self.tasks: Final = tasks
+        packed = meta.get("checkpoint")
+        self.checkpoint: Final[Checkpoint | None] = (
+            checkpoint_untrusted(packed) if isinstance(packed, bytes) else None
+        )
+
+    def stored_objects(self) -> list[tuple[int, int, Output]]:
+        """Return (task, output, object) of what the client put into a node's store for this part."""
+        found: list[tuple[int, int, Output]] = []
+        for index, task in enumerate(self.tasks):
+            if task.kind == KIND_DATA:
+                found.append((self.first_task + index, 0, data_output_untrusted(task.payload)))
+        for row in [] if self.checkpoint is None else self.checkpoint.settled:
+            for number, output in enumerate(row.completion.outputs or []):
+                if row.part == NO_PART:
+                    found.append((row.completion.task, number, output))
+        return [entry for entry in found if entry[2].data is None]
 
     def fields(self) -> tuple[object, ...]:
         return (self.first_task, self.meta, self.tasks)
@@ -260,8 +279,9 @@ def job_part_untrusted(blob: bytes) -> JobPart:
             raise DecodeError("names of tasks are text")
         names.append(name)
     rows = body.take_list()
-    if first_task + len(rows) > TASKS_MAX:
-        raise DecodeError(f"a job has at most {TASKS_MAX} tasks, this one {first_task + len(rows)}")
+    most = TASKS_MAX if len(rows) > TASKS_MAX else INDEX_MAX - 1
+    if first_task + len(rows) > most:
+        raise DecodeError(f"a job has at most {most} tasks, this one {first_task + len(rows)}")
     tasks: list[TaskSpec] = []
     for row in rows:
         task = _task_untrusted(row, first_task + len(tasks), names, options)

@@ -98,9 +98,9 @@ JOB_ENDED: Final = 58
 # Streams between nodes: orders (fenced by the ballot of their stamp) and reports
 
 INVENTORY: Final = 60
-"""[request, running: list of [job, task, attempt], objects: list of [job, task, output, digest]] the answer
-to REPORT_WANTED, behind RECORD_OFFER and FACTS; running tasks may have two more items: whether they are in
-TASKS_BESIDE, and for how many seconds they have run"""
+"""[request, running: list of [job, task, attempt], objects: list of [job, task, output, digest], true] the
+answer to REPORT_WANTED, behind RECORD_OFFER and FACTS; running tasks may have two more items: whether they
+are in TASKS_BESIDE, and for how many seconds they have run. Release 0.1.0 omits the last item"""
 ASSIGN: Final = 61
 """[list of assignments]: see swarm.wire.orders"""
 CANCEL_ATTEMPTS: Final = 62
@@ -194,6 +194,9 @@ others sends all of its own, and a keeper then its digest"""
 TASK_INTENTS: Final = 109
 """[job, flat list: task, value, task, value ...]: as INTENT_SUSPEND, for single tasks; the highest value
 there is, 1,000,000, cancels one"""
+JOB_TRIM: Final = 110
+"""[job, part, scope, is_replicated: bool] from the leader: drop what the checkpoint in this part replaces
+(`swarm.wire.checkpoint`); a keeper that lacks the part does so only when enough others have it"""
 
 # Streams between nodes: more orders
 
@@ -209,7 +212,7 @@ OBJECT_KEEP: Final = 106
 (OBJECT_KEPT), or that you do not have them (OBJECT_LOST)"""
 
 SPARING: Final = (RECORD_SPARE, RECORD_CHECK, RECORD_CHECKED)
-MORE_FACTS: Final = (RECORD_COMPARE, TASK_INTENTS)
+MORE_FACTS: Final = (RECORD_COMPARE, TASK_INTENTS, JOB_TRIM)
 
 ORDERS: Final = (
     ASSIGN,
@@ -246,8 +249,9 @@ CLIENT_UNWATCH: Final = 88
 CLIENT_RELEASE: Final = 89
 """[job, list of task, parts: int]: the client no longer wants these results, nor do parts after so many"""
 CLIENT_WELCOME: Final = 90
-"""[node: NodeId, name, leader: NodeId, peers: list of [NodeId, name, host, port]] first frame of a session,
-and again when members change"""
+"""[node: NodeId, name, leader: NodeId, peers: list of [NodeId, name, host, port], memory_free: int] first
+frame of a session, and again when members change; the last is the least that this node and the leader have,
+rounded down to a power of two, 0 when unknown"""
 
 # Job intents (JOB_INTENT.what)
 

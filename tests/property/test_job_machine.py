@@ -53,7 +53,7 @@ class JobMachine(RuleBasedStateMachine):
         self.parts += 1
 
     def pick(self, draw: st.DataObject, *states: int) -> Task | None:
-        found = [one for one in self.job.tasks if one.state in states and one.spec.kind]
+        found = [one for one in self.job.tasks.values() if one.state in states and one.spec.kind]
         return draw.draw(st.sampled_from(found)) if found else None
 
     @rule(node=Nodes)
@@ -110,12 +110,12 @@ class JobMachine(RuleBasedStateMachine):
     @rule(draw=st.data())
     def lose_node(self, draw: st.DataObject) -> None:
         node = draw.draw(Nodes)
-        for one in self.job.tasks:
+        for one in self.job.tasks.values():
             for attempt, where in list(one.running.items()):
                 if where == node:
                     self.job.give_back(one, attempt)
         self.job.drop_holder(node)
-        assert all(node not in one.holders for one in self.job.tasks)
+        assert all(node not in one.holders for one in self.job.tasks.values())
 
     @rule(draw=st.data())
     def unkeep(self, draw: st.DataObject) -> None:
@@ -150,7 +150,7 @@ class JobMachine(RuleBasedStateMachine):
     @invariant()
     def states_follow_from_each_other(self) -> None:
         is_over = self.job.is_cancelled or (self.job.fails_whole and self.job.failed > 0)
-        for one in self.job.tasks:
+        for one in self.job.tasks.values():
             producers = [self.job.tasks[index] for index in dict.fromkeys(one.spec.inputs[::2])]
             is_fed = all(source.state == DONE for source in producers)
             if one.state == READY:
@@ -175,12 +175,12 @@ class JobMachine(RuleBasedStateMachine):
                 found = self.job.pop_ready(klass)
         for found in popped:
             self.job.push_back(found)
-        ready = [one.index for one in self.job.tasks if one.state == READY]
+        ready = [one.index for one in self.job.tasks.values() if one.state == READY]
         assert sorted([one.index for one in popped]) == ready
 
     @invariant()
     def only_wanted_outputs_are_kept(self) -> None:
-        for one in self.job.tasks:
+        for one in self.job.tasks.values():
             if one.is_released:
                 assert one.state == DONE
                 assert not one.is_kept
@@ -189,7 +189,7 @@ class JobMachine(RuleBasedStateMachine):
     @invariant()
     def completeness_is_finality(self) -> None:
         self.job.parts_total = self.parts
-        assert self.job.is_complete() == all(one.is_final() for one in self.job.tasks)
+        assert self.job.is_complete() == all(one.is_final() for one in self.job.tasks.values())
         self.job.parts_total = 0
 
 

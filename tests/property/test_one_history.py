@@ -81,7 +81,7 @@ class Mesh:
                 break
             self.step()
         assert self.env.job().verdict == VERDICT_DONE
-        kept = [one for one in self.env.job().tasks if one.is_kept]
+        kept = [one for one in self.env.job().tasks.values() if one.is_kept]
         return self._joined([output.digest for one in kept for output in one.outputs or []])
 
 

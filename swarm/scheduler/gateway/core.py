@@ -20,8 +20,9 @@ from swarm.core.timers import Timers
 from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.gateway.event_order import LatestNews
 from swarm.scheduler.leader.queries import CODE_NO_MESH, CODE_USAGE
+from swarm.wire.checkpoint import Scope
 from swarm.wire.codec import Body, Stamp, pack_frame, unpack_frame_untrusted
-from swarm.wire.job_part import JobPart, data_output_untrusted, job_part_untrusted
+from swarm.wire.job_part import JobPart, job_part_untrusted
 from swarm.wire.messages import (
     ANSWER,
     ASK,
@@ -38,7 +39,6 @@ from swarm.wire.messages import (
     CLIENT_WELCOME,
     JOB_RELEASE,
     JOB_UPDATE,
-    KIND_DATA,
     WATCH,
     WATCHED_OUTPUT,
 )
@@ -60,6 +60,7 @@ LEADER_OPS: Final = (
     "fetch",
     "submitted",
     "only_on",
+    "checkpoint",
 )
 OWN_OPS: Final = ("status", "nodes")
 AGAIN_S: Final = 0.3
@@ -105,6 +106,7 @@ class Gateway:
         self._leader: NodeId = b""
         self.why_no_leader = ""
         self._peers: list[list[object]] = []
+        self._memory_free = 0
         self._sessions: dict[int, dict[JobId, bool]] = {}
         self._latest: Final = LatestNews()
         self._released: dict[JobId, Released] = {}  # results that clients here want no more
@@ -114,7 +116,7 @@ class Gateway:
         self._questions: dict[int, OpenQuestion] = {}
         self._fetching: dict[ObjectName, list[OpenQuestion]] = {}
         self._values: dict[ObjectName, dict[str, object]] = {}
-        self._put: dict[ObjectName, bool] = {}
+        self._put: dict[ObjectName, bool] = {}  # -> whether a client is about to bring its part
         self._timers = Timers()
         self._effects: list[Effect] = []
         self._submissions: list[Submission] = []
@@ -142,18 +144,28 @@ class Gateway:
         for job in [job for job in self._released if not self._watchers(job)]:
             del self._released[job]
 
-    def set_peers(self, peers: list[list[object]], names: dict[NodeId, str]) -> None:
-        """Take where clients can go when this node dies: [node, name, host, port] of each member."""
+    def set_peers(
+        self, peers: list[list[object]], names: dict[NodeId, str], free: dict[NodeId, int] | None = None
+    ) -> None:
+        """Take where clients can go when this node dies, and how much they may submit at a time.
+
+        Args:
+            peers: [node, name, host, port] of each member.
+            names: of all members.
+            free: bytes of memory that members have free, as far as they tell.
+        """
         self.names = names
-        if peers != self._peers:
-            self._peers = peers
+        known = [size for node, size in (free or {}).items() if node in (self._me, self._leader)]
+        memory_free = 1 << (max(min(known), 1).bit_length() - 1) if known else 0
+        if peers != self._peers or memory_free != self._memory_free:
+            self._peers, self._memory_free = peers, memory_free
             for session in self._sessions:
                 self._welcome(session)
 
     def _welcome(self, session: int) -> None:
         peers: list[object] = []
         peers.extend(self._peers)
-        self._send(session, CLIENT_WELCOME, [self._me, self._name, self._leader, peers])
+        self._send(session, CLIENT_WELCOME, [self._me, self._name, self._leader, peers, self._memory_free])
 
     def on_leader(self, leader: NodeId, now: float) -> None:
         """Take the leader, b"" for none: watches and open questions go to it."""
@@ -244,11 +256,11 @@ class Gateway:
         self._submissions.append(Submission(token, job, number, parts_total, blob, part))
 
     def _missing_object(self, job: JobId, part: JobPart) -> str:
-        for index, task in enumerate(part.tasks):
-            if task.kind == KIND_DATA and data_output_untrusted(task.payload).data is None:
-                name = (job, part.first_task + index, 0)
-                if name not in self._put:
-                    return f"the bytes of task {name[1]} were not brought to this node before their part"
+        names = [(job, task, output) for task, output, _ in part.stored_objects()]
+        for name in names:
+            if name not in self._put:
+                return f"the bytes of task {name[1]} were not brought to this node before their part"
+        self._put.update(dict.fromkeys(names, False))
         return ""
 
     def _take_call(self, question: OpenQuestion, now: float) -> None:
@@ -383,7 +395,18 @@ class Gateway:
 
     def on_object_put(self, name: ObjectName) -> None:
         """A client put an object into the own store: the part that refers to it may come."""
-        self._put[name] = True
+        self._put[name] = len(self._sessions) > 0  # else it was found in the store at the start
+
+    def awaits_part(self, name: ObjectName) -> bool:
+        """Return whether a client has put an object here whose part has not come yet."""
+        return self._put.get(name, False)
+
+    def trim_job(self, job: JobId, scope: Scope) -> None:
+        """Forget what is known here of the tasks that a checkpoint has forgotten."""
+        for name in [name for name in self._put if name[0] == job and not scope.needs_task(name[1])]:
+            del self._put[name]
+        if job in self._released:
+            self._released[job].keep_only(scope.needs_task)
 
     def forget_job(self, job: JobId) -> None:
         """Forget what was put for a job, and that somebody watched it."""

@@ -30,9 +30,10 @@ from swarm.scheduler.jobs.task_graph import (
 from swarm.scheduler.jobs.task_states import ASSIGNED, CANCELLED, DONE, FAILED, READY, WAITING, Task
 from swarm.scheduler.records.failure_details import FailureDetails
 from swarm.scheduler.records.job_facts import Holding
+from swarm.wire.checkpoint import Checkpoint, Scope
 from swarm.wire.facts import Completion, Failure, Output
-from swarm.wire.job_part import JobPart, TaskOptions, data_output_untrusted
-from swarm.wire.messages import KIND_DATA
+from swarm.wire.job_part import JobPart, TaskOptions, TaskSpec, data_output_untrusted
+from swarm.wire.messages import ERROR_CANCELLED, KIND_DATA
 
 VERDICT_DONE: Final = "done"
 VERDICT_FAILED: Final = "failed"
@@ -48,7 +49,13 @@ class Job:
     Attributes:
         job: its id.
         order: position among the leader's jobs, older first.
-        tasks: by index.
+        tasks: by index, without those that a checkpoint has forgotten.
+        task_count, work_count: how many it has had, and how many of those are not data.
+        meta: that of its first part.
+        scope, checkpoint_part: of the checkpoint that was applied last, and the number of its part.
+        next_checkpoint, next_checkpoint_part: a newer one that waits for parts.
+        forgotten: tasks done, tasks failed and attempts that checkpoints took out of `tasks`.
+        checkpointed: settled tasks with large outputs.
         classes: the different options of its tasks -> the `klass` of the tasks that have them.
         gathered: options that only nodes fit which do not get each other's outputs: see `placement`.
         has_brought: whether some of its data was put into the stores of nodes, and may be out of reach.
@@ -81,7 +88,15 @@ class Job:
         self.life = NO_LIFE
         self.retry_of, self.shift = b"", 0
         self.caller: AttemptKey | None = None
-        self.tasks: list[Task] = []
+        self.tasks: dict[int, Task] = {}
+        self.task_count, self.work_count = 0, 0
+        self.meta: dict[str, object] = {}
+        self.scope: Scope | None = None
+        self.next_checkpoint: Checkpoint | None = None
+        self.checkpoint_part, self.next_checkpoint_part = -1, -1
+        self.forgotten = (0, 0, 0)
+        self.checkpointed: list[Task] = []
+        self._pinned: dict[int, bool] = {}
         self.parts_added, self.parts_total = 0, 0
         self.parts_waiting: dict[int, JobPart] = {}
         self.is_cancelled, self.has_brought, self.changed = False, False, True
@@ -101,20 +116,44 @@ class Job:
         self.offered: dict[NodeId, bool] = {}
         self.records: dict[NodeId, Holding] = {}
         self.updates: list[Completion] = []
-        self.details: Final = FailureDetails()
+        self.details = FailureDetails()
         self.released: list[int] = []
         self.stopped: list[tuple[int, int, NodeId]] = []
         self.early: dict[int, list[Completion]] = {}
         self.won: list[int] = []
         self._hopeful: list[int] = []
+        self._last_options: TaskOptions | None = None
+        self._last_class = 0
 
     # Building
 
     def add_part(self, number: int, part: JobPart, estimates: Estimates) -> None:
-        """Take a part; it joins the graph once all parts before it have."""
+        """Take a part; it joins the graph once all parts before it have, or a checkpoint stands for them."""
         if number < self.parts_added or number in self.parts_waiting:
             return
         self.parts_waiting[number] = part
+        if part.checkpoint is not None and number > self.next_checkpoint_part:
+            self.next_checkpoint, self.next_checkpoint_part = part.checkpoint, number
+        self._add_waiting(estimates)
+
+    def skip_to(self, checkpoint: Checkpoint, estimates: Estimates) -> None:
+        """Add the open tasks of the parts that a checkpoint covers and that were not added, and go on."""
+        scope = checkpoint.scope
+        work_count = max(self.work_count, checkpoint.work_count)
+        for number in sorted([number for number in self.parts_waiting if number < scope.parts]):
+            part = self.parts_waiting.pop(number)
+            first = part.first_task
+            tasks = [Task(first + at, spec) for at, spec in enumerate(part.tasks) if first + at in scope.open]
+            self._add_tasks(number, tasks, estimates)
+        self.parts_added = max(self.parts_added, scope.parts)
+        self.task_count, self.work_count = max(self.task_count, scope.tasks), work_count
+        self.tasks = {index: self.tasks[index] for index in sorted(self.tasks)}
+        covered = [task for task in self.tasks.values() if scope.covers(task.index)]
+        for task, shown in zip(covered, checkpoint.numbers, strict=False):
+            task.number = shown - 1
+        self._add_waiting(estimates)
+
+    def _add_waiting(self, estimates: Estimates) -> None:
         while self.parts_added in self.parts_waiting:
             following = self.parts_waiting.pop(self.parts_added)
             self.parts_added += 1
@@ -122,40 +161,92 @@ class Job:
         self.changed = True
 
     def _append(self, part: JobPart, estimates: Estimates) -> None:
-        if self.parts_added == 1:
-            self._read_meta(part.meta)
-        if part.first_task != len(self.tasks):
-            self.cancel(
-                f"part {self.parts_added - 1} starts at task {part.first_task}, not {len(self.tasks)}"
-            )
+        number, first = self.parts_added - 1, self.task_count
+        if number == 0:
+            self.read_meta(part.meta)
+        if part.first_task != first:
+            self.cancel(f"part {number} starts at task {part.first_task}, not {first}")
             return
         missing = missing_output(self.tasks, part)
         if missing:
             self.cancel(missing)
             return
-        first = len(self.tasks)
-        for spec in part.tasks:
-            task = Task(len(self.tasks), spec)
-            task.klass = self._class_of(spec.options)
-            self.tasks.append(task)
-            for producer in producers_of(task):
-                source = self.tasks[producer]
-                source.dependents.append(task.index)
-                source.consumers_left += 1
+        self.task_count += len(part.tasks)
+        self._add_tasks(number, [Task(first + at, spec) for at, spec in enumerate(part.tasks)], estimates)
+
+    def _add_tasks(self, number: int, tasks: list[Task], estimates: Estimates) -> None:
+        for task in tasks:
+            self.work_count += 0 if task.is_data else 1
+            task.number, task.part = self.work_count - 1, number
+            self._link(task)
         if not self.is_in_order:
-            rank_new_tasks(self.tasks, first, estimates)
-        for index in range(first, len(self.tasks)):
-            self._activate(self.tasks[index])
+            rank_new_tasks(self.tasks, tasks, estimates)
+        for task in tasks:
+            self._activate(task)
+
+    def _link(self, task: Task) -> None:
+        self.tasks[task.index] = task
+        task.klass = self._class_of(task.spec.options)
+        for producer in producers_of(task):
+            source = self.tasks.get(producer) or self._stand_in(producer)
+            source.dependents.append(task.index)
+            source.consumers_left += 0 if task.is_final() else 1
+
+    def _stand_in(self, index: int) -> Task:
+        """Return a failed task in place of one that was forgotten: its client said it was not needed."""
+        task = Task(index, TaskSpec(KIND_DATA, f"task {index}", -1, b"", [], 1, TaskOptions(), False))
+        task.state, task.is_settled = FAILED, True
+        task.failure = Failure(ERROR_CANCELLED, "", "its result was released", "", b"")
+        self.tasks[index] = task
+        self.failed += 1
+        return task
+
+    def relink(self) -> None:
+        """Compute edges, counters and heaps anew, after a checkpoint has removed and settled tasks."""
+        tasks = [self.tasks[index] for index in sorted(self.tasks)]
+        self.tasks, self.classes, self.ready, self.checkpointed = {}, {}, [], []
+        self.done, self.failed, self.cancelled, self.data, self.ready_count = 0, 0, 0, 0, 0
+        self.attempts, self.has_brought, self.details = self.forgotten[2], False, FailureDetails()
+        for task in tasks:
+            task.dependents, task.consumers_left = [], 0
+            self._link(task)
+            task.waiting_count = len([one for one in producers_of(task) if self.tasks[one].state != DONE])
+            self._count(task)
+            if task.state in (WAITING, READY):
+                task.state = WAITING
+                if task.waiting_count == 0:
+                    self._make_ready(task)
+        self.released = [index for index in self.released if self.may_run(index)]
+        self.early = {index: found for index, found in self.early.items() if self.may_run(index)}
+        self.lacking = {index: data for index, data in self.lacking.items() if self.may_run(index)}
+        self.suspended_tasks = {index: True for index in self.suspended_tasks if self.may_run(index)}
+        self.gathered = {options: True for options in self.gathered if options in self.classes}
+        for task in tasks:
+            self.release_if_idle(task)
+
+    def _count(self, task: Task) -> None:
+        self.attempts += task.attempts
+        self.done += 1 if task.state == DONE else 0
+        self.failed += 1 if task.state == FAILED else 0
+        self.cancelled += 1 if task.state == CANCELLED else 0
+        self.data += 1 if task.is_data and task.state == DONE else 0
+        if task.spec.kind == KIND_DATA and task.state == DONE and not task.has_data():
+            self.has_brought = True
+            if task.is_settled:
+                self.checkpointed.append(task)
 
     def _class_of(self, options: TaskOptions) -> int:
-        if self.tasks and self.tasks[-1].spec.options is options:
-            return self.tasks[-1].klass
+        if self.classes and self._last_options is options:
+            return self._last_class
         klass = self.classes.setdefault(options, len(self.classes))
+        self._last_options, self._last_class = options, klass
         if klass == len(self.ready):
             self.ready.append([])
         return klass
 
-    def _read_meta(self, meta: dict[str, object]) -> None:
+    def read_meta(self, meta: dict[str, object]) -> None:
+        """Take what the first part says about the whole job."""
+        self.meta = meta
         name, submitter = meta.get("name"), meta.get("submitter")
         self.name = name[:200] if isinstance(name, str) else ""
         self.submitter = submitter[:200] if isinstance(submitter, str) else ""
@@ -291,7 +382,7 @@ class Job:
         self._end(task, FAILED, failure)
         if self.fails_whole and not self.reason:
             self.reason = f"task {task.spec.name} failed: {failure.message}"
-            for other in self.tasks:
+            for other in self.tasks.values():
                 if not other.is_final():
                     self._end(other, CANCELLED, None)
             return
@@ -309,7 +400,7 @@ class Job:
         self.is_cancelled = True
         self.changed = True
         self.reason = self.reason or reason
-        for task in self.tasks:
+        for task in self.tasks.values():
             if not task.is_final():
                 self._end(task, CANCELLED, None)
 
@@ -392,16 +483,17 @@ class Job:
         heapq.heappush(self.ready[task.klass], (-task.rank, task.index))
 
     def push_back(self, task: Task) -> None:
-        """Put a READY task that was popped but not placed into its heap again."""
-        heapq.heappush(self.ready[task.klass], (-task.rank, task.index))
+        """Put a task that was popped but not placed into its heap again, if it is still READY."""
+        if task.state == READY:
+            heapq.heappush(self.ready[task.klass], (-task.rank, task.index))
 
     def pop_ready(self, klass: int) -> Task | None:
         """Remove and return the most urgent READY task of a class."""
         heap = self.ready[klass]
         while heap:
             _, index = heapq.heappop(heap)
-            task = self.tasks[index]
-            if task.state == READY:
+            task = self.tasks.get(index)
+            if task is not None and task.state == READY:
                 return task
         return None
 
@@ -448,7 +540,7 @@ class Job:
 
     def drop_holder(self, node: NodeId) -> None:
         """Take that a node has no objects of this job any more; revive what is needed and lost."""
-        for task in self.tasks:
+        for task in self.tasks.values():
             if task.drop_node(node):
                 self.revive_if_lost(task)
 
@@ -464,6 +556,13 @@ class Job:
         task.is_kept = False
         self.release_if_idle(task)
 
+    def pin(self, tasks: list[int]) -> None:
+        """Keep these outputs, and no longer those pinned before: the client fetches them for a checkpoint."""
+        before, self._pinned = self._pinned, dict.fromkeys(tasks, True)
+        for index in before:
+            if index in self.tasks:
+                self.release_if_idle(self.tasks[index])
+
     def _consume(self, source: Task) -> None:
         source.consumers_left -= 1
         self.release_if_idle(source)
@@ -477,14 +576,15 @@ class Job:
 
     def _is_needed(self, task: Task) -> bool:
         """Return whether somebody needs the outputs, or a part that is to come may: a session says if so."""
-        is_used = task.is_kept or task.consumers_left > 0
+        is_used = task.is_kept or task.consumers_left > 0 or task.index in self._pinned
         return is_used or not (self.is_session or self.has_all_parts())
 
     # Views
 
     def counts(self) -> list[int]:
         """Return [total, done, failed, running] of the tasks that are not mere data."""
-        return [len(self.tasks) - self.data, self.done - self.data, self.failed, self.running]
+        done, failed, _ = self.forgotten
+        return [self.work_count, self.done - self.data + done, self.failed + failed, self.running]
 
     def state(self) -> str:
         """Return what people are told: "running" or the verdict."""
@@ -492,7 +592,11 @@ class Job:
 
     def is_final_task(self, index: int) -> bool:
         """Return whether a task is known and nothing more is to be done for it."""
-        return index < len(self.tasks) and self.tasks[index].is_final()
+        return self.tasks[index].is_final() if index in self.tasks else index < self.task_count
+
+    def may_run(self, index: int) -> bool:
+        """Return whether a task, known or not, is neither settled nor forgotten."""
+        return self.scope is None or self.scope.may_run(index)
 
     def told_reason(self) -> str:
         """Return what people are told: why it ended as it did, or why it cannot go on at present."""

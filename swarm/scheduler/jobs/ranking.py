@@ -44,19 +44,18 @@ class Estimates:
             self._means[name] = measured
 
 
-def rank_new_tasks(tasks: list[Task], first: int, estimates: Estimates) -> None:
-    """Set the ranks of tasks[first:] and raise those of their ancestors, a bounded number of steps.
+def rank_new_tasks(tasks: dict[int, Task], new: list[Task], estimates: Estimates) -> None:
+    """Set the ranks of new tasks and raise those of their ancestors, a bounded number of steps.
 
     Args:
-        tasks: all tasks of a job, inputs before users.
-        first: index of the first new one.
+        tasks: all tasks of a job, by index.
+        new: the last of them, inputs before users.
         estimates: durations by name.
     """
     raised: list[int] = []
-    for index in range(len(tasks) - 1, first - 1, -1):
-        task = tasks[index]
+    for task in reversed(new):
         task.rank = estimates.duration_s(task.spec.name) + _longest(tasks, task)
-        _note_old_producers(task, first, raised)
+        _note_old_producers(task, new[0].index, raised)
     steps = 0
     while raised and steps < ANCESTOR_STEPS_MAX:
         steps += 1
@@ -64,10 +63,10 @@ def rank_new_tasks(tasks: list[Task], first: int, estimates: Estimates) -> None:
         rank = estimates.duration_s(task.spec.name) + _longest(tasks, task)
         if rank > task.rank and not task.is_final():
             task.rank = rank
-            _note_old_producers(task, len(tasks), raised)
+            _note_old_producers(task, task.index, raised)
 
 
-def _longest(tasks: list[Task], task: Task) -> float:
+def _longest(tasks: dict[int, Task], task: Task) -> float:
     longest = 0.0
     for dependent in task.dependents:
         rank = tasks[dependent].rank

@@ -25,9 +25,10 @@ DIGESTS_MAX: Final = 50_000
 def is_caller_gone(jobs: dict[JobId, Job], caller: AttemptKey) -> bool:
     """Return whether the run of a function is over; to be asked when all nodes have reported."""
     job = jobs.get(caller[0])
-    if job is None or caller[1] >= len(job.tasks):
+    if job is None or caller[1] >= job.task_count:
         return False  # not known yet, or no more: the session ends as others do that nobody watches
-    return caller[2] not in job.tasks[caller[1]].running
+    task = job.tasks.get(caller[1])
+    return task is None or caller[2] not in task.running
 
 
 def is_script_cancelled(jobs: dict[JobId, Job], job: Job) -> bool:
@@ -40,7 +41,8 @@ def is_script_cancelled(jobs: dict[JobId, Job], job: Job) -> bool:
         return script is not None
     if job.caller is not None or not script.verdict or not script.failed:
         return False  # functions are many in one job, and `is_caller_gone` tells of each
-    return any([task.failure is not None and task.failure.kind == ERROR_CANCELLED for task in script.tasks])
+    failures = [task.failure for task in script.tasks.values()]
+    return any([failure is not None and failure.kind == ERROR_CANCELLED for failure in failures])
 
 
 def submitted(jobs: dict[JobId, Job], args: dict[str, object]) -> list[object]:
@@ -62,7 +64,7 @@ def submitted(jobs: dict[JobId, Job], args: dict[str, object]) -> list[object]:
     rows: list[object] = []
     for _, job_id in sorted(found):
         job = jobs[job_id]
-        digests = [digest_of_task(task.spec) for task in job.tasks[:DIGESTS_MAX]]
+        digests = [digest_of_task(task.spec) for task in list(job.tasks.values())[:DIGESTS_MAX]]
         rows.append({"job": job_id, "parts": job.parts_added, "digests": b"".join(digests)})
     return rows
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from swarm.core.ids import NodeId
-from swarm.scheduler.jobs.task_states import CANCELLED, DONE, Task
+from swarm.scheduler.jobs.task_states import CANCELLED, DONE, FAILED, Task
 from swarm.wire.facts import Completion, Failure, Output, digest_of_inputs
 from swarm.wire.job_part import JobPart
 from swarm.wire.messages import ERROR_CANCELLED, ERROR_DEPENDENCY, ERROR_DEPENDENCY_CANCELLED
@@ -28,7 +28,7 @@ def producers_of(task: Task) -> list[int]:
     return list(seen)
 
 
-def descendants_of(tasks: list[Task], task: Task) -> list[Task]:
+def descendants_of(tasks: dict[int, Task], task: Task) -> list[Task]:
     """Return the tasks behind a task, by index; not those that are outdated, with all behind them."""
     seen: dict[int, bool] = {}
     stack = [task]
@@ -40,7 +40,7 @@ def descendants_of(tasks: list[Task], task: Task) -> list[Task]:
     return [tasks[index] for index in sorted(seen)]
 
 
-def expected_inputs_digest(tasks: list[Task], task: Task) -> bytes | None:
+def expected_inputs_digest(tasks: dict[int, Task], task: Task) -> bytes | None:
     """Return the digest that a success of `task` must carry (P3), None while an input has no winner."""
     digests: list[bytes] = []
     inputs = task.spec.inputs
@@ -93,7 +93,7 @@ def forget_bytes(task: Task) -> None:
     task.outputs = [Output(output.digest, output.size, output.encoding, None) for output in task.outputs]
 
 
-def missing_output(tasks: list[Task], part: JobPart) -> str:
+def missing_output(tasks: dict[int, Task], part: JobPart) -> str:
     """Return why an input that a part takes from earlier parts cannot exist, "" when all can.
 
     Inputs from within a part were checked when it was decoded.
@@ -101,7 +101,8 @@ def missing_output(tasks: list[Task], part: JobPart) -> str:
     for position, spec in enumerate(part.tasks):
         for place in range(0, len(spec.inputs), 2):
             source, output = spec.inputs[place], spec.inputs[place + 1]
-            if source < part.first_task and output >= tasks[source].spec.output_count:
+            known = tasks.get(source) if source < part.first_task else None
+            if known is not None and known.state != FAILED and output >= known.spec.output_count:
                 index = part.first_task + position
                 return f"task {index} needs output {output} of task {source}, which has none of that number"
     return ""

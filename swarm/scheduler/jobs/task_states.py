@@ -18,6 +18,7 @@ from typing import Final, final
 from swarm.core.ids import NODE_ID_SIZE, NodeId
 from swarm.wire.facts import Completion, Failure, Output
 from swarm.wire.job_part import TaskSpec
+from swarm.wire.messages import KIND_DATA
 
 WAITING: Final = 0
 READY: Final = 1
@@ -39,6 +40,10 @@ class Task:
     Attributes:
         index: position in the job.
         spec: what the client submitted.
+        number: what people call it: counts the job's tasks that are not data, from 0.
+        part: the number of the part that describes it, or with which its large outputs were brought.
+        is_data: whether the client submitted it as data, so that it is neither counted nor listed.
+        is_settled: whether a checkpoint holds its outcome; from then on its `spec` is that of data.
         klass: index of its options among the job's.
         state: one of the states above.
         waiting_count: inputs (with multiplicity one per producing task) that are not DONE.
@@ -76,6 +81,8 @@ class Task:
     def __init__(self, index: int, spec: TaskSpec) -> None:
         self.index: Final = index
         self.spec: Final = spec
+        self.number, self.part = -1, 0
+        self.is_data, self.is_settled = spec.kind == KIND_DATA, False
         self.klass = 0
         self.state = WAITING
         self.waiting_count = 0

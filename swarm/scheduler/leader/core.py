@@ -25,9 +25,11 @@ from swarm.core.errors import DecodeError
 from swarm.core.ids import JOB_ID_SIZE, Ballot, JobId, NodeId, short
 from swarm.core.timers import Timers
 from swarm.scheduler.config import SchedulerConfig
+from swarm.scheduler.jobs.checkpoints import propose
+from swarm.scheduler.jobs.compaction import apply_checkpoint, note_brought
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.reruns import is_caller_gone, is_script_cancelled, may_run_again
-from swarm.scheduler.jobs.task_states import DONE, Task
+from swarm.scheduler.jobs.task_states import DONE, READY, Task
 from swarm.scheduler.leader.intake import is_coming_back, take_end, take_intent, take_part
 from swarm.scheduler.leader.job_cleanup import ask_for_ends, crowded_out, finish_job, tell_end, ttl_of
 from swarm.scheduler.leader.outcomes import take_failure, take_success
@@ -73,6 +75,7 @@ from swarm.scheduler.replication.drain import only_on
 from swarm.scheduler.replication.record_replicas import Custody
 from swarm.scheduler.replication.result_durability import Safekeeping
 from swarm.scheduler.replication.result_replicas import Results
+from swarm.scheduler.replication.trimming import Trimming
 from swarm.wire.codec import Body
 from swarm.wire.facts import Completion
 from swarm.wire.messages import (
@@ -135,6 +138,7 @@ class Scheduler:
         self.custody = Custody(config, node_id, records)
         self.results = Results(config)
         self.safekeeping = Safekeeping(config)
+        self._trimming = Trimming(config.replicas)
         self.quarantine = Quarantine(config)
         self.lost_clients = LostClients()
         self._doubtful: dict[JobId, list[Task]] = {}
@@ -193,6 +197,7 @@ class Scheduler:
         self.custody.distrust(node, now)
         self.results.distrust(node)
         self.safekeeping.distrust(node)
+        self._trimming.distrust(node)
         unended = [job.job for job in self.jobs.values() if not job.verdict]
         self._effects.extend(ask_for_ends(unended, [node], self._me))
         wanted: list[object] = [self._report_request, self._records.many_facts()]
@@ -209,6 +214,7 @@ class Scheduler:
         self.quarantine.lose(node)
         self.results.distrust(node)
         self.safekeeping.distrust(node)
+        self._trimming.distrust(node)
         self.custody.lose(node, self.jobs, now)
         note_death(self.jobs, worker, self._me, now)
         self._touch(give_back_lost(self.jobs, worker))
@@ -225,11 +231,7 @@ class Scheduler:
             if item.kind == NEWS_FORGET:
                 self._forget(item.job)
             elif item.kind == NEWS_HOLDER:
-                record = self._records.record(item.job)
-                if record is not None:
-                    self.custody.take_holder(self._job(item.job, now), item.node, item.holding, now)
-                    if self.is_collecting and item.holding is not None:
-                        self.pending.await_parts(item.job, [*item.holding.parts], record.parts)
+                self._take_holder(item, now)
             elif item.kind == NEWS_COMPLETION and item.completion is not None:
                 self._take_completion(item.job, item.completion, False, now)
             elif item.kind == NEWS_INTENT:
@@ -237,9 +239,20 @@ class Scheduler:
             elif item.kind == NEWS_PART:
                 self._take_part(item, now)
 
-    def _take_part(self, item: News, now: float) -> None:
+    def _take_holder(self, item: News, now: float) -> None:
         record = self._records.record(item.job)
         if record is None:
+            return
+        job = self._job(item.job, now)
+        self.custody.take_holder(job, item.node, item.holding, now)
+        note_brought(job, item.node)
+        if self.is_collecting and item.holding is not None:
+            numbers = [number for number in item.holding.parts if record.needs_part(number)]
+            self.pending.await_parts(item.job, numbers, record.parts)
+
+    def _take_part(self, item: News, now: float) -> None:
+        record = self._records.record(item.job)
+        if record is None or item.number not in record.parts:
             return
         job = self._job(item.job, now)
         if not job.parts_added and not record.is_kept:
@@ -247,10 +260,21 @@ class Scheduler:
         self.custody.note_job(item.job, now)
         if not take_part(job, record, item, self.dispatcher.estimates):
             self.counts["malformed"] += 1
+        if apply_checkpoint(job, self.dispatcher.estimates):
+            self._take_checkpoint(job, now)
         drop_released(job, self.pending)
         if self.pending.take_part(item.job, item.number):
             self._check_collected(now)
         self._watch_orphan(item.job, now, is_found=True)
+
+    def _take_checkpoint(self, job: Job, now: float) -> None:
+        """Let the other parts of the scheduler forget the tasks that a checkpoint took out of a job."""
+        self.dispatcher.cancel_stopped(job)
+        self.results.forget_job(job.job)
+        self.results.note_job(job, now)
+        for index in [index for index in job.early if job.tasks[index].state == READY]:
+            for completion in job.early.pop(index):  # its inputs have winners now
+                self.pending.hold(job.job, completion)
 
     def _take_intent(self, job_id: JobId, what: int, now: float) -> None:
         record = self._records.record(job_id)
@@ -260,7 +284,9 @@ class Scheduler:
 
     def _take_completion(self, job_id: JobId, completion: Completion, is_live: bool, now: float) -> None:
         job = self.jobs.get(job_id)
-        if self.is_collecting or job is None or completion.task >= len(job.tasks):
+        if job is not None and not job.may_run(completion.task):
+            return
+        if self.is_collecting or job is None or completion.task >= job.task_count:
             self.pending.hold(job_id, completion)
             return
         self._touched[job_id] = True
@@ -374,11 +400,21 @@ class Scheduler:
             alone = only_on(args.get("node"), self.jobs, self.dispatcher.workers)
             self._effects.append(Message(sender, ANSWER, [request, True, alone]))
             return
+        job = find_job(self.jobs, args.get("job")) if op == "checkpoint" else ""
+        if isinstance(job, Job):
+            self._effects.append(Message(sender, ANSWER, [request, True, self._propose(job, args)]))
+            return
         is_sure = self.dispatcher.has_all_reports()
         ok, value = answer_question(
             self.jobs, self._records, self.watches, self.names, op, args, now, is_sure
         )
         self._effects.append(Message(sender, ANSWER, [request, ok, value]))
+
+    def _propose(self, job: Job, args: dict[str, object]) -> dict[str, object]:
+        """Answer "checkpoint"; there is none while a member could not lead a job that has one."""
+        self._touched[job.job] = True
+        is_mixed = any([worker.is_legacy for worker in self.dispatcher.workers.values()])
+        return propose(job, None if is_mixed else args.get("after"), self._config)
 
     def _take_watch(self, node: NodeId, job_id: JobId, is_on: bool, now: float) -> None:
         if not is_on:
@@ -406,7 +442,8 @@ class Scheduler:
             return
         self.dispatcher.now = now
         attempts, copies = attempts_untrusted(sender, body), copies_untrusted(sender, body)
-        worker.has_reported = True
+        worker.has_reported, worker.is_legacy = True, not body.has_more()
+        self._touch([job.job for job in self.jobs.values() if job.scope is not None])
         self.lost_clients.find(sender)
         self.custody.want_spread(now)
         self.results.note_members(self.jobs, now)
@@ -501,6 +538,7 @@ class Scheduler:
         self.pending.drop_job(job_id)
         self.custody.forget_job(job_id)
         self.results.forget_job(job_id)
+        self._trimming.forget_job(job_id)
         self.quarantine.forget_job(job_id)
         self.lost_clients.forget_job(job_id)
         self._doubtful.pop(job_id, None)
@@ -565,6 +603,8 @@ class Scheduler:
             if job.verdict:
                 self._want_comparison(job_id, now)
             self.dispatcher.release_idle(job)
+            if job.scope is not None:
+                self._effects.extend(self._trimming.tell(job, self.dispatcher.workers))
         self._make_room(now)
 
     def _forget_all(self) -> None:
@@ -584,6 +624,7 @@ class Scheduler:
         self.custody = Custody(self._config, self._me, self._records)
         self.results = Results(self._config)
         self.safekeeping = Safekeeping(self._config)
+        self._trimming = Trimming(self._config.replicas)
         self.quarantine = Quarantine(self._config)
         self.lost_clients = LostClients()
         self._doubtful = {}
@@ -744,8 +785,8 @@ class Scheduler:
         if job.caller is None or not self.dispatcher.has_all_reports():
             return
         if is_caller_gone(self.jobs, job.caller) and not self.pending.has(job.caller[0]):
-            is_sure = self.jobs[job.caller[0]].tasks[job.caller[1]].state == DONE
-            self._end_unwanted(job.job, now, is_sure)
+            caller = self.jobs[job.caller[0]].tasks.get(job.caller[1])
+            self._end_unwanted(job.job, now, caller is None or caller.state == DONE)
 
     def _end_unwanted(self, job_id: JobId, now: float, is_sure: bool = False) -> None:
         """Cancel a session whose client is gone, or let it stand still while that is not known."""
@@ -852,7 +893,7 @@ class Scheduler:
 
     def _adopt(self, job_id: JobId) -> None:
         job = self.jobs.get(job_id)
-        if job is None or not job.tasks:
+        if job is None or not job.task_count:
             return
         facts = self._records.facts_of(job_id)
         found, is_doubted = self.pending.take_found(job_id), job_id in self._doubtful
@@ -903,4 +944,4 @@ def _needs_client(job: Job) -> bool:
 
 def _is_brought(job: Job, row: Found) -> bool:
     """Return whether a row is about a copy of what a client brought."""
-    return not row.attempt and row.task < len(job.tasks) and job.tasks[row.task].spec.kind == KIND_DATA
+    return not row.attempt and row.task in job.tasks and job.tasks[row.task].spec.kind == KIND_DATA

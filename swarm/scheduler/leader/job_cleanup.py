@@ -57,10 +57,10 @@ def finish_job(
     job.changed = True
     job.kept_bytes = bytes_in_memory(job)
     records.intend(job.job, INTENT_END, VERDICTS.index(job.verdict) + 1, now)
-    for task in job.tasks:
+    for task in job.tasks.values():
         if task.spec.kind == KIND_DATA and not task.is_kept:
             drop = [node for node in task.holders if task.has_data() or node not in job.records]
-            dispatcher.release(job, task.index, 1, drop)
+            dispatcher.release(job, task.index, task.spec.output_count, drop)
             task.holders = {node: True for node in task.holders if node not in drop}
     ended: list[object] = [job.job]
     effects: list[Effect] = []
@@ -92,7 +92,7 @@ def tell_end(job: JobId, records: JobRecords, dispatcher: Dispatcher, me: NodeId
 def bytes_in_memory(job: Job) -> int:
     """Return the bytes of a job's results that every keeper of its record holds in memory."""
     total = 0
-    for task in job.tasks:
+    for task in job.tasks.values():
         if task.outputs is not None and not task.is_released:
             for output in task.outputs:
                 total += 0 if output.data is None else output.size
@@ -139,7 +139,7 @@ def crowded_out(jobs: dict[JobId, Job], config: SchedulerConfig) -> list[Job]:
 
 def why_failed(job: Job) -> str:
     """Return one line about the first task of a job that failed by itself."""
-    for task in job.tasks:
+    for task in job.tasks.values():
         failure = task.failure
         if task.state != FAILED or failure is None:
             continue

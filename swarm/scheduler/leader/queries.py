@@ -87,8 +87,12 @@ def find_job(jobs: dict[JobId, Job], wanted: object) -> Job | str:
 
 def why_no_task(job: Job, task: object) -> str:
     """Return that a job has no task of that number, "" when it has."""
-    if isinstance(task, int) and 0 <= task < len(job.tasks):
+    if isinstance(task, int) and task in job.tasks:
         return ""
+    if isinstance(task, int) and 0 <= task < job.task_count:
+        return (
+            f"task {task} of job {short(job.job)} has ended and was forgotten: its session dropped the future"
+        )
     return f"job {short(job.job)} has no task {task!r}; see `swarm job {short(job.job)}`"
 
 
@@ -108,7 +112,8 @@ def _tell_tasks(
 ) -> tuple[bool, object]:
     """Answer "job" and "logs", of one task when it is given."""
     task = args.get("task")
-    if task is not None and why_no_task(job, task):
+    has_log = op == "logs" and isinstance(task, int) and 0 <= task < job.task_count
+    if task is not None and not has_log and why_no_task(job, task):
         return (False, {"code": CODE_FAILED, "message": why_no_task(job, task)})
     if op == "logs":
         rows = _logs(watches, job, task)
@@ -131,12 +136,14 @@ def _logs(watches: Watches, job: Job, task: object) -> list[object]:
 
 def _locate(job: Job, args: dict[str, object], is_sure: bool) -> tuple[bool, object]:
     index, number = args.get("task"), args.get("output", 0)
-    if not isinstance(index, int) or not isinstance(number, int) or not 0 <= index < len(job.tasks):
+    if not isinstance(index, int) or not isinstance(number, int) or not 0 <= index < job.task_count:
         wanted = f" {index}" if isinstance(index, int) else " of that kind of number"
         is_to_come = isinstance(index, int) and index >= 0 and not job.has_all_parts() and not job.verdict
         code = CODE_NO_MESH if is_to_come else CODE_USAGE
         return (False, {"code": code, "message": f"job {short(job.job)} has no task{wanted}"})
-    task = job.tasks[index]
+    task = job.tasks.get(index)
+    if task is None:
+        return (False, {"code": CODE_FAILED, "message": why_no_task(job, index)})
     if not task.is_final() and not job.verdict:
         message = f"task {index} has no output {number} at present: it runs, or is to run; wait for it"
         return (False, {"code": CODE_NO_MESH, "message": message})

@@ -50,7 +50,7 @@ def take_retracted(
     pending.drop_attempts(sender, attempts)
     for job_id, index, attempt in attempts:
         job = jobs.get(job_id)
-        if job is None or index >= len(job.tasks) or job.tasks[index].running.get(attempt) != sender:
+        if job is None or index not in job.tasks or job.tasks[index].running.get(attempt) != sender:
             continue
         if worker is not None:
             worker.take_back((job.job, index, attempt))
@@ -134,7 +134,7 @@ def take_beside(jobs: dict[JobId, Job], dispatcher: Dispatcher, sender: NodeId, 
     unknown: list[Found] = []
     for found in attempts_untrusted(sender, body, True):
         job = jobs.get(found.job)
-        if job is None or found.task >= len(job.tasks):
+        if job is None or found.task >= job.task_count:
             unknown.append(found)
         if worker is not None and worker.set_beside(found.key()):
             name = jobs[found.job].tasks[found.task].spec.name
@@ -162,7 +162,7 @@ def take_lost(
         entry = Body([row]).take_body()
         job = jobs.get(entry.take_id(JOB_ID_SIZE))
         index, _, holder = entry.take_int(), entry.take_int(), entry.take_id(NODE_ID_SIZE)
-        if job is None or index >= len(job.tasks):
+        if job is None or index not in job.tasks:
             continue
         touched.append((job, index))
         task = job.tasks[index]
@@ -217,6 +217,6 @@ def drop_released(job: Job | None, pending: Pending) -> list[JobId]:
         return []
     dropped = pending.take_released(job.job, job.parts_added)
     for task in dropped:
-        if task < len(job.tasks):
+        if task in job.tasks:
             job.unkeep(job.tasks[task])
     return [job.job] if dropped else []

@@ -51,8 +51,9 @@ def again(job: Job, facts: list[Completion], first: int, may_split: bool = True)
     if refusal:
         return refusal
     small = _small_results(job, facts)
-    runs, needed = _plan(job.tasks, small, may_split)
-    lost = [task.spec.name for task in job.tasks if runs[task.index] and task.spec.kind == KIND_DATA]
+    tasks = list(job.tasks.values())
+    runs, needed = _plan(tasks, small, may_split)
+    lost = [task.spec.name for task in tasks if runs[task.index] and task.spec.kind == KIND_DATA]
     if lost:
         return f"job {short(job.job)} cannot be run again: its argument {lost[0]} is lost; submit it anew"
     further = sorted([source for source in needed if source[1] and not runs[source[0]]])

@@ -9,7 +9,7 @@ from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_states import DONE
 from swarm.wire.codec import unpack_untrusted
 from swarm.wire.job_part import TaskSpec
-from swarm.wire.messages import KIND_DATA, KIND_PROGRAM, KIND_SCRIPT
+from swarm.wire.messages import KIND_PROGRAM, KIND_SCRIPT
 
 ANSWER_BYTES_MAX: Final = 4 * 1024 * 1024
 """Of small results in one answer; the client asks for the others one by one, or for the next page."""
@@ -37,8 +37,10 @@ def results_of(job: Job, first: object = None, bytes_max: int = ANSWER_BYTES_MAX
     if job.retry_of:
         answer["retry_of"], answer["shift"] = job.retry_of, job.shift
     inline_bytes, page_bytes = 0, 0
-    for task in job.tasks[max(first, 0) :] if isinstance(first, int) else job.tasks:
-        if task.state != DONE or not task.is_kept or task.outputs is None or task.spec.kind == KIND_DATA:
+    for task in job.tasks.values():
+        if isinstance(first, int) and task.index < first:
+            continue
+        if task.state != DONE or not task.is_kept or task.outputs is None or task.is_data:
             continue
         if isinstance(first, int) and page_bytes + inline_bytes >= bytes_max:
             answer["next"] = task.index
@@ -77,7 +79,7 @@ def captured_stdout(job: Job, only: object) -> list[object]:
     """
     rows: list[object] = []
     room = ANSWER_BYTES_MAX
-    for task in job.tasks:
+    for task in job.tasks.values():
         outputs = task.outputs
         if task.state != DONE or outputs is None or (only is not None and task.index != only):
             continue

@@ -15,7 +15,7 @@ from swarm.scheduler.records.job_facts import EXPIRED
 from swarm.wire.batches import cut_rows
 from swarm.wire.facts import Completion, data_bytes, without_data
 from swarm.wire.live import progress_untrusted
-from swarm.wire.messages import JOB_UPDATE, KIND_DATA, WATCHED_OUTPUT
+from swarm.wire.messages import JOB_UPDATE, WATCHED_OUTPUT
 
 DATA_BYTES_MAX: Final = 16 * 1024 * 1024
 """Bytes of small results that one update brings along; of the others the client is told, and asks."""
@@ -105,8 +105,8 @@ class Watches:
     def tell_whole(self, job: Job, node: NodeId) -> None:
         """Send the whole state of a job: every kept result and every failure."""
         completions: list[Completion] = []
-        for task in job.tasks:
-            if task.spec.kind == KIND_DATA:
+        for task in job.tasks.values():
+            if task.is_data:
                 continue
             known = completion_of(task)
             if known is not None:
@@ -272,11 +272,10 @@ def details_of(
     """
     details = summary_of(job, now)
     rows: list[object] = []
-    size, number = 0, -1
-    for task in job.tasks:
-        is_work = task.spec.kind != KIND_DATA
-        number += is_work
-        is_shown = is_work if only is None else task.index == only
+    size = 0
+    for task in job.tasks.values():
+        number = task.number
+        is_shown = not task.is_data if only is None else task.index == only
         if not is_shown or (named is not None and named not in (task.spec.name, str(number))):
             continue
         error = "" if task.failure is None else task.failure.message

@@ -82,7 +82,7 @@ def heed_task_intents(job: Job, records: JobRecords, dispatcher: Dispatcher) -> 
     # Then a success has crossed each cancel, and may be on its way here. A session is done with failures too.
     is_done = _has_ended_as(record, VERDICT_DONE) and not job.is_session
     for index, value in record.task_intents.items():
-        if index >= len(job.tasks):
+        if index not in job.tasks or not job.may_run(index):
             continue
         task = job.tasks[index]
         mode = GOES_ON if value == IS_CANCELLED or is_done else value % MODE_COUNT

@@ -273,7 +273,7 @@ class Dispatcher:
     def forget_job(self, job: Job) -> None:
         """Cancel what runs of a job that is gone, and forget what waits."""
         self.cancel_stopped(job)
-        for task in job.tasks:
+        for task in job.tasks.values():
             for attempt, node in list(task.running.items()):
                 self.cancel(job, task.index, attempt, node)
         self.delayed = [entry for entry in self.delayed if entry[1] is not job]

@@ -61,6 +61,7 @@ class Worker:
         cancelled: attempts that were cancelled while its report was awaited, which may still name them.
         asked_at: when it was asked.
         ask_at: when it is asked again, while it has not reported.
+        is_legacy: whether its inventory showed a release that knows no checkpoints.
         is_draining: whether it is about to leave.
         has_left: whether it said goodbye: no task has taken it down.
         held: why its owner lets it run nothing now, "" when it may; its objects stay available.
@@ -113,7 +114,7 @@ class Worker:
         self.cancelled: dict[AttemptKey, bool] = {}
         self.asked_at = 0.0
         self.ask_at = 0.0
-        self.is_draining, self.has_left = False, False
+        self.is_draining, self.has_left, self.is_legacy = False, False, False
         self.held = ""
         self.copies_nothing = False
         self.retract_open = False

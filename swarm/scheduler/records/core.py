@@ -11,6 +11,8 @@ says so (`swarm.scheduler.records.write_path`). No leader is needed.
 *Offering.* A node offers the ids it holds to every new leader and whenever it gets a part; the leader
 asks for what it lacks. That is how a job survives its submitter, its leader and its council.
 
+*Trimming.* What a checkpoint of a session replaces is dropped (`swarm.scheduler.replication.trimming`).
+
 Invariants, checked by :meth:`JobRecords.check_invariants`:
 
 R1 An acceptance is announced only when this node has the part (its `Persist` came before).
@@ -34,6 +36,7 @@ from swarm.scheduler.records.job_facts import (
     NEWS_HOLDER,
     NEWS_INTENT,
     NEWS_PART,
+    NEWS_TRIM,
     TABLE_FACTS,
     TABLE_INTENTS,
     TABLE_PARTS,
@@ -48,6 +51,7 @@ from swarm.scheduler.records.pending_writes import Keeping, Promise, fetch_time_
 from swarm.scheduler.records.replica_eviction import GivingUp
 from swarm.scheduler.records.write_path import Acceptances
 from swarm.wire.batches import cut_rows
+from swarm.wire.checkpoint import scope_untrusted
 from swarm.wire.codec import Body, pack, unpack_untrusted
 from swarm.wire.facts import Completion, Output, completion_untrusted
 from swarm.wire.job_part import JobPart, job_part_untrusted
@@ -61,6 +65,7 @@ from swarm.wire.messages import (
     JOB_ENDED,
     JOB_FORGET,
     JOB_INTENT,
+    JOB_TRIM,
     MORE_FACTS,
     RECORD_CHECK,
     RECORD_CHECKED,
@@ -196,13 +201,16 @@ class JobRecords:
         if held is None and len(self._records) >= self._config.jobs_max:
             self.counts["jobs_refused"] += 1
             return f"this node holds {len(self._records)} jobs, the most it may; wait for some to expire"
+        if held is not None and not held.needs_part(number):
+            return f"part {number} of this job was submitted before, and a checkpoint has replaced it"
         if held is not None and number in held.parts and held.parts[number] != blob:
             self.counts["conflicting_parts"] += 1
             return f"part {number} of this job was submitted before with other content"
         self._keep(job, number, parts_total, blob, part, True)
         self._records[job].note_submission(now)
         self._giving_up.pledge(job, now)
-        parts_total, fetch_s = self._records[job].parts_total, fetch_time_s(part.tasks)
+        parts_total = self._records[job].parts_total
+        fetch_s = fetch_time_s([output for _, _, output in part.stored_objects()])
         asked = self.acceptances.begin(token, job, number, parts_total, blob, fetch_s, now)
         self._effects.extend(self.acceptances.take_effects())
         self._tell_leader(job, number, asked, now)
@@ -337,7 +345,9 @@ class JobRecords:
         for _, job, number, _ in self.acceptances.accepted:
             record = self._records.get(job)
             assert record is not None, "R1: accepted a part of an unknown job"
-            assert number in record.parts, "R1: accepted a part that is not held"
+            assert number in record.parts or not record.needs_part(number), (
+                "R1: accepted a part that is not held"
+            )
         for job in self._tombs:
             assert job not in self._records, "R3: a forgotten job has facts"
 
@@ -475,8 +485,11 @@ class JobRecords:
             self.counts["conflicting_parts"] += 1
             self._effects.append(Message(sender, RECORD_STORED, [request, job, number, False]))
             return
+        if held is not None and not held.needs_part(number):
+            self._effects.append(Message(sender, RECORD_STORED, [request, job, number, False]))
+            return
         promise = Promise(sender, request, job, number)
-        fetches = self.keeping.begin(promise, part, sources)
+        fetches = self.keeping.begin(promise, part, sources, None if held is None else held.scope)
         # Without its objects a part is no copy: neither after a restart, nor when they cannot be had.
         self._keep(job, number, parts_total, blob, part, not promise.missing)
         if request:  # somebody is about to be told that this node keeps it
@@ -523,8 +536,8 @@ class JobRecords:
                 self._merge_intent(job, INTENT_SUSPEND, suspensions, False)
             if not numbers:
                 continue  # The sender has no part: it asks whether the job has ended.
-            held = self._open(job).parts
-            missing: list[object] = [number for number in numbers if number not in held]
+            held = self._open(job)
+            missing: list[object] = [one for one in numbers if one not in held.parts and held.needs_part(one)]
             if missing:
                 wanted.append([job, missing])
             self._hear_holder(job, sender, holding)
@@ -535,7 +548,7 @@ class JobRecords:
         held = self._records.get(job)
         if job in self._tombs:
             return
-        if held is not None and number in held.parts:
+        if held is not None and (number in held.parts or not held.needs_part(number)):
             self._merge_intent(job, INTENT_CLOSE, parts_total, False)
             return
         part = job_part_untrusted(blob)
@@ -633,6 +646,8 @@ class JobRecords:
         # Before the part: the sync of the part's row is that of all rows before it.
         if parts_total:
             self._merge_intent(job, INTENT_CLOSE, parts_total, False)
+        if part is not None and part.checkpoint is not None:
+            record.note_checkpoint(number, part.checkpoint.scope)
         if number not in record.parts:
             record.parts[number] = blob
             self._news.append(News(NEWS_PART, job, number, part, None))
@@ -693,6 +708,8 @@ class JobRecords:
             return False
         record = self._open(job)
         if (completion.task, completion.attempt, completion.node) in record.facts:
+            return False
+        if record.trimmed is not None and not record.trimmed.may_run(completion.task):
             return False
         kept = record.add_fact(completion)
         if record.is_kept:
@@ -784,8 +801,24 @@ class JobRecords:
             self._on_compare(sender, body.take_list())
             return
         job = body.take_id(JOB_ID_SIZE)
-        if self.intend_for_tasks(job, task_intents_untrusted(body)) and sender != self._leader != self._me:
+        if kind == JOB_TRIM:
+            self._on_trim(job, body)
+        elif self.intend_for_tasks(job, task_intents_untrusted(body)) and sender != self._leader != self._me:
             self._offer(job)  # it comes from a leader of before
+
+    def _on_trim(self, job: JobId, body: Body) -> None:
+        number, scope, is_replicated = body.take_index(), scope_untrusted(body.take_body()), body.take_bool()
+        if job in self._tombs:
+            return
+        record = self._open(job)
+        record.note_checkpoint(number, scope)
+        is_covered = is_replicated or not record.is_kept or number in self._confirmed_parts(job)
+        if not is_covered or (record.trimmed is not None and scope.parts < record.trimmed.parts):
+            return
+        self._effects.extend(record.trim(job, scope))
+        self._news.append(News(NEWS_TRIM, job, number, None, None))
+        if record.is_kept and not record.kept:
+            self._give_up(job)
 
     def many_facts(self) -> list[object]:
         """Return of which jobs there are many completions here, and their digest, for REPORT_WANTED."""

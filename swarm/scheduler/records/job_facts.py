@@ -5,8 +5,10 @@ from __future__ import annotations
 from hashlib import blake2b
 from typing import Final, final
 
+from swarm.core.effects import Effect, Erase
 from swarm.core.ids import JobId, NodeId
 from swarm.scheduler.records.failure_details import FailureDetails
+from swarm.wire.checkpoint import Scope
 from swarm.wire.codec import Body, pack, unpack_untrusted
 from swarm.wire.facts import Completion, completion_untrusted
 from swarm.wire.job_part import JobPart
@@ -26,6 +28,7 @@ NEWS_COMPLETION: Final = 2
 NEWS_INTENT: Final = 3
 NEWS_HOLDER: Final = 4
 NEWS_FORGET: Final = 5
+NEWS_TRIM: Final = 6
 
 
 @final
@@ -44,6 +47,9 @@ class JobRecord:
         is_kept: whether it keeps the record: it has parts on disk, and then facts and intents too.
         submitted_at, ended_at: when a client brought the job, and when this node heard of its end; -1 where
             that was before this node started, or kept the record.
+        scope, checkpoint_part: of the newest checkpoint that this node has heard of since it started, and the
+            part that holds it; None and -1 for none.
+        trimmed: the scope of the newest one for which it has dropped parts and completions.
     """
 
     def __init__(self) -> None:
@@ -54,11 +60,46 @@ class JobRecord:
         self.suspensions = 0
         self.task_intents: dict[int, int] = {}
         self.facts: dict[tuple[int, int, NodeId], Completion] = {}
-        self._details: Final = FailureDetails()
+        self._details = FailureDetails()
         self._digest: tuple[int, bytes] = (-1, b"")  # of so many completions
         self.kept: dict[int, bool] = {}
         self.is_kept = False
         self.submitted_at, self.ended_at = -1.0, -1.0
+        self.scope: Scope | None = None
+        self.checkpoint_part = -1
+        self.trimmed: Scope | None = None
+
+    def note_checkpoint(self, number: int, scope: Scope) -> None:
+        """Take that a part holds a checkpoint."""
+        if number > self.checkpoint_part:
+            self.checkpoint_part, self.scope = number, scope
+
+    def needs_part(self, number: int) -> bool:
+        """Return whether a part is not one of those that were dropped for a checkpoint."""
+        return self.trimmed is None or self.trimmed.needs_part(number)
+
+    def trim(self, job: JobId, scope: Scope) -> list[Effect]:
+        """Drop the parts and facts that a checkpoint replaces; return what takes them off the disk."""
+        self.trimmed = scope
+        gone = [number for number in self.kept if not scope.needs_part(number)]
+        effects: list[Effect] = [Erase(TABLE_PARTS, job + number.to_bytes(4, "big")) for number in gone]
+        self.parts = {number: blob for number, blob in self.parts.items() if scope.needs_part(number)}
+        self.kept = {number: True for number in self.kept if scope.needs_part(number)}
+        self.task_intents = {task: value for task, value in self.task_intents.items() if scope.may_run(task)}
+        before, self.facts = self.facts, {}
+        self._details, self._digest = FailureDetails(), (-1, b"")
+        dropped: dict[int, bool] = {}
+        for completion in before.values():
+            if scope.may_run(completion.task):
+                self.add_fact(completion)
+            else:
+                dropped[completion.task] = True
+        # Keys of 256 tasks in a row begin alike, and mostly go together.
+        staying = {key[0] >> 8: True for key in self.facts}
+        prefixes = {task.to_bytes(4, "big")[: 4 if task >> 8 in staying else 3]: True for task in dropped}
+        if self.is_kept:
+            effects.extend([Erase(TABLE_FACTS, job + prefix) for prefix in prefixes])
+        return effects
 
     def note_submission(self, now: float) -> None:
         """Take that a client brings the job, or more of it, just now."""
@@ -76,7 +117,7 @@ class JobRecord:
         return completion
 
     def digest_of_facts(self) -> bytes:
-        """Return a digest of which completions are here; none goes, and what each says never changes."""
+        """Return a digest of which completions are here; what each says never changes."""
         count = len(self.facts)
         if self._digest[0] != count:
             hasher = blake2b(digest_size=16)

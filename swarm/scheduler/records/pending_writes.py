@@ -10,9 +10,9 @@ from typing import Final, final
 
 from swarm.core.effects import DropObject, Effect, FetchObject
 from swarm.core.ids import Address, JobId, NodeId, ObjectName
+from swarm.wire.checkpoint import Scope
 from swarm.wire.facts import Output
-from swarm.wire.job_part import JobPart, TaskSpec, data_output_untrusted
-from swarm.wire.messages import KIND_DATA
+from swarm.wire.job_part import JobPart
 
 FETCH_BYTES_S: Final = 1_000_000
 """Who is asked to keep a part is given the time to fetch at this rate what the part refers to."""
@@ -41,7 +41,9 @@ class Keeping:
         """Return whether a part waits for objects."""
         return (job, number) in self._open
 
-    def begin(self, promise: Promise, part: JobPart, sources: list[NodeId]) -> list[FetchObject]:
+    def begin(
+        self, promise: Promise, part: JobPart, sources: list[NodeId], scope: Scope | None = None
+    ) -> list[FetchObject]:
         """Let a part wait for the objects it refers to; return the fetches that were not under way already.
 
         With nothing to wait for, its `missing` is empty and nothing is kept of it here.
@@ -50,14 +52,12 @@ class Keeping:
             promise: for the part.
             part: decoded.
             sources: nodes that may have the objects, to be asked in this order.
+            scope: of the job's last checkpoint; nobody has the objects of tasks that it has forgotten.
         """
         fetches: list[FetchObject] = []
-        for index, task in enumerate(part.tasks):
-            if task.kind != KIND_DATA:
-                continue
-            output = data_output_untrusted(task.payload)
-            if output.data is None:
-                name = (promise.job, part.first_task + index, 0)
+        for task, number, output in part.stored_objects():
+            if scope is None or scope.needs_task(task):
+                name = (promise.job, task, number)
                 promise.missing[name] = True
                 if name not in self._outputs:
                     self._outputs[name] = output
@@ -112,14 +112,9 @@ class Keeping:
                 del self._outputs[name]
 
 
-def fetch_time_s(specs: list[TaskSpec]) -> float:
-    """Return how long a keeper may take to fetch the bytes that a client brought for tasks."""
-    total = 0
-    for spec in specs:
-        if spec.kind == KIND_DATA:
-            output = data_output_untrusted(spec.payload)
-            total += output.size if output.data is None else 0
-    return total / FETCH_BYTES_S
+def fetch_time_s(brought: list[Output]) -> float:
+    """Return how long a keeper may take to fetch those of a client's objects that are in stores."""
+    return sum([output.size for output in brought if output.data is None]) / FETCH_BYTES_S
 
 
 def _fetch(name: ObjectName, output: Output, sources: list[NodeId]) -> FetchObject:

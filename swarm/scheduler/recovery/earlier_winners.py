@@ -23,7 +23,7 @@ what ran again because its result was lost won with the later one."""
 
 
 def winners_first(
-    tasks: list[Task], completions: list[Completion], found: list[Found], has_ended: bool
+    tasks: dict[int, Task], completions: list[Completion], found: list[Found], has_ended: bool
 ) -> list[Completion]:
     """Return completions in such an order that of differing results the one comes first that others built on.
 
@@ -53,12 +53,14 @@ def winners_first(
     return list(chosen.values()) + [one for one in completions if chosen.get(one.task) is not one]
 
 
-def _different_successes(tasks: list[Task], completions: list[Completion]) -> dict[int, list[Completion]]:
+def _different_successes(
+    tasks: dict[int, Task], completions: list[Completion]
+) -> dict[int, list[Completion]]:
     """Return for each task without a winner those successes that differ in their inputs or outputs."""
     successes: dict[int, list[Completion]] = {}
     for completion in completions:
         index = completion.task
-        if completion.outputs is None or index >= len(tasks) or tasks[index].state == DONE:
+        if completion.outputs is None or index not in tasks or tasks[index].state == DONE:
             continue
         known = successes.setdefault(index, [])
         if not [one for one in known if _digests(one) == _digests(completion)]:
@@ -89,7 +91,7 @@ def _is_there(success: Completion, held: dict[tuple[int, bytes], bool]) -> bool:
 
 
 def _choose_inputs(
-    tasks: list[Task],
+    tasks: dict[int, Task],
     winner: Completion,
     successes: dict[int, list[Completion]],
     winners: dict[int, Completion],
@@ -115,7 +117,9 @@ def _choose_inputs(
     return False
 
 
-def _digest_with(tasks: list[Task], inputs: list[int], chosen: dict[int, Completion | None]) -> bytes | None:
+def _digest_with(
+    tasks: dict[int, Task], inputs: list[int], chosen: dict[int, Completion | None]
+) -> bytes | None:
     """Return what a task has as digest of its inputs when these results win; None when one is missing."""
     digests: list[bytes] = []
     for position in range(0, len(inputs), 2):

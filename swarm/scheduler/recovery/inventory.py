@@ -110,8 +110,11 @@ def adopt_found(
     for row in found:
         if row.node not in dispatcher.workers:
             continue
-        if row.task >= len(job.tasks):
+        if row.task >= job.task_count:
             left.append(row)
+        elif row.task not in job.tasks:
+            if row.attempt:  # copies go when the node is told of the checkpoint
+                dispatcher.cancel(job, row.task, row.attempt, row.node)
         elif row.attempt:
             if (row.task, row.attempt, row.node) in facts:
                 continue

@@ -47,10 +47,10 @@ class Copying:
         """Return whether everything was sent."""
         return self._are_intents_sent and self._part_at >= len(self._parts)
 
-    def is_held(self, holding: Holding) -> bool:
-        """Return whether a node that holds this has all parts that were copied."""
+    def is_held(self, holding: Holding, known: dict[int, bytes]) -> bool:
+        """Return whether a node that holds this has all parts that were copied and are still `known`."""
         for number in self._parts:
-            if number not in holding.parts:
+            if number not in holding.parts and number in known:
                 return False
         return True
 
@@ -72,6 +72,9 @@ class Copying:
             return FACT_BYTES
         number = self._parts[self._part_at]
         self._part_at += 1
+        record = records.record(self.job)
+        if record is None or number not in record.parts:
+            return FACT_BYTES  # a checkpoint has replaced it meanwhile
         return records.send_copy(self.node, self.job, number, self._sources) + FACT_BYTES
 
     def _send_facts(self, records: JobRecords) -> int:

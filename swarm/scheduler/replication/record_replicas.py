@@ -26,6 +26,7 @@ from swarm.core.ids import JobId, NodeId
 from swarm.core.timers import Timers
 from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.jobs.job import Job
+from swarm.scheduler.jobs.task_states import Task
 from swarm.scheduler.placement.workers import Worker
 from swarm.scheduler.records.core import JobRecords
 from swarm.scheduler.records.job_facts import Holding
@@ -111,7 +112,9 @@ class Custody:
             if node != self._me:
                 self._withheld[job.job][node] = len(self._records.facts_of(job.job))
             self._stop_waiting(job.job, _NOBODY)
-        if copying is not None and copying.is_sent() and copying.is_held(holding):
+        record = self._records.record(job.job)
+        known = {} if record is None else record.parts
+        if copying is not None and copying.is_sent() and copying.is_held(holding, known):
             self.counts["copies_made"] += 1 if copying.has_parts() else 0
             del self._copyings[(job.job, node)]
             self._refused.pop((job.job, node), None)
@@ -356,6 +359,8 @@ class Custody:
         for node in chosen:
             held = job.records.get(node)
             parts = [number for number in sorted(record.parts) if held is None or number not in held.parts]
+            if job.checkpoint_part in parts:  # first: it says which objects of the others are gone
+                parts = [job.checkpoint_part, *[number for number in parts if number != job.checkpoint_part]]
             sources = [source for source in _sources(job) if source != node]
             under_way = self._copyings.get((job.job, node))
             if held is None:
@@ -363,7 +368,7 @@ class Custody:
             else:
                 facts = [] if under_way is None else under_way.unsent_facts()
             copying = Copying(job.job, node, facts, parts, sources or [self._me])
-            copying.patience_s = fetch_time_s([task.spec for task in job.tasks]) if job.has_brought else 0.0
+            copying.patience_s = fetch_time_s([one for task in _brought(job) for one in task.outputs or []])
             self._begin(copying, now)
             self.counts["copies_asked"] += 1
         self._see_spare(job, live, whole, len(partial) + len(chosen), now)
@@ -487,7 +492,11 @@ def _has_all(holding: Holding | None, parts: dict[int, bytes]) -> bool:
 def _sources(job: Job) -> list[NodeId]:
     """Return who may have what parts refer to: the keepers, then other holders of what the client brought."""
     nodes = dict.fromkeys(job.records)
-    for task in job.tasks if job.has_brought else []:
-        if task.spec.kind == KIND_DATA:
-            nodes.update(dict.fromkeys(task.holders))
+    for task in _brought(job):
+        nodes.update(dict.fromkeys(task.holders))
     return list(nodes)[:SOURCES_MAX]
+
+
+def _brought(job: Job) -> list[Task]:
+    """Return the data of a job, if some of it is in stores."""
+    return [task for task in job.tasks.values() if task.spec.kind == KIND_DATA] if job.has_brought else []

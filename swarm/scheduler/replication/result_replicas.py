@@ -174,7 +174,7 @@ class Results:
                 continue
             room -= len(job.tasks)
             has_large = False
-            for task in job.tasks:
+            for task in job.tasks.values():
                 if not is_large(task):
                     continue
                 has_large = True
@@ -192,7 +192,7 @@ class Results:
         for key in list(self._fetching):
             node, until_s = self._fetching[key]
             job = jobs.get(key[0])
-            task = None if job is None else job.tasks[key[1]]
+            task = None if job is None else job.tasks.get(key[1])
             if job is None or task is None or not copies_wanted(job, task, self._config):
                 del self._fetching[key]
             elif node in task.holders:
@@ -216,7 +216,7 @@ class Results:
             key = next(iter(self._queue))
             due = self._queue.pop(key)
             job = jobs.get(key[0])
-            task = None if job is None else job.tasks[key[1]]
+            task = None if job is None else job.tasks.get(key[1])
             if job is None or task is None or not self._lacks_copies(job, task, workers):
                 self._refused.get(key[0], {}).pop(key[1], None)
                 continue

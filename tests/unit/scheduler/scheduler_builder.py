@@ -108,7 +108,7 @@ class JobBuilder:
         return self.job.tasks[index]
 
     def states(self) -> list[str]:
-        return [STATE_NAMES[one.state] for one in self.job.tasks]
+        return [STATE_NAMES[one.state] for one in self.job.tasks.values()]
 
     def ready(self) -> list[int]:
         """The tasks that are ready, as they would be popped; they stay ready."""

@@ -300,7 +300,7 @@ class SchedulerEnv:
         return self.core.jobs[job].tasks[index]
 
     def states(self, job: JobId = JOB) -> list[str]:
-        return [STATE_NAMES[one.state] for one in self.core.jobs[job].tasks]
+        return [STATE_NAMES[one.state] for one in self.core.jobs[job].tasks.values()]
 
 
 def new_leader(env: SchedulerEnv) -> None:

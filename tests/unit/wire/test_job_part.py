@@ -10,10 +10,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from swarm.core.errors import DecodeError
+from swarm.core.ids import INDEX_MAX
 from swarm.wire.facts import Output, digest_of
 from swarm.wire.job_part import (
     FORMAT,
-    TASKS_MAX,
     JobPart,
     TaskOptions,
     TaskSpec,
@@ -124,7 +124,7 @@ DATA = data_payload(Output(digest_of(b"x"), 1, ENCODING_RAW, b"x"))
     [
         (msgpack.packb(7), "a job part is an array"),
         (msgpack.packb([2]), "another format"),
-        (blob_of(first=TASKS_MAX + 1), "at most"),
+        (blob_of(first=INDEX_MAX), "at most"),
         (blob_of(7), "task 0 is not an array"),
         (blob_of(spec(9)), "task 0 has the unknown kind 9"),
         (blob_of(spec(name=1)), "not in the part"),

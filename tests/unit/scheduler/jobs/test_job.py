@@ -61,7 +61,7 @@ def test_parts_join_in_their_order() -> None:
     assert len(build.job.tasks) == 1
     build.job.add_part(1, part(task(0), first=1), build.estimates)
     build.check()
-    assert [one.spec.inputs for one in build.job.tasks] == [[], [0, 0], [1, 0]]
+    assert [one.spec.inputs for one in build.job.tasks.values()] == [[], [0, 0], [1, 0]]
     assert not build.job.parts_waiting
 
 

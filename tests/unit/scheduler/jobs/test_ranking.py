@@ -9,7 +9,7 @@ from tests.unit.scheduler.scheduler_builder import JobBuilder, call, chain, data
 
 
 def ranks(build: JobBuilder) -> list[float]:
-    return [round(one.rank, 6) for one in build.job.tasks]
+    return [round(one.rank, 6) for one in build.job.tasks.values()]
 
 
 def test_an_unknown_name_has_the_default() -> None:

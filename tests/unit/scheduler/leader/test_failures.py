@@ -145,7 +145,7 @@ def test_what_waited_on_a_lost_node_is_not_suspected() -> None:
     env.take_given(4)
     env.join(ONE)
     env.lose(ME)
-    assert [task.node_deaths for task in env.job().tasks] == [1, 0, 0, 0]
+    assert [task.node_deaths for task in env.job().tasks.values()] == [1, 0, 0, 0]
 
 
 def test_deaths_and_errors_are_counted_apart() -> None:

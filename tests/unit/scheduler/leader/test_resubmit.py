@@ -20,8 +20,8 @@ def failed_at(index: int, job_part: JobPart = DIAMOND, *, is_large: bool = False
     env = SchedulerEnv(1, cores=8.0)
     env.submit(job_part)
     given: dict[int, Given] = {}
-    done = [one.index for one in env.job().tasks if one.spec.kind == KIND_DATA]
-    for number in range(len(env.job().tasks)):
+    done = [one.index for one in env.job().tasks.values() if one.spec.kind == KIND_DATA]
+    for number in range(len(env.job().tasks.values())):
         for message in [one for one in env.outbox if one.kind == ASSIGN]:
             given.update({one.order.task: one for one in env.take_given(len(Body(message.body).take_list()))})
         needs = env.job().tasks[number].spec.inputs[::2]

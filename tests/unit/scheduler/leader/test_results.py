@@ -14,7 +14,7 @@ ORDER = pack({"argv": ["x"], "stdout": 0, "outputs": {"out/a.gz": 1}, "created":
 
 def finished(*tasks, large=(), **meta):
     build = JobBuilder(part(*tasks, **meta))
-    for one in build.job.tasks:
+    for one in build.job.tasks.values():
         if one.spec.kind == KIND_PROGRAM:
             build.finish(one.index, is_large=one.index in large)
     return build.job

@@ -196,9 +196,12 @@ def test_the_node_shows_the_reason_until_it_is_let_out_or_another_one_leads() ->
     core = ExecCore(ExecConfig(), ME, 1.0, 0)
     records = JobRecords(SchedulerConfig(), ME)
     for reason, shown in (("quarantined: why", "quarantined: why"), ("", "idle")):
-        assert obey(core, records, Brought(), ONE, (1, ONE), QUARANTINED, Body([reason]), 0.0) == []
+        assert (
+            obey(core, records, Brought(lambda _: False), ONE, (1, ONE), QUARANTINED, Body([reason]), 0.0)
+            == []
+        )
         assert own_capacity({}, core)["reason"] == shown
-    obey(core, records, Brought(), ONE, (1, ONE), QUARANTINED, Body(["quarantined: why"]), 0.0)
+    obey(core, records, Brought(lambda _: False), ONE, (1, ONE), QUARANTINED, Body(["quarantined: why"]), 0.0)
     give_back(core, ONE, (1, ONE), 0.0)
     assert own_capacity({}, core)["reason"] == "quarantined: why"
     give_back(core, TWO, (2, TWO), 0.0)

@@ -209,6 +209,8 @@ def test_a_node_keeps_what_it_has_and_says_what_it_has_not() -> None:
     for index in (0, 1):
         core.put_object((JOB, index, 0), Output(digest, LARGE, 0, None), 0.0)
     order: list[object] = [[JOB, 0, 0, digest], [JOB, 1, 0, digest_of(b"other")], [JOB, 2, 0, digest]]
-    answers = obey(core, JobRecords(CONFIG, ME), Brought(), ONE, (1, ONE), OBJECT_KEEP, Body([order]), 0.0)
+    answers = obey(
+        core, JobRecords(CONFIG, ME), Brought(lambda _: False), ONE, (1, ONE), OBJECT_KEEP, Body([order]), 0.0
+    )
     lost = Message(ONE, OBJECT_LOST, [[[JOB, 1, 0, ME], [JOB, 2, 0, ME]]])
     assert answers == [KeepObject((JOB, 0, 0), digest), lost]

@@ -383,7 +383,7 @@ def test_many_results_are_seen_through_a_few_jobs_at_a_time() -> None:
     looked = Results(CONFIG)
     vast = Job(OTHER_JOB, 2, env.now)
     vast.verdict = "done"
-    vast.tasks.extend([env.task(0)] * SCANNED_MAX)
+    vast.tasks = dict.fromkeys(range(SCANNED_MAX), env.task(0))
     env.join(ONE)
     jobs, workers = {OTHER_JOB: vast, JOB: env.job()}, env.core.dispatcher.workers
     looked.note_members(jobs, 0.0)
@@ -432,18 +432,18 @@ def test_a_node_fetches_what_the_leader_wants_it_to_have() -> None:
     body: list[object] = [[row]]
     records = JobRecords(SchedulerConfig(), ME)
     core.set_addresses({TWO: [("10.0.0.3", 7117)]})
-    assert obey(core, records, Brought(), ONE, (1, ONE), OBJECT_WANTED, Body(body), 0.0) == []
+    assert obey(core, records, Brought(lambda _: False), ONE, (1, ONE), OBJECT_WANTED, Body(body), 0.0) == []
     (fetch,) = core.take_effects()
     assert isinstance(fetch, FetchObject)
     assert fetch.sources == [(TWO, [("10.0.0.3", 7117)])]
     core.put_object((JOB, 3, 0), data, 0.0)
-    answers = obey(core, records, Brought(), ONE, (1, ONE), OBJECT_WANTED, Body(body), 0.0)
+    answers = obey(core, records, Brought(lambda _: False), ONE, (1, ONE), OBJECT_WANTED, Body(body), 0.0)
     assert answers == [Message(ONE, OBJECT_COPIED, [[[JOB, 3, 0, data.digest]]])]
 
 
 def test_bytes_of_a_part_stay_where_the_part_is_kept() -> None:
     """The leader has them dropped where no copy is, and may not know of this one yet."""
-    core, brought = ExecCore(ExecConfig(), ME, 1.0, 0), Brought()
+    core, brought = ExecCore(ExecConfig(), ME, 1.0, 0), Brought(lambda _: False)
     records = JobRecords(SchedulerConfig(), ME)
     data = Output(digest_of(b"x"), LARGE, 0, None)
     for job in (JOB, OTHER_JOB):

@@ -1,0 +1,70 @@
+"""M1 and M2 at the end of a trial: open sessions keep what their futures need, and little else."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from sims.checkers.base import Violation
+from sims.checkers.checkpoints import JOB_SIZE, has_replacement
+from sims.client import SimulatedClient
+from sims.mesh.host import Host
+from sims.trials.case import JobPlan
+from sims.trials.jobs import held_tasks, task_count
+from sims.trials.trial import Trial
+
+LIMIT_S: Final = 120.0
+"""Copies of a checkpoint that were refused are tried again within this time."""
+STEP_S: Final = 1.0
+
+
+def judge_released(trial: Trial, plan: JobPlan, client: SimulatedClient, core: list[Host]) -> None:
+    """Demand M1 and M2 of a session whose tasks are all done, and that is still open.
+
+    M1 its client has the result of every future that it holds, and the mesh counts every task once.
+    M2 the leader knows at most twice as many tasks as are held (a checkpoint has to be worth its cost), and
+    no node has an object, a completion or a part that the last checkpoint does not need.
+
+    Raises:
+        Violation: that is not so within `LIMIT_S`.
+    """
+    engine = trial.cluster.engine
+    limit_s = engine.now + LIMIT_S
+    while not client.is_final():
+        missing, left = _missing(plan, client), _left_over(plan, client, core)
+        if not missing and not left:
+            return
+        if engine.now > limit_s:
+            text = f"{engine.now:.3f} s: job {client.job.hex()[:6]}: {missing or left}"
+            raise Violation("M1" if missing else "M2", text)
+        trial.step(engine.now + STEP_S)
+
+
+def _missing(plan: JobPlan, client: SimulatedClient) -> str:
+    lacking = [task for task in held_tasks(plan) if task not in client.results]
+    count = task_count(plan) - (1 if plan.brought_bytes else 0)
+    if client.counts != [count, count, 0, 0]:
+        return f"{count} tasks are counted as {client.counts}"
+    return f"the results of the held tasks {lacking} are not told" if lacking else ""
+
+
+def _left_over(plan: JobPlan, client: SimulatedClient, core: list[Host]) -> str:
+    views = [host.node.scheduler.jobs.get(client.job) for host in core if host.node is not None]
+    known = [task for view in views if view is not None for task in view.tasks]
+    if len(known) > 2 * len(held_tasks(plan)):
+        return f"the leader knows the tasks {known}, and only {held_tasks(plan)} are held"
+    for host in core:
+        rows = [key for key in host.disk.tables.get("facts", {}) if key.startswith(client.job)]
+        tasks = [int.from_bytes(key[JOB_SIZE : JOB_SIZE + 4], "big") for key in rows]
+        tasks += [name[1] for name in host.store if name[0] == client.job]
+        if host.node is not None:
+            tasks += [key[0] for key in host.node.records.facts_of(client.job)]
+            tasks += [name[1] for name, _, _, _ in host.node.exec.inventory([client.job])[1]]
+        forgotten = sorted({task for task in tasks if task not in known})
+        if forgotten:
+            return f"{host.spec.name} has completions or objects of the forgotten tasks {forgotten}"
+        for key in host.disk.tables.get("parts", {}):
+            if key.startswith(client.job) and has_replacement(host, key):
+                return (
+                    f"{host.spec.name} keeps part {int.from_bytes(key[JOB_SIZE:], 'big')}, which is replaced"
+                )
+    return ""

@@ -1,0 +1,204 @@
+"""Planning a checkpoint of a session: which tasks stay, and which of those can be settled.
+
+A task is *needed* when the client keeps its outputs, when it has not ended, or when an open task takes its
+outputs. A needed task is settled, which cuts its lineage, when its outcome can be written into the checkpoint
+and no open task is among its ancestors: such an ancestor may be computed again with another result, and
+all that was built on it would have to follow (P3). Other needed tasks stay open; the rest is forgotten.
+
+The leader only proposes a checkpoint. The client submits it as its next part, so the checkpoints of a job
+form one sequence whatever leaders there were, and each is as durable as any acknowledged part.
+docs/internals/checkpoints.md has the reasons.
+"""
+
+from __future__ import annotations
+
+from typing import Final, final
+
+from swarm.core.spans import Spans
+from swarm.scheduler.config import SchedulerConfig
+from swarm.scheduler.jobs.job import Job
+from swarm.scheduler.jobs.task_graph import is_available, producers_of, told_failure
+from swarm.scheduler.jobs.task_states import DONE, FAILED, Task
+from swarm.wire.checkpoint import NO_PART, Checkpoint, Scope, Settled
+from swarm.wire.facts import Completion
+from swarm.wire.messages import KIND_DATA
+
+TASK_BYTES: Final = 2000
+"""What a task takes in the memory of a leader besides its payload and its outputs, about."""
+ROW_BYTES: Final = 100
+"""What a settled task takes in a checkpoint besides its outcome, about."""
+ROWS_BYTES_MAX: Final = 32 * 1024 * 1024
+"""Of settled tasks in one checkpoint: it has to fit into a message."""
+BROUGHT_BYTES_MAX: Final = 256 * 1024 * 1024
+"""Of large results that one checkpoint takes through the client's memory."""
+PAUSE_MIN_S: Final = 0.05
+PAUSE_TASK_S: Final = 0.0001
+"""The pause between two plans, and what each task of the job adds: planning takes a few percent of it."""
+
+_NO_MORE: Final = 0
+_SMALL: Final = 1
+_ALL: Final = 2
+"""Which outcomes a plan settles: those that are settled already, those that ride in messages, or all."""
+
+
+@final
+class _Plan:
+    """The needed tasks of a job, and what keeping them costs.
+
+    Attributes:
+        needed, open: indexes; needed tasks that are not open are settled.
+        kept_bytes: memory and disk that the needed tasks take afterwards.
+        rows_bytes: the size of the checkpoint.
+        brought_bytes: large results that the client has to bring.
+    """
+
+    def __init__(self, job: Job, level: int) -> None:
+        self._tasks: Final = job.tasks
+        self._level: Final = level
+        self.needed: Final[dict[int, bool]] = {}
+        self.open: Final[dict[int, bool]] = {}
+        self._tainted: Final[dict[int, bool]] = {}
+        self.kept_bytes, self.rows_bytes, self.brought_bytes = 0, 0, 0
+        self._mark([task for task in job.tasks.values() if task.is_kept or not task.is_final()])
+        self._weigh()
+
+    def _mark(self, stack: list[Task]) -> None:
+        while stack:
+            task = stack.pop()
+            self.needed[task.index] = True
+            is_tainted = task.state == DONE and task.index in self._tainted
+            if task.index in self.open or (not is_tainted and self._can_settle(task)):
+                continue
+            self.open[task.index] = True
+            stack.extend([self._tasks[index] for index in producers_of(task) if index not in self.needed])
+            if task.spec.kind != KIND_DATA:
+                self._taint(task, stack)
+
+    def _taint(self, task: Task, again: list[Task]) -> None:
+        """Mark the descendants of an open task; add those to `again` that were taken for settled."""
+        stack = [task]
+        while stack:
+            for index in stack.pop().dependents:
+                if index not in self._tainted:
+                    self._tainted[index] = True
+                    stack.append(self._tasks[index])
+                    if index in self.needed:
+                        again.append(self._tasks[index])
+
+    def _can_settle(self, task: Task) -> bool:
+        if task.is_settled:
+            return True
+        if task.state == FAILED or task.has_data():
+            return self._level >= _SMALL
+        is_result = task.state == DONE and task.spec.kind != KIND_DATA
+        return self._level == _ALL and is_result and not task.is_released and is_available(task)
+
+    def _weigh(self) -> None:
+        for index in self.needed:
+            task = self._tasks[index]
+            self.kept_bytes += _bytes_of(task)
+            if index in self.open:
+                continue
+            if task.spec.kind != KIND_DATA:
+                self.kept_bytes -= len(task.spec.payload)
+            self.rows_bytes += ROW_BYTES + len(task.spec.name) + _outcome_bytes(task)
+            if not task.is_settled:
+                self.brought_bytes += _stored_bytes(task)
+
+
+def propose(job: Job, after: object, config: SchedulerConfig) -> dict[str, object]:
+    """Answer the question "checkpoint" of a session's client.
+
+    Args:
+        job: the session.
+        after: the number of the part that holds its last checkpoint, -1 for none.
+        config: says how much a checkpoint has to free.
+
+    Returns:
+        ``checkpoint``, packed, None when none is due; ``pause_s``, when to ask again.
+    """
+    job.pin([])
+    is_current = after == job.checkpoint_part and job.parts_added > job.checkpoint_part
+    is_going_on = not (job.verdict or job.is_cancelled or job.parts_total or job.cancelled)
+    is_sound = is_going_on and not (job.fails_whole and job.failed)
+    plan = _choose(job, config) if job.is_session and is_current and is_sound else None
+    packed: bytes | None = None
+    if plan is not None:
+        checkpoint = _checkpoint_of(job, plan)
+        job.pin([task for task, _ in checkpoint.brought()])
+        packed = checkpoint.to_wire()
+    return {"checkpoint": packed, "pause_s": PAUSE_MIN_S + PAUSE_TASK_S * len(job.tasks)}
+
+
+def _choose(job: Job, config: SchedulerConfig) -> _Plan | None:
+    """Return the plan to follow, None when it frees too little for what it costs."""
+    least_bytes = config.checkpoint_bytes
+    total = sum([_bytes_of(task) for task in job.tasks.values()])
+    if total < least_bytes:
+        return None
+    plan = _Plan(job, _SMALL)
+    if plan.rows_bytes > ROWS_BYTES_MAX:
+        plan = _Plan(job, _NO_MORE)
+    elif any([job.tasks[index].state == DONE for index in plan.open]):
+        whole = _Plan(job, _ALL)
+        gain = plan.kept_bytes - whole.kept_bytes
+        fits = whole.rows_bytes <= ROWS_BYTES_MAX and whole.brought_bytes <= BROUGHT_BYTES_MAX
+        if (
+            fits
+            and gain >= max(least_bytes, 1)
+            and whole.brought_bytes <= config.checkpoint_copy_ratio * gain
+        ):
+            plan = whole
+    cost = plan.rows_bytes + TASK_BYTES * len(plan.needed) // 4
+    return plan if total - plan.kept_bytes > max(least_bytes, cost) else None
+
+
+def _checkpoint_of(job: Job, plan: _Plan) -> Checkpoint:
+    staying, open_tasks, settled = Spans(), Spans(), Spans()
+    rows: list[Settled] = []
+    done, failed, attempts = job.forgotten
+    for index in sorted(job.tasks):
+        task = job.tasks[index]
+        if index in plan.open:
+            open_tasks.add(index)
+            staying.add(task.part)
+        elif index in plan.needed:
+            settled.add(index)
+            part = task.part if task.is_settled and _stored_bytes(task) else NO_PART
+            if part != NO_PART:
+                staying.add(part)
+            rows.append(Settled(task.spec.name, task.is_data, task.is_kept, part, _outcome_of(task)))
+        elif not task.is_data:
+            done += 1 if task.state == DONE else 0
+            failed += 1 if task.state == FAILED else 0
+            attempts += task.attempts
+    scope = Scope(job.parts_added, job.task_count, staying, open_tasks, settled)
+    numbers = [job.tasks[index].number + 1 for index in sorted(plan.needed)]
+    return Checkpoint(scope, job.meta, (done, failed, attempts), rows, job.work_count, numbers)
+
+
+def _outcome_of(task: Task) -> Completion:
+    if task.state == FAILED:
+        return told_failure(task)
+    attempt = max(task.attempts, 1)
+    return Completion(
+        task.index, attempt, task.ran_on, task.inputs_digest, task.duration_s, task.outputs, None
+    )
+
+
+def _bytes_of(task: Task) -> int:
+    """Return what a task takes until it is forgotten; a large result goes sooner, when it is released."""
+    is_brought = task.spec.kind == KIND_DATA
+    return TASK_BYTES + _outcome_bytes(task) + (_stored_bytes(task) if is_brought else len(task.spec.payload))
+
+
+def _outcome_bytes(task: Task) -> int:
+    """Return the bytes of a task's failure, or of its outputs that ride in messages."""
+    failure = task.failure
+    if failure is not None:
+        return len(failure.message) + len(failure.traceback) + len(failure.pickled)
+    return sum([output.size for output in task.outputs or [] if output.data is not None])
+
+
+def _stored_bytes(task: Task) -> int:
+    return sum([output.size for output in task.outputs or [] if output.data is None])

@@ -1,0 +1,51 @@
+"""The leader's word that nodes may drop what a checkpoint has replaced (JOB_TRIM).
+
+A keeper gives up parts only for a checkpoint that is on its own disk with all its objects, or on the disks
+of `replicas` others. Nodes that keep no part lose nothing that counts, and are told once all keepers have it.
+A node that has reported anew is told again: it does not remember the word across a restart.
+"""
+
+from __future__ import annotations
+
+from typing import Final, final
+
+from swarm.core.effects import Effect, Message
+from swarm.core.ids import JobId, NodeId
+from swarm.scheduler.jobs.job import Job
+from swarm.scheduler.placement.workers import Worker
+from swarm.wire.messages import JOB_TRIM
+
+
+@final
+class Trimming:
+    """Which node was told of which checkpoint."""
+
+    def __init__(self, replicas: int) -> None:
+        self._replicas: Final = replicas
+        self._told: Final[dict[JobId, dict[NodeId, int]]] = {}
+
+    def tell(self, job: Job, workers: dict[NodeId, Worker]) -> list[Effect]:
+        """Return the messages that are due for the last checkpoint of a job."""
+        scope, number = job.scope, job.checkpoint_part
+        having = [node for node, holding in job.records.items() if number in holding.parts]
+        if scope is None or not having:
+            return []
+        is_replicated = len(having) >= self._replicas
+        is_everywhere = len(having) == len(job.records)
+        told = self._told.setdefault(job.job, {})
+        effects: list[Effect] = []
+        for node, worker in workers.items():
+            is_free = is_replicated or is_everywhere or node in having
+            if is_free and worker.has_reported and not worker.is_legacy and told.get(node) != number:
+                told[node] = number
+                effects.append(Message(node, JOB_TRIM, [job.job, number, scope.to_wire(), is_replicated]))
+        return effects
+
+    def distrust(self, node: NodeId) -> None:
+        """Take that what a node was told may be lost."""
+        for told in self._told.values():
+            told.pop(node, None)
+
+    def forget_job(self, job: JobId) -> None:
+        """Forget a job."""
+        self._told.pop(job, None)
