@@ -251,7 +251,7 @@ class SimulatedClient:
             self._upload(self._said - 1)
             self._submit(self._said - 1)
         elif checkpointing.is_asking(self._cluster.engine.now):
-            args: dict[str, object] = {"job": self.job, "after": checkpointing.after}
+            args: dict[str, object] = {"session": self.job, "after": checkpointing.after}
             self._send(CLIENT_CALL, [CHECKPOINT_REQUEST, "checkpoint", args])
 
     def _upload(self, first_part: int) -> None:

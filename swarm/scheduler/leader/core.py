@@ -75,6 +75,7 @@ from swarm.scheduler.replication.drain import only_on
 from swarm.scheduler.replication.record_replicas import Custody
 from swarm.scheduler.replication.result_durability import Safekeeping
 from swarm.scheduler.replication.result_replicas import Results
+from swarm.scheduler.replication.surplus_copies import SurplusCopies
 from swarm.scheduler.replication.trimming import Trimming
 from swarm.wire.codec import Body
 from swarm.wire.facts import Completion
@@ -139,6 +140,7 @@ class Scheduler:
         self.results = Results(config)
         self.safekeeping = Safekeeping(config)
         self._trimming = Trimming(config.replicas)
+        self._surplus = SurplusCopies(config)
         self.quarantine = Quarantine(config)
         self.lost_clients = LostClients()
         self._doubtful: dict[JobId, list[Task]] = {}
@@ -344,7 +346,9 @@ class Scheduler:
             self._note_found(copies_untrusted(sender, body))
             self.results.note_copies(now)
         elif kind == OBJECT_KEPT:
-            self._touch(self.safekeeping.take_kept(copies_untrusted(sender, body), self.jobs, now))
+            kept = copies_untrusted(sender, body)
+            self._touch(self.safekeeping.take_kept(kept, self.jobs, now))
+            self._surplus.take_kept(kept, self.jobs, self.dispatcher)
         elif kind == OBJECT_LOST:
             self._take_losses(sender, body.take_list(), now)
         elif kind == TASKS_BESIDE and self.is_collecting:
@@ -400,9 +404,8 @@ class Scheduler:
             alone = only_on(args.get("node"), self.jobs, self.dispatcher.workers)
             self._effects.append(Message(sender, ANSWER, [request, True, alone]))
             return
-        job = find_job(self.jobs, args.get("job")) if op == "checkpoint" else ""
-        if isinstance(job, Job):
-            self._effects.append(Message(sender, ANSWER, [request, True, self._propose(job, args)]))
+        if op == "checkpoint":
+            self._effects.append(Message(sender, ANSWER, [request, True, self._propose(args)]))
             return
         is_sure = self.dispatcher.has_all_reports()
         ok, value = answer_question(
@@ -410,8 +413,12 @@ class Scheduler:
         )
         self._effects.append(Message(sender, ANSWER, [request, ok, value]))
 
-    def _propose(self, job: Job, args: dict[str, object]) -> dict[str, object]:
+    def _propose(self, args: dict[str, object]) -> dict[str, object]:
         """Answer "checkpoint"; there is none while a member could not lead a job that has one."""
+        # Not under "job": a leader of 0.1.0 then says no, whatever it knows, and the client can tell why.
+        job = find_job(self.jobs, args.get("session"))
+        if not isinstance(job, Job):
+            return {"checkpoint": None, "pause_s": self._config.collect_s}
         self._touched[job.job] = True
         is_mixed = any([worker.is_legacy for worker in self.dispatcher.workers.values()])
         return propose(job, None if is_mixed else args.get("after"), self._config)
@@ -498,12 +505,7 @@ class Scheduler:
 
     def handle_deadline(self, now: float) -> None:
         """Let due timers act."""
-        if self.custody.next_deadline() <= now:
-            self.custody.handle_deadline(self.jobs, self.dispatcher.workers, self.is_collecting, now)
-        self.quarantine.handle_deadline(self.dispatcher.workers, now)
-        if self.results.next_deadline() <= now:
-            self.results.handle_deadline(self.jobs, self.dispatcher.workers, now)
-        self._touch(self.safekeeping.take_due(now))
+        self._handle_parts_deadline(now)
         while True:
             due = self._timers.pop_due(now)
             if due is None:
@@ -525,6 +527,16 @@ class Scheduler:
                 self._settle_doubts(now, False)
             elif kind == TIMER_COMPARE:
                 self._compare_records(now)
+
+    def _handle_parts_deadline(self, now: float) -> None:
+        if self.custody.next_deadline() <= now:
+            self.custody.handle_deadline(self.jobs, self.dispatcher.workers, self.is_collecting, now)
+        self.quarantine.handle_deadline(self.dispatcher.workers, now)
+        if self.results.next_deadline() <= now:
+            self.results.handle_deadline(self.jobs, self.dispatcher.workers, now)
+        self._touch(self.safekeeping.take_due(now))
+        if self._surplus.look_at <= now:
+            self._effects.extend(self._surplus.look(self.jobs, self.dispatcher.workers, now))
 
     def _forget(self, job_id: JobId) -> None:
         job = self.jobs.pop(job_id, None)
@@ -625,6 +637,7 @@ class Scheduler:
         self.results = Results(self._config)
         self.safekeeping = Safekeeping(self._config)
         self._trimming = Trimming(self._config.replicas)
+        self._surplus = SurplusCopies(self._config)
         self.quarantine = Quarantine(self._config)
         self.lost_clients = LostClients()
         self._doubtful = {}
@@ -897,6 +910,8 @@ class Scheduler:
             return
         facts = self._records.facts_of(job_id)
         found, is_doubted = self.pending.take_found(job_id), job_id in self._doubtful
+        if found:
+            self._surplus.note_job(job_id, self.dispatcher.now)
         if job.has_brought and any([_is_brought(job, row) for row in found]):
             self.custody.forgive(job_id)
         for row in adopt_found(job, found, facts, self.dispatcher, is_doubted):
@@ -916,7 +931,7 @@ class Scheduler:
         second = self.safekeeping.next_deadline()
         if second < first:
             first = second
-        second = self.quarantine.next_deadline()
+        second = min(self.quarantine.next_deadline(), self._surplus.look_at)
         return second if second < first else first
 
     def has_effects(self) -> bool:
