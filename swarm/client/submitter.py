@@ -9,6 +9,7 @@ from typing import Any, Final, Generic, Protocol, TypeVar, final
 from swarm.client.connection.engine import Engine
 from swarm.client.jobs.builder import JobBuilder
 from swarm.client.jobs.futures import BaseFuture
+from swarm.client.specs.snapshots import Batch, Snapshots
 from swarm.client.specs.tasks import Call, Preset, Program, split_options
 from swarm.core.errors import ConfigError, LocalProtocolError
 from swarm.serialization.serialize import function_name
@@ -29,6 +30,10 @@ class Target(Protocol[F_co]):
     @property
     def engine(self) -> Engine:
         """Sends them."""
+
+    @property
+    def shows_output(self) -> bool:
+        """Whether what tasks print and log appears here."""
 
     def add_work(self, add: Callable[[JobBuilder], BaseFuture[Any]]) -> F_co:
         """Add something to the job and return its future."""
@@ -58,13 +63,13 @@ class Submitter(Generic[F]):
 
     def submit(self, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> F:
         """Submit a call and return its future; see :meth:`swarm.Mesh.submit`."""
-        return self._starter(function, kwargs)(args)
+        return self._starter(function, kwargs, None)(args)
 
     def map(self, function: Callable[..., Any], /, *iterables: Iterable[Any], **kwargs: Any) -> list[F]:
         """Submit one call for each item and return the futures in order; see :meth:`swarm.Mesh.map`."""
         if not iterables:
             raise LocalProtocolError("map() takes a function and at least one iterable")
-        start = self._starter(function, kwargs)
+        start = self._starter(function, kwargs, {})
         is_at_hand = all([type(items) in _AT_HAND for items in iterables])
         with self._target.engine.bunch() if is_at_hand else contextlib.nullcontext():
             return [start(args) for args in zip(*iterables, strict=False)]
@@ -86,19 +91,21 @@ class Submitter(Generic[F]):
             raise LocalProtocolError("imap() takes a function and at least one iterable")
         if in_flight is not None and (type(in_flight) is not int or in_flight < 1):
             raise ConfigError(f"in_flight is a whole number, at least 1, not {in_flight!r}")
-        return self._target.results_of(self._starter(function, kwargs), iterables, ordered, in_flight)
+        return self._target.results_of(self._starter(function, kwargs, {}), iterables, ordered, in_flight)
 
-    def _starter(self, function: Callable[..., Any], kwargs: dict[str, Any]) -> Start[F]:
+    def _starter(self, function: Callable[..., Any], kwargs: dict[str, Any], batch: Batch | None) -> Start[F]:
         if isinstance(function, (Call, Program)):
             raise LocalProtocolError(f"{function!r} has its options already; give it to mesh.submit()")
         outputs, name, options = self._split
         if isinstance(function, Preset):
             outputs, name, options = split_options({**function.chosen, **self._chosen})
         name = name or function_name(function)
+        if batch is not None:  # now: producing the items may change the function
+            Snapshots(self._target.shows_output).take(function, outputs, batch)
 
         def start(args: tuple[Any, ...]) -> F:
             return self._target.add_work(
-                lambda builder: builder.add_call(function, args, kwargs, options, name, outputs)
+                lambda builder: builder.add_call(function, args, kwargs, options, name, outputs, (), batch)
             )
 
         return start

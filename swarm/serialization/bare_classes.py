@@ -44,8 +44,8 @@ class Outline(NamedTuple):
     first: dict[str, Any]
 
 
-def is_installed(kind: type) -> bool:
-    """Return whether a class travels by its name."""
+def is_installed(kind: object) -> bool:
+    """Return whether a class, function or module travels by its name."""
     return tracking._should_pickle_by_reference(kind)  # noqa: SLF001 - it is cloudpickle that decides
 
 
@@ -71,7 +71,7 @@ def make_class(*fields: Any) -> type:
     """Return the class of an `Outline`: the one that is here already, or a new one."""
     outline = Outline(*fields)
     with _making:
-        known = _known(outline)
+        known = class_of_key(outline.key)
         return _made(outline, outline.first) if known is None else known
 
 
@@ -107,7 +107,7 @@ def make_enum(plain: Any, members: dict[str, tuple[object, tuple[Any, ...]]], *f
     first = {**outline.first, "__new__": make_member, "__init__": lambda *_given: None}
     first.update({name: enum.member(value) for name, (value, _) in members.items()})
     with _making:
-        kind = _known(outline)
+        kind = class_of_key(outline.key)
         if kind is None:
             kind = _made(outline, first)
             for name in ("__init__", "__new_member__", "_new_member_"):
@@ -115,8 +115,14 @@ def make_enum(plain: Any, members: dict[str, tuple[object, tuple[Any, ...]]], *f
         return kind
 
 
-def _known(outline: Outline) -> type | None:
-    return tracking._DYNAMIC_CLASS_TRACKER_BY_ID.get(outline.key)  # noqa: SLF001 - nothing else tells it
+def class_of_key(key: str) -> type | None:
+    """Return the class that has travelled under a key, None if this process has none."""
+    return tracking._DYNAMIC_CLASS_TRACKER_BY_ID.get(key)  # noqa: SLF001 - nothing else tells it
+
+
+def key_of_class(kind: type) -> str:
+    """Return the key under which a class travels."""
+    return tracking._get_or_create_tracker_id(kind)  # noqa: SLF001 - nothing else tells it
 
 
 def _made(outline: Outline, first: dict[str, Any]) -> type:

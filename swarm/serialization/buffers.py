@@ -2,7 +2,7 @@
 
 Pickle protocol 5 hands out buffers beside the pickle (PEP 574). Here they stand behind it, each at a multiple
 of `ALIGNMENT`, so that a task on the node that has the file gets arrays that lie in it: nothing is copied,
-tasks share the memory of one, and nobody can write into what others see.
+tasks share the memory of one, and a page that a task writes to becomes its own (copy-on-write).
 
 Layout, integers little-endian: u64 count of buffers, u64 size of the pickle, u64 size of each buffer; the
 pickle; then each buffer after zeros up to the next multiple of `ALIGNMENT`.
@@ -13,6 +13,7 @@ from __future__ import annotations
 import mmap
 import pickle
 import struct
+import sys
 import threading
 from collections.abc import Sequence
 from pathlib import Path
@@ -24,6 +25,8 @@ ALIGNMENT: Final = 64
 BUFFER_SIZE_MIN: Final = 65536
 """Smaller buffers stay inside the pickle."""
 THREADED_SIZE_MIN: Final = 4 * 1024 * 1024
+_NO_RESERVE: Final[int] = getattr(mmap, "MAP_NORESERVE", 0x4000 if sys.platform == "linux" else 0)
+"""Without it, Linux refuses a writable mapping that is larger than the machine's memory."""
 _NUMBER: Final = struct.Struct("<Q")
 
 Piece: TypeAlias = bytes | memoryview
@@ -45,7 +48,7 @@ class Buffers:
     def reduce_read_only(self, array: Any) -> Any:
         """Return how to make a read-only array of NumPy again, without that mark.
 
-        A task's inputs have it because they are mapped; what it returns of them shall be the client's own.
+        Whoever loads it has a copy of its own, and may change it.
         """
         make, arguments, *rest = array.__reduce_ex__(5)
         if not isinstance(arguments[0], pickle.PickleBuffer):  # it has gaps, and is copied
@@ -120,9 +123,9 @@ def load_copied(data: bytes) -> Any:
 
 
 def load_mapped(path: Path) -> Any:
-    """Return the value of a file; its buffers lie in the file, and are read-only."""
+    """Return the value of a file; its buffers lie in the file, and writing to them changes only this copy."""
     with path.open("rb") as file:
-        view = memoryview(mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ))
+        view = memoryview(mmap.mmap(file.fileno(), 0, flags=mmap.MAP_PRIVATE | _NO_RESERVE))
     pickled, views = load_views(view)
     return pickle.loads(pickled, buffers=views)
 

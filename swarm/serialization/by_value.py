@@ -35,9 +35,10 @@ from swarm.serialization.bare_classes import make_class, make_enum, members_of, 
 from swarm.serialization.buffers import Buffers
 from swarm.serialization.class_fields import FieldState, dataclass_state
 from swarm.serialization.deferred_state import Unfinished
-from swarm.serialization.function_classes import note_class
 from swarm.serialization.hidden_globals import overlooked_variables
 from swarm.serialization.instances import reduce_instance
+from swarm.serialization.local_modules import is_local
+from swarm.serialization.namespaces import is_shared, is_special, note_class, shared_module
 from swarm.serialization.sources import Piece, compiled, note_piece, piece_of
 from swarm.serialization.stand_ins import (
     MOVED,
@@ -65,6 +66,8 @@ _named: Final[dict[str, int]] = {}
 
 _is_own: Final[weakref.WeakKeyDictionary[type, bool]] = weakref.WeakKeyDictionary()
 """Of each class that travelled, whether it was defined in this process."""
+_born: Final[weakref.WeakKeyDictionary[type, frozenset[str]]] = weakref.WeakKeyDictionary()
+"""Of each class from elsewhere, the attributes that it had before it was first filled."""
 
 
 _OF_TYPING: Final = ("__init__", "__subclasshook__", "__class_getitem__")
@@ -87,7 +90,7 @@ class ByValuePickler(cloudpickle.Pickler):
         protocol: of pickle.
         own_folder: is left out of the names of files.
         buffers: takes large buffers; without it they are inside the pickle. Those of classes and their
-            methods always are: mapped, they would be read-only for all that uses the class in an executor.
+            methods always are: the class outlives the task, and would keep the file mapped.
 
     Attributes:
         sourceless: names a function without source text, "" for none; with one, only this minor version of
@@ -108,11 +111,13 @@ class ByValuePickler(cloudpickle.Pickler):
 
     def reducer_override(self, item: Any) -> Any:
         """Return how to take something apart; NotImplemented leaves it to pickle."""
-        reduce = _REDUCE.get(type(item))
+        reduce = REDUCERS.get(type(item))
         if reduce is not None:
             return reduce(self, item)
-        if type(item) is self._array_type and self._buffers is not None and not item.flags.writeable:
-            return NotImplemented if self._unfinished.is_in_class() else self._buffers.reduce_read_only(item)
+        if type(item) is self._array_type and not item.flags.writeable:  # the receiver's copy is its own
+            if self._buffers is None or self._unfinished.is_in_class():
+                return item.copy(order="K").__reduce_ex__(5)
+            return self._buffers.reduce_read_only(item)
         if type(item) is object:
             return reduce_sentinel(item, os.environ.get("SWARM_JOB", "") if self._own_folder else None)
         if id(item) in MOVED:
@@ -134,7 +139,7 @@ class ByValuePickler(cloudpickle.Pickler):
         _, *found = reduced[1]
         if not found:
             return reduced
-        state = self._unfinished.without_waiting(_module_state(found[0]), setattr, module)
+        state = self._unfinished.without_waiting(module_state(found[0]), setattr, module)
         return itself, (self._modules.having(vars(module)),), state, None, None, fill_module
 
     def _reduce_function(self, function: FunctionType, reduced: tuple[Any, ...]) -> Any:
@@ -145,7 +150,7 @@ class ByValuePickler(cloudpickle.Pickler):
         leave_environ(used)
         if self._own_folder and isinstance(first.get("__file__"), str):
             first["__file__"] = first["__file__"].removeprefix(self._own_folder)
-        if first.get("__name__") != "__main__":  # which never travels as a module
+        if first.get("__name__") != "__main__" or is_shared(function.__globals__):
             first = StandIn(variables_of, self._modules.having(function.__globals__), first)
         state[1]["__globals__"] = self._unfinished.without_waiting(used, setitem, first)
         cells = function.__closure__ and tuple([self._cells.like(cell) for cell in function.__closure__])
@@ -259,7 +264,7 @@ def fill_cached(cached: Any, state: tuple[Any, Any]) -> None:
 # Modules
 
 
-def _module_state(variables: dict[str, Any]) -> dict[str, Any]:
+def module_state(variables: dict[str, Any]) -> dict[str, Any]:
     """Return what travels of the variables of a module."""
     state = {key: value for key, value in variables.items() if key not in _MODULE_ONLY_HERE}
     if "__path__" in state:  # of a package without a file it is an object of the import system
@@ -269,8 +274,8 @@ def _module_state(variables: dict[str, Any]) -> dict[str, Any]:
 
 
 def make_module(name: str) -> ModuleType:
-    """Return an empty module, which is not among those that can be imported."""
-    return ModuleType(name)
+    """Return the module to load variables into, which is not among those that can be imported."""
+    return shared_module(name)
 
 
 def fill_module(module: ModuleType, state: dict[str, Any]) -> None:
@@ -306,8 +311,8 @@ def _reduce_class(kind: type, reduced: tuple[Any, ...], unfinished: Unfinished) 
         members = {name: value for name, value in members.items() if name not in _OF_PROTOCOLS}
     unfinished.begin(kind)
     if not issubclass(kind, enum.Enum):  # whose members are made with it
-        plain = {name: value for name, value in members.items() if not _is_special(name)}
-        members = {name: value for name, value in members.items() if _is_special(name)}
+        plain = {name: value for name, value in members.items() if not is_special(name)}
+        members = {name: value for name, value in members.items() if is_special(name)}
         members |= unfinished.without_waiting(plain, set_member, kind)
     _is_own.setdefault(kind, True)
     reduced = (make_class, outline_of(kind), (members, more), None, None, fill_class)
@@ -321,20 +326,20 @@ def _reduce_class(kind: type, reduced: tuple[Any, ...], unfinished: Unfinished) 
 def fill_class(kind: type, state: tuple[dict[str, Any], Any]) -> None:
     """Give a class what it had elsewhere, unless it was defined here: results bring back old copies."""
     if not _is_own.setdefault(kind, False):
+        note_class(kind)
+        born = _born.setdefault(kind, frozenset(vars(kind)))
+        for name in vars(kind).keys() - born - state[0].keys():  # the sender deleted it, or a task added it
+            if not is_special(name):
+                delattr(kind, name)
         tracking._class_setstate(kind, state)  # noqa: SLF001 - it knows what classes of each sort need
         if vars(kind).get("_is_protocol"):
             _count_members(kind)
-        note_class(kind)
 
 
 def set_member(kind: type, name: str, value: object) -> None:
     """Give a class one more of what it had elsewhere, as `fill_class` does."""
     if not _is_own[kind]:
         setattr(kind, name, value)
-
-
-def _is_special(name: str) -> bool:
-    return name.startswith(("__", "_abc_"))
 
 
 def _count_members(protocol: Any) -> None:
@@ -349,7 +354,8 @@ def _is_made_with_class(name: str, value: object) -> bool:
     """Return whether slots or `typing` put this into a class when it was made, as they will again."""
     function = value.__func__ if isinstance(value, classmethod) else value
     # The first is in the outline. Named tuples have the second since Python 3.14: all they were made of.
-    is_left = name in ("__name__", "__classdictcell__")
+    # Pickle itself adds the third when it first meets an instance.
+    is_left = name in ("__name__", "__classdictcell__", "__slotnames__")
     return (
         is_left
         or isinstance(value, MemberDescriptorType)
@@ -438,13 +444,13 @@ def _unless_installed(reduce: Callable[[Any], Any]) -> Callable[[ByValuePickler,
 
     def reduce_own(_pickler: ByValuePickler, item: Any) -> Any:
         found = tracking._lookup_module_and_qualname(item)  # noqa: SLF001 - as it decides for `TypeVar`
-        is_own = found is None or found[0].__name__ in cloudpickle.list_registry_pickle_by_value()
+        is_own = found is None or is_local(found[0].__name__)
         return reduce(item) if is_own else NotImplemented
 
     return reduce_own
 
 
-_REDUCE: Final[dict[type, Callable[[ByValuePickler, Any], Any]]] = {
+REDUCERS: Final[dict[type, Callable[[Any, Any], Any]]] = {
     CodeType: ByValuePickler.reduce_code,
     ModuleType: ByValuePickler.reduce_module,
     type(functools.lru_cache(len)): ByValuePickler.reduce_cached,
@@ -469,4 +475,4 @@ _REDUCE: Final[dict[type, Callable[[ByValuePickler, Any], Any]]] = {
     },
 }
 if sys.version_info >= (3, 12):  # older ones have no such aliases, so they arrive as annotations in quotes do
-    _REDUCE[typing.TypeAliasType] = _unless_installed(lambda item: (ForwardRef, (item.__name__,)))
+    REDUCERS[typing.TypeAliasType] = _unless_installed(lambda item: (ForwardRef, (item.__name__,)))

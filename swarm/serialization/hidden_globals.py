@@ -8,6 +8,8 @@ from collections.abc import Iterator
 from types import CodeType, FunctionType
 from typing import Any
 
+from cloudpickle import cloudpickle as tracking
+
 from swarm.serialization.bare_classes import is_installed
 
 
@@ -15,7 +17,7 @@ def overlooked_variables(function: FunctionType, seen: dict[str, Any]) -> dict[s
     """Return the global variables that must travel with a function beside those that were `seen`."""
     known = function.__globals__
     found = {name: known[name] for name in _names_in_classes(function.__code__) if name in known}
-    if _asks_for_subclasses(function.__code__):
+    if asks_for_subclasses(function.__code__):
         around = known.get(function.__qualname__.partition(".")[0])
         for kind in (around, *seen.values()):
             if isinstance(kind, type) and not is_installed(kind):
@@ -24,9 +26,15 @@ def overlooked_variables(function: FunctionType, seen: dict[str, Any]) -> dict[s
     return found
 
 
-def _asks_for_subclasses(code: CodeType) -> bool:
+def global_names(code: CodeType) -> tuple[str, ...]:
+    """Return the names of the global variables that travel with a function, those of subclasses aside."""
+    return (*tracking._extract_code_globals(code), *_names_in_classes(code))  # noqa: SLF001 - it decides
+
+
+def asks_for_subclasses(code: CodeType) -> bool:
+    """Return whether code may call ``__subclasses__``."""
     inner = [constant for constant in code.co_consts if isinstance(constant, CodeType)]
-    return "__subclasses__" in code.co_names or any(map(_asks_for_subclasses, inner))
+    return "__subclasses__" in code.co_names or any(map(asks_for_subclasses, inner))
 
 
 def _classes_below(kind: type) -> Iterator[type]:

@@ -11,9 +11,8 @@ from contextlib import suppress
 from types import FunctionType, MemberDescriptorType
 from typing import Any
 
-import cloudpickle
-
 from swarm.serialization.bare_classes import is_installed
+from swarm.serialization.local_modules import is_local
 
 
 def reduce_instance(item: object) -> Any:
@@ -30,16 +29,15 @@ def reduce_instance(item: object) -> Any:
     if kind.__reduce_ex__ is not object.__reduce_ex__ or is_installed(kind):
         return NotImplemented
     reduced = item.__reduce__()
-    if isinstance(reduced, str) and getattr(item, "__module__", None) == kind.__module__ and _is_own(kind):
+    if (
+        isinstance(reduced, str)
+        and getattr(item, "__module__", None) == kind.__module__
+        and is_local(kind.__module__)
+    ):
         raise pickle.PicklingError(
             f"its __reduce__ refers to {kind.__module__}.{reduced}, which nodes cannot import"
         )
     return reduced
-
-
-def _is_own(kind: type) -> bool:
-    """Return whether a class is of the project: installed modules too have some that travel by value."""
-    return kind.__module__ in ("__main__", *cloudpickle.list_registry_pickle_by_value())
 
 
 def _reduce_error(error: BaseException) -> Any:

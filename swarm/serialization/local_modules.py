@@ -38,7 +38,7 @@ class LocalModules:
 
     def names(self) -> list[bytes]:
         """Return how they are called in pickles, after telling cloudpickle about new ones."""
-        if len(sys.modules) != len(self._looked_at):
+        if len(sys.modules) != len(self._looked_at) or _newest_module() not in self._looked_at:
             with self._lock:
                 self._look()
         return self._names
@@ -67,6 +67,20 @@ class LocalModules:
                 names.append(name.encode())
         self._looked_at.intersection_update(sys.modules)
         self._names = names
+
+
+def _newest_module() -> str:
+    try:
+        return next(reversed(sys.modules))
+    except RuntimeError:  # another thread is importing
+        return ""
+
+
+def is_local(name: str) -> bool:
+    """Return whether the module of this name is the script or one of the project, which travel by value."""
+    import cloudpickle
+
+    return name == "__main__" or name in cloudpickle.list_registry_pickle_by_value()
 
 
 def _places_of(name: str, module: object) -> list[str]:

@@ -25,6 +25,7 @@ from typing import IO, Any, Final
 
 from swarm.core.errors import SerializationError, SwarmError
 from swarm.serialization.buffers import Buffers, Piece, load_copied, load_mapped, without_gaps
+from swarm.serialization.labels import Labelled
 from swarm.serialization.local_modules import LocalModules
 from swarm.serialization.pickle_errors import explain, explain_call
 from swarm.serialization.release_check import with_release_check
@@ -39,12 +40,14 @@ _COPIED: Final = (b"\x06Random\x94", b"__randomstate_ctor", b"\x06object\x94\x93
 """Plain pickle has copied what may have to stay itself: a generator of random numbers, an ``object()``."""
 _END_SIZE_BYTES: Final = 512
 """So much of each end of a plain pickle is searched for that: all of it would slow arrays down."""
+_FINGERPRINTED_SIZE_MAX: Final = 256 * 1024
 
 if sys.version_info < (3, 15):  # where newer ones have what `math` shows, such as factorial
     sys.modules.setdefault("math.integer", math)
 
 _local_modules: Final = LocalModules()
 _own_folder: list[str] = []
+_fingerprint: list[Callable[[object, int], bytes | None]] = []
 
 
 class Reference:
@@ -100,7 +103,7 @@ LoadInput = Callable[[InputId], object]
 def dump_plain_call(args: tuple[object, ...], kwargs: dict[str, object]) -> bytes | None:
     """Return the bytes of a call's arguments, None when plain pickle does not suffice."""
     try:
-        data = pickle.dumps((args, kwargs), PROTOCOL)
+        data = pickle.dumps((args, kwargs), PROTOCOL, buffer_callback=_refuse_read_only)
     except Exception:  # pickling runs the user's code; the long way says what is wrong
         return None
     return with_release_check(data) if _is_universal(data) else None
@@ -177,7 +180,7 @@ def dump_function(function: Callable[..., object]) -> tuple[bytes, str]:
         raise SerializationError(
             f"{function!r} is not callable; submit(function, *args) takes a function first"
         )
-    name = function_name(function)
+    name = function_name(function.function if isinstance(function, Labelled) else function)
     try:
         return _dump(function, f"function {name!r}")
     except ReferenceInside:
@@ -186,6 +189,23 @@ def dump_function(function: Callable[..., object]) -> tuple[bytes, str]:
         ) from None
     except SerializationError as error:
         raise SerializationError(f"{error}; create such things inside the function") from error.__cause__
+
+
+def function_fingerprint(function: object) -> tuple[bytes, int] | None:
+    """Return a value that is equal only if :func:`dump_function` would give the same function again.
+
+    None if that cannot be told, or not much sooner than by pickling it.
+    """
+    if not _fingerprint:  # nothing has travelled by value, and plain pickle is as quick
+        return None
+    _local_modules.names()
+    found = _fingerprint[0](function, _FINGERPRINTED_SIZE_MAX)
+    return None if found is None else (found, len(sys.modules))  # imported submodules travel too
+
+
+def with_log_levels(function: bytes, levels: tuple[tuple[str, int], ...]) -> bytes:
+    """Return the bytes of a function with the levels of loggers behind them, where pickle ignores them."""
+    return function + pickle.dumps(levels, PROTOCOL) if levels else function
 
 
 def function_name(function: object) -> str:
@@ -217,7 +237,7 @@ def prepare() -> None:
 
 def _dump(value: object, what: str, buffers: Buffers | None = None) -> tuple[bytes, str]:
     try:
-        data = pickle.dumps(value, PROTOCOL, buffer_callback=None if buffers is None else buffers.take)
+        data = pickle.dumps(value, PROTOCOL, buffer_callback=buffers.take if buffers else _refuse_read_only)
         if _is_universal(data) and not (buffers is not None and buffers.has_read_only):
             return with_release_check(data), ""
     except SwarmError:
@@ -243,6 +263,13 @@ def _dump_by_value(value: object, input_of: InputOf, buffers: Buffers | None = N
     return with_release_check(file.getvalue()), pickler.sourceless
 
 
+def _refuse_read_only(buffer: pickle.PickleBuffer) -> bool:
+    """Keep a buffer inside a plain pickle, unless it would be read-only where it is loaded."""
+    if memoryview(buffer).readonly:
+        raise pickle.PicklingError("a read-only buffer")
+    return True
+
+
 def _dump_any(value: object) -> bytes:
     """Return the bytes of what may be part of a call."""
     return _dump_by_value(value, lambda _reference: 0)[0]
@@ -260,7 +287,7 @@ class _CallPickler(pickle.Pickler):
     """Plain pickle with references as persistent ids."""
 
     def __init__(self, file: io.BytesIO, input_of: InputOf) -> None:
-        super().__init__(file, PROTOCOL)
+        super().__init__(file, PROTOCOL, buffer_callback=_refuse_read_only)
         self._input_of = input_of
 
     def persistent_id(self, item: object) -> InputId | None:
@@ -277,6 +304,9 @@ def _input_id(reference: Reference, input_of: InputOf) -> InputId:
 def _by_value_pickler() -> Any:
     """Return the class that pickles by value, with references as persistent ids."""
     from swarm.serialization.by_value import ByValuePickler  # costs 2 MB that many processes never need
+    from swarm.serialization.fingerprint import fingerprint
+
+    _fingerprint.append(fingerprint)
 
     class CallByValuePickler(ByValuePickler):
         def __init__(self, file: io.BytesIO, input_of: InputOf, buffers: Buffers | None) -> None:
@@ -298,11 +328,16 @@ def _no_input(reference: Reference) -> int:
 
 def load_function(data: bytes) -> Callable[..., Any]:
     """Return the callable that :func:`dump_function` made bytes of; raises whatever its loading raises."""
-    function = pickle.loads(data)
+    return load_function_and_levels(data)[0]
+
+
+def load_function_and_levels(data: bytes) -> tuple[Callable[..., Any], dict[str, int]]:
+    """Do what :func:`load_function` does, and return what :func:`with_log_levels` has added."""
+    file = io.BytesIO(data)
+    function = pickle.load(file)
     if not callable(function):
         raise TypeError(f"a {type(function).__name__} is not callable")
-    result: Callable[..., Any] = function
-    return result
+    return function, dict(pickle.load(file)) if file.tell() < len(data) else {}
 
 
 def load_call(data: bytes, load_input: LoadInput | None) -> tuple[tuple[Any, ...], dict[str, Any]]:
@@ -329,7 +364,7 @@ def load_value(data: bytes, encoding: int) -> Any:
 
 
 def load_value_file(path: Path, encoding: int) -> Any:
-    """Return the value of an object in a file; large arrays in it are read-only and not copied."""
+    """Return the value of an object in a file; large arrays in it are mapped copy-on-write."""
     if encoding == ENCODING_RAW:
         return path.read_bytes()
     if encoding == ENCODING_BUFFERS:

@@ -164,15 +164,21 @@ def _find(code: CodeType) -> Piece | None:
 
 def _texts_with(code: CodeType) -> Iterator[_Text]:
     name = code.co_filename
+    yield from _file_text(name)
+    linecache.checkcache(name)  # the module may have been edited and reloaded
+    yield from _file_text(name)
+    for piece in list(_received.get(name, ())):
+        if piece.line <= code.co_firstlineno <= piece.line + piece.text.count("\n"):
+            yield _Text(piece.text.splitlines(keepends=True), piece)
+
+
+def _file_text(name: str) -> Iterator[_Text]:
     lines = linecache.getlines(name)
     if lines and lines is not _shown.get(name):
         text = _texts.get(name)
         if text is None or text.lines is not lines:
             text = _texts[name] = _Text(lines)
         yield text
-    for piece in list(_received.get(name, ())):
-        if piece.line <= code.co_firstlineno <= piece.line + piece.text.count("\n"):
-            yield _Text(piece.text.splitlines(keepends=True), piece)
 
 
 def _generated(code: CodeType) -> Piece | None:

@@ -19,6 +19,8 @@ from collections.abc import Callable
 from types import CellType, ModuleType
 from typing import Any, Final
 
+from swarm.serialization.namespaces import is_shared
+
 
 class StandIn:
     """Is loaded as what a function returns; that is called once, however often this is in a pickle."""
@@ -126,7 +128,8 @@ class EmptyModules:
     """The modules of one pickle: each is filled by its functions, and by itself if it travels too.
 
     Args:
-        make: returns an empty module of a name where the pickle is loaded.
+        make: returns the module for a name where the pickle is loaded. A copy of a module, such as the
+            globals of a function that a task returned, is loaded as a module of its own.
     """
 
     def __init__(self, make: Callable[[str], ModuleType]) -> None:
@@ -136,7 +139,8 @@ class EmptyModules:
     def having(self, variables: dict[str, Any]) -> StandIn:
         """Return what stands for the module that has these global variables here."""
         if id(variables) not in self._made:  # they are kept, so that nothing else gets their id
-            self._made[id(variables)] = StandIn(self._make, str(variables.get("__name__"))), variables
+            make = self._make if is_shared(variables) else ModuleType
+            self._made[id(variables)] = StandIn(make, str(variables.get("__name__"))), variables
         return self._made[id(variables)][0]
 
 

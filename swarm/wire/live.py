@@ -6,7 +6,8 @@ numbers of their own. They are news, not facts: some may be lost, and the result
 * ``STREAM_PROGRESS``: the fraction done as decimal digits, a space, and a text, in UTF-8;
 * ``STREAM_ITEMS``: pieces of items behind each other, each with the number of the item, its size, where the
   piece begins (u32 little-endian each), the encoding (u8), and the bytes: `PIECE_SIZE_MAX`, or what is left;
-* ``STREAM_NOTES``: a line about the run, in UTF-8 with its end.
+* ``STREAM_NOTES``: a line about the run, in UTF-8 with its end. One that begins with `WARNING` is
+  swarm's own, and also reaches clients that asked for no output.
 """
 
 from __future__ import annotations
@@ -24,6 +25,9 @@ TEXT_STREAM_MAX: Final = 2
 NO_TASK: Final = -1
 """Stands for the task in a row that no task printed: the mesh says that it does not keep all output."""
 
+WARNING: Final = "swarm: warning: "
+"""Begins a note that the submitter is shown; once for all that are equal up to their first semicolon."""
+
 PIECE_SIZE_MAX: Final = 60_000
 ITEM_SIZE_MAX: Final = 8 * 1024 * 1024
 """A larger item comes with the result only."""
@@ -34,6 +38,17 @@ PROGRESS_SIZE_MAX: Final = 8 + 4 * PROGRESS_TEXT_MAX
 """Bytes of a row of progress."""
 
 _HEADER: Final = 13
+
+
+def warning_rows(rows: list[object]) -> list[object]:
+    """Return those of the rows that are warnings."""
+    found: list[object] = []
+    for row in rows:
+        if isinstance(row, list) and len(row) > 4 and row[2] == STREAM_NOTES:
+            data = row[4]
+            if isinstance(data, bytes) and data.startswith(WARNING.encode()):
+                found.append(row)
+    return found
 
 
 def pack_progress(fraction: float, text: str) -> bytes:

@@ -8,8 +8,10 @@ that the client brings are always appended together with the first task that use
 
 from __future__ import annotations
 
+import copy
 import operator
 import threading
+from collections import OrderedDict
 from collections.abc import Callable, Hashable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final
 
@@ -21,24 +23,20 @@ from swarm.client.specs.parts import Data, Inputs, Part, PendingTask, Upload, bo
 from swarm.client.specs.program_orders import options_of, order_of
 from swarm.client.specs.sendable import checked_text, packed
 from swarm.client.specs.signatures import check_call
-from swarm.client.specs.surroundings import Surroundings
-from swarm.client.specs.tasks import Call, OutputOf, Preset, Program, ResultOf, numbered, position_of
+from swarm.client.specs.snapshots import Batch, Snapshots
+from swarm.client.specs.tasks import Call, OutputOf, Preset, Program, ResultOf, position_of
 from swarm.core.errors import GraphError, SwarmError
-from swarm.serialization.labels import Labelled
 from swarm.serialization.serialize import (
     PYTHON_VERSION,
     Reference,
-    ReferenceInside,
     dump_call,
-    dump_function,
     dump_plain_call,
     dump_value,
-    function_name,
 )
+from swarm.serialization.stand_ins import StandIn
 from swarm.wire.facts import Output, digest_of
 from swarm.wire.job_part import TASKS_MAX, JobPart, TaskOptions, TaskSpec, data_payload, digest_of_task
 from swarm.wire.messages import (
-    ENCODING_PICKLE,
     INLINE_SIZE_MAX,
     KIND_DATA,
     KIND_PYTHON,
@@ -49,7 +47,10 @@ if TYPE_CHECKING:
     from swarm.client.jobs.future_table import FutureTable
     from swarm.client.specs.environments import JobEnvironments
 
-FUNCTIONS_REMEMBERED_MAX: Final = 10_000
+FUNCTION_BYTES_MAX: Final = 8 * 1024 * 1024
+"""Of the functions that the mesh keeps for further calls, if they are more than `_FUNCTIONS_MIN`."""
+_FUNCTIONS_MIN: Final = 4
+_FUNCTION_SIZE_MIN: Final = 8192
 UPLOADS_REMEMBERED_MAX: Final = 100_000
 """So many large arguments travel once, however often they are given: the mesh has them until the job ends."""
 _SEPARATE_MIN: Final = 4096
@@ -64,6 +65,7 @@ class JobBuilder:
         run_count: how many tasks were added that are not mere data.
         nodes: in the job of a graph, the task of each node added so far.
         environment: of tasks that name none; see `TaskOptions`.
+        snapshots: pickles its functions.
     """
 
     def __init__(
@@ -78,6 +80,7 @@ class JobBuilder:
         self.run_count = 0
         self.nodes: Final[dict[Hashable, int]] = {}
         self.environment = b""
+        self.snapshots: Final = Snapshots()
         self._owner = owner
         self._meta: Final = meta
         self._table = table
@@ -90,9 +93,9 @@ class JobBuilder:
         self._uploads: list[Upload] = []
         self._data: dict[bytes, int] = {}
         self._uploaded: dict[bytes, int] = {}
-        self._functions: dict[int, tuple[object, int, str, Surroundings]] = {}
-        self._function_data: dict[bytes, int] = {}
-        self._labels: dict[tuple[int, tuple[str, ...]], Labelled] = {}
+        self._function_data: OrderedDict[bytes, tuple[int, int]] = OrderedDict()
+        self._function_bytes = 0
+        self._unused_functions: list[int] = []
         self._output_names: dict[int, tuple[str, ...]] = {}
         self._last_options = (make_options(), make_options(python=PYTHON_VERSION))
         self._end: SwarmError | None = None
@@ -138,13 +141,15 @@ class JobBuilder:
         name: str,
         outputs: tuple[str, ...] = (),
         needs: tuple[tuple[int, int], ...] = (),
+        batch: Batch | None = None,
     ) -> BaseFuture[Any]:
         """Add a call and return its future.
 
         Args:
-            function, args, kwargs: what to call; the arguments are pickled before this returns.
+            function, args, kwargs: what to call; they are pickled before this returns.
             options, name, outputs: see :class:`swarm.client.specs.tasks.Call`.
             needs: (task, output) of inputs that are only waited for.
+            batch: of the submission, if that has many calls.
 
         Raises:
             TypeError: the function does not take such arguments.
@@ -156,25 +161,16 @@ class JobBuilder:
         if isinstance(function, Preset):
             function = function.function
         check_call(function, args, kwargs)
-        if outputs and outputs != numbered(len(outputs)):
-            function = self._labelled(function, outputs)
-        known = self._functions.get(id(function))
-        if known is not None and known[3].have_changed():
-            known = None
-        sourceless = known[2] if known is not None else ""
-        data: Data | None = None
-        if known is None:
-            try:
-                data, sourceless = _dumped(function)
-            except ReferenceInside:  # as an argument it may have some, in its closure or wherever
-                called = function.function if isinstance(function, Labelled) else function
-                return self.add_call(operator.call, (called, *args), kwargs, options, name, outputs, needs)
+        data, sourceless = self.snapshots.take(function, outputs, batch)
+        if data is None:  # as an argument it may have futures, in its closure or wherever
+            return self.add_call(
+                operator.call, (function, *args), kwargs, options, name, outputs, needs, batch
+            )
         plain = dump_plain_call(args, kwargs)
         if plain is not None and len(plain) <= INLINE_SIZE_MAX and not outputs and not needs:
             if sourceless:
                 options = self._pinned(options, sourceless)
-            index = known[1] if known is not None else self._add_function(function, data, sourceless)
-            return self._add(KIND_PYTHON, name, index, plain, None, options, ())
+            return self._add(KIND_PYTHON, name, data, plain, None, options, ())
         inputs = Inputs(self)
         payload, in_args = dump_call(args, kwargs, inputs)
         if len(payload) > INLINE_SIZE_MAX:
@@ -184,19 +180,23 @@ class JobBuilder:
             inputs.add(need)
         if sourceless or in_args:
             options = self._pinned(options, sourceless or in_args)
-        index = known[1] if known is not None else self._add_function(function, data, sourceless)
-        return self._add(KIND_PYTHON, name, index, payload, inputs, options, outputs)
+        return self._add(KIND_PYTHON, name, data, payload, inputs, options, outputs)
 
-    def add_task(self, task: Call | Program, needs: tuple[tuple[int, int], ...] = ()) -> BaseFuture[Any]:
+    def add_task(
+        self, task: Call | Program, needs: tuple[tuple[int, int], ...] = (), batch: Batch | None = None
+    ) -> BaseFuture[Any]:
         """Add a task that was built before, the tasks among its arguments first, each once."""
         for inner in inner_tasks(task, [self._owner, *self._older]):
-            self._add_built(inner, ())
-        return self._add_built(task, needs)
+            batch = {} if batch is None else batch
+            self._add_built(inner, (), batch)
+        return self._add_built(task, needs, batch)
 
     def add_script(self, name: str, payload: Mapping[str, object], options: TaskOptions) -> BaseFuture[Any]:
         """Add a script that runs inside the mesh and return its future."""
         content = packed(dict(payload), f"the script {name!r}")
-        return self._add(KIND_SCRIPT, checked_text(name, "the name"), -1, content, Inputs(self), options, ())
+        return self._add(
+            KIND_SCRIPT, checked_text(name, "the name"), None, content, Inputs(self), options, ()
+        )
 
     def add_value(self, value: object) -> BaseFuture[Any]:
         """Add a value for many tasks to use and return its future, which is done.
@@ -340,6 +340,9 @@ class JobBuilder:
             self._uploads = [upload for upload in self._uploads if upload.task >= end]
             if not self._pending and not self._is_recorded:
                 self._data.clear()
+                while self._unused_functions:  # only now, behind the last task that calls them
+                    self._table.mark_kept(self._unused_functions[-1])
+                    self._table.dropped.append(self._unused_functions.pop())
             total = number + 1 if is_last and not self._pending else 0
         table = self._table
         specs: list[TaskSpec] = []
@@ -357,7 +360,7 @@ class JobBuilder:
         self,
         kind: int,
         name: str,
-        function: int,
+        function: Data | None,
         payload: bytes,
         inputs: Inputs | None,
         options: TaskOptions,
@@ -366,8 +369,10 @@ class JobBuilder:
         if self.environment and not options.environment:
             options = in_environment(options, self.environment)
         flat: list[int] = []
-        pending = PendingTask(kind, name, function, payload, flat, len(names) or 1, options, None)
+        pending = PendingTask(kind, name, -1, payload, flat, len(names) or 1, options, None)
         with self._lock:
+            if function is not None:
+                pending.function = self._function_task(function)
             if inputs is not None:
                 for source in inputs.sources:
                     flat += (self._append_data(source, False), 0) if isinstance(source, Data) else source
@@ -431,18 +436,26 @@ class JobBuilder:
                 self._uploaded[data.key] = index
         return index
 
-    def _add_function(self, function: Callable[..., Any], data: Data | None, sourceless: str) -> int:
-        assert data is not None, "a function that is not known was dumped"
-        with self._lock:
-            index = self._function_data.get(data.key, -1)
-            if index < 0:
-                index = self._append_data(data, True)
-                self._function_data[data.key] = index
-            if len(self._functions) < FUNCTIONS_REMEMBERED_MAX:
-                self._functions[id(function)] = (function, index, sourceless, Surroundings(function))
+    def _function_task(self, data: Data) -> int:
+        """Return the task that has the bytes of a function; the least recently used ones are given up."""
+        kept = self._function_data
+        known = kept.get(data.key)
+        if known is not None:
+            kept.move_to_end(data.key)
+            return known[0]
+        index, size = kept[data.key] = self._append_data(data, True), max(len(data.data), _FUNCTION_SIZE_MIN)
+        self._function_bytes += size
+        while (
+            self._function_bytes > FUNCTION_BYTES_MAX and len(kept) > _FUNCTIONS_MIN and not self._is_recorded
+        ):
+            _, (unused, size) = kept.popitem(last=False)
+            self._function_bytes -= size
+            self._unused_functions.append(unused)
         return index
 
-    def _add_built(self, task: Call | Program, needs: tuple[tuple[int, int], ...]) -> BaseFuture[Any]:
+    def _add_built(
+        self, task: Call | Program, needs: tuple[tuple[int, int], ...], batch: Batch | None
+    ) -> BaseFuture[Any]:
         future = task.future
         if future is not None and (future.job is self._owner or future.job in self._older):
             return future
@@ -450,28 +463,21 @@ class JobBuilder:
             future = self._add_program(task, needs)
         else:
             future = self.add_call(
-                task.function, task.args, task.kwargs, task.options, task.name, task.outputs, needs
+                task.function, task.args, task.kwargs, task.options, task.name, task.outputs, needs, batch
             )
         task.future = future
         return future
-
-    def _labelled(self, function: Callable[..., Any], labels: tuple[str, ...]) -> Labelled:
-        """Return a function that knows the names of its outputs; the same one for equal arguments."""
-        known = self._labels.get((id(function), labels))
-        if known is None:
-            known = Labelled(function, labels)
-            if len(self._labels) < FUNCTIONS_REMEMBERED_MAX:
-                self._labels[id(function), labels] = known
-        return known
 
     def _dump_large_call(
         self, args: tuple[Any, ...], kwargs: dict[str, Any], inputs: Inputs
     ) -> tuple[bytes, str]:
         sourceless = ""
         separated: list[object] = []
+        replaced: dict[int, object] = {}
+        keys: set[bytes] = set()
         for value in (*args, *kwargs.values()):
-            separated.append(value)
-            if isinstance(value, Reference):
+            separated.append(replaced.get(id(value), value))
+            if isinstance(value, Reference) or id(value) in replaced:
                 continue
             try:
                 data, encoding, in_args = dump_value(value)
@@ -479,7 +485,11 @@ class JobBuilder:
                 continue
             if len(data) >= _SEPARATE_MIN:
                 sourceless = sourceless or in_args
-                separated[-1] = Data(data, encoding)
+                stored = Data(data, encoding)
+                # Equal arguments are one input, but the task may change one and not the other.
+                own = StandIn(copy.deepcopy, stored) if stored.key in keys else stored
+                separated[-1] = replaced[id(value)] = own
+                keys.add(stored.key)
         large_kwargs = dict(zip(kwargs, separated[len(args) :], strict=True))
         payload, in_args = dump_call(tuple(separated[: len(args)]), large_kwargs, inputs)
         return payload, sourceless or in_args
@@ -489,10 +499,4 @@ class JobBuilder:
         kind, content, names = order_of(program, inputs)
         for need in needs:
             inputs.add(need)
-        return self._add(kind, program.name, -1, content, inputs, options_of(program), names)
-
-
-def _dumped(function: Callable[..., Any]) -> tuple[Data, str]:
-    content, sourceless = dump_function(function)
-    name = function_name(function.function if isinstance(function, Labelled) else function)
-    return Data(content, ENCODING_PICKLE, checked_text(name, "the function's name")), sourceless
+        return self._add(kind, program.name, None, content, inputs, options_of(program), names)

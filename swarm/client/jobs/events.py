@@ -10,7 +10,15 @@ from collections import deque
 from collections.abc import Callable
 from typing import Final
 
-from swarm.wire.live import STREAM_ITEMS, STREAM_PROGRESS, ItemReader, progress_untrusted
+from swarm.client.stderr import say
+from swarm.wire.live import (
+    STREAM_ITEMS,
+    STREAM_NOTES,
+    STREAM_PROGRESS,
+    WARNING,
+    ItemReader,
+    progress_untrusted,
+)
 
 EARLY_BYTES_MAX: Final = 4 * 1024 * 1024
 
@@ -51,6 +59,7 @@ class TaskNews:
         self._feeds: dict[int, list[ItemFeed]] = {}
         self._early: deque[tuple[int, int, bytes]] = deque()
         self._early_bytes = 0
+        self._warned: set[bytes] = set()
 
     def take(self, task: int, attempt: int, stream: int, data: bytes) -> None:
         """Take a row that is no text.
@@ -65,6 +74,11 @@ class TaskNews:
             self._keep_early(task, attempt, data)
             for feed in self._feeds.get(task, ()):
                 feed.take(attempt, data)
+        elif stream == STREAM_NOTES and data.startswith(WARNING.encode()):
+            subject = data.partition(b";")[0]
+            if subject not in self._warned:  # each executor warns once
+                self._warned.add(subject)
+                say(data.decode("utf-8", "replace"))
 
     def open(self, feed: ItemFeed) -> None:
         """Give a feed what is known of its task, and everything that comes from now on."""

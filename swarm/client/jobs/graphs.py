@@ -30,6 +30,7 @@ from swarm.client.replay import replay
 from swarm.client.specs.external_calls import executor
 from swarm.client.specs.options import WISHES
 from swarm.client.specs.sendable import checked_text, readable, shown
+from swarm.client.specs.snapshots import Batch
 from swarm.client.specs.tasks import Call, OutputOf, Preset, Program, ResultOf, call_of, program, result_of
 from swarm.core.errors import ConfigError, GraphError
 from swarm.core.ids import JOB_ID_SIZE
@@ -140,6 +141,7 @@ def add_graph(
     futures: dict[Hashable, BaseFuture[Any]] = {}
     held: list[BaseFuture[Any]] = []
     builder = job.builder
+    batch: Batch = {}
     with _works_of(graph) as works:
         for graph_task in tasks:
             key = graph_task.key
@@ -151,7 +153,7 @@ def add_graph(
             is_replay = {"inputs", "duration_s"} <= graph_task.attributes.keys()
             waits = [] if is_replay else needs
             try:
-                future = builder.add_task(built, tuple([(builder.nodes[need], 0) for need in waits]))
+                future = builder.add_task(built, tuple([(builder.nodes[need], 0) for need in waits]), batch)
             except TypeError as error:  # the arguments do not fit the function
                 raise GraphError(f"task {key!r}: {error}") from None
             builder.nodes[key] = future.task

@@ -33,9 +33,11 @@ class Owner(Protocol):
 
     Attributes:
         environment: of tasks that name none; see `TaskOptions`.
+        shows_output: whether what tasks print and log appears here.
     """
 
     environment: bytes
+    shows_output: bool
 
     def wake(self) -> None:
         """Have parts and releases taken soon; called from any thread."""
@@ -119,6 +121,7 @@ class ClientJob:
         self.table: Final = FutureTable()
         self.builder: Final = JobBuilder(self, self.meta, self.table, owner.make_future, owner.wake)
         self.builder.environment = owner.environment
+        self.builder.snapshots.with_log_levels = owner.shows_output
         self.state = "waiting"
         self.counts = (0, 0, 0, 0)
         self.reason = ""

@@ -182,7 +182,7 @@ class ExecutorLink:
         if task.function is not None:
             digest = task.function.digest
             if self._functions.get(digest):
-                function = [digest, task.function.encoding, None, None]
+                function = [digest, task.function.encoding, None, object_path(task.function.name)]
             else:
                 function = _wire_input(task.function)
                 self._functions.put(digest, True)

@@ -92,10 +92,12 @@ class ExecutorEnvironment:
 
     Attributes:
         folder: the working directory that was asked for, None for none.
+        project: that folder and those of `py_modules`.
     """
 
     def __init__(self, home: Path, node: Path) -> None:
         self.folder: Path | None = None
+        self.project: Final[list[Path]] = []
         self._home = home
         self._made = MadeFolders(node / ENVIRONMENTS)
         self._entered = b""
@@ -148,6 +150,7 @@ class ExecutorEnvironment:
         for digest in description.modules:
             archive = next(remaining).open()
             importable.append(self._made.folder(digest.hex(), partial(unpack_files, archive)))
+        self.project[:] = importable
         if description.requirements:
             wheels = next(remaining)
             importable.append(self._installed(description.requirements, wheels))

@@ -15,6 +15,7 @@ from swarm.wire.messages import ERROR_NODE, ERROR_TASK
 MESSAGE_SIZE_MAX: Final = 2000
 TRACEBACK_SIZE_MAX: Final = 32_768
 PICKLED_ERROR_SIZE_MAX: Final = 32_768
+_CAUSES_MAX: Final = 8
 _OWN_FOLDERS: Final = tuple([str(Path(__file__).parents[2] / name) for name in ("exec", "serialization")])
 
 
@@ -26,9 +27,16 @@ class AttemptFailed(Exception):
         self.failure = failure
 
 
-def failure_of(error: BaseException, kind: int = ERROR_TASK, prefix: str = "") -> Failure:
-    """Return an exception as a failure: its traceback shows the user's frames only."""
+def failure_of(
+    error: BaseException, kind: int = ERROR_TASK, prefix: str = "", with_cure: bool = False
+) -> Failure:
+    """Return an exception as a failure: its traceback shows the user's frames only.
+
+    With `with_cure`, the message says how a missing file or module gets to the nodes.
+    """
     text = " ".join(_text_of(error).splitlines())
+    cure = _cure_of(error) if with_cure else ""
+    text = f"{text[: MESSAGE_SIZE_MAX // 2]}; {cure}" if cure else text
     if prefix:
         text = f"{prefix}{type(error).__name__}: {text}" if text else f"{prefix}{type(error).__name__}"
     return Failure(
@@ -53,6 +61,24 @@ def missing_object(path: Path) -> Failure:
 def node_failure(message: str) -> Failure:
     """Return a failure for which another node is tried."""
     return Failure(ERROR_NODE, "", message, "", b"")
+
+
+def _cure_of(error: BaseException) -> str:
+    causes: list[BaseException] = [error]
+    for cause in causes:
+        if isinstance(cause, ModuleNotFoundError):
+            return (
+                "name a module of yours in the environment's py_modules, a package in its requirements, or "
+                "install it on the nodes"
+            )
+        if isinstance(cause, FileNotFoundError):
+            return (
+                "a task runs in a folder of its own on a node: send files with environment={'working_dir': "
+                "'.'} and open them by relative paths"
+            )
+        if cause.__cause__ is not None and len(causes) < _CAUSES_MAX:
+            causes.append(cause.__cause__)
+    return ""
 
 
 def _text_of(error: BaseException) -> str:

@@ -3,101 +3,135 @@
 from __future__ import annotations
 
 import contextlib
+import operator
 import os
 import signal
 import sys
 import tempfile
 import traceback
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, NamedTuple, NoReturn, Self
+from typing import Any, Final, NoReturn, Self
 
 from swarm.core.errors import SerializationError
-from swarm.exec.runtime.failures import MESSAGE_SIZE_MAX, AttemptFailed, failure_of, missing_object, sendable
+from swarm.exec.runtime.calls import child_processes
+from swarm.exec.runtime.calls.function_cache import FunctionCache, LoadedFunction
+from swarm.exec.runtime.calls.log_levels import set_levels
+from swarm.exec.runtime.calls.work_folder import WorkFolder, WorkingCopy
+from swarm.exec.runtime.failures import MESSAGE_SIZE_MAX, AttemptFailed, failure_of, sendable
 from swarm.exec.runtime.files import InputFiles
-from swarm.exec.runtime.resolve_result import TellItem, unfold
+from swarm.exec.runtime.progress_reporting import Teller
+from swarm.exec.runtime.resolve_result import unfold
 from swarm.exec.runtime.staging import Staged
 from swarm.exec.runtime.task_data import OutputWriter, TaskInput
-from swarm.exec.worker.function_table import RecentFunctions
-from swarm.serialization.function_classes import FunctionClasses
 from swarm.serialization.labels import Labelled, in_order
-from swarm.serialization.serialize import (
-    InputId,
-    LoadInput,
-    dump_pieces,
-    load_call,
-    load_function,
-)
+from swarm.serialization.namespaces import Namespaces
+from swarm.serialization.serialize import InputId, dump_pieces, function_name, load_call
 from swarm.wire.facts import Failure, Output
+from swarm.wire.live import WARNING
 from swarm.wire.messages import (
     ERROR_FUNCTION,
     ERROR_RESULT,
     ERROR_TASK,
 )
 
-if TYPE_CHECKING:
-    from swarm.exec.runtime.files import InputFiles
-
 _KEYS_SHOWN_MAX: Final = 8
 
 
-class _Loaded(NamedTuple):
-    call: Callable[..., Any]
-    classes: FunctionClasses
-
-
 class PythonRunner:
-    """Runs tasks of kind Python, keeping loaded functions by digest.
+    """Runs tasks of kind Python.
 
     Args:
-        tell_item: is told each item of a generator when it is made.
-        notes: has the lines that the task in progress noted; its error gets them.
+        teller: is told the items of generators and warnings, and has the notes of the task in progress.
+        functions: the functions of this executor.
     """
 
-    def __init__(self, tell_item: TellItem, notes: Sequence[str]) -> None:
-        self._tell_item = tell_item
-        self._notes = notes
-        self._functions: RecentFunctions[_Loaded | Failure | TaskInput] = RecentFunctions()
-        self._classes = FunctionClasses()
+    def __init__(self, teller: Teller, functions: FunctionCache) -> None:
+        self._teller = teller
+        self._functions = functions
+        self._log_levels: dict[str, int] = {}
         self._pid = os.getpid()
         self._mask = os.umask(0o077)  # it is read by setting it
         os.umask(self._mask)
+        child_processes.install()
 
     def run(
         self,
-        name: str,
-        function: bytes,
-        payload: bytes,
+        frame: list[Any],
         inputs: list[TaskInput],
-        output_count: int,
         writer: OutputWriter,
+        folder: WorkFolder | WorkingCopy,
         settle: Callable[[None], None] | None = None,
     ) -> list[Output]:
         """Run one task and return its outputs.
 
         Args:
-            name: of the task.
-            function: digest of one that was noted.
-            payload, inputs, output_count, writer: of the task.
+            frame: of the task, with its function as a `TaskInput` that was noted.
+            inputs, writer: of the task.
+            folder: its current directory.
             settle: may fail it when the function has returned; see `swarm.exec.runtime.usage_check`.
 
         Raises:
             AttemptFailed: for whatever reason it has none.
         """
-        call = self._load_function(name, function)
-        with _Arguments(inputs, self._classes) as given:
-            args, kwargs = _load_arguments(name, payload, given.load if inputs else None)
-            try:
-                result = self._result_of(call, args, kwargs, name, output_count)
-            finally:
-                _stop_alarm()
-                os.umask(self._mask)
-            del args, kwargs
-            given.check_unchanged(name)
-            if settle is not None:
-                settle(None)
-        labels = call.labels if isinstance(call, Labelled) else ()
-        return _outputs_of(name, result, output_count, labels, writer)
+        name, function, payload, _, output_count, stem = frame[3:9]
+        is_other_job = self._functions.enter(stem.partition(".")[0])
+        folder.enter()
+        try:
+            loaded = self._load_function(name, function)
+            if loaded.log_levels != self._log_levels or is_other_job:
+                set_levels(loaded.log_levels)
+                self._log_levels = loaded.log_levels
+            call = loaded.call
+            with _Arguments(inputs, loaded) as given:
+                result = self._call(call, given, name, payload, output_count, settle)
+                labels = call.labels if isinstance(call, Labelled) else ()
+                outputs, has_staged = _outputs_of(name, result, output_count, labels, writer)
+        finally:
+            left = folder.leave()
+        if left and not has_staged:  # who stages a file knows what becomes of the others
+            self._warn_of_file(call.function if isinstance(call, Labelled) else call, name, left)
+        return outputs
+
+    def _load_function(self, name: str, function: TaskInput) -> LoadedFunction:
+        try:
+            return self._functions.load(function)
+        except AttemptFailed:
+            raise
+        except BaseException as error:
+            prefix = f"the function of {name!r} cannot be loaded here: "
+            raise AttemptFailed(failure_of(error, ERROR_FUNCTION, prefix, with_cure=True)) from None
+
+    def _call(
+        self,
+        call: Callable[..., Any],
+        given: _Arguments,
+        name: str,
+        payload: bytes,
+        output_count: int,
+        settle: Callable[[None], None] | None,
+    ) -> Any:
+        args, kwargs = given.load_all(name, payload)
+        try:
+            result = self._result_of(call, args, kwargs, name, output_count)
+        finally:
+            _stop_alarm()
+            os.umask(self._mask)
+        del args, kwargs
+        given.check_unchanged(name)
+        given.close_files()
+        if settle is not None:
+            settle(None)
+        return result
+
+    def _warn_of_file(self, call: object, task_name: str, path: str) -> None:
+        name = task_name if call is operator.call else function_name(call)
+        if name not in self._functions.job.warned:
+            self._functions.job.warned.add(name)
+            self._teller.tell_note(
+                f"{WARNING}files that {name!r} leaves in its folder on the node are deleted; "
+                f"to keep one, return swarm.stage({path!r})"
+            )
 
     def _result_of(
         self,
@@ -108,7 +142,8 @@ class PythonRunner:
         output_count: int,
     ) -> Any:
         try:
-            result = unfold(call(*args, **kwargs), name, self._tell_item if output_count == 1 else None)
+            tell_item = self._teller.tell_item if output_count == 1 else None
+            result = unfold(call(*args, **kwargs), name, tell_item)
             # What is made one by one may still need the files among the arguments.
             result = list(result) if output_count > 1 and isinstance(result, Iterator) else result
         except AttemptFailed:  # of a function of swarm itself, which knows whose fault it is
@@ -117,39 +152,12 @@ class PythonRunner:
             if os.getpid() != self._pid:
                 _end_fork(error)
             with contextlib.suppress(Exception):  # an error of the task's own may take no notes
-                for line in self._notes:
+                for line in self._teller.notes:
                     error.add_note(line)
-            raise AttemptFailed(failure_of(error)) from None
+            raise AttemptFailed(failure_of(error, with_cure=True)) from None
         if os.getpid() != self._pid:
             _end_fork(SystemExit())
         return result
-
-    def note_function(self, function: TaskInput) -> None:
-        """Keep a function for tasks to come, whatever becomes of its own task."""
-        if self._functions.get(function.digest) is None:
-            self._functions.put(function.digest, function)
-
-    def _load_function(self, name: str, digest: bytes) -> Callable[..., Any]:
-        known = self._functions.get(digest)
-        assert known is not None, "the node sends a function before it names it"
-        if isinstance(known, TaskInput):  # not loaded yet, or its file was missing
-            self._enter(FunctionClasses())
-            known = _load_function(name, known, self._classes)
-            self._functions.put(digest, known)
-        if isinstance(known, TaskInput):
-            assert known.path is not None, "only a function in a file can be missing"
-            raise AttemptFailed(missing_object(known.path))
-        if isinstance(known, Failure):
-            raise AttemptFailed(known)
-        self._enter(known.classes)
-        return known.call
-
-    def _enter(self, classes: FunctionClasses) -> None:
-        """Have in the classes of a function what it knows, not what the function before it brought."""
-        if classes is not self._classes:
-            self._classes.keep()
-            classes.put_back()
-            self._classes = classes
 
 
 def _end_fork(error: BaseException) -> NoReturn:
@@ -175,59 +183,54 @@ def _stop_alarm() -> None:
         signal.signal(signal.SIGALRM, signal.SIG_DFL)
 
 
-def _load_function(name: str, function: TaskInput, classes: FunctionClasses) -> _Loaded | Failure | TaskInput:
-    """Return the callable, why it cannot be loaded, or `function` itself when its file is missing now."""
-    try:
-        data = function.read()
-    except AttemptFailed:
-        return function
-    try:
-        with classes:
-            return _Loaded(load_function(data), classes)
-    except BaseException as error:
-        return failure_of(
-            _with_cure(error), ERROR_FUNCTION, f"the function of {name!r} cannot be loaded here: "
-        )
-
-
-def _with_cure(error: BaseException) -> BaseException:
-    """Say of a module that this node lacks what can be done."""
-    if isinstance(error, ModuleNotFoundError):
-        error.msg = f"{error.msg}; install it on the nodes, or name it in the task's environment"
-    return error
-
-
 class _Arguments:
-    """The inputs of one call: as values, or as files that are there while the call lasts.
+    """The arguments of one call: values, files that are there while it lasts, and their globals.
 
     Args:
         inputs: of the task.
-        classes: of its function. They stay as they are, whatever an input has in them: the task that made it
-            may have been sent while global variables had other values.
+        function: its globals and classes stay as they are, whatever an input has in them: the task that made
+            it may have been sent while they had other values.
     """
 
-    def __init__(self, inputs: list[TaskInput], classes: FunctionClasses) -> None:
+    def __init__(self, inputs: list[TaskInput], function: LoadedFunction) -> None:
         self._inputs = inputs
-        self._classes = classes
+        self._function = function
+        self._namespaces = Namespaces(function.namespaces)
         self._files: InputFiles | None = None
-        self._folder = contextlib.ExitStack()
+        self._folder: contextlib.ExitStack | None = None
 
     def __enter__(self) -> Self:
+        child_processes.enter_call(self._namespaces)
         return self
 
     def __exit__(self, *_error: object) -> None:
-        self._folder.close()
+        self.close_files()
+        self._namespaces.remove_added()
+        self._function.keep_module_state()
 
-    def load(self, which: InputId) -> object:
+    def load_all(self, name: str, payload: bytes) -> tuple[tuple[Any, ...], dict[str, Any]]:
+        """Return (args, kwargs); raises AttemptFailed."""
+        try:
+            with self._namespaces:
+                return load_call(payload, self._load if self._inputs else None)
+        except AttemptFailed:
+            raise
+        except BaseException as error:
+            prefix = f"the arguments of {name!r} cannot be loaded here: "
+            raise AttemptFailed(failure_of(error, ERROR_FUNCTION, prefix, with_cure=True)) from None
+
+    def close_files(self) -> None:
+        """Remove the files among the arguments."""
+        if self._folder is not None:
+            self._folder.close()
+
+    def _load(self, which: InputId) -> object:
         """Return the value of an input, or the path of its file; raises as :meth:`TaskInput.load`."""
         if isinstance(which, int):
-            self._classes.keep()
-            try:
-                return self._inputs[which].load()
-            finally:
-                self._classes.put_back()
+            return self._inputs[which].load()
         index, is_writable = which
         if self._files is None:
+            self._folder = contextlib.ExitStack()
             folder = tempfile.TemporaryDirectory(prefix="inputs-", ignore_cleanup_errors=True)
             self._files = InputFiles(self._inputs, Path(self._folder.enter_context(folder)))
             self._folder.callback(self._files.close)
@@ -241,32 +244,25 @@ class _Arguments:
             raise AttemptFailed(Failure(ERROR_TASK, "", sendable(message), "", b""))
 
 
-def _load_arguments(
-    name: str, payload: bytes, load_input: LoadInput | None
-) -> tuple[tuple[Any, ...], dict[str, Any]]:
-    try:
-        return load_call(payload, load_input)
-    except AttemptFailed:
-        raise
-    except BaseException as error:
-        prefix = f"the arguments of {name!r} cannot be loaded here: "
-        raise AttemptFailed(failure_of(_with_cure(error), ERROR_FUNCTION, prefix)) from None
-
-
 def _outputs_of(
     name: str, result: object, output_count: int, labels: tuple[str, ...], writer: OutputWriter
-) -> list[Output]:
-    """Return the outputs in what a function returned: a value, a sequence of them, or a mapping by label."""
+) -> tuple[list[Output], bool]:
+    """Return the outputs in what a function returned, and whether one was a staged file.
+
+    It returns a value, a sequence of them, or a mapping by label.
+    """
     named = in_order(result, labels) if isinstance(result, Mapping) and labels else None
     if named is None and output_count == 1:
-        return [_keep(name, "", result, 0, writer)]
+        return [_keep(name, "", result, 0, writer)], isinstance(result, Staged)
     parts = _parts_of(result) if named is None else named
     if parts is None or len(parts) != output_count:
         names = f" ({', '.join(labels)})" if labels else ""
         message = f"{name!r} should return {output_count} outputs{names}, got {_got(result, parts, labels)}"
         raise AttemptFailed(Failure(ERROR_RESULT, "", sendable(message), "", b""))
-    writer.expect([part.path for part in parts if isinstance(part, Staged)])
-    return [_keep(name, f" {labels[i] if labels else i}", part, i, writer) for i, part in enumerate(parts)]
+    staged = [part.path for part in parts if isinstance(part, Staged)]
+    writer.expect(staged)
+    outputs = [_keep(name, f" {labels[i] if labels else i}", part, i, writer) for i, part in enumerate(parts)]
+    return outputs, bool(staged)
 
 
 def _parts_of(result: Any) -> list[Any] | None:

@@ -33,7 +33,6 @@ from typing import IO, Any, Final
 
 from swarm.core.errors import DecodeError
 from swarm.exec.isolation.killing import kill_children
-from swarm.exec.isolation.scratch_removal import remove_folder
 from swarm.exec.isolation.usage import children_of
 from swarm.exec.runtime.created_files import CreatedFiles
 from swarm.exec.runtime.failures import AttemptFailed
@@ -404,39 +403,3 @@ def status_text(status: int) -> str:
     with suppress(ValueError):
         return signal.Signals(-status).name
     return f"signal {-status}"
-
-
-class WorkFolder:
-    """The current directory of Python tasks: each finds it empty, and leaves nothing behind.
-
-    Tiny tasks pay for this, so it goes by a descriptor: that costs a third of what paths do.
-
-    Args:
-        folder: where; made when it is missing.
-    """
-
-    def __init__(self, folder: Path) -> None:
-        self._folder = folder
-        self._descriptor = -1
-        self._made_at = 0.0
-
-    def __enter__(self) -> None:
-        try:
-            os.fchdir(self._descriptor)
-        except (ValueError, OSError):  # there is none yet, or a task closed it
-            remove_folder(self._folder)
-            self._folder.mkdir(parents=True)
-            os.utime(self._folder, (0, 0))  # long ago: whatever is made in it changes that
-            self._descriptor = os.open(self._folder, os.O_RDONLY)
-            self._made_at = os.fstat(self._descriptor).st_mtime
-            os.fchdir(self._descriptor)
-
-    def __exit__(self, *_error: object) -> None:
-        with suppress(OSError):
-            status = os.fstat(self._descriptor)
-            if status.st_mtime == self._made_at and status.st_nlink:
-                return
-            os.close(self._descriptor)
-        self._descriptor = -1
-        os.chdir(self._folder.parent)
-        remove_folder(self._folder)

@@ -1,4 +1,4 @@
-"""From what a function returned to its result: coroutines are awaited under trio, generators are run through.
+"""From what a function returned to its result: coroutines are awaited, generators are run through.
 
 A generator's result is the list of its items. Each item is also told when it is made, as it was then: what
 the generator does with it later changes neither.
@@ -6,11 +6,12 @@ the generator does with it later changes neither.
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator, Callable, Coroutine, Generator
+from collections.abc import AsyncGenerator, Callable, Generator
 from contextlib import suppress
 from types import AsyncGeneratorType, CoroutineType, GeneratorType
 from typing import Any, Final
 
+from swarm.exec.runtime.calls.event_loops import run_coroutine
 from swarm.serialization.serialize import dump_value, load_value
 
 TellItem = Callable[[int, int, bytes], None]
@@ -33,9 +34,9 @@ def unfold(result: Any, name: str, tell_item: TellItem | None) -> Any:
         BaseException: whatever the function raises while it goes on.
     """
     if isinstance(result, CoroutineType):
-        return _run(result)
+        return run_coroutine(result, result)
     if isinstance(result, AsyncGeneratorType):
-        return _run(_run_through_slowly(result, name, tell_item))
+        return run_coroutine(_run_through_slowly(result, name, tell_item), result)
     if isinstance(result, GeneratorType) and tell_item is not None:
         return _run_through(result, name, tell_item)
     return result
@@ -75,22 +76,3 @@ async def _run_through_slowly(
                 await generator.aclose()  # else trio blames the nurseries that it has open
             raise
     return items.found
-
-
-def _run(coroutine: Coroutine[Any, Any, Any]) -> Any:
-    """Run a coroutine to its end under trio, and raise its error without the frames of trio."""
-    import trio
-
-    errors: list[BaseException] = []
-
-    async def run() -> Any:
-        try:
-            return await coroutine
-        except BaseException as error:  # raised again below
-            errors.append(error)
-            return None
-
-    value = trio.run(run)
-    if errors:
-        raise errors[0]
-    return value

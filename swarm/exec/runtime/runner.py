@@ -28,12 +28,15 @@ from swarm.exec.isolation.limits import Fence
 from swarm.exec.isolation.sandbox import TEMPORARY, keep_temporary_files
 from swarm.exec.isolation.scratch_removal import remove_folder
 from swarm.exec.isolation.usage import children_of, is_ending
+from swarm.exec.runtime.calls.function_cache import FunctionCache
+from swarm.exec.runtime.calls.thread_limits import ThreadLimits
+from swarm.exec.runtime.calls.work_folder import WorkFolder, WorkingCopy
 from swarm.exec.runtime.environments import ExecutorEnvironment
 from swarm.exec.runtime.external_executors import OwnExecutors
 from swarm.exec.runtime.failures import AttemptFailed, failure_of
 from swarm.exec.runtime.functions import PythonRunner
 from swarm.exec.runtime.leak_check import Leftovers
-from swarm.exec.runtime.programs import Settle, WorkFolder, run_program, run_script
+from swarm.exec.runtime.programs import Settle, run_program, run_script
 from swarm.exec.runtime.progress_reporting import Teller
 from swarm.exec.runtime.task_data import OutputWriter, TaskInput
 from swarm.exec.runtime.this_task import enter_task
@@ -96,10 +99,12 @@ class Runner:
         self._fence = fence
         self._teller = Teller(self._outbox)
         self._teller.install()
-        self._work = WorkFolder(home / "work")
-        self._python = PythonRunner(self._teller.tell_item, self._teller.notes)
+        self._work: WorkFolder | WorkingCopy = WorkFolder(home / "work")
         self._own = OwnExecutors(home, self._teller.tell_progress)
         self._environment = ExecutorEnvironment(home, store.parent)
+        self._functions = FunctionCache(self._environment.project)
+        self._python = PythonRunner(self._teller, self._functions)
+        self._threads = ThreadLimits()
         self._streams = (TaskStream(self._outbox, 1), TaskStream(self._outbox, 2))
         self._texts = (TaskText(self._streams[0]), TaskText(self._streams[1]))
         self._temporary = str(home / TEMPORARY)
@@ -140,7 +145,8 @@ class Runner:
                 if frame[0] != RUN:
                     continue
                 if frame[4] is not None:  # tasks behind it may name its function without the bytes
-                    self._python.note_function(TaskInput(frame[4], self._store))
+                    frame[4] = TaskInput(frame[4], self._store)
+                    self._functions.note(frame[4])
                 permitted = permitted or self._take_permit()
                 if permitted < 0:
                     return None
@@ -220,6 +226,8 @@ class Runner:
             if frame[12]:
                 inputs = self._environment.enter(frame[12], inputs)
                 self._begin(frame)
+            if frame[2] != KIND_SCRIPT:  # which only submits, and asks for no cores
+                self._threads.follow(frame[10])
             if (memory_bytes > 0 or disk_bytes > 0) and self._fence.is_on:
                 outputs = self._outputs_within_limits(frame, inputs)
             else:
@@ -260,8 +268,10 @@ class Runner:
 
     def _outputs_within_limits(self, frame: list[Any], inputs: list[TaskInput]) -> list[Output]:
         reckoning = Reckoning(frame[9], frame[11], self._home)
+        # The kernel counts a copy-on-write mapping in full; the watchdog sees the pages that are written.
+        mapped_bytes = sum([given.mapped_bytes() for given in inputs]) if frame[9] else 0
         try:
-            with self._fence.around(frame[2], frame[9], frame[11]):
+            with self._fence.around(frame[2], frame[9] + mapped_bytes, frame[11]):
                 return self._outputs_of(frame, inputs, reckoning.settle)
         finally:
             # Where it cannot be forgotten, it would hide that of the next attempt.
@@ -270,13 +280,12 @@ class Runner:
     def _outputs_of(
         self, frame: list[Any], inputs: list[TaskInput], settle: Settle | None = None
     ) -> list[Output]:
-        _, _, kind, name, function, payload, _, output_count, stem, _ = frame[:10]
+        kind, payload, output_count, stem = frame[2], frame[5], frame[7], frame[8]
         writer = OutputWriter(self._store, stem)
         if kind == KIND_PYTHON:
-            with self._work:
-                if self._environment.folder is not None:
-                    os.chdir(self._environment.folder)
-                return self._python.run(name, function[0], payload, inputs, output_count, writer, settle)
+            if self._environment.folder is not None and isinstance(self._work, WorkFolder):
+                self._work = WorkingCopy(self._environment.folder)
+            return self._python.run(frame, inputs, writer, self._work, settle)
         os.chdir(self._home)
         folder = self._home / f"{stem}.{frame[1]}"
         folder.mkdir()

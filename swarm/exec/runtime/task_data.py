@@ -19,7 +19,7 @@ from swarm.serialization.buffers import Piece, write_with_digest
 from swarm.serialization.directories import pack_directory
 from swarm.serialization.serialize import load_value, load_value_file
 from swarm.wire.facts import Output, digest_of
-from swarm.wire.messages import ENCODING_DIRECTORY, ENCODING_RAW, INLINE_SIZE_MAX
+from swarm.wire.messages import ENCODING_BUFFERS, ENCODING_DIRECTORY, ENCODING_RAW, INLINE_SIZE_MAX
 
 
 class TaskInput:
@@ -29,7 +29,20 @@ class TaskInput:
         self.digest: bytes = fields[0]
         self.encoding: int = fields[1]
         self.data: bytes | None = fields[2]
-        self.path: Path | None = None if fields[3] is None else store / fields[3]
+        self._store = store
+        self._file: str | None = fields[3]
+
+    @property
+    def path(self) -> Path | None:
+        """Its file in the store, None if the frame names none."""
+        return None if self._file is None else self._store / self._file
+
+    def mapped_bytes(self) -> int:
+        """Return how many bytes :meth:`load` maps into memory."""
+        with contextlib.suppress(OSError):  # `load` reports it
+            if self.path is not None and self.encoding == ENCODING_BUFFERS:
+                return self.path.stat().st_size
+        return 0
 
     def load(self) -> object:
         """Return the value.

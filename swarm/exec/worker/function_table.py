@@ -12,7 +12,7 @@ from typing import Final, Generic, TypeVar
 T = TypeVar("T")
 
 FUNCTION_COUNT_MAX: Final = 256
-"""Functions that an executor keeps loaded."""
+"""Functions whose bytes an executor keeps: only those that fit into a message, so 16 MiB at most."""
 
 
 class RecentFunctions(Generic[T]):

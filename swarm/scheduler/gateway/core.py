@@ -23,6 +23,7 @@ from swarm.scheduler.leader.queries import CODE_NO_MESH, CODE_USAGE
 from swarm.wire.checkpoint import Scope
 from swarm.wire.codec import Body, Stamp, pack_frame, unpack_frame_untrusted
 from swarm.wire.job_part import JobPart, job_part_untrusted
+from swarm.wire.live import warning_rows
 from swarm.wire.messages import (
     ANSWER,
     ASK,
@@ -344,9 +345,12 @@ class Gateway:
                     self._send(session, CLIENT_UPDATE, told)
         elif kind == WATCHED_OUTPUT:
             job = body.take_id(JOB_ID_SIZE)
+            warnings = warning_rows(body.take_list())
             for session in self._watchers(job):
                 if self._sessions[session][job]:
                     self._send(session, CLIENT_OUTPUT, fields)
+                elif warnings:
+                    self._send(session, CLIENT_OUTPUT, [job, warnings])
         elif kind == ANSWER:
             number, ok = body.take_int(), body.take_bool()
             question = self._questions.pop(number, None)

@@ -233,14 +233,14 @@ def test_functions_and_arguments_that_cannot_load(tmp_path: Path) -> None:
     async def test(h: Harness) -> None:
         payload, _ = dump_call((), {}, index_of)
         data = b"cno_such_module\nf\n."
-        for _ in range(2):  # the second time from the cache
+        for _ in range(2):  # the second frame names only the digest
             task = h.task(KIND_PYTHON, payload, function=inline(data), name="f")
             failure = await h.failure(task)
             assert failure.kind == ERROR_FUNCTION
             assert failure.message == (
                 "the function of 'f' cannot be loaded here: ModuleNotFoundError: "
-                "No module named 'no_such_module'; install it on the nodes, or name it in the task's "
-                "environment"
+                "No module named 'no_such_module'; name a module of yours in the environment's py_modules, "
+                "a package in its requirements, or install it on the nodes"
             )
         failure = await h.failure(h.task(KIND_PYTHON, payload, function=inline(pickle.dumps(3))))
         assert "a int is not callable" in failure.message

@@ -111,7 +111,7 @@ def test_a_function_travels_again_when_a_variable_of_its_module_has_another_valu
     cloudpickle.unregister_pickle_by_value(settings)
     tasks = take(job).tasks
     functions = [tasks[future.task].function for future in held]
-    assert [functions.index(function) for function in functions] == [0, 0, 2, 3]
+    assert [functions.index(function) for function in functions] == [0, 1, 2, 3]
 
 
 def test_the_error_of_a_task_keeps_its_message_when_it_is_handed_out() -> None:

@@ -1,4 +1,4 @@
-"""Arrays and other buffers: written without a copy, mapped read-only in tasks, the caller's own elsewhere."""
+"""Arrays and other buffers: written without a copy, mapped copy-on-write in tasks, copied elsewhere."""
 
 from __future__ import annotations
 
@@ -43,7 +43,8 @@ def test_a_large_array_is_mapped_and_not_copied(tmp_path: Path) -> None:
     found = load_value_file(path, encoding)
     assert (found["array"] == array).all()
     assert found["name"] == "x"
-    assert not found["array"].flags.writeable
+    found["array"][0, 0] = 9
+    assert load_value_file(path, encoding)["array"][0, 0] == 0
     assert not found["array"].flags.owndata
     mine = load_value(path.read_bytes(), encoding)["array"]
     mine[0, 0] = 7
@@ -62,16 +63,17 @@ def test_arrays_in_classes_that_travel_by_value_are_mapped_too(tmp_path: Path) -
     assert encoding == ENCODING_BUFFERS
     found = load_value_file(path, encoding).cells
     assert (found == frame.cells).all()
-    assert not found.flags.writeable
+    assert not found.flags.owndata
 
 
 @pytest.mark.parametrize("order", ["C", "F"])
-def test_what_a_task_returns_of_a_mapped_array_can_be_changed_by_the_client(
+def test_what_a_task_returns_of_a_read_only_array_can_be_changed_by_the_client(
     tmp_path: Path, order: str
 ) -> None:
     numpy = pytest.importorskip("numpy", reason="numpy is optional")
     array = numpy.arange(200_000).reshape(400, 500).copy(order)
     mapped = load_value_file(*stored(tmp_path / "input", array))
+    mapped.flags.writeable = False
     result = [mapped, mapped.ravel("K")[:10]]
     pieces, _, _ = dump_pieces(result, "the result")
     assert any(isinstance(piece, memoryview) and numpy.shares_memory(piece, mapped) for piece in pieces)
@@ -79,7 +81,7 @@ def test_what_a_task_returns_of_a_mapped_array_can_be_changed_by_the_client(
     for mine, returned in zip(load_value(path.read_bytes(), encoding), result, strict=True):
         assert (mine == returned).all()
         assert mine.flags.writeable
-    assert [part.flags.writeable for part in load_value_file(path, encoding)] == [False, True]
+    assert [part.flags.writeable for part in load_value_file(path, encoding)] == [True, True]
 
 
 def test_small_buffers_stay_in_the_pickle() -> None:

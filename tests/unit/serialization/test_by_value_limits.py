@@ -112,7 +112,7 @@ def test_arrays_that_belong_to_the_class_of_a_value_are_not_mapped(tmp_path: Pat
     data, encoding = answer_of(tmp_path, SCRATCH)
     (tmp_path / "value").write_bytes(data)
     solver = load_value_file(tmp_path / "value", encoding)
-    assert not solver.grid.flags.writeable
+    assert not solver.grid.flags.owndata
     assert solver.step() == 100_000
 
 

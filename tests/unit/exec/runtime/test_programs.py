@@ -17,8 +17,9 @@ import pytest
 from swarm.daemon.sensors import host
 from swarm.exec.isolation.scratch_removal import remove_folder
 from swarm.exec.runtime import external_executors
+from swarm.exec.runtime.calls.work_folder import WorkFolder
 from swarm.exec.runtime.failures import AttemptFailed
-from swarm.exec.runtime.programs import WorkFolder, _Run, run_program, run_script
+from swarm.exec.runtime.programs import _Run, run_program, run_script
 from swarm.exec.runtime.start_errors import why_not_started
 from swarm.exec.runtime.task_data import OutputWriter, TaskInput
 from swarm.wire.codec import pack
@@ -182,14 +183,15 @@ def test_python_tasks_find_their_folder_empty(tmp_path: Path, monkeypatch: pytes
     monkeypatch.chdir(tmp_path)  # back to where it was, afterwards
     work = WorkFolder(tmp_path / "in" / "work")
     for _ in range(3):
-        with work:
-            assert list(Path().iterdir()) == []
-            assert Path.cwd() == tmp_path / "in" / "work"
-            Path("left").write_text("x")
-    with work:
-        remove_folder(Path.cwd())
-    with work:
-        Path("made").mkdir()
+        work.enter()
+        assert list(Path().iterdir()) == []
+        assert Path.cwd() == tmp_path / "in" / "work"
+        Path("left").write_text("x")
+        assert work.leave() == "left"
+    for change in (lambda: remove_folder(Path.cwd()), Path("made").mkdir):
+        work.enter()
+        change()
+        assert work.leave() == ""
     assert not (tmp_path / "in" / "work").exists()
 
 

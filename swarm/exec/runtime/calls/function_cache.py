@@ -1,0 +1,167 @@
+"""The functions that an executor keeps loaded.
+
+As in a process pool, each call starts from the function as it was submitted: its closure, its own state, the
+globals and classes of the script. Loading it for each call would do that; it is skipped when the fingerprint
+proves that earlier calls changed nothing. The variables of the project's modules are not looked at, so what a
+module caches stays for further calls of the same job, as in a worker of a pool. No job sees another's.
+"""
+
+from __future__ import annotations
+
+import gc
+import sys
+from collections import OrderedDict
+from collections.abc import Callable
+from pathlib import Path
+from types import ModuleType
+from typing import Any, Final, final
+
+from swarm.exec.isolation.limits import memory_in_use
+from swarm.exec.runtime.task_data import TaskInput
+from swarm.exec.worker.function_table import RecentFunctions
+from swarm.serialization.fingerprint import is_importable, script_fingerprint
+from swarm.serialization.namespaces import Namespaces, put_back
+from swarm.serialization.serialize import load_function_and_levels
+
+JOBS_MAX: Final = 3
+"""Jobs whose functions stay loaded: an executor is not told when one ends."""
+JOB_BYTES_MAX: Final = 8 * 1024 * 1024
+"""Pickled size of the loaded functions of one job; the newest stays, whatever its size."""
+GARBAGE_BYTES_MAX: Final = 16 * 1024 * 1024
+"""Growth of the process after which dropped functions are collected: they are cycles, and the garbage
+collector counts objects, not bytes."""
+_SIZE_MIN: Final = 32 * 1024
+"""What a small function counts for, which bounds their number."""
+
+
+@final
+class LoadedFunction:
+    """A function that is ready to be called.
+
+    Attributes:
+        call: the callable.
+        log_levels: of the submitter's loggers, by name.
+        namespaces: its modules and classes.
+        size: what it counts for in the cache, in bytes.
+    """
+
+    def __init__(self, data: bytes) -> None:
+        with Namespaces() as self.namespaces:
+            self.call: Callable[..., Any]
+            self.call, self.log_levels = load_function_and_levels(data)
+        self.size = max(len(data), _SIZE_MIN)
+        self._members = {kind: dict(vars(kind)) for kind in self.namespaces.classes}
+        self._of_modules = [kind for kind in self._members if is_importable(kind)]
+        self._fingerprint = script_fingerprint(self.call)
+
+    def reset(self) -> bool:
+        """Put back what was in its classes; return whether it is as it was submitted then."""
+        for kind, members in self._members.items():
+            put_back(kind, members)
+        return self._fingerprint is not None and script_fingerprint(self.call) == self._fingerprint
+
+    def keep_module_state(self) -> None:
+        """Keep what a call did to the classes of modules, before another function fills them."""
+        for kind in self._of_modules:
+            self._members[kind] = dict(vars(kind))
+
+
+@final
+class JobState:
+    """What an executor keeps for one job.
+
+    Attributes:
+        functions: by digest, the least recently used first.
+        size: of them, in bytes.
+        modules: what its tasks imported from `working_dir` and `py_modules`, while another job runs.
+        warned: names of the functions about whose files it was warned.
+    """
+
+    def __init__(self) -> None:
+        self.functions: OrderedDict[bytes, LoadedFunction] = OrderedDict()
+        self.size = 0
+        self.modules: dict[str, ModuleType] = {}
+        self.warned: set[str] = set()
+
+
+@final
+class FunctionCache:
+    """Loads functions, and keeps them within bounds.
+
+    Args:
+        project: the folders of `working_dir` and `py_modules`, once the executor has entered them.
+
+    Attributes:
+        job: of the task in progress.
+    """
+
+    def __init__(self, project: list[Path]) -> None:
+        self.job = JobState()
+        self._project = project
+        self._jobs: OrderedDict[str, JobState] = OrderedDict()
+        self._inline: RecentFunctions[bytes] = RecentFunctions()
+        self._collected_at_bytes = memory_in_use()[1]
+
+    def note(self, function: TaskInput) -> None:
+        """Take the function of a frame, whatever becomes of its task: the node sends small ones once."""
+        known = self._inline.get(function.digest)
+        if known is None:
+            self._inline.put(function.digest, function.data or b"")
+        elif known:
+            function.data = known
+
+    def enter(self, job: str) -> bool:
+        """Begin a task of a job; return whether the one before was of another."""
+        if self._jobs.get(job) is self.job:
+            return False
+        self.job.modules = _take_modules(self._project)
+        self.job = self._jobs.setdefault(job, JobState())
+        self._jobs.move_to_end(job)
+        sys.modules.update(self.job.modules)
+        if len(self._jobs) > JOBS_MAX:
+            self._jobs.popitem(last=False)
+            self._collect()
+        return True
+
+    def load(self, function: TaskInput) -> LoadedFunction:
+        """Return a function of the present job as it was submitted; raises whatever its loading raises."""
+        job, digest = self.job, function.digest
+        if digest in job.functions:
+            if job.functions[digest].reset():
+                job.functions.move_to_end(digest)
+                return job.functions[digest]
+            self._drop(digest)
+        data = function.read()
+        while job.functions and job.size + len(data) > JOB_BYTES_MAX:
+            self._drop(next(iter(job.functions)))
+        loaded = job.functions[digest] = LoadedFunction(data)
+        job.size += loaded.size
+        return loaded
+
+    def _drop(self, digest: bytes) -> None:
+        self.job.size -= self.job.functions.pop(digest).size
+        self._collect()
+
+    def _collect(self) -> None:
+        used_bytes = memory_in_use()[1]
+        if used_bytes > self._collected_at_bytes + GARBAGE_BYTES_MAX:
+            gc.collect()
+            used_bytes = self._collected_at_bytes = memory_in_use()[1]
+        self._collected_at_bytes = min(self._collected_at_bytes, used_bytes)
+
+
+def _take_modules(folders: list[Path]) -> dict[str, ModuleType]:
+    """Take what was imported from these folders out of `sys.modules`, and return it.
+
+    A package with an extension module stays: those cannot be imported twice.
+    """
+    if not folders:
+        return {}
+    prefixes = tuple([f"{folder}/" for folder in folders])
+    packages: dict[str, bool] = {}
+    for name, module in list(sys.modules.items()):
+        file = getattr(module, "__dict__", {}).get("__file__")  # an attribute would wake lazy modules
+        if isinstance(file, str) and file.startswith(prefixes):
+            top = name.partition(".")[0]
+            packages[top] = packages.get(top, True) and file.endswith((".py", ".pyc"))
+    return {name: sys.modules.pop(name) for name in list(sys.modules) if packages.get(name.partition(".")[0])}
