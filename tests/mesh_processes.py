@@ -285,6 +285,13 @@ def finished(process: subprocess.Popen[str], seconds: float = COMMAND_TIMEOUT_S)
     return process.returncode, out, err
 
 
+def without_summary(stderr: str) -> str:
+    """Return the standard error of an attached submit without the closing lines, which have to be there."""
+    before, found, _ = stderr.rpartition("swarm: job ")
+    assert found, stderr
+    return before
+
+
 def finished_well(process: subprocess.Popen[str], seconds: float = COMMAND_TIMEOUT_S) -> str:
     """Return the stdout of a program that ends with code 0."""
     code, out, err = finished(process, seconds)

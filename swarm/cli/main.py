@@ -50,7 +50,8 @@ COMMANDS: Final = {
     "continue": ("swarm.cli.jobs.suspend", "Continue a suspended job or task."),
     "retry": ("swarm.cli.jobs.retry", "Rerun the tasks that did not succeed."),
     "doctor": ("swarm.cli.doctor", "Diagnose network problems."),
-    "submit": ("swarm.cli.jobs.submit", "Run a script, workflow or command."),
+    "submit": ("swarm.cli.submit.command", "Run a script, workflow or command."),
+    "map": ("swarm.cli.submit.map", "Run a command for each of many files, numbers or lines."),
     "run": ("swarm.cli.run", "Run a command on selected nodes now."),
 }
 """Where each command lives, and what `swarm --help` says of it without importing it."""
@@ -232,7 +233,9 @@ def _in_plain_words(message: str) -> str:
 
 def complain(message: str, code: int) -> int:
     """Say on stderr what is wrong, and return the exit code."""
-    click.echo(f"swarm: {message}", err=True)
+    from swarm.cli.text import printable_lines
+
+    click.echo(f"swarm: {printable_lines(message)}", err=True)
     return code
 
 

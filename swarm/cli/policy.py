@@ -8,7 +8,8 @@ from typing import Any
 
 import click
 
-from swarm.cli.shared import home_option, json_option, print_json, print_table
+from swarm.cli.shared import home_option, json_option, print_json
+from swarm.cli.tables import print_table
 
 _TIME = re.compile(r"(\d{1,7}(?:\.\d+)?)\s*([smhd])")
 _COMPUTING = ("mode", "until", "reason")

@@ -4,15 +4,16 @@ from __future__ import annotations
 
 import contextlib
 import signal
-import threading
 from collections.abc import Callable
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import click
 
-from swarm.cli.jobs.follow import while_read, write_stream
-from swarm.cli.shared import connect, json_option, mesh_options, print_json
+from swarm.cli.jobs.follow import Follower
+from swarm.cli.jobs.terminal import write_stream
+from swarm.cli.shared import complain, connect, json_option, mesh_options, print_json
+from swarm.cli.text import printable
 from swarm.client.task_output import LineCutter
 from swarm.core.machines import machine_tags, usual_tag
 
@@ -77,21 +78,20 @@ def run_command(
         printer: PrefixPrinter | EventPrinter = PrefixPrinter(names, as_json)
         if as_events:
             printer = EventPrinter(names)
-        job.on_output.append(while_read(printer.take))
-        opened.start_job(job, with_output=True)
 
         def ask() -> list[dict[str, Any]]:
             with contextlib.suppress(SwarmError, TimeoutError):  # a new leader may not know the job yet
                 return list(opened.call("job", {"job": job.job}, ASK_TIMEOUT_S)["tasks_detail"])
             return []
 
-        def look(_job: ClientJob) -> bool:
+        def look(_job: ClientJob) -> None:
             if isinstance(printer, EventPrinter):
                 printer.look(ask)
-            return False
 
+        follower = Follower(job, printer.take, look)
+        opened.start_job(job, with_output=True)
         try:
-            opened.follow(job, look)
+            follower.wait()
         except KeyboardInterrupt:
             with contextlib.suppress(SwarmError, TimeoutError):
                 opened.call("cancel", {"job": job.job}, CANCEL_TIMEOUT_S)
@@ -164,7 +164,7 @@ class PrefixPrinter:
         self._cutter.finish()
 
     def _print(self, task: int, stream: int, line: bytes) -> None:
-        name = self._names.get(task, "?").ljust(self._width)
+        name = printable(self._names.get(task, "?")).ljust(self._width)
         write_stream(2 if self._to_stderr else stream, f"{name} | ".encode() + line + b"\n")
 
 
@@ -181,14 +181,12 @@ class EventPrinter:
     def __init__(self, names: dict[int, str]) -> None:
         self._names = names
         self._waiting = dict(names)
-        self._lock = threading.Lock()  # output comes in the session's thread
 
     def start(self, task: int) -> None:
         """Print that the command runs, if that was not said yet."""
-        with self._lock:
-            name = self._waiting.pop(task, None)
-            if name is not None:
-                print_json({"event": "start", "node": name})
+        name = self._waiting.pop(task, None)
+        if name is not None:
+            print_json({"event": "start", "node": name})
 
     def look(self, ask: Callable[[], list[dict[str, Any]]]) -> None:
         """Print where the command has begun, by the mesh's rows about tasks; ask only while that is open."""
@@ -257,7 +255,7 @@ def _report(
         if isinstance(printer, EventPrinter):
             printer.end(task, error, rows[-1])
         elif error is not None:
-            click.echo(f"swarm: {name}: {_how_ended(error)}", err=True)
+            complain(f"{name}: {_how_ended(error)}")
     if as_json and isinstance(printer, PrefixPrinter):
         print_json({"state": job.state, "code": worst, "nodes": rows})
     return worst

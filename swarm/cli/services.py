@@ -12,7 +12,8 @@ from typing import Any
 import click
 
 from swarm.cli.node.autostart import install_command, remove_command
-from swarm.cli.shared import home_option, json_option, print_json, print_table
+from swarm.cli.shared import home_option, json_option, print_json
+from swarm.cli.tables import print_table
 
 group_option = click.option(
     "--group", multiple=True, metavar="GROUP", help="Apply to this multicast group only. Repeatable."

@@ -5,13 +5,13 @@ from __future__ import annotations
 import base64
 import json
 import math
-import os
-import sys
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
 
 import click
+
+from swarm.cli.text import printable_lines
 
 if TYPE_CHECKING:
     from swarm.client.mesh import Mesh
@@ -65,6 +65,17 @@ def json_option(command: C) -> C:
     return click.option("--json", "as_json", is_flag=True, help="Print JSON.")(command)
 
 
+def wait_option(command: C) -> C:
+    """Add ``--wait`` and ``--detach``."""
+    text = "Wait for the job to end (default), or print its ID and return."
+    return click.option("--wait/--detach", "is_attached", default=True, help=text)(command)
+
+
+def complain(message: str) -> None:
+    """Say something on standard error; control characters in it are escaped."""
+    click.echo(f"swarm: {printable_lines(message)}", err=True)
+
+
 def connect(home: Path | None, mesh: str, name: str = "") -> Mesh:
     """Return an open session with the mesh that the options mean."""
     from swarm.client.mesh import connect as connect_mesh
@@ -116,7 +127,7 @@ def ask(op: str, args: dict[str, Any], home: Path | None, mesh: str) -> Any:
     with opened:
         if trouble:
             other = opened.engine.session.node_name
-            click.echo(f"swarm: the node in {place.root} {trouble}; node {other} is asked instead", err=True)
+            complain(f"the node in {place.root} {trouble}; node {other} is asked instead")
         return opened.call(op, args, timeout=30.0)
 
 
@@ -146,24 +157,6 @@ def to_json(value: object) -> Any:
     return text if len(text) <= TEXT_SIZE_MAX else text[:TEXT_SIZE_MAX] + "…"
 
 
-def print_table(titles: Sequence[str], rows: Iterable[Sequence[object]]) -> None:
-    """Print rows under titles: with rich on a terminal, else as plain columns."""
-    texts = [["" if cell is None else str(cell) for cell in row] for row in rows]
-    if sys.stdout.isatty() and not os.environ.get("NO_COLOR"):
-        from rich.console import Console
-        from rich.table import Table
-        from rich.text import Text
-
-        table = Table(*titles, box=None, pad_edge=False, header_style="bold")
-        for row in texts:
-            table.add_row(*[Text(cell, style=_STYLES.get(cell, "")) for cell in row])
-        Console().print(table)
-        return
-    widths = [max([len(title), *[len(row[column]) for row in texts]]) for column, title in enumerate(titles)]
-    for row in [list(titles), *texts]:
-        click.echo("  ".join([cell.ljust(width) for cell, width in zip(row, widths, strict=True)]).rstrip())
-
-
 def size_text(size: object) -> str:
     """Return bytes as people read them."""
     if not isinstance(size, (int, float)) or isinstance(size, bool):
@@ -174,16 +167,3 @@ def size_text(size: object) -> str:
             return f"{value:.0f} {unit}" if unit == "B" or value >= 100 else f"{value:.1f} {unit}"
         value /= 1000
     return f"{value:.1f} TB"
-
-
-_STYLES = {
-    "alive": "green",
-    "done": "green",
-    "running": "cyan",
-    "suspect": "yellow",
-    "waiting": "yellow",
-    "suspended": "yellow",
-    "dead": "red",
-    "failed": "red",
-    "cancelled": "magenta",
-}

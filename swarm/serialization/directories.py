@@ -72,6 +72,8 @@ def unpack_directory(source: IO[bytes], folder: Path) -> None:
                 shutil.copyfileobj(file, target, 1 << 20)
             place.chmod(0o600 | member.mode & 0o777)
     for place, destination in links.items():  # last, so that nothing is written through them
+        if place.is_symlink():  # unpacked here before
+            place.unlink()
         place.symlink_to(destination)
     root = os.path.realpath(folder)
     for place in links:

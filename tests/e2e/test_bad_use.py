@@ -16,7 +16,7 @@ from swarm.client.mesh import Mesh
 from swarm.core.errors import GraphError, SerializationError, SwarmError, TaskError
 from swarm.net.security.invitation import new_secret
 from tests.leaks import without_leaks
-from tests.mesh_processes import Host, finished, finished_well, new_invitation, wait_for
+from tests.mesh_processes import Host, finished, finished_well, new_invitation, wait_for, without_summary
 
 WRONG_USAGE = 2
 UNREACHABLE = 3
@@ -99,7 +99,6 @@ def mesh(place: Place) -> Iterator[Mesh]:
         (["join", "--port", "99999"], ["--port", "99999"]),
         (["join", "--peer", "nowhere"], ["'nowhere'", "host:port"]),
         (["join", "--cores", "-1"], ["-1", "cores"]),
-        (["logs", "abc", "first"], ["'first'"]),
     ],
 )
 def test_wrong_words(place: Place, words: list[str], parts: list[str]) -> None:
@@ -199,7 +198,7 @@ def test_a_function_that_cannot_travel(place: Place, mesh: Mesh) -> None:
     assert code == 1
     assert "SerializationError" in err
     assert "guarded" in err
-    assert "lock" in err.splitlines()[-2] + err.splitlines()[-1]
+    assert "lock" in "".join(without_summary(err).splitlines()[-2:])
 
 
 def no_pickle() -> object:

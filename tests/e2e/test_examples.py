@@ -13,7 +13,15 @@ from pathlib import Path
 
 import pytest
 
-from tests.mesh_processes import EXAMPLES, Host, finished, finished_json, finished_well, new_invitation
+from tests.mesh_processes import (
+    EXAMPLES,
+    Host,
+    finished,
+    finished_json,
+    finished_well,
+    new_invitation,
+    without_summary,
+)
 
 SHORT_SIDE = 48
 
@@ -130,7 +138,7 @@ def test_submit_script_in_the_mesh_of_this_host(member: Host) -> None:
         "print('to stderr', file=sys.stderr)\nsys.exit(int(sys.argv[2]))\n"
     )
     code, out, err = finished(member.swarm("submit", "script.py", "--", "10", "0"))
-    assert (code, out, err) == (0, "135\n", "to stderr\n")
+    assert (code, out, without_summary(err)) == (0, "135\n", "to stderr\n")
     code, out, err = finished(member.swarm("submit", "script.py", "--", "4", "3"))
     assert (code, out) == (1, "18\n")
     assert err.splitlines()[0] == "to stderr"

@@ -103,10 +103,16 @@ def test_failed(place: Place) -> None:
     assert (code, err) == (1, "broken\n")
     code, out, _ = place.run("logs", "-f", "--json", place.failed)
     assert code == 1
-    assert json.loads(out.splitlines()[0]) == {"task": 0, "attempt": 1, "stream": 2, "data": "broken\n"}
+    assert json.loads(out.splitlines()[0]) == {
+        "task": 0,
+        "name": "sh",
+        "attempt": 1,
+        "stream": 2,
+        "data": "broken\n",
+    }
     code, _, err = place.run("attach", place.failed)
     assert code == 1
-    assert err.startswith("broken\nswarm: job ")
+    assert err.startswith("broken\nswarm: task 'sh' failed on node: ")
     assert place.run("run", "--all", "--", "sh", "-c", "exit 9")[0] == 9, "the worst exit code of all nodes"
     for words in (["job"], ["logs"], ["results"], ["cancel"], ["attach"], ["retry"]):
         code, out, err = place.run(*words, "zzzzzzzz")

@@ -26,6 +26,7 @@ from tests.mesh_processes import (
     is_running,
     proportional_bytes,
     wait_for,
+    without_summary,
 )
 
 pytestmark = pytest.mark.skipif(not sys.platform.startswith("linux"), reason="reads /proc")
@@ -175,7 +176,8 @@ def test_what_a_working_daemon_has_imported(host: Host) -> None:
         at_home = {"SWARM_HOME": str(home)}
         report = finished_json(host.swarm("submit", "job.json", "--json", environment=at_home))
         assert report["state"] == "done"
-        assert finished(host.swarm("submit", "script.py", environment=at_home)) == (0, "8\n", "")
+        code, out, err = finished(host.swarm("submit", "script.py", environment=at_home))
+        assert (code, out, without_summary(err)) == (0, "8\n", "")
         below = descendants(daemon.pid)
         assert below
         daemon.send_signal(signal.SIGTERM)

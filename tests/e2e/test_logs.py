@@ -14,6 +14,7 @@ from tests.mesh_processes import (
     finished_well,
     is_running,
     wait_for,
+    without_summary,
 )
 
 TICK = "echo tick 1 >&2; while [ ! -e {} ]; do sleep 0.1; done"
@@ -41,7 +42,9 @@ def test_logs_of_tasks_that_move_to_another_node(host: Host) -> None:
     goes.kill()
     end.touch()
     code, out, err = finished(follower)
-    assert (code, out, err) == (0, "", "tick 1\n" * 6)
+    assert (code, out) == (0, "")
+    assert [line.partition(" | ")[2] for line in err.splitlines()] == ["tick 1"] * 6
+    assert {line.partition(" | ")[0] for line in err.splitlines()} == {"t0", "t1", "t2", "t3"}
     assert len(ticks()) == 6, "four before the death of a node, and two after it"
 
 
@@ -117,4 +120,4 @@ def shown(process: subprocess.Popen[str]) -> tuple[str, list[str]]:
     """Return what a program that ends well wrote to stdout, and the lines of its stderr in order."""
     code, out, err = finished(process)
     assert code == 0, err
-    return out, sorted(err.splitlines())
+    return out, sorted((without_summary(err) if "submit" in process.args else err).splitlines())

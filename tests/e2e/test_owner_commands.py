@@ -130,8 +130,8 @@ def test_single_tasks_are_suspended_and_cancelled_while_the_others_go_on(host: H
         return {row["name"]: row[key] for row in node.ask("job", {"job": job})["tasks_detail"]}
 
     held, doomed = str(column("task")["held"]), str(column("task")["doomed"])
-    assert command(host, node, "suspend", job, held).startswith(f"task {held} is suspended")
-    assert command(host, node, "cancel", job, doomed).strip() == f"task {doomed} of job {job} is cancelled"
+    assert command(host, node, "suspend", job, held).startswith("task 'held' is suspended")
+    assert command(host, node, "cancel", job, doomed).strip() == f"task 'doomed' of job {job} is cancelled"
     command(host, node, "stop")
     node.join()
     sign.touch()

@@ -16,7 +16,7 @@ import pytest
 import swarm
 from swarm.client.jobs.graphs import new_job
 from tests.leaks import without_leaks
-from tests.mesh_processes import Host, agreed_leader, finished, is_running, wait_for
+from tests.mesh_processes import Host, agreed_leader, finished, is_running, wait_for, without_summary
 
 NAMES = ("one", "two", "three")
 MEGABYTE = 1_000_000
@@ -67,7 +67,7 @@ def test_every_byte_arrives_as_it_was_on_both_streams(terminal: Terminal) -> Non
     done = subprocess.run(
         [terminal.host.python, "-m", "swarm", *words], capture_output=True, check=True, timeout=60
     )
-    assert (done.stdout, done.stderr) == expected
+    assert (done.stdout, done.stderr.rpartition(b"swarm: job ")[0]) == expected
 
 
 @pytest.mark.parametrize("times", [2, pytest.param(1000, marks=pytest.mark.soak)])
@@ -159,7 +159,9 @@ def test_a_tree_of_tasks_prints_the_same_alone_and_on_three_nodes(terminal: Term
         for number in numbers
     )
     alone = finished(host.spawn(host.python, "tree.py", "alone", environment={"SWARM_OUTPUT": "1"}))
-    for code, out, err in (alone, finished(terminal.swarm("submit", "tree.py"))):
+    code, out, err = finished(terminal.swarm("submit", "tree.py"))
+    submitted = (code, out, without_summary(err))
+    for code, out, err in (alone, submitted):
         assert (code, out, sorted(err.splitlines())) == (0, "3\n", expected)
 
 

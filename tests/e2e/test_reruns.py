@@ -16,7 +16,16 @@ import pytest
 
 import swarm
 from swarm.scheduler.records.job_facts import TABLE_FACTS
-from tests.mesh_processes import Host, Node, agreed_leader, finished, finished_json, finished_well, wait_for
+from tests.mesh_processes import (
+    Host,
+    Node,
+    agreed_leader,
+    finished,
+    finished_json,
+    finished_well,
+    wait_for,
+    without_summary,
+)
 
 ALONE = ("--no-multicast", "--listen", "127.0.0.1", "--cores", "1")
 ENDED_S = 90.0
@@ -208,7 +217,7 @@ def test_a_job_that_was_left_can_be_attached_to(host: Host, nodes: list[Node]) -
     assert told["state"] == "done"
     assert told["tasks"] == {"total": 1, "done": 1, "failed": 0}
     code, out, err = finished(host.swarm("attach", job[:8], "--home", str(witness.home.root)))
-    assert (code, out, err) == (0, "begun\nended\n", "")
+    assert (code, out, without_summary(err)) == (0, "begun\nended\n", "")
 
 
 def test_the_same_work_under_the_same_word_is_one_job(host: Host, nodes: list[Node]) -> None:

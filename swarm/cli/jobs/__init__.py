@@ -1,1 +1,1 @@
-"""Commands that submit and manage jobs."""
+"""Commands that follow, inspect and manage jobs."""

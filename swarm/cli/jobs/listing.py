@@ -2,30 +2,24 @@
 
 from __future__ import annotations
 
+import shlex
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 import click
 
-from swarm.cli.shared import (
-    ask,
-    json_option,
-    mesh_options,
-    print_json,
-    print_table,
-)
-
-
-def _seconds_text(row: dict[str, Any]) -> str:
-    """Return how long a job took so far, "?" when the leader does not know."""
-    wall_s = row.get("wall_s")
-    return "?" if wall_s is None else f"{wall_s:.1f}"
+from swarm.cli.jobs.task_names import job_details, one_task
+from swarm.cli.shared import ask, json_option, mesh_options, print_json
+from swarm.cli.tables import print_table, wide_option
+from swarm.cli.text import printable, printable_lines
 
 
 @click.command("jobs")
+@wide_option
 @mesh_options
 @json_option
-def jobs_command(home: Path | None, mesh: str, as_json: bool) -> None:
+def jobs_command(wide: bool, home: Path | None, mesh: str, as_json: bool) -> None:
     """List running and recently finished jobs."""
     rows = ask("jobs", {}, home, mesh)
     if as_json:
@@ -45,50 +39,82 @@ def jobs_command(home: Path | None, mesh: str, as_json: bool) -> None:
             )
             for row in rows
         ],
+        drop=("submitter", "running", "seconds", "reason", "failed", "done", "tasks"),
+        prose="reason",
+        wide=wide,
     )
 
 
 @click.command("job")
 @click.argument("identity", metavar="ID")
-@click.argument("task", type=click.IntRange(min=0), required=False)
+@click.argument("task", required=False)
+@wide_option
 @mesh_options
 @json_option
-def job_command(identity: str, task: int | None, home: Path | None, mesh: str, as_json: bool) -> None:
-    """Show a job and its tasks, or one TASK with its notes. ID can be a prefix of the job ID."""
-    value = ask("job", {"job": identity, "task": task}, home, mesh)
+def job_command(
+    identity: str, task: str | None, wide: bool, home: Path | None, mesh: str, as_json: bool
+) -> None:
+    """Show a job and its tasks, or one TASK (a name or number) with its notes.
+
+    ID can be a prefix of the job ID, here and in every other command.
+    """
+    asker = partial(ask, home=home, mesh=mesh)
+    if task is None:
+        value = job_details(asker, identity)
+    else:
+        found = one_task(asker, identity, task)
+        value = asker("job", {"job": identity, "task": found["task"]})
+        value["tasks_detail"] = [{**found, **value["tasks_detail"][0]}]
+    rows = value["tasks_detail"]
+    for row in rows:
+        row["task"] = row.pop("number")
     if as_json:
         print_json(value)
         return
-    tasks = value.get("tasks", {})
-    click.echo(f"{value.get('job')}  {value.get('name')}  {value.get('state')}  by {value.get('submitter')}")
-    click.echo(
-        f"{tasks.get('done')} of {tasks.get('total')} tasks done, {tasks.get('failed')} failed, "
-        f"{tasks.get('running')} running; {value.get('attempts')} attempts, {_seconds_text(value)} s"
-    )
-    if value.get("reason"):
-        click.echo(str(value["reason"]))
-    for row in value.get("tasks_detail", []):
-        if row.get("other_results"):
-            nodes = ", ".join([str(other.get("node")) for other in row["other_results"]])
-            click.echo(
-                f"task {row.get('task')} ({row.get('name')}) does not compute the same every time: what "
-                f"{row.get('node')} made counts, {nodes} made something else"
-            )
+    for line in _head_lines(value):
+        click.echo(printable(line))
     print_table(
         ("task", "name", "state", "attempts", "node", "progress", "error"),
         [
             [
                 *[row.get(key) for key in ("task", "name", "state", "attempts", "node")],
-                _progress_text(row),
+                f"{row['progress']:.0%} {row.get('doing', '')}".rstrip() if "progress" in row else "",
                 row.get("error"),
             ]
-            for row in value.get("tasks_detail", [])
+            for row in rows
         ],
+        drop=("attempts", "node", "progress", "error"),
+        prose="error",
+        wide=wide or task is not None,
     )
-    if task is not None:
-        click.echo(value["tasks_detail"][0].get("notes") or "it noted nothing")
+    if task is not None and rows[0].get("notes"):
+        click.echo(printable_lines(rows[0]["notes"]))
+    if task is not None and rows[0]["state"] == "failed":
+        click.echo(f"`swarm logs {value['job']} {printable(shlex.quote(task))}` shows its output")
 
 
-def _progress_text(row: dict[str, Any]) -> str:
-    """Return how far a running task said that it is."""
-    return f"{row['progress']:.0%} {row.get('doing', '')}".rstrip() if "progress" in row else ""
+def _head_lines(job: dict[str, Any]) -> list[str]:
+    tasks = job.get("tasks", {})
+    lines = [
+        f"{job.get('job')}  {job.get('name')}  {job.get('state')}  by {job.get('submitter')}",
+        (
+            f"{tasks.get('done')} of {tasks.get('total')} tasks done, {tasks.get('failed')} failed, "
+            f"{tasks.get('running')} running; {job.get('attempts')} attempts, {_seconds_text(job)} s"
+        ),
+    ]
+    if job.get("reason"):
+        lines.append(str(job["reason"]))
+    for row in job["tasks_detail"]:
+        if row.get("other_results"):
+            nodes = ", ".join([str(other.get("node")) for other in row["other_results"]])
+            lines.append(
+                f"task {row['task']} ({row['name']}) is not deterministic: the result from {row['node']} is "
+                f"used, and {nodes} computed a different one"
+            )
+    return lines
+
+
+def _seconds_text(row: dict[str, Any]) -> str:
+    """Return how long a job took so far, "?" when the leader does not know."""
+    wall_s = row.get("wall_s")
+    return "?" if wall_s is None else f"{wall_s:.1f}"

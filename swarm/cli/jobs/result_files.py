@@ -1,61 +1,128 @@
-"""Results of jobs at the command line: fetched, loaded, shown, saved."""
+"""Results as files: ``--save`` writes ``DIR/<task>/<file>``, ``-o`` one flat file for each output."""
 
 from __future__ import annotations
 
+import contextlib
+import hashlib
+import io
+import os
 import pickle
+import re
+from collections.abc import Iterator
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Final, final
 
 import click
 
-from swarm.cli.shared import to_json
+from swarm.cli.jobs.job_results import CREATED, FILE, STDOUT, Result
+from swarm.cli.shared import C
 
-if TYPE_CHECKING:
-    from swarm.client.mesh import Mesh
-
-output_option = click.option(
-    "-o",
-    "--output",
-    type=click.Path(file_okay=False, path_type=Path),
-    help="Save the results in this directory.",
-)
+NAME_BYTES_MAX: Final = 200
+_NOT_IN_NAMES: Final = re.compile(r'[\x00-\x1f\x7f/\\<>:"|?*]' if os.name == "nt" else r"[\x00-\x1f\x7f/]")
 
 
-def fetch_results(opened: Mesh, identity: str, timeout_s: float) -> tuple[str, list[dict[str, Any]]]:
-    """Return the state of a job and the results that it keeps, each with its bytes."""
-    value = opened.call("results", {"job": identity}, timeout_s)
-    rows = [dict(row) for row in value["results"]]
-    for row in rows:
-        if row.get("data") is None:
-            row["data"], _ = opened.fetch_output(value["job"], int(row["task"]), int(row["output"]))
-    return str(value.get("state")), rows
+def save_options(command: C) -> C:
+    """Add ``--save`` and ``-o``."""
+    folder = click.Path(file_okay=False, path_type=Path)
+    save = click.option("--save", type=folder, metavar="DIR", help="Save the results as DIR/TASK/FILE.")
+    flat = "Save each output as one numbered file in DIR; directories are tar archives."
+    return save(click.option("-o", "--output", type=folder, metavar="DIR", help=flat)(command))
 
 
-def load_result(row: dict[str, Any]) -> object:
-    """Return the value of a result with its bytes, or what is to be said instead."""
-    return load_bytes(bytes(row["data"]), int(row["encoding"]))
-
-
-def load_bytes(data: bytes, encoding: int) -> object:
-    """Return the value that bytes stand for, or what is to be said instead."""
-    from swarm.serialization.serialize import load_value
+@contextlib.contextmanager
+def writing_into(folder: Path, option: str) -> Iterator[None]:
+    """Make a directory, and raise StorageError if that fails or the block cannot write into it."""
+    from swarm.core.errors import StorageError
 
     try:
-        value: object = load_value(data, encoding)
-    except Exception as error:  # noqa: BLE001 - what a foreign pickle raises cannot be known
-        return f"<{len(data)} bytes that cannot be loaded here: {error}>"
-    return value
+        folder.mkdir(parents=True, exist_ok=True)
+        yield
+    except (OSError, ValueError) as error:
+        reason = getattr(error, "strerror", None) or error
+        raise StorageError(
+            f"cannot write into {folder}: {reason}; choose another directory with {option}"
+        ) from None
 
 
-def is_nothing(value: object) -> bool:
-    """Return whether a result is not worth a line; arrays are not compared, which gives an array."""
-    return value is None or (isinstance(value, bytes) and not value)
+@final
+class ResultFolder:
+    """A directory with one folder for each task that has results.
+
+    Args:
+        root: the directory; files that are there already are overwritten.
+    """
+
+    def __init__(self, root: Path) -> None:
+        self.root: Final = root
+        self._taken: dict[str, int] = {}
+
+    def save(self, results: list[Result]) -> None:
+        """Write the fetched results of one task.
+
+        Raises:
+            StorageError: the directory cannot be written.
+            SerializationError: a value with arrays cannot be loaded here.
+        """
+        from swarm.serialization.directories import read_directory, unpack_directory
+        from swarm.wire.messages import ENCODING_DIRECTORY, ENCODING_RAW
+
+        folder = self.root / self._unique(file_name(results[0].name))
+        with writing_into(self.root, "--save"):
+            paths = {result.path for result in results}
+            for result in sorted(results, key=lambda one: one.role == STDOUT):
+                data = result.data or b""
+                if result.role in (STDOUT, CREATED) and not data:
+                    continue
+                if result.role == STDOUT:
+                    place = folder / ("_stdout" if "stdout" in paths else "stdout")
+                elif result.role in (FILE, CREATED):
+                    parts = [file_name(part) for part in result.path.split("/") if part not in ("", ".")]
+                    place = folder.joinpath(*parts)
+                else:
+                    ending = "" if result.encoding in (ENCODING_RAW, ENCODING_DIRECTORY) else ".pickle"
+                    place = folder / f"result{f'-{result.output}' if len(results) > 1 else ''}{ending}"
+                if result.encoding == ENCODING_DIRECTORY:
+                    unpack_directory(io.BytesIO(data), place)
+                    if (folder / "stdout").exists():  # of this task, or saved here before
+                        paths.update(read_directory(io.BytesIO(data)))
+                else:
+                    place.parent.mkdir(parents=True, exist_ok=True)
+                    place.write_bytes(as_plain_pickle(data, result.encoding))
+
+    def _unique(self, name: str) -> str:
+        """Return a name that no earlier task has, also where the file system ignores case."""
+        while (key := name.casefold()) in self._taken:
+            self._taken[key] += 1
+            name = f"{name}-{self._taken[key]}"
+        self._taken[key] = 1
+        return name
 
 
-def text_of(value: object) -> str:
-    """Return a value as people are shown it."""
-    shown = to_json(value)
-    return shown if isinstance(shown, str) else repr(value)
+def file_name(text: str) -> str:
+    """Return text as the name of one file: without separators and control characters, and not too long."""
+    name = _NOT_IN_NAMES.sub("_", text)
+    data = name.encode(errors="replace")
+    if len(data) > NAME_BYTES_MAX:
+        digest = hashlib.blake2b(data, digest_size=4).hexdigest()
+        return f"{data[: NAME_BYTES_MAX - 9].decode(errors='ignore')}-{digest}"
+    return f"_{name}" if name in ("", ".", "..") else name
+
+
+def save_flat(result: Result, name: str, folder: Path) -> None:
+    """Write a fetched result into the file ``<index>-<name>[.<output>][.pickle|.tar]``.
+
+    Raises:
+        StorageError: the directory cannot be written.
+        SerializationError: a value with arrays cannot be loaded here.
+    """
+    from swarm.wire.messages import ENCODING_DIRECTORY, ENCODING_RAW
+
+    plain = file_name("".join([sign if sign.isalnum() or sign in "._-" else "_" for sign in name]))
+    number = f".{result.output}" if result.output else ""
+    ending = {ENCODING_RAW: "", ENCODING_DIRECTORY: ".tar"}.get(result.encoding, ".pickle")
+    data = as_plain_pickle(result.data or b"", result.encoding)
+    with writing_into(folder, "-o"):
+        (folder / f"{result.order}-{plain}{number}{ending}").write_bytes(data)
 
 
 def as_plain_pickle(data: bytes, encoding: int) -> bytes:
@@ -76,26 +143,3 @@ def as_plain_pickle(data: bytes, encoding: int) -> bytes:
         raise SerializationError(
             f"a result with arrays cannot be loaded here ({error}): install what it needs, then save it again"
         ) from error
-
-
-def save_results(rows: list[dict[str, Any]], folder: Path) -> None:
-    """Write each result into a file ``<task>-<name>[.<output>][.pickle|.tar]``, which plain Python can load.
-
-    Raises:
-        StorageError: the directory cannot be written.
-    """
-    from swarm.core.errors import StorageError
-    from swarm.wire.messages import ENCODING_DIRECTORY, ENCODING_RAW
-
-    try:
-        folder.mkdir(parents=True, exist_ok=True)
-        for row in rows:
-            name = "".join([sign if sign.isalnum() or sign in "._-" else "_" for sign in str(row["name"])])
-            number = f".{row['output']}" if row["output"] else ""
-            ending = {ENCODING_RAW: "", ENCODING_DIRECTORY: ".tar"}.get(row["encoding"], ".pickle")
-            data = as_plain_pickle(row["data"], int(row["encoding"]))
-            (folder / f"{row['task']}-{name}{number}{ending}").write_bytes(data)
-    except OSError as error:
-        raise StorageError(
-            f"cannot write into {folder}: {error.strerror}; choose another directory with -o"
-        ) from None

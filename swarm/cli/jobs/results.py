@@ -3,56 +3,90 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Final
 
 import click
 
-from swarm.cli.jobs.follow import ASK_TIMEOUT_S
-from swarm.cli.jobs.result_files import fetch_results, load_result, output_option, save_results, text_of
-from swarm.cli.shared import (
-    connect,
-    json_option,
-    mesh_options,
-    print_json,
-    to_json,
-)
+from swarm.cli.jobs.delivery import Delivery
+from swarm.cli.jobs.follow import asker
+from swarm.cli.jobs.job_results import CREATED, FILE, list_results
+from swarm.cli.jobs.result_files import save_options
+from swarm.cli.jobs.task_names import TaskNames, job_details
+from swarm.cli.shared import complain, connect, json_option, mesh_options, print_json, to_json
+from swarm.cli.text import counted
 
+if TYPE_CHECKING:
+    from swarm.client.mesh import Mesh
 
-@click.command("results")
-@click.argument("identity", metavar="ID")
-@output_option
-@mesh_options
-@json_option
-def results_command(identity: str, output: Path | None, home: Path | None, mesh: str, as_json: bool) -> None:
-    """Show or save the results of a job."""
-    with connect(home, mesh, "swarm results") as opened:
-        state, rows = fetch_results(opened, identity, ASK_TIMEOUT_S)
-    if output is not None:
-        save_results(rows, output)
-    if not rows and not as_json:
-        click.echo(f"swarm: job {identity} {_WHY_NO_RESULTS[state].format(identity)}", err=True)
-    if as_json:
-        print_json({"job": identity, "state": state, "results": [_described(row) for row in rows]})
-    elif output is None:
-        for row in rows:
-            click.echo(f"{row['name']}: {text_of(load_result(row))}")
-    else:
-        click.echo(f"{len(rows)} results are in {output}")
-
-
-_WHY_NO_RESULTS = {
-    "running": "has no results yet; `swarm attach {}` waits for its end",
+_WHY_NO_RESULTS: Final = {
+    "running": "has no results yet; `swarm attach {}` waits for it to end",
     "failed": "has failed without results; `swarm job {}` says why",
     "cancelled": "was cancelled before it had results",
     "done": "is done and has no results",
 }
+_WHY_SOME_RESULTS: Final = {
+    "running": "is still running, so more results may follow; `swarm attach {}` waits for it to end",
+    "failed": "has failed, so some results are missing; `swarm retry {}` reruns those tasks",
+    "cancelled": "was cancelled, so some results are missing; `swarm retry {}` runs those tasks",
+}
 
 
-def _described(row: dict[str, Any]) -> dict[str, object]:
-    return {
-        "task": row["task"],
-        "output": row["output"],
-        "name": row["name"],
-        "size": row["size"],
-        "value": to_json(load_result(row)),
-    }
+@click.command("results")
+@click.argument("identity", metavar="ID")
+@click.argument("task", required=False)
+@save_options
+@mesh_options
+@json_option
+def results_command(
+    identity: str,
+    task: str | None,
+    save: Path | None,
+    output: Path | None,
+    home: Path | None,
+    mesh: str,
+    as_json: bool,
+) -> int:
+    """Show or save the results of a job, or of one TASK (a name or number)."""
+    delivery = Delivery(save, output, as_json, is_quiet=save is not None or output is not None)
+    with connect(home, mesh, "swarm results") as opened:
+        state, tasks = list_results(opened, identity)
+        if task is not None:
+            named = [results for results in tasks if results[0].name == task]
+            rows = [] if named else job_details(asker(opened), identity, task)["tasks_detail"]
+            tasks = named or [one for one in tasks if one[0].order in [row["task"] for row in rows]]
+        delivery.prepare()
+        delivery.deliver(opened, tasks)
+        if as_json:
+            print_json({"job": identity, "state": state, "results": _described(opened, delivery)})
+            return 1 if delivery.lost else 0
+    if task is not None and not tasks:
+        complain(f"task {task!r} has no results; see `swarm job {identity}`")
+    elif task is None and (why := (_WHY_SOME_RESULTS if tasks else _WHY_NO_RESULTS).get(state)):
+        complain(f"job {identity} {why.format(identity)}")
+    if output is not None:
+        click.echo(f"{sum([len(results) for results in tasks])} results are in {output}")
+    if save is not None:
+        click.echo(f"saved the results of {counted(len(tasks) - delivery.lost, 'task')} in {save}")
+    elif output is None and any([one.role in (FILE, CREATED) and one.size for row in tasks for one in row]):
+        complain(f"save the files with `swarm results {identity} --save DIR`")
+    return 1 if delivery.lost else 0
+
+
+def _described(opened: Mesh, delivery: Delivery) -> list[dict[str, object]]:
+    from swarm.core.ids import short
+
+    pairs = [pair for task in delivery.values for pair in task]
+    jobs = {result.job for result, _ in pairs}
+    names = {job: TaskNames(asker(opened), job_details(asker(opened), short(job))) for job in jobs}
+    return [
+        {
+            "task": names[result.job].row(result.task)["number"],
+            "output": result.output,
+            "name": result.name,
+            "role": result.role,
+            "path": result.path,
+            "size": result.size,
+            "value": to_json(value),
+        }
+        for result, value in pairs
+    ]

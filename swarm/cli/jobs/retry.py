@@ -1,4 +1,4 @@
-"""`swarm retry`: what an ended job has not done is done by a new one."""
+"""`swarm retry`: a new job runs the tasks that did not succeed."""
 
 from __future__ import annotations
 
@@ -7,9 +7,13 @@ from typing import TYPE_CHECKING
 
 import click
 
-from swarm.cli.jobs.follow import ASK_TIMEOUT_S, output_writer, show_end, show_left
-from swarm.cli.jobs.result_files import fetch_results, output_option
-from swarm.cli.shared import connect, json_option, mesh_options
+from swarm.cli.jobs.delivery import Delivery
+from swarm.cli.jobs.ending import show_detached, show_end
+from swarm.cli.jobs.follow import ASK_TIMEOUT_S, Follower
+from swarm.cli.jobs.result_files import save_options
+from swarm.cli.jobs.terminal import Terminal
+from swarm.cli.shared import complain, connect, json_option, mesh_options, wait_option
+from swarm.cli.text import counted, printable
 
 if TYPE_CHECKING:
     from swarm.client.jobs.job import ClientJob
@@ -18,42 +22,49 @@ if TYPE_CHECKING:
 
 @click.command("retry")
 @click.argument("identity", metavar="ID")
-@click.option(
-    "--wait/--detach",
-    "is_attached",
-    default=True,
-    help="Wait for the job to end (default), or print its ID and return.",
-)
-@output_option
+@wait_option
+@save_options
 @mesh_options
 @json_option
 def retry_command(
-    identity: str, is_attached: bool, output: Path | None, home: Path | None, mesh: str, as_json: bool
+    identity: str,
+    is_attached: bool,
+    save: Path | None,
+    output: Path | None,
+    home: Path | None,
+    mesh: str,
+    as_json: bool,
 ) -> int:
     """Rerun the tasks of a failed or cancelled job that did not succeed.
 
-    This creates a new job with its own ID. Finished tasks are not rerun as long as their results are
-    available. Exits with 1 if the new job failed.
+    This creates a new job with its own ID, whose results include those of the earlier job. A finished task
+    is rerun only if its result is needed and no longer stored. Exits with 1 if the new job failed.
     """
     from swarm.core.ids import short
 
+    delivery = Delivery(save, output, as_json, is_quiet=output is not None)
     with connect(home, mesh, "swarm retry") as opened:
-        job, again, total = _again(opened, identity)
+        job, total = _retry_job(opened, identity)
         if not as_json:
-            click.echo(f"swarm: job {short(job.job)} runs {again} of {total} tasks again", err=True)
-        job.on_output.append(output_writer(as_json))
-        opened.start_job(job, with_output=is_attached)
+            complain(f"job {short(job.job)} runs {job.builder.run_count} of {counted(total, 'task')} again")
         if not is_attached:
+            opened.start_job(job)
             opened.wait_accepted(job)
-            show_left(job, again, as_json)
+            show_detached(job, as_json)
             return 0
-        opened.follow(job)
-        rows = fetch_results(opened, short(job.job), ASK_TIMEOUT_S)[1] if job.state == "done" else []
-        return show_end(job, rows, output, as_json)
+        delivery.prepare()
+        terminal = Terminal(lambda task: printable(job.task_name(task)), (2,) if total > 1 else (), as_json)
+        follower = Follower(job, terminal.take, terminal.show_progress)
+        opened.start_job(job, with_output=True)
+        try:
+            follower.wait()
+        finally:
+            terminal.finish()
+        return show_end(opened, job, delivery)
 
 
-def _again(opened: Mesh, identity: str) -> tuple[ClientJob, int, int]:
-    """Return a job that does what an ended one has not done, how many of its tasks run, and how many it has.
+def _retry_job(opened: Mesh, identity: str) -> tuple[ClientJob, int]:
+    """Return a job that does what an ended one has not done, and how many tasks the ended one has.
 
     Raises:
         SwarmError: there is no such job, or nothing of it to run again, or nobody to ask.
@@ -64,7 +75,7 @@ def _again(opened: Mesh, identity: str) -> tuple[ClientJob, int, int]:
     job: ClientJob | None = None
     while True:
         first = 0 if job is None else job.builder.task_count()
-        told = opened.call("again", {"job": identity, "first": first}, ASK_TIMEOUT_S)
+        told = opened.call("again", {"job": identity, "first": first, "split": True}, ASK_TIMEOUT_S)
         if job is None:
             job = new_job(
                 opened,
@@ -72,10 +83,15 @@ def _again(opened: Mesh, identity: str) -> tuple[ClientJob, int, int]:
                 is_session=False,
                 on_error=str(told["on_error"]),
                 priority=int(told["priority"]),
+                more={"retry_of": told["job"], "shift": told.get("shift", 0)},
             )
         part = job_part_untrusted(bytes(told["part"]))
-        brought = {int(task): opened.fetch_output(told["job"], int(task), 0) for task in told["bring"]}
+        sources = told.get("sources") or [(task, 0) for task in told["bring"]]  # a leader of 0.1.0 has none
+        brought = {
+            int(task): opened.fetch_output(told["job"], *source)
+            for task, source in zip(told["bring"], sources, strict=True)
+        }
         job.builder.add_specs(part.tasks, brought)
         if job.builder.task_count() >= int(told["tasks"]) or not part.tasks:
             job.is_complete = True
-            return job, int(told["again"]), int(told.get("total", told["tasks"]))
+            return job, int(told.get("total", told["tasks"]))

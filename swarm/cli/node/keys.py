@@ -8,7 +8,8 @@ from typing import Any, Final
 
 import click
 
-from swarm.cli.shared import home_option, json_option, print_json, print_table
+from swarm.cli.shared import home_option, json_option, print_json
+from swarm.cli.tables import print_table
 
 WAIT_S: Final = 900.0
 _POLL_S: Final = 0.5

@@ -8,7 +8,8 @@ from typing import TYPE_CHECKING, Any, Final
 
 import click
 
-from swarm.cli.shared import home_option, json_option, print_json, print_table
+from swarm.cli.shared import home_option, json_option, print_json
+from swarm.cli.tables import print_table
 
 if TYPE_CHECKING:
     from swarm.core.ids import Address

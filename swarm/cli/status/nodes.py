@@ -12,10 +12,13 @@ from swarm.cli.shared import (
     json_option,
     mesh_options,
     print_json,
-    print_table,
     size_text,
 )
 from swarm.cli.status.machines import battery_text, heat_text, known_text, resources_text
+from swarm.cli.tables import print_table, wide_option
+
+_DETAILS = ("tags", "network", "heat", "arch", "python", "speed")
+"""The columns that go first in a narrow terminal."""
 
 
 @click.command(
@@ -38,6 +41,7 @@ swarm nodes --service ana:web --param port=8080 --sh
     help="With --service: require this parameter. Repeatable.",
 )
 @click.option("--group", metavar="GROUP", default="", help="With --service: search this multicast group.")
+@wide_option
 @mesh_options
 @json_option
 def nodes_command(
@@ -47,6 +51,7 @@ def nodes_command(
     service: str,
     param: tuple[str, ...],
     group: str,
+    wide: bool,
     home: Path | None,
     mesh: str,
     as_json: bool,
@@ -72,10 +77,10 @@ def nodes_command(
         else:
             click.echo(inventories.shell_words(made) if as_sh else inventories.mpi_hostfile(made))
     else:
-        _print_nodes(rows)
+        _print_nodes(rows, wide)
 
 
-def _print_nodes(rows: list[dict[str, Any]]) -> None:
+def _print_nodes(rows: list[dict[str, Any]], wide: bool) -> None:
     titles = (
         "name",
         "id",
@@ -121,4 +126,7 @@ def _print_nodes(rows: list[dict[str, Any]]) -> None:
             )
             for row in rows
         ],
+        drop=(*_DETAILS, "resources", "battery", "memory", "load", "id", "reason", "free", "slots"),
+        prose="reason",
+        wide=wide,
     )

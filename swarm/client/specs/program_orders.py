@@ -83,5 +83,6 @@ def options_of(program: Program) -> TaskOptions:
     if any([tag.startswith(_CHOOSING) for tag in options.tags]):
         return options
     content = program.inputs.get(normpath(first))
+    content = content.data if isinstance(content, Data) and content.encoding == ENCODING_RAW else content
     tag = needed_tag(content) if isinstance(content, bytes) else ""
     return with_tag(options, tag) if tag else options

@@ -101,7 +101,7 @@ def run_program(
         if written:
             raise wrong(f"{label} wrote into its input {written!r}, which is read-only; name it in write=[…]")
         outputs = _collect(order, label, output_count, folder, stdout, writer)
-        if created is not None and order.created in range(output_count):
+        if created is not None and order.created is not None and 0 <= order.created < output_count:
             outputs[order.created] = created.keep(order.created, label, writer, stream)
         return outputs
     finally:

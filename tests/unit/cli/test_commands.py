@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+import copy
 import json
 import pickle
-import signal
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -14,14 +14,15 @@ import pytest
 
 from swarm.cli import run as running
 from swarm.cli.jobs import cancel, listing, logs, results
-from swarm.cli.jobs.follow import show_end, while_read
+from swarm.cli.jobs.follow import Follower
+from swarm.cli.jobs.job_results import VALUE, Result, shown
 from swarm.cli.main import run
 from swarm.cli.node import join
 from swarm.cli.run import EventPrinter, PrefixPrinter, choose_nodes, exit_code_of
 from swarm.cli.status import nodes, summary
 from swarm.cli.status.machines import battery_text
-from swarm.client.jobs.futures import error_of
 from swarm.client.jobs.job import ClientJob
+from swarm.client.jobs.task_errors import error_of
 from swarm.client.specs.scripts import script_payload
 from swarm.core.errors import ConfigError, ConnectFailed, TaskCancelled, TaskFailed
 from swarm.doctor.evidence import Evidence
@@ -78,7 +79,7 @@ JOB = {
 def answers(monkeypatch: pytest.MonkeyPatch) -> dict[str, Any]:
     given: dict[str, Any] = {}
     for module in (summary, nodes, listing, logs, cancel):
-        monkeypatch.setattr(module, "ask", lambda op, args, home, mesh: given[op])
+        monkeypatch.setattr(module, "ask", lambda op, args, home, mesh: copy.deepcopy(given[op]))
     return given
 
 
@@ -206,8 +207,8 @@ def test_jobs_and_a_job(answers: dict[str, Any], capsys: pytest.CaptureFixture[s
     out = capsys.readouterr().out
     assert "1 of 3 tasks done, 1 failed, 1 running; 4 attempts" in out
     assert "task x failed" in out
-    assert run(["job", "jobid", "1"]) == 0
-    assert capsys.readouterr().out.endswith("it noted nothing\n")
+    assert run(["job", "jobid", "x"]) == 0
+    assert capsys.readouterr().out.endswith("`swarm logs jobid x` shows its output\n")
     assert run(["cancel", "jobid"]) == 0
     assert capsys.readouterr().out == "job jobid had ended (failed): there was nothing to cancel\n"
     answers["cancel"] = {**JOB, "state": "running"}
@@ -219,6 +220,7 @@ def test_jobs_and_a_job(answers: dict[str, Any], capsys: pytest.CaptureFixture[s
 
 
 def test_logs(answers: dict[str, Any], capfdbinary: pytest.CaptureFixture[bytes]) -> None:
+    answers["job"] = {**JOB, "tasks_detail": [{"task": 0, "name": "x"}]}
     answers["logs"] = [
         {"task": 0, "attempt": 1, "stream": 1, "offset": 0, "data": b"out\xff\n"},
         {"task": 0, "attempt": 1, "stream": 2, "offset": 0, "data": b"err\n"},
@@ -243,6 +245,8 @@ class FakeMesh:
         return None
 
     def call(self, op: str, args: dict[str, Any], timeout: float) -> Any:
+        if op == "job":
+            return {"job": "jobid", "tasks_detail": [{"task": task, "name": "x"} for task in (1, 2, 3)]}
         if self.state != "done":
             return {"state": self.state, "job": b"j" * 10, "results": []}
         rows = [
@@ -344,19 +348,15 @@ def test_output_is_prefixed_line_by_line(capsys: pytest.CaptureFixture[str]) -> 
     assert captured.err == "pi     | bad\n"
 
 
-def test_an_output_that_nobody_reads_any_more_is_an_interrupt(monkeypatch: pytest.MonkeyPatch) -> None:
-    shown: list[bytes] = []
-    sent: list[int] = []
-
-    def show(_task: int, _attempt: int, _stream: int, data: bytes) -> None:
-        shown.append(data)
+def test_an_output_that_nobody_reads_any_more_is_an_interrupt() -> None:
+    def show(_task: int, _attempt: int, _stream: int, _data: bytes) -> None:
         raise BrokenPipeError
 
-    monkeypatch.setattr("os.kill", lambda _pid, number: sent.append(number))
-    take = while_read(show)
-    take(0, 1, 1, b"one")
-    take(0, 1, 1, b"two")
-    assert (shown, sent) == ([b"one"], [signal.SIGINT])
+    job = ClientJob(b"j" * 10, {}, FakeOwner())
+    follower = Follower(job, show)
+    job.on_output_rows([[0, 1, 1, 0, b"one"]])
+    with pytest.raises(KeyboardInterrupt):
+        follower.wait()
 
 
 def test_an_interrupt_is_one_also_when_the_mesh_does_not_answer(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -371,9 +371,6 @@ def test_an_interrupt_is_one_also_when_the_mesh_does_not_answer(monkeypatch: pyt
             return NODES
 
         def start_job(self, *_: object, **_options: object) -> None:
-            return
-
-        def follow(self, *_: object) -> None:
             raise KeyboardInterrupt
 
         def call(self, *_: object) -> None:
@@ -399,15 +396,14 @@ class Table:
         return "a table"
 
 
-def test_arrays_are_results(capsys: pytest.CaptureFixture[str]) -> None:
-    job = ClientJob(b"j" * 10, {}, FakeOwner())
-    job.state = "done"
-    rows = [
-        {"name": name, "data": pickle.dumps(value), "encoding": ENCODING_PICKLE}
-        for name, value in {"one": Table(), "two": None}.items()
-    ]
-    assert show_end(job, rows, None, as_json=False) == 0
-    assert capsys.readouterr().out == "one: a table\n"
+@pytest.mark.parametrize(
+    ("value", "expected"),
+    [(Table(), b"one: a table\n"), (None, b""), (b"\x1f\x8b\0", b"one: <binary data, 3 B>\n")],
+    ids=["array", "nothing", "binary"],
+)
+def test_values_as_lines(value: object, expected: bytes) -> None:
+    result = Result(b"j", 0, 0, 0, "one", VALUE, "", 1, ENCODING_PICKLE, pickle.dumps(value))
+    assert shown([result], False, True) == expected
 
 
 def test_exit_codes_of_programs() -> None:

@@ -14,7 +14,8 @@ import trio
 
 from swarm.cli import main as cli
 from swarm.cli.main import COMMANDS, code_of, run
-from swarm.cli.shared import print_table, size_text, to_json
+from swarm.cli.shared import size_text, to_json
+from swarm.cli.tables import print_table
 from swarm.client.errors import Refused
 from swarm.core.errors import ConfigError, ConnectFailed, GraphError, StorageError, SwarmError, TaskFailed
 
@@ -80,7 +81,6 @@ def test_nothing_to_do_is_wrong_usage(capsys: pytest.CaptureFixture[str]) -> Non
         (["login", "swarm1:abc"], ["invitation"]),
         (["login", "hello"], ["hello", "swarm1:"]),
         (["job"], ["ID"]),
-        (["logs", "abc", "x"], ["x"]),
         (["submit"], ["--command"]),
         (["submit", "/no/such/job.py"], ["/no/such/job.py", "No such file"]),
         (["submit", "/no/such/flow.json"], ["/no/such/flow.json", "No such file"]),
@@ -92,7 +92,18 @@ def test_nothing_to_do_is_wrong_usage(capsys: pytest.CaptureFixture[str]) -> Non
         (["join", "--memory", "500"], ["--memory", "500M"]),
         (["submit", "--cpus", "two", "a.py"], ["--cpus", "'two' is no number"]),
         (["submit", "--retries", "1.5", "a.py"], ["--retries", "'1.5' is no whole number"]),
-        (["logs", "abc", "first"], ["'first' is no whole number"]),
+        (["submit", "count.py", "--megabytes", "4"], ["swarm submit count.py -- --megabytes"]),
+        (["submit", "--command", "wc", "-c"], ["-c", "after `--`"]),
+        (["submit", "--with", "data.csv", "a.py"], ["--with", "--working-dir"]),
+        (["submit", "--with", "no.csv", "--command", "wc"], ["no.csv", "No such file"]),
+        (["map", "--range", "1-3"], ["after `--`"]),
+        (["map", "--range", "1-3", "wc", "-l"], ["-l", "after `--`"]),
+        (["map", "--range", "1-3", "--", "echo {} | wc"], ["one word", "sh -c"]),
+        (["map", "--range", "3-1", "--", "echo"], ["'3-1'", "1-200"]),
+        (["map", "--range", "1-9999999999", "--", "echo"], ["9999999999", "1000000"]),
+        (["map", "--range", "1-3", ".", "--", "echo"], ["only one of"]),
+        (["map", "no-such.txt", "--", "wc"], ["'no-such.txt'", "--lines"]),
+        (["map", "--lines", os.devnull, "--", "wc"], ["no lines"]),
         (["submit", "--tag", "gpu", "a.py"], ["gpu", "key=value"]),
         (["run", "--all"], ["command", "--"]),
         (["run", "--", "uptime"], ["--all", "--on"]),
@@ -126,6 +137,7 @@ def test_wrong_usage(arguments: list[str], words: list[str], capsys: pytest.Capt
         ["invite"],
         ["run", "--all", "--", "x"],
         ["submit", "--command", "x"],
+        ["map", "--range", "1", "--", "x"],
     ],
 )
 def test_no_mesh_is_known(arguments: list[str], capsys: pytest.CaptureFixture[str]) -> None:

@@ -1,0 +1,124 @@
+"""What submit, map, attach and retry say at their end: results, failures, and the job's id and state."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import TYPE_CHECKING, Final
+
+import click
+
+from swarm.cli.jobs.follow import asker
+from swarm.cli.jobs.job_results import CREATED, Result, list_results
+from swarm.cli.jobs.task_names import job_details
+from swarm.cli.shared import complain, print_json, to_json
+from swarm.cli.text import counted, printable
+
+if TYPE_CHECKING:
+    from swarm.cli.jobs.delivery import Delivery
+    from swarm.client.jobs.job import ClientJob
+    from swarm.client.mesh import Mesh
+
+FAILURES_SHOWN_MAX: Final = 20
+_OLD_NODE: Final = "is neither a file nor its stdout"
+"""How a node of 0.1.0 refuses a task that returns the files it creates."""
+
+
+def show_detached(job: ClientJob, as_json: bool) -> None:
+    """Name a job that the mesh has accepted and runs on its own."""
+    from swarm.core.ids import short
+
+    name, count = short(job.job), job.builder.run_count
+    if as_json:
+        tasks = {"total": count, "done": 0, "failed": 0}
+        print_json({"job": name, "state": job.state, "tasks": tasks, "attempts": 0, "wall_s": 0.0})
+        return
+    click.echo(name)
+    complain(f"job {name} is submitted ({counted(count, 'task')})")
+    complain(f"wait for it with `swarm attach {name}`, or later run `swarm results {name} --save DIR`")
+
+
+def show_end(
+    opened: Mesh,
+    job: ClientJob,
+    delivery: Delivery,
+    more: dict[str, object] | None = None,
+    *,
+    shows_output: bool = True,
+    hint: str = "",
+) -> int:
+    """Deliver the results of a job that has ended and say how it went; return the exit code.
+
+    Files that tasks created go into a new folder unless ``--save`` names one.
+
+    Args:
+        opened, job: the mesh and the job.
+        delivery: where the results go.
+        more: fields of the JSON besides, or instead of, the usual ones.
+        shows_output: what its tasks printed was shown, so it is not repeated with a failure.
+        hint: a likely cure, said if tasks failed.
+    """
+    from swarm.core.errors import StorageError
+    from swarm.core.ids import short
+
+    name = short(job.job)
+    total, done, failed, _ = job.counts
+    tasks = list_results(opened, job.job)[1]
+    if delivery.save is None and any([one.role == CREATED and one.size for task in tasks for one in task]):
+        delivery.save = Path(f"swarm-{name}")
+        try:
+            delivery.prepare()
+        except StorageError as error:
+            delivery.save = None
+            complain(str(error))
+    delivery.deliver(opened, tasks)
+    if failed:
+        _show_failures(opened, job, shows_output, hint)
+    if delivery.as_json:
+        counts = {"total": total, "done": done, "failed": failed}
+        report = {"job": name, "state": job.state, "tasks": counts, "attempts": job.attempts}
+        saved = {} if delivery.save is None else {"saved": str(delivery.save)}
+        print_json({**report, "results": to_json(delivery.values_by_task()), **saved, **(more or {})})
+    if not delivery.as_json or job.state != "done":
+        _show_summary(job, name, delivery, tasks)
+    return 0 if job.state == "done" and not failed and not delivery.lost else 1
+
+
+def _show_failures(opened: Mesh, job: ClientJob, shows_output: bool, hint: str) -> None:
+    """Say in one line each which tasks failed; of the first, with its traceback."""
+    from swarm.core.ids import short
+
+    rows = [
+        row for row in job_details(asker(opened), short(job.job))["tasks_detail"] if row["state"] == "failed"
+    ]
+    rows.sort(key=lambda row: not row["node"])  # those that never ran are consequences
+    for row in rows[:FAILURES_SHOWN_MAX]:
+        where = f" on {row['node']}" if row["node"] else ""
+        cause = row["error"]
+        if _OLD_NODE in cause:
+            cause = f"node {row['node']} runs swarm 0.1.0, which cannot return created files; upgrade it"
+        line = printable(f"task {row['name']!r} failed{where}: {cause}")
+        error = job.failures.get(row["task"]) if row is rows[0] and job.builder.run_count else None
+        is_process = getattr(error, "exit_code", None) is not None or getattr(error, "signal", None)
+        is_told = error is None or cause != row["error"] or (is_process and shows_output)
+        complain(line if is_told else str(error))
+    if len(rows) > FAILURES_SHOWN_MAX:
+        complain(f"{len(rows) - FAILURES_SHOWN_MAX} more failed; `swarm job {short(job.job)}` lists them")
+    if hint:
+        complain(hint)
+
+
+def _show_summary(job: ClientJob, name: str, delivery: Delivery, tasks: list[list[Result]]) -> None:
+    total, done, failed, _ = job.counts
+    state = {"done": "is done", "cancelled": "was cancelled"}.get(job.state, job.state)
+    why = f": {printable(job.reason)}" if job.reason and job.state != "done" and not failed else ""
+    counts = f"{done} of {counted(total, 'task')} succeeded" + (f", {failed} failed" if failed else "")
+    if not any([result.size for task in tasks for result in task]):
+        where = f"`swarm logs {name}` shows its output"
+    elif delivery.save or delivery.output:
+        where = f"its results are in {delivery.save or delivery.output}"
+    else:
+        where = f"`swarm results {name} --save DIR` saves its results"
+    complain(f"job {name} {state} ({counts}){why}")
+    if job.state != "done":
+        complain(f"`swarm retry {name}` runs the tasks that did not succeed")
+    complain(where)

@@ -1,0 +1,85 @@
+"""Tasks as users name them: by their name, or by a number that counts only their own tasks, from 0.
+
+On the wire a task is an index that also counts input files and functions. Commands never show that index.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable
+from typing import Any, TypeAlias, final
+
+import click
+
+from swarm.cli.text import printable
+
+Ask: TypeAlias = Callable[[str, dict[str, Any]], Any]
+"""Returns the mesh's answer to an operation with its arguments."""
+
+
+def job_details(ask: Ask, identity: str, named: str | None = None) -> dict[str, Any]:
+    """Return a job with a row for each task, or for each that `named` means; a name outranks a number.
+
+    Raises:
+        SwarmError: there is no such job or task, or nobody to ask.
+    """
+    from swarm.core.errors import SwarmError
+
+    details = dict(ask("job", {"job": identity, "named": named}))
+    # A leader of 0.1.0 lists all tasks, without numbers.
+    rows = [{"number": number, **row} for number, row in enumerate(details["tasks_detail"])]
+    if named is not None:
+        by_name = [row for row in rows if row["name"] == named]
+        rows = by_name or [row for row in rows if str(row["number"]) == named]
+        if not rows:
+            job = details["job"]
+            raise SwarmError(f"job {job} has no task {named[:200]!r}; `swarm job {job}` lists its tasks")
+    return {**details, "tasks_detail": rows}
+
+
+def one_task(ask: Ask, identity: str, named: str) -> dict[str, Any]:
+    """Return the row of the task that a user named; its ``task`` is the index for the wire.
+
+    Raises:
+        SwarmError: there is no such job or task, or nobody to ask.
+        UsageError: several tasks have that name.
+    """
+    rows = job_details(ask, identity, named)["tasks_detail"]
+    if len(rows) > 1:
+        numbers = ", ".join([str(row["number"]) for row in rows[:5]]) + (", …" if len(rows) > 5 else "")
+        raise click.UsageError(f"{len(rows)} tasks are named {named!r}; give a number instead: {numbers}")
+    return dict(rows[0])
+
+
+@final
+class TaskNames:
+    """The names and numbers of a job's tasks by their index; a task that was added later is asked for.
+
+    Args:
+        ask: asks the mesh.
+        details: from :func:`job_details`.
+    """
+
+    def __init__(self, ask: Ask, details: dict[str, Any]) -> None:
+        self._ask = ask
+        self._job = details["job"]
+        self._rows = {row["task"]: row for row in details["tasks_detail"]}
+        self._uses = Counter([row["name"] for row in self._rows.values()])
+
+    def row(self, task: int) -> dict[str, Any]:
+        """Return ``name`` and ``number`` of a task."""
+        from swarm.core.errors import SwarmError
+
+        if task not in self._rows:
+            try:
+                found = self._ask("job", {"job": self._job, "task": task})["tasks_detail"][0]
+            except (SwarmError, TimeoutError):  # a new leader may not know it yet
+                return {"name": "?", "number": task}
+            self._rows[task] = {"number": task, **found}
+            self._uses[found["name"]] += 1
+        return dict(self._rows[task])
+
+    def label(self, task: int) -> str:
+        """Return what stands before a line of its output: the name, with the number if others share it."""
+        row = self.row(task)
+        return printable(row["name"]) + (f"[{row['number']}]" if self._uses[row["name"]] > 1 else "")

@@ -1,0 +1,115 @@
+"""`swarm submit`: a script, a workflow or a command becomes a job."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Final
+
+import click
+
+from swarm.cli.submit.input_files import piped_input, shared_inputs, unsent_hint
+from swarm.cli.submit.launch import Kept, Work, launch
+from swarm.cli.submit.options import job_options, task_options
+
+if TYPE_CHECKING:
+    from swarm.client.jobs.job import ClientJob
+
+SCRIPT_ENDINGS: Final = (".py", ".pyw")
+WORKFLOW_ENDINGS: Final = (".json", ".toml", ".json.gz")
+
+
+class _SubmitCommand(click.Command):
+    """Says where the options of a script or command belong."""
+
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        words = list(args)
+        try:
+            return super().parse_args(ctx, args)
+        except click.NoSuchOption as error:
+            at = next((at for at, word in enumerate(words) if word.startswith(error.option_name)), 0)
+            scripts = [word for word in words[:at] if word.lower().endswith(SCRIPT_ENDINGS)]
+            if "--command" in words:
+                cure = "put the command after `--`: swarm submit --command -- COMMAND"
+            elif scripts:
+                cure = f"put the script's arguments after `--`: swarm submit {scripts[0]} -- {words[at]} …"
+            else:
+                raise
+            raise click.UsageError(f"unknown option {error.option_name}; {cure}", ctx) from None
+
+
+@click.command("submit", cls=_SubmitCommand)
+@click.argument("words", metavar="FILE [-- ARGS]...", nargs=-1, type=click.UNPROCESSED)
+@click.option(
+    "--command", "is_command", is_flag=True, help="Run the arguments as a command instead of a file."
+)
+@click.option(
+    "--stdin/--no-stdin",
+    default=None,
+    help="With --command: wait for standard input, or ignore it (default: send piped input).",
+)
+@job_options
+def submit_command(words: tuple[str, ...], is_command: bool, stdin: bool | None, **given: Any) -> int:
+    """Run a script (.py), a workflow (.json, .toml) or, with --command, a program in the mesh.
+
+    A script's output is printed here. Output of the tasks it submits goes to standard error, prefixed with
+    the task name. Files that a script or command writes into its folder are saved in a new folder, or in
+    the one given with --save.
+
+    The job keeps running if this computer sleeps or disconnects; Ctrl-C cancels it. Exits with 1 if the job
+    failed.
+    """
+    if not words:
+        raise click.UsageError("name a file to run, or a program after --command --")
+    options = task_options(given)
+    if is_command:
+        return launch(_command(words, options, given, stdin), given)
+    if given["shared"] or stdin:
+        raise click.UsageError(
+            "--with and --stdin need --command; a script or workflow gets its files with --working-dir"
+        )
+    if words[0].lower().endswith(SCRIPT_ENDINGS):
+        return launch(_script(words, options, given["shows_output"]), given)
+    return launch(_workflow(words, options), given)
+
+
+def _command(
+    words: tuple[str, ...], options: dict[str, Any], given: dict[str, Any], stdin: bool | None
+) -> Work:
+    from swarm.client.specs.program_orders import CREATED
+    from swarm.client.specs.tasks import program
+
+    inputs = shared_inputs(given["shared"], words)
+    outputs = {"files": CREATED}
+    built = program(words, inputs=inputs, outputs=outputs, stdin=piped_input(stdin), stream=True, **options)
+    name = Path(words[0]).name
+    hint = "" if given["working_dir"] else unsent_hint(words, inputs)
+    return Work(name, lambda job: {name: job.builder.add_task(built)}, hint=hint)
+
+
+def _script(words: tuple[str, ...], options: dict[str, Any], shows_output: bool) -> Work:
+    from swarm.client.specs.options import make_options
+    from swarm.client.specs.scripts import script_payload
+    from swarm.client.task_output import OUTPUT_VARIABLE
+
+    name = Path(words[0]).name
+    payload = script_payload(Path(words[0]), list(words[1:]))
+    if shows_output:
+        payload["env"] = {OUTPUT_VARIABLE: "1"}
+
+    def fill(job: ClientJob) -> Kept:
+        return {name: job.builder.add_script(name, payload, make_options(**{"cpus": 0, **options}))}
+
+    return Work(name, fill, is_script=True)
+
+
+def _workflow(words: tuple[str, ...], options: dict[str, Any]) -> Work:
+    from swarm.client.jobs.graphs import add_graph, read_graph
+
+    if not words[0].lower().endswith(WORKFLOW_ENDINGS):
+        raise click.UsageError(
+            f"{words[0]!r} is not a script (.py) or a workflow (.json, .toml); a program needs --command"
+        )
+    if len(words) > 1:
+        raise click.UsageError(f"a workflow takes no arguments: leave out {words[1]!r}")
+    read_graph(words[0])
+    return Work("", lambda job: add_graph(job, words[0], (), options))

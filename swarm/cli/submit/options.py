@@ -1,0 +1,107 @@
+"""The options that `swarm submit` and `swarm map` share."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+import click
+
+from swarm.cli.jobs.result_files import save_options
+from swarm.cli.shared import C, json_option, mesh_options, size_option, wait_option
+
+
+def job_options(command: C) -> C:
+    """Add the options of a job; the command takes them as ``**given``."""
+    path = click.Path(path_type=Path)
+    options = [
+        click.option(
+            "--with",
+            "shared",
+            multiple=True,
+            type=path,
+            metavar="FILE",
+            help="Send this file or directory along with the command. Repeatable.",
+        ),
+        save_options,
+        wait_option,
+        click.option(
+            "--dry-run", is_flag=True, help="Check the job and list the nodes that could run each task."
+        ),
+        click.option(
+            "--task-output/--no-task-output",
+            "shows_output",
+            default=True,
+            help="Show what tasks print while they run (default). A script's own output is always shown.",
+        ),
+        click.option("--name", default="", help="Job name."),
+        click.option(
+            "--id",
+            "word",
+            default="",
+            help="Idempotency key: resubmitting the same work with this key reuses the job.",
+        ),
+        click.option("--priority", type=int, default=0, help="Job priority; higher runs first."),
+        click.option(
+            "--retries", type=click.IntRange(0, 1000), help="Number of times to retry a failed task."
+        ),
+        click.option("--timeout", type=click.FloatRange(min=0), help="Time limit per task, in seconds."),
+        click.option("--cpus", type=click.FloatRange(min=0), help="CPU cores per task."),
+        size_option("--memory", "Memory limit per task, e.g. 500M (MB) or 500Mi (MiB)."),
+        size_option("--disk", "Disk limit per task, e.g. 500M."),
+        click.option(
+            "--tag", multiple=True, metavar="KEY=VALUE", help="Run only on nodes with this tag. Repeatable."
+        ),
+        click.option(
+            "--resource",
+            multiple=True,
+            metavar="NAME=UNITS",
+            help="Resource to reserve for each task, e.g. gpu=1. Repeatable.",
+        ),
+        click.option("--requirements", type=path, help="Install the packages in this pip requirements file."),
+        click.option("--working-dir", type=path, help="Upload this folder as the working directory."),
+        click.option(
+            "--env", multiple=True, metavar="KEY=VALUE", help="Set an environment variable. Repeatable."
+        ),
+        mesh_options,
+        json_option,
+    ]
+    for option in reversed(options):
+        command = option(command)
+    return command
+
+
+def task_options(given: dict[str, Any]) -> dict[str, Any]:
+    """Return what each task asks for, as keywords of `swarm.program`.
+
+    Raises:
+        ConfigError: a faulty value.
+    """
+    from swarm.client.specs.options import make_options
+
+    named = {
+        "retries": given["retries"],
+        "timeout_s": given["timeout"],
+        "cpus": given["cpus"],
+        "memory": given["memory"],
+        "disk": given["disk"],
+        "tags": given["tag"] or None,
+        "resources": given["resource"] or None,
+        "environment": _environment(given),
+    }
+    options = {key: value for key, value in named.items() if value is not None}
+    make_options(**options)
+    return options
+
+
+def _environment(given: dict[str, Any]) -> dict[str, Any] | None:
+    variables = dict([word.partition("=")[::2] for word in given["env"]])
+    wrong = [word for word in given["env"] if word.find("=") < 1]
+    if wrong:
+        raise click.UsageError(f"--env {wrong[0]!r} is not of the form KEY=VALUE")
+    named = {
+        "requirements": given["requirements"],
+        "working_dir": given["working_dir"],
+        "env_vars": variables,
+    }
+    return {key: value for key, value in named.items() if value} or None

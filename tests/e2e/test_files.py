@@ -1,0 +1,201 @@
+"""`swarm map`, `--save`, logs by task and retry, from a computer that is not a member."""
+
+from __future__ import annotations
+
+import gzip
+import json
+import re
+
+import pytest
+
+from swarm.wire.messages import INLINE_SIZE_MAX
+from tests.leaks import without_leaks
+from tests.mesh_processes import Host, agreed_leader, finished, free_port, wait_for
+
+ALONE = ("--no-multicast", "--listen", "127.0.0.1")
+
+
+class Laptop:
+    """Runs commands with a client's invitation."""
+
+    def __init__(self, host, node):
+        self.host, self.folder = host, host.folder
+        self.invitation = node.ask("invite", {"client": True})["invitation"]
+
+    def run(self, *words, code=0, stdin=None):
+        words = (self.host.python, "-m", "swarm", *words)
+        process = self.host.spawn(*words, environment={"SWARM_MESH": self.invitation}, takes_input=True)
+        out, err = process.communicate(stdin, timeout=240)
+        assert process.returncode == code, err
+        return out, err
+
+    def workflow(self, name, *tasks, **more):
+        (self.folder / name).write_text(json.dumps({"tasks": tasks, **more}))
+        return name
+
+    def files(self, name):
+        root = self.folder / name
+        return {str(path.relative_to(root)): path.read_bytes() for path in root.rglob("*") if path.is_file()}
+
+
+@pytest.fixture(scope="module")
+def laptop():
+    with without_leaks(Host()) as host:
+        node = host.node("attic", *ALONE, "--cores", "2", "--resource", "gpu=1")
+        node.join("--new")
+        yield Laptop(host, node)
+
+
+def job_in(err):
+    return re.findall(r"swarm: job (\w+) ", err)[-1]
+
+
+def test_map_prints_in_input_order_and_goes_on_past_a_failure(laptop):
+    script = laptop.folder / "step.sh"
+    script.write_text('#!/bin/sh\n[ $2 = 1 ] && sleep 0.5\necho "$1"; echo note >&2; [ $2 != 2 ]\n')
+    out, err = laptop.run("map", "--", "./step.sh", "{}", "{#}", stdin="a b\n$(id); x\n\nü\n", code=1)
+    assert out == "a b\n$(id); x\nü\n"
+    assert "ü | note\n" in err
+    assert "task '$(id); x' failed on attic: program './step.sh' exited with 1\n" in err
+    assert "failed (2 of 3 tasks succeeded, 1 failed)" in err
+    out, err = laptop.run("logs", job_in(err))
+    assert out == "a b | a b\n$(id); x | $(id); x\nü | ü\n"
+    assert err == "a b | note\n$(id); x | note\nü | note\n"
+
+
+def test_map_can_stop_at_the_first_failure_and_names_a_file_that_was_not_sent(laptop):
+    (laptop.folder / "forgotten.txt").touch()
+    words = ("--range", "1-50", "--fail-fast", "--json", "--", "cat", "forgotten.txt", "{}")
+    out, err = laptop.run("map", *words, code=1)
+    assert json.loads(out)["tasks"] == {"total": 50, "done": 0, "failed": 1}
+    assert "--with forgotten.txt" in err
+
+
+def test_files_have_the_same_names_from_every_command_and_flat_ones_keep_theirs(laptop):
+    command = ["sh", "-c", "cat in | gzip -n > out.txt.gz"]
+    task = {"id": "a", "command": command, "inputs": {"in": "text:hi"}, "outputs": ["out.txt.gz"]}
+    file = laptop.workflow("one.json", task, {"id": "b", "command": ["echo", "two"]})
+    out, err = laptop.run("submit", file)
+    assert re.fullmatch(r"a: out.txt.gz \(\d+ B\)\nb: two\n", out)
+    job = job_in(err)
+    assert err.endswith(
+        f"(2 of 2 tasks succeeded)\nswarm: `swarm results {job} --save DIR` saves its results\n"
+    )
+    laptop.run("submit", file, "--save", "first", "-o", "flat")
+    laptop.run("results", job, "--save", "second", "-o", "flat")
+    laptop.run("attach", job, "--save", "third")
+    saved = laptop.files("first")
+    assert saved == laptop.files("second") == laptop.files("third")
+    assert (gzip.decompress(saved.pop("a/out.txt.gz")), saved) == (b"hi", {"b/stdout": b"two\n"})
+    assert set(laptop.files("flat")) == {"1-a-stdout", "1-a-out.txt.gz.1", "1-a", "1-a.1", "2-b"}
+
+
+def test_files_of_a_script_come_back_in_a_new_folder(laptop):
+    (laptop.folder / "beside.py").write_text("ANSWER = '42'\n")
+    (laptop.folder / "write.py").write_text(
+        "import beside, pathlib\npathlib.Path('a.txt').write_text(beside.ANSWER)\n"
+    )
+    _, err = laptop.run("submit", "write.py")
+    assert laptop.files(err.split()[-1]) == {"write.py/a.txt": b"42"}
+
+
+def test_a_command_gets_files_and_piped_input(laptop):
+    (laptop.folder / "data").mkdir()
+    (laptop.folder / "data" / "head.txt").write_text("head\n")
+    out, _ = laptop.run(
+        "submit", "--with", "data", "--command", "--", "cat", "data/head.txt", "-", stdin="piped\n"
+    )
+    assert out == "head\npiped\n"
+
+
+def test_retry_keeps_the_files_of_finished_tasks_and_saves_all_results(laptop):
+    ran, mended = laptop.folder / "ran", laptop.folder / "mended"
+    make = ["sh", "-c", f"echo $0 >> {ran}; echo made > out"]
+    file = laptop.workflow(
+        "retry.json",
+        {"id": "good", "command": [*make, "good"], "inputs": {"in": "text:1"}, "outputs": ["out"]},
+        {"id": "maker", "command": [*make, "maker"], "outputs": ["out"]},
+        {
+            "id": "bad",
+            "command": ["sh", "-c", f"cat in; test -e {mended}"],
+            "inputs": {"in": "task:maker/out"},
+        },
+        on_error="continue",
+    )
+    job = job_in(laptop.run("submit", file, code=1)[1])
+    assert laptop.run("logs", job, "bad")[0] == "made\n", "the standard output of a task that failed"
+    rows = json.loads(laptop.run("job", job, "--json")[0])["tasks_detail"]
+    assert [row["task"] for row in rows] == [0, 1, 2]
+    _, err = laptop.run("retry", job, "-o", "partial", code=1)
+    assert "runs 1 of 3 tasks again" in err
+    assert b"made\n" in laptop.files("partial").values()
+    mended.touch()
+    laptop.run("retry", job_in(err), "--save", "whole")
+    assert laptop.files("whole") == {"good/out": b"made\n", "bad/stdout": b"made\n"}
+    assert sorted(ran.read_text().split()) == ["good", "maker"]
+
+
+def test_a_task_is_suspended_and_cancelled_by_its_name(laptop):
+    job = laptop.run("map", "--range", "600-601", "--detach", "--", "sleep")[0].strip()
+    laptop.run("suspend", job, "600")
+    assert "task '601'" in laptop.run("cancel", job, "601")[0]
+    rows = json.loads(laptop.run("job", job, "--json")[0])["tasks_detail"]
+    assert [row["state"] for row in rows] == ["suspended", "failed"]
+    laptop.run("cancel", job)
+
+
+def test_a_dry_run_names_the_nodes_and_submits_nothing(laptop):
+    fits = {"id": "fits", "command": ["true"], "resources": {"gpu": 1}}
+    file = laptop.workflow("dry.json", fits, {"id": "large", "command": ["true"], "cpus": 8})
+    out, _ = laptop.run("submit", file, "--dry-run", code=1)
+    assert out.splitlines()[1].split() == ["fits", "attic"]
+    assert re.search(r"large +none \(attic: .*8", out)
+    assert "dry.json" not in [row["name"] for row in laptop.host.nodes[0].ask("jobs")]
+    code, out, err = finished(laptop.host.swarm("submit", file, "--dry-run"))
+    assert (code, "is valid (2 tasks)" in out, "were not checked" in err) == (0, True, True)
+
+
+@pytest.mark.slow
+def test_two_hundred_files_are_there_in_the_morning(host):
+    """Detached; every node restarts and the leader is lost for good; three tasks fail and run again."""
+    nodes = [host.node(name, *ALONE, "--cores", "1", "--port", str(free_port())) for name in "abc"]
+    invitation = nodes[0].join("--new")["invitation"]
+    for node in nodes[1:]:
+        node.join(invitation)
+    leader = wait_for(lambda: agreed_leader(nodes), 60.0, "three nodes that agree")
+    left = [node for node in nodes if node.name != leader]
+    laptop = Laptop(host, left[0])
+    (host.folder / "in").mkdir()
+    texts = {
+        f"größe {n:03} 日本.txt": f"text {n} " * (INLINE_SIZE_MAX // 4 if n % 25 == 7 else 1)
+        for n in range(200)
+    }
+    for name, text in texts.items():
+        (host.folder / "in" / name).write_text(text)
+    ran, mended = host.folder / "ran", host.folder / "mended"
+    line = f"echo $3 >> {ran}; case $3 in 8|100|200) test -e {mended} || exit 3; esac; "
+    line += 'tr a-z A-Z < "$1" > "$2"; echo $3'
+    command = ["sh", "-c", line, "sh", "{}", "{.}.up", "{#}"]
+    job = laptop.run("map", *[f"in/{name}" for name in texts], "--detach", "--", *command)[0].strip()
+    wait_for(lambda: left[0].ask("job", {"job": job})["state"] == "failed", 120.0, "the end of the job")
+    for node in nodes:
+        node.kill()
+    for node in left:
+        node.begin()
+    for node in left:
+        node.wait_ready()
+    wait_for(lambda: agreed_leader(left, 2), 60.0, "the two nodes that are left")
+    wait_for(lambda: left[0].ask("job", {"job": job})["state"] == "failed", 60.0, "the job")
+
+    laptop.run("results", job, "--save", "out")
+    assert len(laptop.files("out")) == 2 * 197
+    good = [(number, name) for number, name in enumerate(texts, 1) if number not in (8, 100, 200)]
+    assert laptop.run("logs", job)[0] == "".join(f"{name} | {number}\n" for number, name in good)
+    ran.unlink()
+    mended.touch()
+    out, err = laptop.run("retry", job, "--save", "out")
+    assert "runs 3 of 200 tasks again" in err
+    assert sorted(ran.read_text().split()) == ["100", "200", "8"]
+    assert out.split() == [str(number) for number in range(1, 201)]
+    made = {path: data for path, data in laptop.files("out").items() if path.endswith(".up")}
+    assert made == {f"{name}/{name[:-4]}.up": text.upper().encode() for name, text in texts.items()}

@@ -1,0 +1,31 @@
+"""Tasks by name and by number, also with a leader of 0.1.0, which lists them all and numbers none."""
+
+from __future__ import annotations
+
+import click
+import pytest
+
+from swarm.cli.jobs.task_names import TaskNames, job_details, one_task
+from swarm.core.errors import SwarmError
+
+
+def ask(_op, _args):
+    rows = [{"task": 2 * at + 1, "name": name} for at, name in enumerate(["f050", "0", "twin", "twin"])]
+    return {"job": "jobid", "tasks_detail": rows}
+
+
+@pytest.mark.parametrize(("named", "index"), [("f050", 1), ("0", 3), ("1", 3), ("3", 7)])
+def test_a_name_outranks_a_number(named, index):
+    assert one_task(ask, "job", named)["task"] == index
+
+
+def test_unknown_and_ambiguous_names():
+    with pytest.raises(SwarmError, match="no task '7'; `swarm job jobid`"):
+        one_task(ask, "job", "7")
+    with pytest.raises(click.UsageError, match=r"2 tasks are named 'twin'.*2, 3"):
+        one_task(ask, "job", "twin")
+
+
+def test_labels_tell_tasks_of_one_name_apart():
+    names = TaskNames(ask, job_details(ask, "job"))
+    assert [names.label(task) for task in (1, 5, 7)] == ["f050", "twin[2]", "twin[3]"]
