@@ -16,8 +16,7 @@ from swarm.core.hosts import is_link_local
 from swarm.core.ids import Address, NodeId, short
 from swarm.net import interfaces
 from swarm.net.security.keys import ROLE_NODE, KeyContext, peer_identity
-from swarm.net.streams.upgrade import request_upgrade
-from swarm.net.streams.websocket import TlsStream, WebSocket
+from swarm.net.streams.websocket import TlsStream, WebSocket, request_upgrade
 
 DIAL_TIMEOUT_S: Final = 5.0
 """For one node, whatever the number of its addresses; a Pi Zero on Wi-Fi may need 2 s for a handshake."""
@@ -177,7 +176,7 @@ async def dial(
         path: "/client", "/peer" or "/keys".
         peer: the node that is meant; None when any node of the mesh will do.
         timeout_s: for all of it, > 0.
-        boot: see `upgrade.BOOT_HEADER`.
+        boot: see `websocket.BOOT_HEADER`.
 
     Raises:
         DialError: with the reason, for people.

@@ -25,15 +25,20 @@ from swarm.net.security.keys import ALPN_SWARM, ROLE_NODE, Credentials, key_of, 
 from swarm.net.security.tls_ring import TlsRing, ring_of
 from swarm.net.session import Sessions
 from swarm.net.sockets import NodeSockets
-from swarm.net.streams.upgrade import accept_upgrade, receive_upgrade_untrusted, refuse_upgrade
-from swarm.net.streams.websocket import TlsStream, WebSocket
+from swarm.net.streams.websocket import (
+    MESSAGE_SIZE_MAX,
+    TlsStream,
+    Upgrade,
+    WebSocket,
+    receive_upgrade_untrusted,
+)
 from swarm.net.transfer.object_server import ObjectServer
 
 UPGRADE_TIMEOUT_S: Final = 10.0
 CONNECTION_COUNT_MAX: Final = 1024
 """Or half of the descriptors that this process may have, if that is less: the node needs others to go on."""
 KEYS_SIZE_MAX: Final = 1024 * 1024
-"""Bytes of a message at /keys: three keys with four lists of 4,096 ids. Holders of old keys may send some."""
+"""Bytes of a message under an old key, which opens only /keys: three keys with four lists of 4,096 ids."""
 ACCEPT_PAUSE_S: Final = 0.1
 
 _BUSY_ERRORS: Final = (errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM)
@@ -166,34 +171,39 @@ class Server:
         return False
 
     async def _serve_websocket(self, stream: TlsStream, role: str, identity: bytes) -> None:
+        size_max = MESSAGE_SIZE_MAX if key_of(stream).is_open else KEYS_SIZE_MAX
         try:
             with trio.fail_after(UPGRADE_TIMEOUT_S):
-                upgrade = await receive_upgrade_untrusted(stream)
+                upgrade = await receive_upgrade_untrusted(stream, size_max)
         except (RemoteProtocolError, trio.TooSlowError):
             self._counts["bad_upgrade"] += 1
             return
+        with upgrade:
+            await self._route(stream, upgrade, role, identity)
+
+    async def _route(self, stream: TlsStream, upgrade: Upgrade, role: str, identity: bytes) -> None:
         is_other_node = role == ROLE_NODE and identity != self._ring.identity
         if upgrade.path in ("/peer", "/keys") and not is_other_node:
             self._counts["wrong_role"] += 1
-            await refuse_upgrade(stream, 403, f"only other nodes of the mesh may open {upgrade.path}")
+            await upgrade.refuse(403, f"only other nodes of the mesh may open {upgrade.path}")
         elif upgrade.path == "/keys" and self._keys is not None:
-            websocket = await accept_upgrade(stream, upgrade, message_size_max=KEYS_SIZE_MAX)
+            websocket = await upgrade.accept()
             await self._keys(websocket, identity)
         elif not key_of(stream).is_open:
             self._counts["old_key"] += 1
-            await refuse_upgrade(
-                stream, 403, "the mesh has a new key: ask for a new invitation (`swarm invite` on a node)"
+            await upgrade.refuse(
+                403, "the mesh has a new key: ask for a new invitation (`swarm invite` on a node)"
             )
         elif upgrade.path == "/peer":
-            websocket = await accept_upgrade(stream, upgrade, self._links.boot)
+            websocket = await upgrade.accept(self._links.boot)
             await self._links.serve(websocket, identity, upgrade.boot)
         elif upgrade.path == "/client":
-            websocket = await accept_upgrade(stream, upgrade)
+            websocket = await upgrade.accept()
             with self._closable(stream):
                 await self._sessions.serve(websocket, role, identity)
         else:
             self._counts["wrong_path"] += 1
-            await refuse_upgrade(stream, 404, "a node has WebSockets at /peer, /keys and /client only")
+            await upgrade.refuse(404, "a node has WebSockets at /peer, /keys and /client only")
 
     @contextmanager
     def _closable(self, stream: TlsStream) -> Iterator[None]:

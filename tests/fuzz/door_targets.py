@@ -8,6 +8,8 @@ from types import SimpleNamespace
 from typing import Any
 
 import trio
+import trio.testing
+import wsproto
 from cryptography.utils import CryptographyDeprecationWarning
 
 from sims.mesh.observer import PACKET
@@ -27,8 +29,12 @@ from swarm.net.security.identity import NodeKey
 from swarm.net.security.invitation import CLIENT_PREFIX, NODE_PREFIX, Invitation, _armour, _unarmour
 from swarm.net.security.keys import MeshKeys
 from swarm.net.security.seal import BadSeal, Sealer
-from swarm.net.streams.upgrade import message_in_untrusted, receive_upgrade_untrusted, request_upgrade
-from swarm.net.streams.websocket import WebSocket
+from swarm.net.streams.websocket import (
+    WebSocket,
+    message_in_untrusted,
+    receive_upgrade_untrusted,
+    request_upgrade,
+)
 from swarm.net.transfer.blocks import Blocks
 from swarm.net.transfer.hard_links import link_untrusted, write_place
 from swarm.net.transfer.object_server import ObjectServer
@@ -44,7 +50,7 @@ NOBODY = Stamp(b"", NO_BALLOT, 0)
 PUT = b"PUT /objects/%s HTTP/1.1\r\nhost: x\r\nx-swarm-encoding: 0\r\ncontent-length: 4\r\n\r\ndata"
 UPGRADE = (
     b"GET /peer HTTP/1.1\r\nhost: swarm\r\nupgrade: websocket\r\nconnection: upgrade\r\nswarm-boot: b\r\n"
-    b"sec-websocket-key: AAAA\r\nsec-websocket-version: 13\r\n\r\n\x82\x80\x00\x00\x00\x00"
+    b"sec-websocket-key: AAAA\r\nsec-websocket-version: 13\r\n\r\n"
 )
 
 
@@ -64,7 +70,11 @@ class Pipe:
     def getpeername(self) -> tuple[str, int]:
         return ("127.0.0.1", 2)
 
+    def start_with(self, data: bytes) -> None:
+        self._pieces.insert(0, data)
+
     async def receive_some(self, size: int | None = None) -> bytes:
+        await trio.testing.wait_all_tasks_blocked()  # as a peer that waits for the answer to its request
         return self._pieces.pop(0) if self._pieces else b""
 
     async def send_all(self, data: bytes) -> None:
@@ -72,6 +82,20 @@ class Pipe:
 
     async def aclose(self) -> None:
         self._pieces.clear()
+
+
+class AcceptingPipe:
+    """A pipe that first accepts the request for a WebSocket."""
+
+    def __init__(self, pipe: Pipe) -> None:
+        self._pipe = pipe
+        self.receive_some = pipe.receive_some
+
+    async def send_all(self, data: memoryview) -> None:
+        if data[:4] == b"GET ":
+            server = wsproto.WSConnection(wsproto.ConnectionType.SERVER)
+            server.receive_data(bytes(data))
+            self._pipe.start_with(server.send(wsproto.events.AcceptConnection()))
 
 
 def _run(work: Callable[[Any], Awaitable[object]]) -> Act:
@@ -100,11 +124,13 @@ def _datagrams(traffic: Traffic) -> list[bytes]:
 
 
 async def _serve_websocket(pipe: Any) -> None:
-    await _read_all(WebSocket(pipe, is_client=False, message_size_max=2000))
+    pipe.start_with(UPGRADE)
+    await _read_all(await (await receive_upgrade_untrusted(pipe, 2000)).accept())
 
 
 async def _dial_websocket(pipe: Any) -> None:
-    await _read_all(WebSocket(pipe, is_client=True, message_size_max=2000))
+    websocket, _ = await request_upgrade(AcceptingPipe(pipe), "/client")
+    await _read_all(websocket)
 
 
 async def _read_all(websocket: WebSocket) -> None:

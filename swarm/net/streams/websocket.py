@@ -1,11 +1,7 @@
-"""WebSocket (RFC 6455) on a TLS stream: framing and closing; the opening handshake is in `upgrade`.
+"""WebSockets on TLS streams: trio-websocket speaks the protocol, this adapts it to links and sessions.
 
-Why not a library's: at tens of microseconds per message its task switches and copies were the largest
-part of the path of a small message (docs/decisions has the figures). Here a read gives all messages that
-came with it, many messages leave in one write, and large ones are not copied in one piece.
-
-Frames of a client carry the masking key zero. Masks keep scripts in browsers from steering proxies (RFC
-6455 §10.3); inside mutual TLS there is neither, and XORing with zero costs nothing. Any key is understood.
+Links need three things that the library does not offer: to know how a connection ended, to go on receiving
+after they began to close, and to outlive the task that opened them.
 
 Two layouts of a binary message: one frame of our protocol (sessions of clients), or a *batch* of them,
 each behind its length in 4 bytes, big endian (between nodes).
@@ -15,12 +11,24 @@ from __future__ import annotations
 
 import contextlib
 import errno
+import json
 import socket
 import struct
-from collections.abc import Sequence
-from typing import Final, TypeAlias
+from collections.abc import Awaitable, Callable, Iterator, Sequence
+from typing import Any, Final, TypeAlias, cast
 
 import trio
+from trio_websocket import (
+    ConnectionClosed,
+    ConnectionRejected,
+    WebSocketConnection,
+    WebSocketRequest,
+    wrap_client_stream,
+    wrap_server_stream,
+)
+from wsproto.connection import ConnectionState
+from wsproto.events import CloseConnection
+from wsproto.utilities import LocalProtocolError
 
 from swarm.core.errors import ConnectionLost, DecodeError, RemoteProtocolError
 from swarm.net.security.keys import key_of
@@ -30,23 +38,16 @@ MESSAGE_SIZE_MAX: Final = 65 * 1024 * 1024
 WRITE_SIZE: Final = 256 * 1024
 """Bytes given to TLS at once; more are cut, fewer are gathered."""
 CLOSE_TIMEOUT_S: Final = 1.0
+BOOT_HEADER: Final = b"swarm-boot"
+"""Names one life of a process: a peer that comes back with another boot has lost its older links."""
 
 CLOSE_NORMAL: Final = 1000
 CLOSE_GOING_AWAY: Final = 1001
 CLOSE_PROTOCOL_ERROR: Final = 1002
-CLOSE_UNSUPPORTED: Final = 1003
-CLOSE_TOO_BIG: Final = 1009
 CLOSE_TRY_LATER: Final = 1013
 
+_CLOSE_ABNORMAL: Final = 1006
 _RECEIVE_SIZE: Final = 65536
-_CONTINUATION: Final = 0
-_BINARY: Final = 2
-_CLOSE: Final = 8
-_PING: Final = 9
-_PONG: Final = 10
-_CONTROL_SIZE_MAX: Final = 125
-_MASK_SIZE: Final = 4
-_NO_MASK: Final = bytes(_MASK_SIZE)
 _LENGTH: Final = struct.Struct(">I")
 _END_ERRORS: Final = (errno.EPIPE,)
 """What a socket says after the other end was closed. A reset is none: it also comes from a process that is
@@ -55,7 +56,6 @@ well and gave up a connection on which nothing came, because our host slept or w
 _RESET: Final = struct.pack("ii", 1, 0)
 """SO_LINGER: do not wait for what is unsent, reset."""
 
-Buffer: TypeAlias = bytes | bytearray | memoryview
 TlsStream: TypeAlias = trio.SSLStream[trio.SocketStream]
 
 
@@ -73,37 +73,82 @@ class LinkLost(ConnectionLost):
         self.was_closed = was_closed
 
 
+class _Carrier:
+    """What the library gets as its stream, and as the nursery of its reader task.
+
+    Attributes:
+        is_corked: small writes wait for a later one.
+        is_broken: a write failed, or was cancelled and left half a frame behind.
+        end: what ended the reading: an error of the stream or of the library, or LinkLost at its end.
+        reading: cancelled to end the reader task.
+    """
+
+    def __init__(self, stream: TlsStream) -> None:
+        self.stream: Final = stream
+        self.is_corked = False
+        self.is_broken = False
+        self.end: Exception | None = None
+        self.reading: Final = trio.CancelScope()
+        self._opening: Final = trio.CancelScope()
+        self._unsent = bytearray()
+
+    def start_soon(self, read: Callable[[], Awaitable[None]]) -> None:
+        trio.lowlevel.spawn_system_task(self._read, read)
+
+    async def _read(self, read: Callable[[], Awaitable[None]]) -> None:
+        try:
+            with self.reading:
+                await read()
+        except Exception as error:  # noqa: BLE001 - whatever a peer provokes ends its connection only
+            self.end = error
+        self._opening.cancel()  # the library would wait for the handshake for ever
+
+    @contextlib.contextmanager
+    def opening(self) -> Iterator[None]:
+        """Wait for the opening handshake inside; it is cancelled when the reader ends."""
+        try:
+            with self._opening:
+                yield
+        except BaseException:
+            self.reading.cancel()
+            raise
+
+    async def receive_some(self, size: int) -> bytes | bytearray:
+        try:
+            data = await self.stream.receive_some(size)
+        except (trio.BrokenResourceError, trio.ClosedResourceError) as error:
+            self.end = error
+            raise
+        if not data:
+            self.end = LinkLost("the connection ended without a goodbye", was_closed=True)
+        return data
+
+    async def send_all(self, data: bytes) -> None:
+        """Write, or set `is_broken`: after an error the library would not read the peer's goodbye."""
+        if self.is_broken:
+            return
+        if self._unsent or self.is_corked:
+            self._unsent += data
+            if self.is_corked and len(self._unsent) < WRITE_SIZE:
+                return
+            data, self._unsent = bytes(self._unsent), bytearray()
+        self.is_broken = True
+        with contextlib.suppress(trio.BrokenResourceError, trio.ClosedResourceError):
+            for start in range(0, len(data), WRITE_SIZE):
+                await self.stream.send_all(memoryview(data)[start : start + WRITE_SIZE])
+            self.is_broken = False
+
+    async def aclose(self) -> None:
+        """Leave the stream to its owner, who knows whether to close or to reset it."""
+
+
 class WebSocket:
-    """One end of an open WebSocket. One task may receive while others send."""
+    """One end of an open WebSocket; it owns the stream. One task may receive while another sends."""
 
-    def __init__(
-        self,
-        stream: TlsStream,
-        *,
-        is_client: bool,
-        buffered: bytes = b"",
-        message_size_max: int = MESSAGE_SIZE_MAX,
-    ) -> None:
-        """Go on where the opening handshake ended.
-
-        Args:
-            stream: the TLS stream, owned from now on.
-            is_client: which end this is: clients mask, servers do not.
-            buffered: bytes that came behind the handshake.
-            message_size_max: a peer that announces more is cut off.
-        """
-        self._stream: Final = stream
-        self._is_client: Final = is_client
-        self._message_size_max: Final = message_size_max
-        self._buffer: Final = bytearray(buffered)
-        self._fragments: list[bytes] = []
-        self._fragments_bytes = 0
-        self._replies: list[tuple[int, bytes]] = []
-        self._send_lock: Final = trio.StrictFIFOLock()
-        self._is_broken = False
-        self._is_close_sent = False
-        self._close_code: int | None = None
-        self._failure: RemoteProtocolError | None = None
+    def __init__(self, connection: WebSocketConnection, carrier: _Carrier) -> None:
+        self._connection: Final = connection
+        self._carrier: Final = carrier
+        self._stream: Final = carrier.stream
 
     @property
     def transport(self) -> trio.SocketStream:
@@ -115,63 +160,59 @@ class WebSocket:
         """Name of the key of the mesh under which the stream was opened."""
         return key_of(self._stream).fingerprint
 
-    async def send_messages(self, payloads: Sequence[Buffer]) -> None:
+    async def send_messages(self, payloads: Sequence[bytes]) -> None:
         """Send each payload as a message of its own, all in as few writes as possible.
 
         Raises:
             LinkLost: it ended; how much arrived is not known.
         """
-        parts: list[Buffer] = []
-        for payload in payloads:
-            parts.append(self._header(_BINARY, len(payload)))
-            parts.append(payload)
-        await self._write(parts)
+        try:
+            for number, payload in enumerate(payloads, 1):
+                self._carrier.is_corked = number < len(payloads)
+                await self._connection.send_message(payload)
+                if self._carrier.is_broken:
+                    raise LinkLost("the connection broke")
+        except (ConnectionClosed, LocalProtocolError):
+            raise LinkLost("the connection is closed") from None
+        finally:
+            self._carrier.is_corked = False
 
-    async def send_batch(self, payloads: Sequence[Buffer]) -> None:
+    async def send_batch(self, payloads: Sequence[bytes]) -> None:
         """Send all payloads as one message; see `split_batch_untrusted`.
 
         Raises:
             LinkLost: it ended; how much arrived is not known.
         """
-        parts: list[Buffer] = [b""]
-        size = 0
-        for payload in payloads:
-            parts.append(_LENGTH.pack(len(payload)))
-            parts.append(payload)
-            size += _LENGTH.size + len(payload)
-        parts[0] = self._header(_BINARY, size)
-        await self._write(parts)
+        parts = [part for payload in payloads for part in (_LENGTH.pack(len(payload)), payload)]
+        await self.send_messages([b"".join(parts)])
 
     async def receive_messages(self) -> list[bytes]:
         """Return the next messages, at least one, in order.
 
         Raises:
             LinkLost: it ended.
-            RemoteProtocolError: the peer broke the protocol and was told so; close the WebSocket.
+            RemoteProtocolError: the peer broke the protocol; close the WebSocket to tell it so.
         """
-        while True:
-            messages = self._parse() if self._failure is None and self._close_code is None else []
-            if messages:
-                return messages  # what ended the link, if anything, is told by the next call
-            if self._replies:
-                await self._reply()
-            if self._failure is not None:
-                raise self._failure
-            if self._close_code is not None:
-                raise LinkLost(f"the peer closed the connection ({self._close_code})", self._close_code)
-            try:
-                data = await self._stream.receive_some(_RECEIVE_SIZE)
-            except (trio.BrokenResourceError, trio.ClosedResourceError) as error:
-                raise _lost(error) from None
-            if not data:
-                raise LinkLost("the connection ended without a goodbye", was_closed=True)
-            self._buffer.extend(data)
+        try:
+            message = await self._connection.get_message()
+        except ConnectionClosed as closed:
+            reason = closed.reason
+            if reason is None or reason.code == _CLOSE_ABNORMAL:
+                raise _lost(self._carrier.end) from None
+            if self._state() is not ConnectionState.CLOSED:  # the reason is the library's, not the peer's
+                raise RemoteProtocolError(f"a WebSocket frame is wrong: {reason.reason}") from None
+            raise LinkLost(f"the peer closed the connection ({reason.code})", reason.code) from None
+        if isinstance(message, str):
+            raise RemoteProtocolError("a WebSocket message is text: only binary is spoken")
+        return [message]
 
     async def send_close(self, code: int = CLOSE_NORMAL) -> None:
         """Begin to close: nothing can be sent any more, the peer's messages are received to their end."""
-        if not self._is_close_sent:
-            self._is_close_sent = True
-            await self._write([self._header(_CLOSE, 2), struct.pack(">H", code)], is_close=True)
+        if self._state() is ConnectionState.OPEN:
+            # The library's `aclose` discards the messages that are still on their way.
+            await self._connection._send(CloseConnection(code))  # noqa: SLF001
+        if self._carrier.is_broken:
+            raise LinkLost("the connection broke")
 
     async def aclose(self, code: int = CLOSE_NORMAL) -> None:
         """Say goodbye if that is possible at once, and close the stream.
@@ -179,133 +220,103 @@ class WebSocket:
         Where it is not possible the stream is reset: to the other end, a stream that merely ends without a
         goodbye is evidence that this process has ended.
         """
-        with trio.CancelScope(shield=True), trio.move_on_after(CLOSE_TIMEOUT_S):
-            try:
-                if not self._is_broken:
-                    await self.send_close(code)
-                    await self._stream.aclose()
-            except (LinkLost, trio.BrokenResourceError, trio.BusyResourceError):
-                pass
-        if self._is_broken or not self._is_close_sent:
+        is_told = False
+        with (
+            trio.CancelScope(shield=True),
+            trio.move_on_after(CLOSE_TIMEOUT_S),
+            contextlib.suppress(LinkLost, trio.BrokenResourceError, trio.BusyResourceError),
+        ):
+            await self.send_close(code)
+            await self._carrier.send_all(b"")  # an answer to the peer's goodbye may be corked
+            is_told = not self._carrier.is_broken
+            await self._stream.aclose()
+        if not is_told:
             with contextlib.suppress(OSError):
-                self._stream.transport_stream.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, _RESET)
+                self.transport.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, _RESET)
+        self._carrier.reading.cancel()
         await trio.aclose_forcefully(self._stream)
 
-    async def _reply(self) -> None:
-        """Answer pings and closes that were read."""
-        replies, self._replies = self._replies, []
-        for opcode, payload in replies:
-            if opcode == _CLOSE:
-                if self._is_close_sent:
-                    continue
-                self._is_close_sent = True
-            try:
-                parts: list[Buffer] = [self._header(opcode, len(payload)), payload]
-                await self._write(parts, is_close=opcode == _CLOSE)
-            except LinkLost:
-                return  # the receiver is about to find out why
+    def _state(self) -> ConnectionState:
+        return self._connection._wsproto.state  # noqa: SLF001 - `closed` does not tell which end closed
 
-    def _header(self, opcode: int, size: int) -> bytes:
-        first = 0x80 | opcode
-        if size < 126:
-            header = bytes((first, size | 0x80 if self._is_client else size))
-        elif size < 65536:
-            header = struct.pack(">BBH", first, 254 if self._is_client else 126, size)
-        else:
-            header = struct.pack(">BBQ", first, 255 if self._is_client else 127, size)
-        return header + _NO_MASK if self._is_client else header
 
-    async def _write(self, parts: list[Buffer], *, is_close: bool = False) -> None:
-        async with self._send_lock:
-            if self._is_broken or (self._is_close_sent and not is_close):
-                raise LinkLost("the connection is closed", self._close_code)
-            self._is_broken = True  # until everything is out: a cancelled write leaves half a frame behind
-            try:
-                for chunk in _chunks(parts):
-                    await self._stream.send_all(chunk)
-            except (trio.BrokenResourceError, trio.ClosedResourceError) as error:
-                raise _lost(error) from None
-            self._is_broken = False
+class Upgrade:
+    """A request for a WebSocket, not answered yet. Leaving its ``with`` block stops the reading.
 
-    def _parse(self) -> list[bytes]:
-        """Take all complete messages out of the buffer; remember replies, a close and a failure."""
-        messages: list[bytes] = []
-        position = 0
-        with memoryview(self._buffer) as view:
-            try:
-                while self._close_code is None:
-                    end = self._parse_frame(view, position, messages)
-                    if end == 0:
-                        break
-                    position = end
-            except RemoteProtocolError as error:
-                self._failure = error
-                code = CLOSE_TOO_BIG if "size" in str(error) else CLOSE_PROTOCOL_ERROR
-                self._replies.append((_CLOSE, struct.pack(">H", code)))
-        if position:
-            del self._buffer[:position]
-        return messages
+    Attributes:
+        path: what it wants to talk to.
+        boot: which life of the other process asks, b"" when it does not say.
+    """
 
-    def _parse_frame(self, view: memoryview, start: int, messages: list[bytes]) -> int:
-        """Handle the frame at `start`; return where it ends, 0 when it is not complete yet."""
-        available = len(view) - start
-        if available < 2:
-            return 0
-        first, second = view[start], view[start + 1]
-        if first & 0x70:
-            raise RemoteProtocolError("a WebSocket frame has reserved bits set")
-        if bool(second & 0x80) == self._is_client:
-            raise RemoteProtocolError("a WebSocket frame is masked by the wrong end")
-        size, body = second & 0x7F, start + 2
-        if size >= 126:
-            width = 2 if size == 126 else 8
-            if available < 2 + width:
-                return 0
-            size, body = int.from_bytes(view[body : body + width], "big"), body + width
-        opcode = first & 0x0F
-        if size > (_CONTROL_SIZE_MAX if opcode >= _CLOSE else self._message_size_max - self._fragments_bytes):
-            raise RemoteProtocolError(f"a WebSocket frame has a size of {size} bytes, too much")
-        mask = _NO_MASK
-        if not self._is_client:
-            mask, body = bytes(view[body : body + _MASK_SIZE]), body + _MASK_SIZE
-        end = body + size
-        if end > len(view):
-            return 0
-        payload = bytes(view[body:end])
-        if mask != _NO_MASK:
-            payload = _unmask(payload, mask)
-        self._take_frame(opcode, bool(first & 0x80), payload, messages)
-        return end
+    def __init__(self, request: WebSocketRequest, carrier: _Carrier) -> None:
+        self.path: Final = request.path
+        self.boot: Final = dict(request.headers).get(BOOT_HEADER, b"")
+        self._request: Final = request
+        self._carrier: Final = carrier
 
-    def _take_frame(self, opcode: int, is_final: bool, payload: bytes, messages: list[bytes]) -> None:
-        if opcode >= _CLOSE:
-            if not is_final:
-                raise RemoteProtocolError("a WebSocket control frame is fragmented")
-            self._take_control(opcode, payload)
-            return
-        if opcode not in (_BINARY, _CONTINUATION):
-            raise RemoteProtocolError(f"a WebSocket frame has opcode {opcode}: only binary is spoken")
-        if (opcode == _CONTINUATION) != bool(self._fragments):
-            raise RemoteProtocolError("a WebSocket message starts or goes on in the wrong place")
-        if is_final and not self._fragments:
-            messages.append(payload)
-            return
-        self._fragments.append(payload)
-        self._fragments_bytes += len(payload) + 1  # so that empty fragments come to an end, too
-        if is_final:
-            messages.append(b"".join(self._fragments))
-            self._fragments = []
-            self._fragments_bytes = 0
+    def __enter__(self) -> None:
+        pass
 
-    def _take_control(self, opcode: int, payload: bytes) -> None:
-        if opcode == _CLOSE:
-            self._close_code = int.from_bytes(payload[:2], "big") if len(payload) >= 2 else 1005
-            self._replies.append((_CLOSE, payload[:2]))
-        elif opcode == _PING:
-            if len(self._replies) < 16:
-                self._replies.append((_PONG, payload))
-        elif opcode != _PONG:
-            raise RemoteProtocolError(f"a WebSocket frame has opcode {opcode}")
+    def __exit__(self, *_error: object) -> None:
+        self._carrier.reading.cancel()
+
+    async def accept(self, boot: bytes = b"") -> WebSocket:
+        """Agree to the request and return the WebSocket; if the other side is gone, that tells."""
+        return WebSocket(await self._request.accept(extra_headers=_headers(boot)), self._carrier)
+
+    async def refuse(self, status: int, reason: str) -> None:
+        """Refuse the request with a status of 400 or more and a reason for people, and close the stream."""
+        await self._request.reject(status, body=json.dumps({"message": reason}).encode())
+        await self._carrier.stream.aclose()
+
+
+async def receive_upgrade_untrusted(stream: TlsStream, message_size_max: int = MESSAGE_SIZE_MAX) -> Upgrade:
+    """Return the request that opens a connection for a WebSocket with messages of up to so many bytes.
+
+    Raises:
+        RemoteProtocolError: it is something else, or the connection ended before it was complete.
+    """
+    carrier = _Carrier(stream)
+    with carrier.opening():
+        request = await wrap_server_stream(
+            cast(Any, carrier),
+            cast(Any, carrier),
+            max_message_size=message_size_max,
+            receive_buffer_size=_RECEIVE_SIZE,
+        )
+        return Upgrade(request, carrier)
+    raise RemoteProtocolError("no request for a WebSocket came")
+
+
+async def request_upgrade(stream: TlsStream, path: str, boot: bytes = b"") -> tuple[WebSocket, bytes]:
+    """Ask the server for a WebSocket at `path`; return it and the server's boot.
+
+    Raises:
+        RemoteProtocolError: the server refused, with its reason, or broke the protocol.
+        trio.BrokenResourceError: the connection broke.
+    """
+    carrier = _Carrier(stream)
+    with carrier.opening():
+        connection = await wrap_client_stream(
+            cast(Any, carrier),
+            cast(Any, carrier),
+            "swarm",
+            path,
+            extra_headers=_headers(boot),
+            max_message_size=MESSAGE_SIZE_MAX,
+            receive_buffer_size=_RECEIVE_SIZE,
+        )
+        return WebSocket(connection, carrier), dict(connection.handshake_headers).get(BOOT_HEADER, b"")
+    end = carrier.end
+    if isinstance(end, trio.BrokenResourceError):
+        raise end
+    if isinstance(end, ConnectionRejected):
+        raise RemoteProtocolError(f"refused ({end.status_code}): {message_in_untrusted(end.body or b'')}")
+    if isinstance(end, LinkLost):
+        raise RemoteProtocolError(
+            "the node closed the connection: it does not accept this invitation, or stops"
+        )
+    raise RemoteProtocolError("the answer to a WebSocket's request is wrong")
 
 
 def split_batch_untrusted(message: bytes) -> list[bytes]:
@@ -327,43 +338,26 @@ def split_batch_untrusted(message: bytes) -> list[bytes]:
     return payloads
 
 
-def _chunks(parts: list[Buffer]) -> list[Buffer]:
-    """Return the bytes of `parts` in pieces of about `WRITE_SIZE`: small ones joined, large ones cut."""
-    total = 0
-    for part in parts:
-        total += len(part)
-    if total <= WRITE_SIZE:
-        return [b"".join(parts)]
-    chunks: list[Buffer] = []
-    gathered: list[Buffer] = []
-    gathered_bytes = 0
-    for part in parts:
-        view = memoryview(part)
-        while len(view) > 0:
-            piece = view[: WRITE_SIZE - gathered_bytes]
-            gathered.append(piece)
-            gathered_bytes += len(piece)
-            view = view[len(piece) :]
-            if gathered_bytes == WRITE_SIZE:
-                chunks.append(gathered[0] if len(gathered) == 1 else b"".join(gathered))
-                gathered, gathered_bytes = [], 0
-    if gathered:
-        chunks.append(b"".join(gathered))
-    return chunks
+def message_in_untrusted(answer: bytes) -> str:
+    """Return the reason in the JSON body of a refusal, whatever it is."""
+    try:
+        return str(json.loads(answer)["message"])[:300]
+    except (ValueError, KeyError, TypeError, RecursionError):
+        return "no reason given"
 
 
-def _unmask(payload: bytes, mask: bytes) -> bytes:
-    size = len(payload)
-    key = (mask * (size // _MASK_SIZE + 1))[:size]
-    return (int.from_bytes(payload, "big") ^ int.from_bytes(key, "big")).to_bytes(size, "big")
+def _headers(boot: bytes) -> list[tuple[bytes, bytes]]:
+    return [(BOOT_HEADER, boot)] if boot else []
 
 
-def _lost(error: BaseException) -> LinkLost:
-    """Return what a broken stream means; the reason is somewhere in the chain of causes."""
-    cause: BaseException | None = error
+def _lost(error: BaseException | None) -> LinkLost:
+    """Return what the end of a stream means; the reason is somewhere in the chain of causes."""
+    if isinstance(error, LinkLost):
+        return error
+    cause = error
     while cause is not None:
         if isinstance(cause, OSError):
             is_end = cause.errno in _END_ERRORS
             return LinkLost(f"the connection broke: {cause.strerror or cause}", was_closed=is_end)
         cause = cause.__cause__ or cause.__context__
-    return LinkLost(f"the connection broke: {error.__cause__ or repr(error)}")
+    return LinkLost(f"the connection broke: {error!r}" if error else "the connection is closed")

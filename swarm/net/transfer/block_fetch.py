@@ -24,7 +24,7 @@ from swarm.core.ids import NODE_ID_SIZE, Address, NodeId
 from swarm.net.streams.bulk import receive_bytes, receive_file
 from swarm.net.streams.http_stream import HttpStream, limit_on, note_bytes
 from swarm.net.streams.rates import RateLimit
-from swarm.net.streams.upgrade import message_in_untrusted
+from swarm.net.streams.websocket import message_in_untrusted
 from swarm.net.transfer.blocks import every_other, write_blocks
 from swarm.net.transfer.partial_downloads import Draft, Drafts
 

@@ -25,8 +25,7 @@ from swarm.net.security.tls_ring import TlsRing, ring_of
 from swarm.net.streams.bulk import FilePiece
 from swarm.net.streams.http_stream import HttpStream, limit_on, note_bytes
 from swarm.net.streams.rates import Pace, Rates
-from swarm.net.streams.upgrade import message_in_untrusted
-from swarm.net.streams.websocket import TlsStream
+from swarm.net.streams.websocket import TlsStream, message_in_untrusted
 from swarm.net.transfer.block_fetch import BlockFetch, FindAddresses
 from swarm.net.transfer.hard_links import HEADER_FILE, is_object, link_untrusted
 from swarm.net.transfer.partial_downloads import Drafts

@@ -18,7 +18,13 @@ from swarm.net import handshakes
 from swarm.net.dial import dial
 from swarm.net.security.identity import NodeKey
 from swarm.net.security.keys import ALPN_HTTP, ALPN_SWARM
-from swarm.net.streams.websocket import LinkLost, TlsStream, WebSocket, split_batch_untrusted
+from swarm.net.streams.websocket import (
+    LinkLost,
+    TlsStream,
+    WebSocket,
+    receive_upgrade_untrusted,
+    split_batch_untrusted,
+)
 from tests.integration.net.mesh_sockets import OwnTime, Station, raw_tls, stations, until
 
 
@@ -155,8 +161,10 @@ def test_bad_requests_for_a_websocket_are_counted(tmp_path: Path) -> None:
 async def _open(station: Station, path: str) -> TlsStream:
     """Return a stream after the WebSocket's opening, to write what a WebSocket would not."""
     context = station.keys.node_credentials(NodeKey.generate()).client_context(ALPN_SWARM)
-    websocket, _ = await dial(station.address, context, path)
-    return websocket._stream
+    stream = await raw_tls(station.address, context)
+    await stream.send_all(UPGRADE.replace(b"/client", path.encode()))
+    assert (await stream.receive_some()).startswith(b"HTTP/1.1 101")
+    return stream
 
 
 GARBAGE_FRAMES = {
@@ -170,7 +178,6 @@ GARBAGE_FRAMES = {
     "fragmented ping": b"\x09\x80\x00\x00\x00\x00",
     "continuation of nothing": b"\x80\x80\x00\x00\x00\x00",
     "start inside a message": b"\x02\x80\x00\x00\x00\x00" * 2,
-    "a terabyte": b"\x82\xff\x00\x00\x01\x00\x00\x00\x00\x00\x00\x00\x00\x00",
 }
 
 
@@ -249,10 +256,34 @@ def _run_pair(body: Callable[[WebSocket, trio.abc.Stream], Awaitable[None]]) -> 
 
     async def main() -> None:
         near, far = trio.testing.memory_stream_pair()
-        websocket = WebSocket(near, is_client=False, message_size_max=10_000)  # type: ignore[arg-type]  # no TLS
+        await far.send_all(UPGRADE)
+        websocket = await (await receive_upgrade_untrusted(near, 10_000)).accept()
+        await far.receive_some()
         await body(websocket, far)
 
     trio.run(main)
+
+
+def test_a_message_over_the_limit_is_refused_before_its_end() -> None:
+    async def body(websocket: WebSocket, far: trio.abc.Stream) -> None:
+        await far.send_all(b"\x82\xff" + (10**12).to_bytes(8, "big") + bytes(20_000))
+        with pytest.raises(RemoteProtocolError, match="size"):
+            await websocket.receive_messages()
+        assert (await far.receive_some())[2:4] == (1009).to_bytes(2, "big")
+
+    _run_pair(body)
+
+
+def test_messages_on_their_way_arrive_after_closing_began() -> None:
+    async def body(websocket: WebSocket, far: trio.abc.Stream) -> None:
+        await websocket.send_close()
+        await far.send_all(b"\x82\x84\0\0\0\0late" + b"\x88\x82\0\0\0\0\x03\xe8")
+        assert await websocket.receive_messages() == [b"late"]
+        with pytest.raises(LinkLost) as caught:
+            await websocket.receive_messages()
+        assert (caught.value.code, caught.value.was_closed) == (1000, False)
+
+    _run_pair(body)
 
 
 @given(st.binary(max_size=300), st.lists(st.integers(1, 60), max_size=8))

@@ -1,4 +1,4 @@
-"""Our WebSockets against another implementation of RFC 6455: trio-websocket, on either side."""
+"""Our WebSockets against a plain client and a plain server of trio-websocket."""
 
 from __future__ import annotations
 
