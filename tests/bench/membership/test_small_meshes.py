@@ -1,6 +1,6 @@
 """The benchmark itself, on three nodes: every figure of a whole session is there, for swarm and for Serf.
 
-Asserts that things came about, not how soon: the goals stand in docs/reference/benchmarks.md.
+Asserts that things came about, not how soon: the goals are in `goals.py`.
 """
 
 from __future__ import annotations

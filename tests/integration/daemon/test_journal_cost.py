@@ -92,6 +92,7 @@ def test_a_job_of_a_thousand_tasks_writes_little_to_the_disks_of_its_keepers(tmp
     for journal, written in zip(meter.journals, meter.written, strict=True):
         told = f"{written / TASKS:.0f} bytes a task, {journal.row_count} rows, "
         told += f"{journal.durable_count} syncs of {journal.commit_count} commits"
+        print(told)
         assert journal.row_count >= TASKS, told
         assert written <= BYTES_PER_TASK_MAX * TASKS, told
         assert journal.durable_count <= SYNCS_MAX, told
