@@ -37,6 +37,8 @@ def accepts_calls(old, new):
 
 
 def changed_calls(name, old, item):
+    if inspect.isbuiltin(item) or inspect.ismethoddescriptor(item):
+        return []  # compiled functions misreport which parameters take keywords; the pure build checks them
     new = None if old is None else recorder.parameters(item)
     return [] if new is None or accepts_calls(old, new) else [f"{name}({old}) became ({new})"]
 
