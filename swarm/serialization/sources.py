@@ -16,7 +16,9 @@ import __future__
 import ast
 import io
 import linecache
+import os
 import sys
+import threading
 import tokenize
 from collections.abc import Iterator, Sequence
 from functools import lru_cache
@@ -112,6 +114,11 @@ _found: Final[dict[CodeType, Piece | None]] = {}
 _texts: Final[dict[str, _Text]] = {}
 _received: Final[dict[str, dict[Piece, None]]] = {}
 _shown: Final[dict[str, list[str]]] = {}
+_finding: Final = threading.Lock()
+"""`ast.parse` is not thread-safe in some releases of CPython, such as 3.11.7."""
+os.register_at_fork(
+    before=_finding.acquire, after_in_parent=_finding.release, after_in_child=_finding.release
+)
 
 
 def piece_of(code: CodeType) -> Piece | None:
@@ -119,7 +126,8 @@ def piece_of(code: CodeType) -> Piece | None:
     try:
         return _found[code]
     except KeyError:
-        piece = _find(code)
+        with _finding:
+            piece = _find(code)
         _remember(code, piece)
         return piece
 

@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 import functools
+import gc
 import linecache
 import runpy
 import sys
+import time
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from types import CodeType, FunctionType
 from typing import Any
@@ -271,3 +274,25 @@ def outcome(function: Callable[..., Any]) -> str:
         return repr(function(3))
     except (TypeError, NameError) as error:
         return repr(error)
+
+
+def test_threads_may_look_for_sources_at_once(tmp_path: Path) -> None:
+    """Some releases of CPython fail when a thread begins `ast.parse` while another one is in it."""
+
+    def at_depth(depth: int, code: Any) -> object:
+        return at_depth(depth - 1, code) if depth else piece_of(code)
+
+    def look(number: int) -> object:
+        path = tmp_path / f"module_{number}.py"
+        path.write_text("def f(x):\n    return [[[x + 1]]]\n" * 300)
+        return at_depth(number, compile(path.read_text(), str(path), "exec").co_consts[0])
+
+    def switch_threads(*_collection: object) -> None:
+        time.sleep(0.0001)
+
+    gc.callbacks.append(switch_threads)
+    try:
+        with ThreadPoolExecutor(4) as pool:
+            assert all(pool.map(look, range(8)))
+    finally:
+        gc.callbacks.remove(switch_threads)
