@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import types
 from collections.abc import Callable, Iterable
+from contextlib import AbstractContextManager
 from typing import Any, Self, TypeVar, cast, final
 
+from swarm.client.connection.engine import Engine
 from swarm.client.jobs.futures import Future, gather
 from swarm.client.jobs.job import ClientJob
 from swarm.client.jobs.task_errors import fresh
@@ -25,8 +27,9 @@ class OpenJob:
     Its futures can be arguments only of its own tasks.
     """
 
-    def __init__(self, job: ClientJob, close: Callable[[ClientJob, bool], None]) -> None:
+    def __init__(self, job: ClientJob, engine: Engine, close: Callable[[ClientJob, bool], None]) -> None:
         self._job = job
+        self._engine = engine
         self._close = close
 
     @property
@@ -46,6 +49,10 @@ class OpenJob:
     def put(self, value: object) -> Future[Any]:
         """Store a value once, for many tasks to use; as :meth:`swarm.Mesh.put`."""
         return cast("Future[Any]", self._job.builder.add_value(value))
+
+    def bunch(self) -> AbstractContextManager[None]:
+        """Return a block whose tasks are sent together at its end, which costs less; do not wait in it."""
+        return self._engine.bunch()
 
     def gather(self, futures: Iterable[Future[T]]) -> list[T]:
         """Return the results of futures in order.
