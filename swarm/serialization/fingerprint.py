@@ -12,13 +12,15 @@ from __future__ import annotations
 import abc
 import functools
 import itertools
+import operator
 import pickle
 import weakref
 from hashlib import blake2b
 from types import CellType, CodeType, FunctionType, ModuleType
-from typing import Any, Final, final
+from typing import Any, ClassVar, Final, final
 
 import cloudpickle
+from cloudpickle import cloudpickle as tracking
 
 from swarm.serialization.bare_classes import is_installed
 from swarm.serialization.by_value import REDUCERS, module_state
@@ -33,6 +35,11 @@ _NO_STATE: Final = frozenset(
 )
 """What the interpreter keeps in namespaces for itself."""
 _OWN_PICKLING: Final = ("__getstate__", "__reduce__", "__reduce_ex__")
+_ATOMS: Final = frozenset([int, float, complex, bool, type(None), CodeType, object])
+_CONSTANT_SIZE_MAX: Final = 2000
+_CONSTANT_COUNT_MAX: Final = 256
+_ABSENTS: Final = itertools.repeat(object())
+_BY_VALUE: Final = tracking._PICKLE_BY_VALUE_MODULES  # noqa: SLF001 - the public function copies it
 
 _numbers: Final = itertools.count()
 _known: Final[dict[int, tuple[int, tuple[str, ...] | None, object]]] = {}
@@ -49,6 +56,8 @@ def script_fingerprint(function: object) -> bytes | None:
 
     That is the state which a process pool sends anew with each call.
     """
+    if type(function) is FunctionType and is_importable(function):
+        return b""
     return _taken(_ScriptWalker, function, float("inf"))
 
 
@@ -58,13 +67,50 @@ def is_importable(item: Any) -> bool:
     return "__main__" not in (item.__module__, home) and "<" not in item.__qualname__
 
 
-def _taken(walker: type[_Walker], function: object, size_max: float) -> bytes | None:
-    digest = _Digest(size_max)
+def _taken(walker: type[_Walker], function: Any, size_max: float) -> bytes | None:
     try:
-        walker(digest, 5).walk(function)
+        values = _values_of(function) if type(function) is FunctionType else None
+        if values is not None:
+            before, found = walker.constant.get(id(function.__code__), ((), b""))
+            if len(values) == len(before) and all(map(operator.is_, values, before)):
+                return found
+        digest = _Digest(size_max)
+        walking = walker(digest, 5)
+        walking.walk(function)
+        found = digest.hash.digest()
+        if values is not None and all(map(walking.is_constant, values)):
+            if len(walker.constant) >= _CONSTANT_COUNT_MAX:
+                walker.constant.clear()
+            if all(map(operator.is_, values, _values_of(function) or [None])):
+                walker.constant[id(function.__code__)] = values, found
     except Exception:  # pickling runs the user's code; whoever pickles it in earnest reports the error
         return None
-    return digest.hash.digest()
+    return found
+
+
+def _values_of(function: FunctionType) -> list[object] | None:
+    """Return all that a function refers to, None if it has more than defaults, annotations and globals.
+
+    Tiny tasks are mostly of such functions. If all the values are constants, comparing their identities is
+    proof enough, and much quicker than a walk.
+    """
+    code, space, annotations = function.__code__, function.__globals__, function.__annotations__
+    names = (_known.get(id(code)) or _entry(code))[1]
+    if function.__closure__ or function.__kwdefaults__ or function.__dict__ or names is None:
+        return None
+    return [
+        code,
+        function.__name__,
+        function.__qualname__,
+        function.__module__,
+        function.__doc__,
+        function.__defaults__,
+        len(_BY_VALUE),
+        min(len(space), 256),  # a task may add one by `globals()`; small numbers have one identity
+        *annotations,
+        *annotations.values(),
+        *map(space.get, names, _ABSENTS),
+    ]
 
 
 @final
@@ -91,6 +137,8 @@ class _Walker(pickle.Pickler):
 
     __slots__ = ("_hidden", "_places")
     dispatch_table = cloudpickle.Pickler.dispatch_table
+    constant: ClassVar[dict[int, tuple[list[object], bytes]]] = {}
+    """Functions that refer to constants only: their values and fingerprint, by the `id` of their code."""
 
     def walk(self, item: object) -> None:
         self._places: dict[int, int] = {}
@@ -119,6 +167,15 @@ class _Walker(pickle.Pickler):
         else:
             return self._reduce_instance(item)
         return tuple, (), parts  # as state, the parts may refer back to the item
+
+    def is_constant(self, value: Any) -> bool:
+        """Return whether a value is small, and is written alike for as long as it lives."""
+        kind = type(value)
+        if kind in (str, bytes):
+            return len(value) <= _CONSTANT_SIZE_MAX
+        if kind is tuple:
+            return len(value) <= _CONSTANT_SIZE_MAX and all(map(self.is_constant, value))
+        return kind in _ATOMS or (kind in (type, FunctionType, ModuleType) and is_installed(value))
 
     def _is_named(self, item: Any) -> bool:
         """Return whether the name of a function, class or module is all that matters of it."""
@@ -180,6 +237,7 @@ class _ScriptWalker(_Walker):
     """Stops at modules."""
 
     __slots__ = ()
+    constant: ClassVar[dict[int, tuple[list[object], bytes]]] = {}
 
     def _is_named(self, item: Any) -> bool:
         return isinstance(item, ModuleType) or is_importable(item)

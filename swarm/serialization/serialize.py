@@ -198,7 +198,6 @@ def function_fingerprint(function: object) -> tuple[bytes, int] | None:
     """
     if not _fingerprint:  # nothing has travelled by value, and plain pickle is as quick
         return None
-    _local_modules.names()
     found = _fingerprint[0](function, _FINGERPRINTED_SIZE_MAX)
     return None if found is None else (found, len(sys.modules))  # imported submodules travel too
 

@@ -221,7 +221,7 @@ from trio import sleep
 async def nap(): await sleep(0)
 class Sleeper:
     async def rest(self): await trio.sleep(0)
-async def plain(): return 0
+async def plain(trio_count=0): return trio_count.real and plain.trio or await asyncio.sleep(0, 0)
 async def gathered():
     async with asyncio.timeout(100):
         return sum(await asyncio.gather(asyncio.sleep(0, 1), asyncio.to_thread(abs, -1)))
@@ -308,6 +308,25 @@ def test_log_records_arrive_at_the_submitters_levels(connect, caplog, capsys):
         heard = wait_for(capsys, "end b")
     said = ["INFO:library:info-a", "DEBUG:chatty.part:debug-a", "INFO:chatty.part:info-a", "end a", "end b"]
     assert heard.splitlines() == [f"talk | {line}" for line in said]
+
+
+@pytest.mark.slow
+def test_compiled_code_writes_to_large_arguments(script):
+    for name in ("pandas", "scipy", "sklearn"):
+        pytest.importorskip(name, reason="it is optional")
+    source = """
+import numpy as np, pandas as pd
+def change(frame, matrix, table):
+    import scipy.linalg, sklearn.preprocessing
+    frame.iloc[0, 0] = 5.0
+    scipy.linalg.cholesky(matrix, overwrite_a=True)
+    sklearn.preprocessing.normalize(table, copy=False)
+    return frame.iloc[0, 0], matrix[0, 0], table[0, 0]
+given = [pd.DataFrame(np.ones((9000, 4))), 4 * np.eye(100, order="F"), np.ones((9000, 4))]
+stored = [mesh.put(value) for value in given]
+found = [call(change, *stored, memory="1GB"), call(change, *given), call(lambda m: m[0, 0], stored[1])]
+"""
+    assert script(source) == [(5, 2, 0.5), (5, 2, 0.5), 4]
 
 
 def test_a_missing_file_or_module_names_the_cure(mesh):

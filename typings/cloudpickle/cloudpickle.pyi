@@ -5,6 +5,7 @@ from typing import Any
 
 _DYNAMIC_CLASS_TRACKER_BY_CLASS: MutableMapping[type, str]
 _DYNAMIC_CLASS_TRACKER_BY_ID: MutableMapping[str, type]
+_PICKLE_BY_VALUE_MODULES: set[str]
 
 def _class_getnewargs(obj: type) -> tuple[type, str, tuple[Any, ...], dict[str, Any], str, None]: ...
 def _class_setstate(obj: type, state: tuple[dict[str, Any], Any]) -> type: ...

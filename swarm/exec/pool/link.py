@@ -113,6 +113,7 @@ class ExecutorLink:
         self._received = 0
         self._functions: RecentFunctions[bool] = RecentFunctions()
         self._job = (b"", "")
+        self._function_file = ((b"", 0, 0), "")
         self._backlog = bytearray()
         self._wake = trio.Event()
         self._tail = b""
@@ -178,17 +179,19 @@ class ExecutorLink:
             self._deliver(self, [[RECALLED, recalled]])
 
     def _run_frame(self, task: ExecutorTask) -> list[object]:
+        if task.job != self._job[0]:
+            self._job = (task.job, short(task.job))
         function: list[object] | None = None
         if task.function is not None:
             digest = task.function.digest
             if self._functions.get(digest):
-                function = [digest, task.function.encoding, None, object_path(task.function.name)]
+                if task.function.name != self._function_file[0]:
+                    self._function_file = (task.function.name, object_path(task.function.name))
+                function = [digest, task.function.encoding, None, self._function_file[1]]
             else:
                 function = _wire_input(task.function)
                 self._functions.put(digest, True)
         inputs = [_wire_input(value) for value in task.inputs]
-        if task.job != self._job[0]:
-            self._job = (task.job, short(task.job))
         stem = f"{self._job[1]}.{task.task}"
         asked = (task.memory_bytes, task.cpus, task.disk_bytes)
         if asked != self._asked[-1][1]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import operator
 import os
+import pickle
 import signal
 import sys
 import tempfile
@@ -211,6 +212,8 @@ class _Arguments:
     def load_all(self, name: str, payload: bytes) -> tuple[tuple[Any, ...], dict[str, Any]]:
         """Return (args, kwargs); raises AttemptFailed."""
         try:
+            if not self._inputs and pickle.STACK_GLOBAL not in payload:  # plain data, as of most tiny tasks
+                return load_call(payload, None)
             with self._namespaces:
                 return load_call(payload, self._load if self._inputs else None)
         except AttemptFailed:
@@ -251,7 +254,7 @@ def _outputs_of(
 
     It returns a value, a sequence of them, or a mapping by label.
     """
-    named = in_order(result, labels) if isinstance(result, Mapping) and labels else None
+    named = in_order(result, labels) if labels and isinstance(result, Mapping) else None
     if named is None and output_count == 1:
         return [_keep(name, "", result, 0, writer)], isinstance(result, Staged)
     parts = _parts_of(result) if named is None else named

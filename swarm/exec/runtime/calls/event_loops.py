@@ -6,6 +6,7 @@ that names one of the two. Code that names neither, such as that written for Any
 
 from __future__ import annotations
 
+import dis
 import functools
 import gc
 import sys
@@ -68,10 +69,10 @@ def library_of(origin: Any) -> str:
         elif isinstance(item, FunctionType) and not _library_named(item.__module__):
             inner = [_Code(item.__code__, item.__globals__), *(item.__closure__ or ()), item.__defaults__]
         elif isinstance(item, _Code):
-            own = _names_in(item.code)
+            own, imported = _names_in(item.code)
             names.update(own)
             inner = [item.space[name] for name in own if name in item.space]
-            homes = [item.space.get("__name__"), *own, *map(_home_of, inner)]
+            homes = [item.space.get("__name__"), *imported, *map(_home_of, inner)]
             if "aio" in own and "swarm" in homes:
                 return "trio"
             if library := next(filter(None, map(_library_named, homes)), ""):
@@ -126,6 +127,12 @@ def _parts_of(item: object, names: set[str]) -> list[Any]:
 
 
 @functools.lru_cache(maxsize=256)
-def _names_in(code: CodeType) -> tuple[str, ...]:
-    inner = [_names_in(constant) for constant in code.co_consts if isinstance(constant, CodeType)]
-    return (*code.co_names, *[name for names in inner for name in names])
+def _names_in(code: CodeType) -> tuple[list[str], list[str]]:
+    """Return the names that code uses, and the modules that it imports; also in the functions inside it."""
+    names = list(code.co_names)
+    imported = [step.argval for step in dis.get_instructions(code) if step.opname == "IMPORT_NAME"]
+    for constant in code.co_consts:
+        if isinstance(constant, CodeType):
+            names += _names_in(constant)[0]
+            imported += _names_in(constant)[1]
+    return names, imported

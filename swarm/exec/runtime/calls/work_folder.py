@@ -41,11 +41,13 @@ class WorkFolder:
 
     def leave(self) -> str:
         """Delete what the task has left; return the path of one such file in the folder, "" for none."""
-        with suppress(OSError):
+        try:
             status = os.fstat(self._descriptor)
             if status.st_mtime == self._made_at and status.st_nlink:
                 return ""
             os.close(self._descriptor)
+        except OSError:  # a task closed it
+            pass
         self._descriptor = -1
         os.chdir(self._folder.parent)
         left = min(_tree(self._folder)[1], default="")
