@@ -238,7 +238,7 @@ class MeshBase(ABC, Generic[F]):
 
     async def fetch(self, job: ClientJob, task: int, output: int) -> bytes:
         """Return the bytes of a large result."""
-        data, _ = await self.engine.results.fetch(job.job, task, output)
+        data, _ = await self.engine.results.fetch(job.job, task, output, job.siblings_of(task))
         return data
 
     async def keep_results(self, job: ClientJob) -> None:

@@ -41,6 +41,8 @@ DIGEST_ATTRIBUTE: Final = "user.swarm.digest"
 OBJECT_MODE: Final = 0o444
 """Of the files of objects, which never change: programs get links to them."""
 NO_NODE: Final = b""
+_SHORT_JOBS_MAX: Final = 64
+_short_jobs: Final[dict[bytes, str]] = {}  # base32 is slow, and each object is named many times
 _BASE32: Final = "abcdefghijklmnopqrstuvwxyz234567"
 NO_BALLOT: Final[Ballot] = (0, b"")
 EVERYWHERE: Final[Address] = ("*", 0)
@@ -92,7 +94,13 @@ def parse_short(text: str, size_bytes: int) -> bytes:
 
 def object_path(name: ObjectName) -> str:
     """Return the form of an object's name used in URLs and file names: ``<job>.<task>.<output>``."""
-    return f"{short(name[0])}.{name[1]}.{name[2]}"
+    job = _short_jobs.get(name[0])
+    if job is None:
+        if len(_short_jobs) >= _SHORT_JOBS_MAX:
+            _short_jobs.clear()
+        job = short(name[0])
+        _short_jobs[name[0]] = job
+    return f"{job}.{name[1]}.{name[2]}"
 
 
 def parse_object_path(text: str) -> ObjectName:

@@ -42,7 +42,7 @@ class IncomingObject:
         self._file: Final[BinaryIO] = self._draft.open("xb")
         self._hash: Final = blake2b(digest_size=DIGEST_SIZE)
 
-    def write(self, data: bytes) -> None:
+    def write(self, data: bytes | memoryview) -> None:
         """Append; OSError when the disk is full."""
         self._file.write(data)
         self._hash.update(data)
@@ -57,6 +57,11 @@ class IncomingObject:
         Raises:
             ObjectConflict: another object has this name.
         """
+        self.place()
+        sync_folder(self._path.parent)
+
+    def place(self) -> None:
+        """Do what :meth:`finish` does, but leave it to the caller to sync the folder."""
         self._file.flush()
         seal_file(self._file.fileno())
         os.fsync(self._file.fileno())  # its client will be told that the job is safe
@@ -68,7 +73,6 @@ class IncomingObject:
                 raise ObjectConflict(f"the object {self._path.name} exists with other content") from None
         finally:
             self.abandon()
-        sync_folder(self._path.parent)
 
     def abandon(self) -> None:
         """Remove what was written, unless it is in place already."""

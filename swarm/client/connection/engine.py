@@ -8,10 +8,11 @@ work calls :meth:`Engine.wake`, from any thread: everything added by then leaves
 from __future__ import annotations
 
 import contextlib
+import itertools
 import random
 import threading
 from collections.abc import Iterator, Sequence
-from typing import Any, Final, final
+from typing import Any, Final, cast, final
 
 import trio
 
@@ -30,6 +31,7 @@ from swarm.core.errors import (
     TransportError,
 )
 from swarm.core.ids import Address, JobId
+from swarm.net.transfer.batches import BATCH_BYTES_MAX, BATCH_COUNT_MAX, MEDIUM_BYTES_MAX, Outgoing
 
 WELCOME_TIMEOUT_S: Final = 5.0
 GIVE_UP_S: Final = 120.0
@@ -37,6 +39,7 @@ GIVE_UP_S: Final = 120.0
 STAGGER_S: Final = 0.2
 RETRY_MAX_S: Final = 2.0
 PARTS_IN_FLIGHT_MAX: Final = 8
+UPLOAD_LANES: Final = 2
 TICK_S: Final = 1.0
 ASK_AFTER_S: Final = 10.0
 """A node that something is awaited of, and that has said nothing for so long, is asked for its status."""
@@ -376,25 +379,51 @@ class Engine:
         try:
             while True:
                 self._collect()
-                frames: list[bytes] = []
-                for item in self.session.take_outgoing():
-                    if isinstance(item, bytes):
-                        frames.append(item)
-                        continue
-                    if frames:
-                        await link.send_messages(frames)
-                        frames = []
-                    await self._upload(*item)
-                if frames:
-                    await link.send_messages(frames)
-                else:
+                outgoing = self.session.take_outgoing()
+                for is_frame, items in itertools.groupby(outgoing, lambda item: isinstance(item, bytes)):
+                    if is_frame:
+                        await link.send_messages(cast(list[bytes], list(items)))
+                    else:
+                        await self._upload_all(cast(Iterator[tuple[JobId, Upload]], items))
+                if not outgoing:
                     await self._work.wait()
                     self._work = trio.Event()
         except SwarmError:
             scope.cancel()
 
+    async def _upload_all(self, uploads: Iterator[tuple[JobId, Upload]]) -> None:
+        """Upload in batches, the next one travelling while the node writes the last.
+
+        Raises:
+            ConnectionLost: the node does not take them any more.
+        """
+        batches, errors = _batches_of(uploads), []
+
+        async def lane() -> None:
+            try:
+                for batch in batches:
+                    objects = [
+                        Outgoing((job, one.task, 0), one.data, one.encoding, one.digest) for job, one in batch
+                    ]
+                    if len(batch) == 1 or not await self._transport.put_batch(self._address, objects):
+                        async with alone:  # else large ones share the network, and the room in the store
+                            for job, upload in batch:
+                                await self._upload(job, upload)
+            except SwarmError as error:
+                errors.append(error)
+                nursery.cancel_scope.cancel()
+
+        alone, self._is_uploading = trio.Lock(), True
+        try:
+            async with trio.open_nursery() as nursery:
+                for _ in range(UPLOAD_LANES):
+                    nursery.start_soon(lane)
+        finally:
+            self._is_uploading = False
+        if errors:
+            raise errors[0]
+
     async def _upload(self, job: JobId, upload: Upload) -> None:
-        self._is_uploading = True
         try:
             await self._transport.put(self._address, (job, upload.task, 0), upload.data, upload.encoding)
         except StorageError as error:
@@ -405,8 +434,6 @@ class Engine:
             if followed is not None:
                 followed.fail(StorageError(f"node {self.session.node_name} cannot keep an argument: {error}"))
             self._notify()
-        finally:
-            self._is_uploading = False
 
     async def _tick(self, scope: trio.CancelScope) -> None:
         self._heard_at, self._asked_at = trio.current_time(), None
@@ -473,6 +500,24 @@ class Engine:
     def _notify(self) -> None:
         changed, self._changed = self._changed, trio.Event()
         changed.set()
+
+
+def _batches_of(uploads: Iterator[tuple[JobId, Upload]]) -> Iterator[list[tuple[JobId, Upload]]]:
+    """Yield the uploads in batches; one that is more than medium makes a batch of its own."""
+    batch: list[tuple[JobId, Upload]] = []
+    size = 0
+    for item in uploads:
+        length = len(item[1].data)
+        if length > MEDIUM_BYTES_MAX:
+            yield [item]
+            continue
+        if size + length > BATCH_BYTES_MAX or len(batch) == BATCH_COUNT_MAX:
+            yield batch
+            batch, size = [], 0
+        batch.append(item)
+        size += length
+    if batch:
+        yield batch
 
 
 def single_error(error: BaseException) -> BaseException:

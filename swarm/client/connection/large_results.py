@@ -2,23 +2,27 @@
 
 Who holds a result can give it at once, and several holders give the pieces of a very large one. The attached
 node would have to copy it into its own store first, which may be full; it is asked when no holder can be
-reached from here.
+reached from here. A result of medium size brings along others that are likely to be read next.
 """
 
 from __future__ import annotations
 
 import math
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from types import NoneType
-from typing import Final, NamedTuple, TypeAlias, final
+from typing import Any, Final, NamedTuple, TypeAlias, final
 
 import trio
 
 from swarm.client.connection.session import Session
-from swarm.client.connection.transport import Transport
+from swarm.client.connection.transport import Sources, Transport
 from swarm.client.errors import CODE_NO_MESH, Refused
+from swarm.client.jobs.futures import BaseFuture
 from swarm.core.errors import ConnectionLost, TransportError
 from swarm.core.ids import DIGEST_SIZE, Address, JobId, NodeId, ObjectName
+from swarm.net.transfer.batches import BATCH_BYTES_MAX, BATCH_COUNT_MAX, MEDIUM_BYTES_MAX
+from swarm.wire.facts import Output
+from swarm.wire.messages import INLINE_SIZE_MAX
 
 PAUSE_S: Final = 1.0
 PATIENCE_S: Final = 10.0
@@ -70,8 +74,10 @@ class LargeResults:
         self._apart_s = APART_FIRST_S
         self._apart_until_s = -math.inf
 
-    async def fetch(self, job: JobId, task: int, output: int) -> tuple[bytes, int]:
-        """Return (bytes, encoding) of a large result.
+    async def fetch(
+        self, job: JobId, task: int, output: int, nearby: Sequence[BaseFuture[Any]] = ()
+    ) -> tuple[bytes, int]:
+        """Return (bytes, encoding) of a large result, and supply those of some `nearby` futures of the job.
 
         Where the node that had it is gone while its job goes on, it is made again, and waited for.
 
@@ -85,14 +91,16 @@ class LargeResults:
         while True:
             tries += 1
             try:
-                return await self._fetch_direct(name) or await self._fetch_attached(name)
+                return await self._fetch_direct(name, nearby) or await self._fetch_attached(name)
             except Refused as error:
                 is_late = trio.current_time() >= give_up_at and tries >= TRIES_MIN
                 if error.code != CODE_NO_MESH or (is_late and not self._is_coming(job)):
                     raise
             await trio.sleep(PAUSE_S)
 
-    async def _fetch_direct(self, name: ObjectName) -> tuple[bytes, int] | None:
+    async def _fetch_direct(
+        self, name: ObjectName, nearby: Sequence[BaseFuture[Any]]
+    ) -> tuple[bytes, int] | None:
         """Return a result from the nodes that have it, None when none of them gives it to this client."""
         if trio.current_time() < self._apart_until_s:
             return None
@@ -107,13 +115,49 @@ class LargeResults:
             return None
         is_here = False
         try:
-            data = await self._transport.fetch(name, found.digest, found.size, sources)
+            data = await self._fetch_from(sources, name, found, nearby)
             is_here = True
         except TransportError:
             return None
         finally:  # who gives up waiting has not reached them either
             self._note_reach(is_here)
         return data, found.encoding
+
+    async def _fetch_from(
+        self, sources: Sources, name: ObjectName, found: _Found, nearby: Sequence[BaseFuture[Any]]
+    ) -> bytes:
+        """Return a result from its holders; TransportError when none gives it."""
+        if found.size <= MEDIUM_BYTES_MAX:
+            others = self._chosen(name, nearby)
+            wanted = {name: found.digest} | {other: output.digest for other, _, output in others}
+            node, (address,) = sources[0]
+            try:
+                brought = await self._transport.fetch_batch(node, address, wanted)
+            except TransportError:
+                if len(sources) == 1:
+                    raise
+                brought, sources = {}, sources[1:]
+            for other, future, output in others:
+                if other in brought:
+                    future.supply(output, brought[other])
+            if name in brought:
+                return brought[name]
+        return await self._transport.fetch(name, found.digest, found.size, sources)
+
+    def _chosen(
+        self, name: ObjectName, nearby: Sequence[BaseFuture[Any]]
+    ) -> list[tuple[ObjectName, BaseFuture[Any], Output]]:
+        """Return the medium results to ask for with one: a batch for each node, since each has a share."""
+        chosen = []
+        room = BATCH_BYTES_MAX * max(len(self._session.peers), 1)
+        for future in nearby:
+            other, output = (name[0], future.task, future.output), future.unfetched()
+            if other != name and output is not None and INLINE_SIZE_MAX < output.size <= MEDIUM_BYTES_MAX:
+                chosen.append((other, future, output))
+                room -= output.size
+                if room <= 0 or len(chosen) == BATCH_COUNT_MAX - 1:
+                    break
+        return chosen
 
     def _note_reach(self, is_here: bool) -> None:
         """Take whether holders can be reached from here."""

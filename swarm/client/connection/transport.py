@@ -6,20 +6,21 @@ The engine knows only :class:`Transport`; tests give it one without a network.
 from __future__ import annotations
 
 import tempfile
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Final, Protocol, TypeAlias, final
 
 import trio
 
 from swarm.client.connection.locate import Reach
-from swarm.core.errors import ConnectFailed, DecodeError
+from swarm.core.errors import ConnectFailed, DecodeError, RemoteProtocolError
 from swarm.core.ids import NO_BALLOT, Address, NodeId, ObjectName
 from swarm.net.dial import dial
 from swarm.net.security.keys import ALPN_SWARM, MeshKeys
 from swarm.net.security.seal import BadSeal, Sealer
 from swarm.net.security.tls_ring import TlsRing
 from swarm.net.sockets import open_sockets
+from swarm.net.transfer.batches import Outgoing
 from swarm.net.transfer.object_client import ObjectClient
 from swarm.net.udp import UdpEndpoint
 from swarm.wire.codec import Stamp, pack_frame, unpack_frame_untrusted
@@ -61,6 +62,16 @@ class Transport(Protocol):
 
     async def fetch(self, name: ObjectName, digest: bytes, size: int, sources: Sources) -> bytes:
         """Return the bytes of an object in the stores of some nodes; TransportError when none gives them."""
+        ...
+
+    async def put_batch(self, address: Address, objects: Sequence[Outgoing]) -> bool:
+        """Put objects into a node's store at once; False when it takes them only one by one."""
+        ...
+
+    async def fetch_batch(
+        self, node: NodeId, address: Address, wanted: Mapping[ObjectName, bytes]
+    ) -> dict[ObjectName, bytes]:
+        """Return some of the objects with these digests from one node; TransportError when it is silent."""
         ...
 
     def node_addresses(self) -> list[Address]:
@@ -109,6 +120,19 @@ class NetTransport:
         with tempfile.TemporaryDirectory(prefix="swarm-") as folder:
             path = await self._objects.fetch_object(name, digest, size, sources, Path(folder))
             return await trio.Path(path).read_bytes()
+
+    async def put_batch(self, address: Address, objects: Sequence[Outgoing]) -> bool:
+        """See :class:`Transport`."""
+        return await self._objects.put_batch(address, objects)
+
+    async def fetch_batch(
+        self, node: NodeId, address: Address, wanted: Mapping[ObjectName, bytes]
+    ) -> dict[ObjectName, bytes]:
+        """See :class:`Transport`."""
+        try:
+            return await self._objects.fetch_batch(node, address, wanted)
+        except RemoteProtocolError:
+            return {}
 
     def node_addresses(self) -> list[Address]:
         """See :class:`Transport`."""

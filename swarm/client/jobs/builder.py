@@ -429,7 +429,7 @@ class JobBuilder:
             PendingTask(KIND_DATA, data.name, -1, data_payload(output), [], 1, make_options(), is_kept)
         )
         if not is_inline and self._found is None:
-            self._uploads.append(Upload(index, data.data, data.encoding))
+            self._uploads.append(Upload(index, data.data, data.encoding, output.digest))
         if is_kept is False:
             self._data[data.key] = index
             if not is_inline and len(self._uploaded) < UPLOADS_REMEMBERED_MAX:

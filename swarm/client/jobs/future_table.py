@@ -9,7 +9,7 @@ from __future__ import annotations
 import threading
 import weakref
 from collections import deque
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import Any, Final
 
 from swarm.client.jobs.futures import BaseFuture, replaces
@@ -151,6 +151,13 @@ class FutureTable:
     def held(self) -> list[BaseFuture[Any]]:
         """Return the futures that somebody holds."""
         references = [*self._first.values(), *[other for row in list(self._others.values()) for other in row]]
+        return [future for reference in references if (future := reference()) is not None]
+
+    def held_of(self, tasks: Iterable[int]) -> list[BaseFuture[Any]]:
+        """Return the futures of these tasks that somebody holds, in their order."""
+        references = [
+            one for task in tasks for one in (self._first.get(task), *self._others.get(task, ())) if one
+        ]
         return [future for reference in references if (future := reference()) is not None]
 
     def unsettled_count(self) -> int:

@@ -36,6 +36,7 @@ from swarm.core.ids import JobId
 from swarm.exec.runtime.progress_reporting import step_aside
 from swarm.serialization.serialize import Reference, load_value
 from swarm.wire.facts import Output
+from swarm.wire.messages import INLINE_SIZE_MAX
 
 T = TypeVar("T")
 
@@ -302,6 +303,8 @@ class BaseFuture(Reference, Generic[T]):
             given = data if data is not None else outcome.data
             assert given is not None, "a large result is fetched before it is loaded"
             self._value = load_value(given, outcome.encoding)
+            if outcome.size > INLINE_SIZE_MAX:  # bytes that were supplied are not kept beside the value
+                self._outcome = Output(outcome.digest, outcome.size, outcome.encoding, None)
         return cast(T, self._value)
 
 

@@ -25,6 +25,7 @@ if TYPE_CHECKING:
 
 FINAL_STATES: Final = ("done", "failed", "cancelled")
 FAILURES_MAX: Final = 100
+SIBLINGS_REACH: Final = 200
 PRINTED_KEPT_BYTES: Final = 1 << 16
 
 
@@ -171,6 +172,12 @@ class ClientJob:
     async def fetch(self, task: int, output: int) -> bytes:
         """Return the bytes of a large result, for the trio face."""
         return await self._owner.fetch(self, task, output)
+
+    def siblings_of(self, task: int) -> list[BaseFuture[Any]]:
+        """Return the futures that are likely to be read next: the task's neighbours of the same name."""
+        around = [*range(task, task + SIBLINGS_REACH), *range(task - 1, max(task - SIBLINGS_REACH, -1), -1)]
+        name = self.task_name(task)
+        return [future for future in self.table.held_of(around) if self.task_name(future.task) == name]
 
     def progress_of(self, task: int) -> tuple[float, str] | None:
         """Return how far a running task said that it is; asks for such news when called first."""

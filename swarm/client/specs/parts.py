@@ -15,9 +15,10 @@ PART_BYTES_MAX: Final = 8 * 1024 * 1024
 class Upload:
     """Bytes too large for a message, to be put into the store of the node that gets the part."""
 
-    __slots__ = ("data", "encoding", "task")
+    __slots__ = ("data", "digest", "encoding", "task")
 
-    def __init__(self, task: int, data: bytes, encoding: int) -> None:
+    def __init__(self, task: int, data: bytes, encoding: int, digest: bytes = b"") -> None:
+        self.digest: Final = digest
         self.task: Final = task
         self.data: Final = data
         self.encoding: Final = encoding

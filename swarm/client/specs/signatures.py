@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import functools
 import inspect
 from collections.abc import Callable, Mapping, Sequence
-from types import FunctionType, MethodType
+from types import BuiltinFunctionType, FunctionType, MethodType, ModuleType
 from typing import Any
 
 
@@ -38,6 +39,21 @@ def open_parameters(function: Callable[..., Any], given: int) -> set[str]:
 
     A decorated function declares what its wrapper does, and what the function inside does.
     """
+    if type(function) is FunctionType and not function.__dict__:  # the usual case, at a hundredth of the cost
+        code = function.__code__
+        first = min(max(given, code.co_posonlyargcount), code.co_argcount)
+        return set(code.co_varnames[first : code.co_argcount + code.co_kwonlyargcount])
+    if type(function) is BuiltinFunctionType and isinstance(function.__self__, ModuleType):
+        return _builtin_parameters(function, given)
+    return _open_parameters(function, given)
+
+
+@functools.lru_cache(maxsize=256)
+def _builtin_parameters(function: Callable[..., Any], given: int) -> set[str]:
+    return _open_parameters(function, given)  # which parses a text, for a millisecond
+
+
+def _open_parameters(function: Callable[..., Any], given: int) -> set[str]:
     names: set[str] = set()
     for is_inside in (False, True):
         try:

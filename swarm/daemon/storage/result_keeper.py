@@ -141,7 +141,7 @@ class ResultKeeper:
         while waiting:
             name = next(iter(waiting))
             digest = waiting.pop(name)
-            if await self._keep(name) == digest:
+            if (await self._keep([name])).get(name) == digest:
                 self._answers.on_object_kept(name, digest)
         del self._urgent[job]
 
@@ -152,24 +152,24 @@ class ResultKeeper:
             self._changed = trio.Event()
             await trio.sleep(SETTLE_S)
             started_s = trio.current_time()
-            fresh: list[ObjectName] = []
+            fresh: list[list[ObjectName]] = []
             try:
                 fresh = await trio.to_thread.run_sync(self._fresh_objects)
                 await self._room.keep_spare()
             except OSError as error:
                 self._log.event("store_not_read", {"error": str(error)})
             looked_s = trio.current_time() - started_s
-            for name in fresh:
-                await self._keep(name)
+            for names in fresh:
+                await self._keep(names)
             await trio.sleep(LOOK_SHARE * looked_s)
 
-    def _fresh_objects(self) -> list[ObjectName]:
+    def _fresh_objects(self) -> list[list[ObjectName]]:
         """Return the large objects that are not noted as they are, oldest first; delete what nobody ends.
 
-        Those are forgotten drafts, and outputs that an executor was writing when it was killed. Tasks may
-        have left other things in the store.
+        They come in groups of a step. What nobody ends are forgotten drafts, and outputs that an executor
+        was writing when it was killed. Tasks may have left other things in the store.
         """
-        found: list[tuple[int, ObjectName]] = []
+        found: list[tuple[int, ObjectName, int]] = []
         with os.scandir(self._store) as entries:
             for entry in entries:
                 if entry.name.startswith("."):
@@ -182,37 +182,59 @@ class ResultKeeper:
                     about = entry.stat(follow_symlinks=False)
                     is_large = about.st_size > INLINE_SIZE_MAX and stat.S_ISREG(about.st_mode)
                     if is_large and not self._kept.is_noted(entry.name, about.st_mtime_ns):
-                        found.append((about.st_mtime_ns, parse_object_path(entry.name)))
-        return [name for _, name in sorted(found)]
+                        found.append((about.st_mtime_ns, parse_object_path(entry.name), about.st_size))
+        groups: list[list[ObjectName]] = []
+        room = 0
+        for _, name, size in sorted(found):
+            if size > room:
+                groups.append([])
+                room = STEP_SIZE
+            groups[-1].append(name)
+            room -= size
+        return groups
 
-    async def _keep(self, name: ObjectName) -> bytes:
-        """Sync an object and note it; return its digest, b"" when it fails, goes or changes meanwhile."""
-        path = self._store / object_path(name)
-        before = self._find(name)
-        if before is None or before.data is not None:
-            return b""  # its executor has not said yet what it is, and wakes us when it does
+    async def _keep(self, names: list[ObjectName]) -> dict[ObjectName, bytes]:
+        """Sync objects and note them; return the digests of those that did not fail, go or change."""
+        # Of the others the executor has not said yet what they are, and wakes us when it does.
+        known = {name: found for name in names if (found := self._find(name)) and found.data is None}
+        paths = [self._store / object_path(name) for name in known]
+        ends = await trio.to_thread.run_sync(self._sync_all, paths, abandon_on_cancel=True) if known else []
+        kept = {}
+        for (name, before), path, end in zip(known.items(), paths, ends, strict=True):
+            if isinstance(end, FileNotFoundError):
+                if self._find(name) == before:  # else nobody needs it any more
+                    self._answers.on_object_missing(name, [])
+            elif isinstance(end, Exception):
+                self._counts["results_not_kept"] += 1
+                self._log.event("result_not_kept", {"object": path.name, "error": str(end)})
+            elif self._find(name) != before:
+                self.look_soon()
+            else:
+                if not self._kept.is_noted(path.name, end):
+                    self._kept.note_result(name, before.digest, before.size, before.encoding, end)
+                    self._counts["results_kept"] += 1
+                kept[name] = before.digest
+        return kept
+
+    def _sync_all(self, paths: list[Path]) -> list[int | Exception]:
+        """Sync the files that are not noted as they are; return when each was modified (ns), or its error."""
+        ends: list[int | Exception] = []
+        began_s = time.monotonic()
+        for path in paths:
+            try:
+                modified_ns = path.lstat().st_mtime_ns
+                ends.append(
+                    modified_ns if self._kept.is_noted(path.name, modified_ns) else _sync_gently(path)
+                )
+            except (OSError, ValueError) as error:
+                ends.append(error)
         try:
-            modified_ns = await trio.to_thread.run_sync(self._sync_once, path, abandon_on_cancel=True)
-        except FileNotFoundError:
-            if self._find(name) == before:  # else nobody needs it any more
-                self._answers.on_object_missing(name, [])
-            return b""
-        except (OSError, ValueError) as error:
-            self._counts["results_not_kept"] += 1
-            self._log.event("result_not_kept", {"object": path.name, "error": str(error)})
-            return b""
-        if self._find(name) != before:
-            self.look_soon()
-            return b""
-        if not self._kept.is_noted(path.name, modified_ns):
-            self._kept.note_result(name, before.digest, before.size, before.encoding, modified_ns)
-            self._counts["results_kept"] += 1
-        return before.digest
-
-    def _sync_once(self, path: Path) -> int:
-        """Sync a file unless it is noted as it is; return when it was modified, in ns. Blocks."""
-        modified_ns = path.lstat().st_mtime_ns
-        return modified_ns if self._kept.is_noted(path.name, modified_ns) else _sync_gently(path)
+            sync_folder(self._store)
+        except OSError as error:
+            return [error] * len(paths)
+        if len(paths) > 1:
+            time.sleep(REST_SHARE * (time.monotonic() - began_s))  # in a thread of its own
+        return ends
 
 
 def _is_damaged(path: Path, size: int) -> bool:
@@ -238,12 +260,12 @@ def _is_of_the_dead(name: str) -> bool:
 
 
 def _sync_gently(path: Path) -> int:
-    """Bring a file and its name onto the disk in steps; return when it was modified, in ns."""
+    """Bring a file onto the disk in steps; return when it was modified, in ns."""
     with _OPENING:
         descriptor = _open_writable(path)
     try:
         status = os.fstat(descriptor)
-        for start in range(0, status.st_size, STEP_SIZE):
+        for start in range(0, status.st_size if status.st_size > STEP_SIZE else 0, STEP_SIZE):
             began_s = time.monotonic()
             size = min(STEP_SIZE, status.st_size - start)
             with contextlib.suppress(OSError), mmap.mmap(descriptor, size, offset=start) as view:
@@ -252,7 +274,6 @@ def _sync_gently(path: Path) -> int:
         os.fsync(descriptor)
     finally:
         os.close(descriptor)
-    sync_folder(path.parent)
     return status.st_mtime_ns
 
 

@@ -6,6 +6,7 @@ executors write is bounded where they write it (`swarm.exec.ipc.store_quota`), b
 
 from __future__ import annotations
 
+import time
 from collections.abc import Callable
 from pathlib import Path
 from typing import Final, final
@@ -17,6 +18,8 @@ from swarm.exec.ipc.store_quota import bound_of, store_size
 
 SPARE_SHARE: Final = 0.1
 """Share of the bound that is kept free as long as there are copies to drop."""
+FRESH_S: Final = 1.0
+"""For so long after a look at the store, that share of its free room is given out without another."""
 
 
 @final
@@ -47,11 +50,16 @@ class StoreRoom:
         self._bytes_max = bytes_max
         self._spare_copies = spare_copies
         self._drop = drop
+        self._roomy_until_s, self._allowance = 0.0, 0
         self.counts: Final = {"copies_dropped": 0, "objects_refused": 0}
 
     async def make_room(self, size: int) -> bool:
         """Return whether so many bytes fit, after dropping copies where that helps."""
+        if time.monotonic() < self._roomy_until_s and size <= self._allowance:
+            self._allowance -= size  # a look at every file for each of many small copies would be quadratic
+            return True
         excess = await trio.to_thread.run_sync(self._excess, size, 0.0)
+        self._roomy_until_s, self._allowance = time.monotonic() + FRESH_S, int(-excess * SPARE_SHARE)
         if excess > sum([length for _, length in self._spare_copies()]):
             return False
         self._drop_some(excess)

@@ -7,7 +7,7 @@ import json
 import os
 import socket
 import time
-from collections.abc import AsyncIterator, Iterator, Sequence
+from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
 from contextlib import asynccontextmanager
 from hashlib import blake2b
 from pathlib import Path
@@ -26,6 +26,7 @@ from swarm.net.streams.bulk import FilePiece
 from swarm.net.streams.http_stream import HttpStream, limit_on, note_bytes
 from swarm.net.streams.rates import Pace, Rates
 from swarm.net.streams.websocket import TlsStream, message_in_untrusted
+from swarm.net.transfer import batches
 from swarm.net.transfer.block_fetch import BlockFetch, FindAddresses
 from swarm.net.transfer.hard_links import HEADER_FILE, is_object, link_untrusted
 from swarm.net.transfer.partial_downloads import Drafts
@@ -95,6 +96,7 @@ class ObjectClient:
         self._idle: Final[list[tuple[tuple[Address, ...], float, HttpStream]]] = []
         self._counts: Final[dict[str, int]] = dict.fromkeys(_COUNTERS, 0)
         self._drafts = 0
+        self._unbatched: Final[set[Address]] = set()
 
     async def __aenter__(self) -> ObjectClient:
         return self
@@ -250,22 +252,8 @@ class ObjectClient:
             ConnectionLost: it went away on the way; the object may or may not have arrived.
             StorageError: the node refused it, with the node's reason.
         """
-        size = _size_of(data)
-        headers = [
-            (b"content-length", b"%d" % size),
-            (b"x-swarm-encoding", b"%d" % encoding),
-            (b"expect", b"100-continue"),
-        ]
-        target = f"/objects/{object_path(name)}"
-        async with self._request(b"", [address], b"PUT", target, headers) as http:
-            event = await self._event(http)
-            if isinstance(event, h11.InformationalResponse):
-                with contextlib.suppress(trio.BrokenResourceError):  # there may be a refusal to read
-                    await self._send_body(http, data)
-                event = await self._response(http)
-            if not isinstance(event, h11.Response):
-                raise ConnectionLost("the node gave no answer")
-            response, body = event, await self._body(http)
+        headers = [(b"x-swarm-encoding", b"%d" % encoding)]
+        response, body = await self._put(address, f"/objects/{object_path(name)}", headers, data)
         if response.status_code != 201:
             raise StorageError(f"{address[0]} refused the object: {message_in_untrusted(body)}")
         self._counts["put"] += 1
@@ -276,6 +264,88 @@ class ObjectClient:
         if isinstance(data, bytes) and digest != digest_of(data):
             raise ConnectionLost(f"{address[0]} received other bytes than were sent")
         return digest
+
+    async def put_batch(self, address: Address, objects: Sequence[batches.Outgoing]) -> bool:
+        """Give a node several objects in one request; return False when it wants them one by one.
+
+        Args:
+            address: of any node of the mesh.
+            objects: within the bounds of `swarm.net.transfer.batches`.
+
+        Raises:
+            ConnectFailed, ConnectionLost: as :meth:`put_object`.
+        """
+        if address in self._unbatched:
+            return False
+        listed = [batches.Announced(item.name, len(item.data), item.encoding).to_header() for item in objects]
+        headers = [(batches.HEADER_OBJECTS, b",".join(listed))]
+        response, body = await self._put(
+            address, batches.BATCH_PATH, headers, b"".join([item.data for item in objects])
+        )
+        if response.status_code == 404:
+            self._unbatched.add(address)
+        if response.status_code != 201:
+            return False
+        digests = [(item.digest or digest_of(item.data)).hex() for item in objects]
+        with contextlib.suppress(ValueError, KeyError, TypeError, RecursionError):
+            if json.loads(body)["digests"] == digests:
+                self._counts["put"] += len(objects)
+                return True
+        raise ConnectionLost(f"{address[0]} received other bytes than were sent")
+
+    async def _put(
+        self, address: Address, target: str, headers: list[tuple[bytes, bytes]], data: bytes | Path
+    ) -> tuple[h11.Response, bytes]:
+        """Send a body if the node will have it; return the answer."""
+        headers = [(b"content-length", b"%d" % _size_of(data)), *headers, (b"expect", b"100-continue")]
+        async with self._request(b"", [address], b"PUT", target, headers) as http:
+            event = await self._event(http)
+            if isinstance(event, h11.InformationalResponse):
+                with contextlib.suppress(trio.BrokenResourceError):  # there may be a refusal to read
+                    await self._send_body(http, data)
+                event = await self._response(http)
+            if not isinstance(event, h11.Response):
+                raise ConnectionLost("the node gave no answer")
+            return event, await self._body(http, _ANSWER_SIZE_MAX + 40 * batches.BATCH_COUNT_MAX)
+
+    async def fetch_batch(
+        self, node: NodeId, address: Address, wanted: Mapping[ObjectName, bytes]
+    ) -> dict[ObjectName, bytes]:
+        """Return the bytes of those objects that a node has and that fit into one answer, the first first.
+
+        Args:
+            node, address: whom to ask, and where.
+            wanted: at most `batches.BATCH_COUNT_MAX` names with their digests; other bytes are left out.
+
+        Raises:
+            ConnectFailed, ConnectionLost, RemoteProtocolError: the node gave no proper answer.
+        """
+        if address in self._unbatched:
+            return {}
+        headers = [(batches.HEADER_OBJECTS, ",".join([object_path(name) for name in wanted]).encode())]
+        async with self._request(node, [address], b"GET", batches.BATCH_PATH, headers) as http:
+            response = await self._response(http)
+            if response.status_code == 404:
+                self._unbatched.add(address)
+            if response.status_code != 200:
+                return {}
+            try:
+                sizes = batches.sizes_untrusted(
+                    dict(response.headers).get(batches.HEADER_SIZES, b""), len(wanted)
+                )
+            except ValueError as error:
+                raise RemoteProtocolError(f"no batch of objects: {error}") from None
+            limit = limit_on(http.stream, self.rates.down)
+            body = await http.receive_body(sum([size or 0 for size in sizes]), STALL_TIMEOUT_S, limit)
+            note_bytes(self._counts, "bytes_in", len(body), http.stream)
+        found, at = {}, 0
+        for (name, digest), size in zip(wanted.items(), sizes, strict=True):
+            if size is not None:
+                data, at = body[at : at + size], at + size
+                if digest_of(data) == digest:
+                    found[name] = data
+        self._counts["fetched"] += len(found)
+        return found
 
     async def get_json(
         self, node: NodeId, addresses: Sequence[Address], target: str, size_max: int, wait_s: float = 0.0

@@ -4,13 +4,14 @@
 several blocks (`swarm.net.transfer.block_sender`); ``PUT`` of the same with a length and ``X-Swarm-Encoding:
 0|1|2|3``; ``GET /health``; and ``GET`` of what the daemon answers, such as ``/services/<name>``. Answers that
 are no object are JSON, refusals with a "message". Files are read and written in worker threads, a piece at a
-time.
+time. Objects of medium size also travel together (`swarm.net.transfer.batches`).
 """
 
 from __future__ import annotations
 
+import contextlib
 import os
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Iterator, Mapping
 from functools import partial
 from pathlib import Path
 from typing import BinaryIO, Final, cast
@@ -19,6 +20,7 @@ from urllib.parse import unquote
 import h11
 import trio
 
+from swarm.core.errors import ConnectionLost
 from swarm.core.ids import ObjectName, parse_object_path
 from swarm.exec.ipc.store_quota import bound_of, store_size
 from swarm.net.object_files import (
@@ -33,6 +35,7 @@ from swarm.net.streams.bulk import FilePiece
 from swarm.net.streams.http_stream import HttpStream, is_same_host, limit_on, note_bytes
 from swarm.net.streams.rates import Pace, Rates
 from swarm.net.streams.websocket import TlsStream
+from swarm.net.transfer import batches
 from swarm.net.transfer.block_fetch import (
     HEADER_OTHERS,
     HEADER_RATE,
@@ -148,7 +151,7 @@ class ObjectServer:
                 http.connection.start_next_cycle()
         except (h11.RemoteProtocolError, h11.LocalProtocolError):
             self._counts["garbage"] += 1
-        except (trio.BrokenResourceError, trio.ClosedResourceError):
+        except (trio.BrokenResourceError, trio.ClosedResourceError, ConnectionLost):
             self._counts["broken"] += 1
         except trio.TooSlowError:
             self._counts["stalled"] += 1
@@ -191,6 +194,11 @@ class ObjectServer:
             self._counts["questions"] += 1
             await http.answer_json(200, await self._answers[first](unquote(rest)), is_head=is_head)
             return
+        if path == batches.BATCH_PATH and request.method in (b"GET", b"PUT"):
+            await (self._get_batch if request.method == b"GET" else self._put_batch)(
+                http, dict(request.headers)
+            )
+            return
         if not path.startswith(_PREFIX):
             raise _Refused(404, f"there is nothing at {path[:100]}", "not_found")
         try:
@@ -206,9 +214,7 @@ class ObjectServer:
 
     async def _get(self, http: HttpStream, request: h11.Request, file_name: str, *, is_head: bool) -> None:
         self._counts["gets"] += 1
-        refusal = self._why_closed()
-        if refusal and not is_same_host(http.stream):
-            raise _Refused(503, f"the owner of this node lets it send no objects now: {refusal}", "closed")
+        self._check_open(http)
         wanted = dict(request.headers).get(HEADER_WANTED)
         if wanted is not None and not is_head:
             await self._give_block(http, request, file_name, wanted)
@@ -221,6 +227,47 @@ class ObjectServer:
             await self._send_file(http, request, file, size, is_head=is_head)
         finally:
             file.close()
+
+    def _check_open(self, http: HttpStream) -> None:
+        refusal = self._why_closed()
+        if refusal and not is_same_host(http.stream):
+            raise _Refused(503, f"the owner of this node lets it send no objects now: {refusal}", "closed")
+
+    async def _get_batch(self, http: HttpStream, headers: dict[bytes, bytes]) -> None:
+        self._counts["gets"] += 1
+        self._check_open(http)
+        try:
+            names = batches.names_untrusted(headers.get(batches.HEADER_OBJECTS, b""))
+        except ValueError as error:
+            raise _Refused(400, str(error)[:200], "bad_requests") from None
+        sizes, body = await trio.to_thread.run_sync(batches.read_batch, self._store, names)
+        told = [(batches.HEADER_SIZES, sizes), (b"content-length", b"%d" % len(body))]
+        piece = FilePiece(body, 0, len(body), STALL_TIMEOUT_S, limit_on(http.stream, self._rates.up))
+        await self._send_range(http, h11.Response(status_code=200, headers=told), piece)
+
+    async def _put_batch(self, http: HttpStream, headers: dict[bytes, bytes]) -> None:
+        self._counts["puts"] += 1
+        limit = limit_on(http.stream, self._rates.down)
+        if limit.bytes_s:  # the sender would hear nothing for too long, and batches gain nothing then
+            raise _Refused(404, "this node takes objects one by one at present", "not_found")
+        try:
+            objects = batches.announced_untrusted(headers.get(batches.HEADER_OBJECTS, b""))
+        except ValueError as error:
+            raise _Refused(400, str(error)[:200], "bad_requests") from None
+        size = sum([item.size for item in objects])
+        if headers.get(b"content-length") != b"%d" % size:
+            raise _Refused(400, f"the Content-Length of this batch has to be {size}", "bad_requests")
+        await self._check_quota(size)
+        with self._taking_in(size):
+            body = await http.receive_body(size, STALL_TIMEOUT_S, limit)
+            note_bytes(self._counts, "bytes_in", size, http.stream)
+            self._put_count += 1
+            digests = await trio.to_thread.run_sync(
+                batches.write_batch, self._store, objects, body, self._put_count
+            )
+        for item, digest in zip(objects, digests, strict=True):
+            self._on_put(item.name, digest, item.size, item.encoding)
+        await http.answer_json(201, {"digests": [digest.hex() for digest in digests]})
 
     async def _send_file(
         self, http: HttpStream, request: h11.Request, file: BinaryIO, size: int, *, is_head: bool
@@ -322,9 +369,17 @@ class ObjectServer:
             raise _Refused(411, "a PUT needs a Content-Length", "bad_requests")
         size = int(length)  # h11 has checked that it is a number
         await self._check_quota(size)
+        with self._taking_in(size):
+            digest = await self._receive_file(http, self._store / file_name, size)
+        self._on_put(name, digest, size, encoding)
+        await http.answer_json(201, {"digest": digest.hex(), "size": size})
+
+    @contextlib.contextmanager
+    def _taking_in(self, size: int) -> Iterator[None]:
+        """Count bytes as under way, and refuse the request if the store does not take them."""
         self._incoming_bytes += size
         try:
-            digest = await self._receive_file(http, self._store / file_name, size)
+            yield
         except ObjectConflict as error:
             raise _Refused(409, str(error), "conflicts") from None
         except OSError as error:
@@ -334,8 +389,6 @@ class ObjectServer:
             ) from None
         finally:
             self._incoming_bytes -= size
-        self._on_put(name, digest, size, encoding)
-        await http.answer_json(201, {"digest": digest.hex(), "size": size})
 
     async def _check_quota(self, size: int) -> None:
         """Refuse what does not fit; PUTs under way count in full, and what they wrote a second time."""

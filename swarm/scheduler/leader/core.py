@@ -884,7 +884,9 @@ class Scheduler:
             verdict = self._records.verdict(found.job)
             if not verdict:
                 self.pending.note(found)
-                concerned[found.job] = True
+                job = self.jobs.get(found.job)
+                if job is not None and found.task < job.task_count:  # else it is adopted with its part
+                    concerned[found.job] = True
             elif found.node != self._me and found.job not in ended:
                 ended[found.job] = True  # it was away when the job was forgotten
                 self._effects.append(Message(found.node, JOB_FORGET, [[[found.job, verdict]]]))

@@ -237,6 +237,12 @@ class FakeTransport:
         assert self.mesh.large is not None
         return self.mesh.large
 
+    async def put_batch(self, address, objects) -> bool:
+        return False  # as a node of 0.1.0
+
+    async def fetch_batch(self, node, address, wanted) -> dict[ObjectName, bytes]:
+        return {}
+
     def node_addresses(self) -> list[Address]:
         return self.own_node
 

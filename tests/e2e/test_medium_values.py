@@ -1,0 +1,35 @@
+"""Values a little too large for messages travel in batches, on a mesh of two nodes."""
+
+from __future__ import annotations
+
+import random
+
+import swarm
+
+COUNT = 30
+
+
+def test_medium_values_travel_together_and_arrive_right():
+    def make(number):
+        return random.Random(number).randbytes(70_000 + number), number
+
+    expected = [make(number) for number in range(COUNT)]
+    with swarm.local(nodes=2, cores=1) as mesh:
+        transport = mesh.engine._transport
+        requests = []
+        for name in ("put", "put_batch", "fetch", "fetch_batch"):
+            method = getattr(transport, name)
+            setattr(
+                transport,
+                name,
+                lambda *args, name=name, method=method: requests.append(name) or method(*args),
+            )
+        made = mesh.map(make, range(COUNT))
+        swarm.wait(made, 120)
+        assert [future.result() for future in reversed(made)] == expected[::-1]
+        assert requests in (["fetch_batch"], ["fetch_batch"] * 2), "one for each holder"
+        requests.clear()
+        assert mesh.gather(mesh.map(lambda pair: sum(pair[0]), expected), 120) == [
+            sum(data) for data, _ in expected
+        ]
+        assert requests == ["put_batch"]
