@@ -60,6 +60,27 @@ def size_option(name: str, text: str) -> Callable[[C], C]:
     return click.option(name, metavar="SIZE", callback=_size_with_unit, help=text)
 
 
+class Duration(click.ParamType):
+    """Seconds, written as in `swarm.core.durations`; at most `limit_s`."""
+
+    name = "duration"
+
+    def __init__(self, limit_s: float = math.inf) -> None:
+        self._limit_s = limit_s
+
+    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> float:
+        from swarm.core.durations import duration_s
+        from swarm.core.errors import ConfigError
+
+        try:
+            seconds = duration_s(value, "it")
+        except ConfigError as error:
+            self.fail(str(error), param, ctx)
+        if seconds > self._limit_s:
+            self.fail(f"{value} is longer than the limit of {self._limit_s:.0f} seconds", param, ctx)
+        return seconds
+
+
 def json_option(command: C) -> C:
     """Add ``--json``."""
     return click.option("--json", "as_json", is_flag=True, help="Print JSON.")(command)
