@@ -15,6 +15,7 @@ from pathlib import Path
 from statistics import fmean
 from typing import Any, Final
 
+from sims.csv_cells import as_text
 from sims.lab.statistics import CONFIDENCE, Interval, geometric_ratio, paired_difference
 from swarm.core.errors import ConfigError
 
@@ -147,7 +148,7 @@ class Comparison:
             with Path(path).open("w", newline="", encoding="utf-8") as file:
                 writer = csv.DictWriter(file, list(records[0]))
                 writer.writeheader()
-                writer.writerows(records)
+                writer.writerows([as_text(record) for record in records])
         except OSError as error:
             raise ConfigError(f"{path}: cannot be written: {error}") from error
 

@@ -23,6 +23,7 @@ from numbers import Integral, Real
 from pathlib import Path
 from typing import Any, Final
 
+from sims.csv_cells import as_text
 from sims.interrupts import HeldInterrupts, results_as_they_end
 from sims.runs.outcome import Summary
 from sims.runs.running import run
@@ -319,7 +320,7 @@ def _write_results(folder: Path, rows: Sequence[Summary]) -> None:
     text = io.StringIO()
     writer = csv.DictWriter(text, names, lineterminator="\n")
     writer.writeheader()
-    writer.writerows(rows)
+    writer.writerows([as_text(row) for row in rows])
     write_whole(folder / f"{RESULTS}.csv", text.getvalue())
     write_whole(
         folder / f"{RESULTS}.json", json.dumps(rows, indent=0, ensure_ascii=False, default=_json_value) + "\n"

@@ -7,8 +7,9 @@ from pathlib import Path
 import click
 
 from swarm.cli.shared import json_option, mesh_options, print_json
+from swarm.cli.text import printable
 
-_SIGNS = {"good": "ok", "note": "note", "doubtful": "warning", "wrong": "WRONG"}
+_SIGNS = {"good": "ok", "note": "note", "doubtful": "warning", "wrong": "error"}
 
 
 @click.command("doctor")
@@ -43,9 +44,9 @@ def doctor_command(seconds: float, quiet: bool, home: Path | None, mesh: str, as
         print_json({"problems": len(problems), "findings": rows})
         return 1 if problems else 0
     for item in problems if quiet else findings:
-        click.echo(f"{_SIGNS[item.level]:8} {item.text}")
+        click.echo(f"{_SIGNS[item.level]:8} {printable(item.text)}")
         if item.cure:
-            click.echo(f"{'':8}   cure: {item.cure}")
+            click.echo(f"{'':8}   fix: {printable(item.cure)}")
     if not problems:
-        click.echo("no problem was found")
+        click.echo("no problems found")
     return 1 if problems else 0

@@ -85,7 +85,7 @@ def load_plugin(point: EntryPoint) -> click.Command:
         raise click.ClickException(f"the command {point.name!r} ({point.value}) is broken: {error}") from None
     if not isinstance(command, click.Command):
         raise click.ClickException(
-            f"the command {point.name!r} ({point.value}) is broken: it is no click command"
+            f"the command {point.name!r} ({point.value}) is broken: it is not a click command"
         )
     return command
 
@@ -195,7 +195,7 @@ def _give_up_output(error: OSError) -> int:
     os.dup2(os.open(os.devnull, os.O_WRONLY), 1)
     if isinstance(error, BrokenPipeError):
         return FAILED
-    return complain(f"the output cannot be written: {error.strerror}", FAILED)
+    return complain(f"cannot write the output: {error.strerror}", FAILED)
 
 
 def run(arguments: list[str] | None = None) -> int:
@@ -223,8 +223,8 @@ def run(arguments: list[str] | None = None) -> int:
 def _in_plain_words(message: str) -> str:
     """Return a message of click without its names of number types."""
     for types, plain in (
-        (("float range", "float"), "no number"),
-        (("integer range", "integer"), "no whole number"),
+        (("float range", "float"), "not a number"),
+        (("integer range", "integer"), "not a whole number"),
     ):
         for name in types:
             message = message.replace(f"is not a valid {name}.", f"is {plain}.")

@@ -51,7 +51,7 @@ def pause_command(time: float, finish: bool, network: bool, home: Path | None, a
     need no such transfer.
     """
     if finish and network:
-        raise click.UsageError("--finish is about tasks, and --network lets them run: give one of them")
+        raise click.UsageError("--finish and --network cannot be combined; give one of them")
     _say(_call("pause", {"seconds": time, "finish": finish, "network": network}, home), as_json, network)
 
 
@@ -68,7 +68,7 @@ def pause_command(time: float, finish: bool, network: bool, home: Path | None, a
 def resume_command(time: float, always: bool, network: bool, home: Path | None, as_json: bool) -> None:
     """Resume computing, or transfers with --network, subject to `swarm policy`."""
     if time and not always:
-        raise click.UsageError("TIME says for how long the rules are ignored: give --always as well")
+        raise click.UsageError("TIME is how long the policy is overridden; add --always")
     _say(_call("resume", {"seconds": time, "always": always, "network": network}, home), as_json, network)
 
 
@@ -109,7 +109,7 @@ def set_command(rules: tuple[str, ...], home: Path | None, as_json: bool) -> Non
     for rule in rules:
         key, sign, value = rule.partition("=")
         if not sign or not key:
-            raise click.UsageError(f"{rule!r} is no rule; write KEY=VALUE, for example battery=no")
+            raise click.UsageError(f"{rule!r} is not a rule; write KEY=VALUE, for example battery=no")
         changes[key.strip()] = value.strip()
     _ask_policy("policy_set", {"rules": changes}, home, as_json)
 
@@ -136,9 +136,13 @@ def _say(view: dict[str, Any], as_json: bool, is_about_network: bool = False) ->
     if as_json:
         print_json(dict(zip(_COMPUTING, [view[name] for name in names], strict=True)))
     elif is_about_network:
-        click.echo(f"this node copies no objects: {reason}" if reason else "this node copies objects")
+        click.echo(
+            f"this node is not transferring objects: {reason}"
+            if reason
+            else "this node is transferring objects"
+        )
     else:
-        click.echo(f"this node computes nothing: {reason}" if reason else "this node computes")
+        click.echo(f"this node is not computing: {reason}" if reason else "this node is computing")
 
 
 def _show(view: dict[str, Any], as_json: bool) -> None:
@@ -148,12 +152,12 @@ def _show(view: dict[str, Any], as_json: bool) -> None:
     _say(view, False)
     if view["mode"] == "always":
         until = f" until {view['until']}" if view["until"] else ""
-        click.echo(f"its owner has it ignore the rules{until}")
+        click.echo(f"the rules are overridden{until}")
     if view["transfers"]:
-        click.echo(f"it copies no objects: {view['transfers']}")
+        click.echo(f"it is not transferring objects: {view['transfers']}")
     elif view["transfers_mode"] == "always":
         until = f" until {view['transfers_until']}" if view["transfers_until"] else ""
-        click.echo(f"its owner has it ignore the rules about copying{until}")
+        click.echo(f"the transfer rules are overridden{until}")
     print_table(("rule", "value", "now", ""), [_row(rule) for rule in view["rules"]])
 
 

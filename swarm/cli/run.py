@@ -123,9 +123,7 @@ def choose_nodes(rows: list[dict[str, Any]], selected: tuple[str, ...]) -> list[
         meant = [row for row in rows if _matches(row, word)]
         if not meant:
             known = ", ".join([str(row.get("name")) for row in living])
-            raise click.UsageError(
-                f"no node is called {word!r}, has such an id or such a tag; there are {known}"
-            )
+            raise click.UsageError(f"no node has the name, ID or tag {word!r}; the live nodes are {known}")
         found = [row for row in meant if row in living]
         if not found:
             raise ConnectFailed(f"node {word!r} is {meant[0].get('state')}; see `swarm nodes`")

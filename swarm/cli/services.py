@@ -13,7 +13,8 @@ import click
 
 from swarm.cli.node.autostart import install_command, remove_command
 from swarm.cli.shared import home_option, json_option, print_json
-from swarm.cli.tables import print_table
+from swarm.cli.tables import print_table, wide_option
+from swarm.cli.text import printable
 
 group_option = click.option(
     "--group", multiple=True, metavar="GROUP", help="Apply to this multicast group only. Repeatable."
@@ -86,14 +87,15 @@ def unpublish_command(
     if as_json:
         print_json({"name": name})
     else:
-        click.echo(f"{name} is published no more")
+        click.echo(f"{name} is no longer published")
 
 
 @service_command.command("list")
 @click.argument("node", required=False)
+@wide_option
 @home_option
 @json_option
-def list_command(node: str | None, home: Path | None, as_json: bool) -> None:
+def list_command(node: str | None, wide: bool, home: Path | None, as_json: bool) -> None:
     """List the services of this node, or of NODE (a name, ID or address)."""
     if node is None:
         from swarm.home.api_client import call_local
@@ -106,6 +108,8 @@ def list_command(node: str | None, home: Path | None, as_json: bool) -> None:
         print_table(
             ("name", "parameters", "groups", "file"),
             [(row["name"], params_text(row["params"]), " ".join(row["groups"]), row["file"]) for row in rows],
+            drop=("file", "groups", "parameters"),
+            wide=wide,
         )
         return
     from swarm import services
@@ -115,7 +119,7 @@ def list_command(node: str | None, home: Path | None, as_json: bool) -> None:
         print_json(names)
     else:
         for name in names:
-            click.echo(name)
+            click.echo(printable(name))
 
 
 @service_command.command("info")
@@ -131,10 +135,10 @@ def info_command(name: str, home: Path | None, as_json: bool) -> None:
         print_json(value)
         return
     for key in ("name", "published", "permanent", "disabled", "file"):
-        click.echo(f"{key:10}{_plain(value[key])}")
+        click.echo(f"{key:10}{printable(_plain(value[key]))}")
     click.echo(f"groups    {' '.join(value['groups']) or 'all'}")
     for key, item in sorted(value["params"].items()):
-        click.echo(f"  {key} = {_plain(item)}")
+        click.echo(printable(f"  {key} = {_plain(item)}"))
 
 
 @service_command.command("permanent")
@@ -152,7 +156,7 @@ def permanent_command(name: str, off: bool, home: Path | None, as_json: bool) ->
     if as_json:
         print_json({"name": name, "permanent": not off})
     else:
-        click.echo(f"{name} {'ends with this node' if off else 'is permanent'}")
+        click.echo(f"{name} {'is published until this node stops' if off else 'is permanent'}")
 
 
 @service_command.command("reload")

@@ -163,7 +163,7 @@ class Daemon:
             port=parts.sockets.port,
             clock=time.monotonic,
         )
-        self.view = DiscoveryView(parts, lambda: self.links.statistics()["accepted"])
+        self.view = DiscoveryView(parts)
         self.ready = ready_fields(parts.key.node_id, parts.settings.name, parts.addresses[0])
         self.admission = Admission(
             parts.key, self._newcomers_invitation, parts.keys.on_admitted, parts.udp.send_nowait, parts.log

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from typing import final
 
 from swarm.core.ids import Address, short
@@ -52,12 +52,10 @@ class DiscoveryView:
 
     Args:
         assembly: the parts of the daemon.
-        accepted: gives how many connections other nodes have opened to this one.
     """
 
-    def __init__(self, assembly: Assembly, accepted: Callable[[], int]) -> None:
+    def __init__(self, assembly: Assembly) -> None:
         self._assembly = assembly
-        self._accepted = accepted
 
     def notices(self, seeker: Seeker) -> list[dict[str, str]]:
         """Return what people should know about this node's network: [{code, text}]."""
@@ -104,7 +102,6 @@ class DiscoveryView:
             "dead_ways": list(seeker.dead_ways),
             "other_meshes": parts.hearing.foreign_hosts(),
             "join_error": parts.udp.join_error(),
-            "accepted": self._accepted(),
             "members": [self._row(entry) for entry in parts.node.gossip.entries()],
         }
 

@@ -78,7 +78,6 @@ class Evidence:
         callers: addresses of other nodes that answered our call to everybody.
         peers: other nodes.
         router: what came of asking the router, `UNTRIED` when none is likely.
-        was_dialled: whether another node ever opened a connection to the one here; None: too early to tell.
     """
 
     mesh: str = ""
@@ -102,4 +101,7 @@ class Evidence:
     callers: list[Address] = field(default_factory=list)
     peers: list[PeerEvidence] = field(default_factory=list)
     router: str = UNTRIED
-    was_dialled: bool | None = None
+
+    def is_client(self) -> bool:
+        """Return whether only a client's invitation is known: all meshes then sound alike by multicast."""
+        return bool(self.mesh) and not self.has_secret

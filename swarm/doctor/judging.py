@@ -66,7 +66,7 @@ def _judge_host(evidence: Evidence) -> list[Finding]:
         cure = "connect to a network (cable, Wi-Fi or hot spot); a running node notices that by itself"
         if [item for item in evidence.interfaces if not item.is_loopback]:
             cure = "name the interface to use: `swarm join --interface NAME`"
-        found.append(Finding("no_network", WRONG, "no interface leads to other hosts", cure))
+        found.append(Finding("no_network", WRONG, "no network interface is connected", cure))
     for item in chosen:
         hosts = [host for host, _ in item.ipv4] + item.ipv6
         found.append(Finding("interface", GOOD, f"{item.name}: {', '.join(hosts)}"))
@@ -78,19 +78,19 @@ def _judge_host(evidence: Evidence) -> list[Finding]:
         text = f"not used: {', '.join(sorted(skipped))} ({why})"
         found.append(Finding("interfaces_skipped", NOTE, text, "to use one, give --interface NAME"))
     if chosen and not any(item.ipv6 for item in chosen):
-        text = "no IPv6 address: hellos by IPv6 link-local multicast are not possible"
-        found.append(Finding("no_ipv6", NOTE, text, "nothing has to be done; IPv4 is enough"))
+        text = "no IPv6 address, so IPv6 multicast discovery is unavailable"
+        found.append(Finding("no_ipv6", NOTE, text, "none needed; IPv4 is enough"))
     if chosen and not any(item.ipv4 for item in chosen):
         only_link = all(is_link_local(host) for item in chosen for host in item.ipv6)
         text = "no IPv4 address" + (
-            ", and only link-local IPv6: nodes of this link alone" if only_link else ""
+            " and only link-local IPv6, so only nodes on this link are reachable" if only_link else ""
         )
-        found.append(Finding("no_ipv4", DOUBTFUL if only_link else NOTE, text, "see why DHCP gave none"))
+        found.append(Finding("no_ipv4", DOUBTFUL if only_link else NOTE, text, "check DHCP"))
     if evidence.is_root:
-        text = "running as root: tasks of the mesh would run as root here too"
-        found.append(Finding("root", NOTE, text, "run the node as a user of its own"))
+        text = "running as root, so tasks on this host would run as root too"
+        found.append(Finding("root", NOTE, text, "run the node as a dedicated user"))
     if evidence.is_phone:
-        text = "Android lets apps hear multicast only while one holds a multicast lock; Termux holds none"
+        text = "Android delivers multicast only while an app holds a multicast lock, and Termux does not"
         found.append(
             Finding("phone", NOTE, text, "join with an invitation that has addresses, or with --scan")
         )
@@ -99,18 +99,18 @@ def _judge_host(evidence: Evidence) -> list[Finding]:
 
 def _judge_mesh(evidence: Evidence) -> list[Finding]:
     found: list[Finding] = []
-    if not evidence.has_node:
+    if not evidence.has_node and not evidence.is_client():
         text = f"no node runs in {evidence.home}"
         found.append(Finding("no_node", NOTE, text, "start one with `swarm join`"))
     if not evidence.mesh:
-        text = "no mesh is known here: other nodes could not be asked"
+        text = "no mesh is configured here, so no other nodes were checked"
         cure = "give --mesh INVITATION, or join one with `swarm join`"
         found.append(Finding("no_mesh", NOTE, text, cure))
     is_alone = not any(peer.is_reached() for peer in evidence.peers) and not evidence.callers
-    if evidence.other_meshes:
+    if evidence.other_meshes and not evidence.is_client():
         hosts = ", ".join(evidence.other_meshes[:3])
-        text = f"a mesh with another secret is heard from {hosts}"
-        cure = "if it should be one mesh: `swarm invite` on a node there, and join with that in a new --home"
+        text = f"a different mesh was discovered at {hosts}"
+        cure = "to join it, run `swarm invite` on one of its nodes and use that with a new --home"
         is_doubtful = is_alone and bool(evidence.mesh)
         found.append(Finding("other_mesh", DOUBTFUL if is_doubtful else NOTE, text, cure))
     for item in evidence.idle_options:
@@ -119,9 +119,8 @@ def _judge_mesh(evidence: Evidence) -> list[Finding]:
     if evidence.mesh and is_alone:
         text = f"no other node of mesh {evidence.mesh} answers"
         cure = (
-            "start one; if one runs: see to the cable, the access point and the firewalls between; give its"
-            " address (`--peer HOST:PORT`, or an invitation made there), or look through the whole network"
-            " (`--scan`)"
+            "start one; if one is running, check the cable, access point and firewalls, give its address"
+            " (`--peer HOST:PORT`, or an invitation made there), or scan the network (`--scan`)"
         )
         found.append(Finding("alone", DOUBTFUL, text, cure))
     return found
@@ -129,42 +128,44 @@ def _judge_mesh(evidence: Evidence) -> list[Finding]:
 
 def _judge_hearing(evidence: Evidence) -> list[Finding]:
     found: list[Finding] = []
+    if evidence.is_client():
+        return found
     if evidence.discovery_error:
-        text = f"hellos cannot be heard on UDP port {DISCOVERY_PORT}: {evidence.discovery_error}"
+        text = f"cannot listen for discovery on UDP port {DISCOVERY_PORT}: {evidence.discovery_error}"
         cure = "end the program that holds this port (`ss -lunp`), or give addresses with --peer"
         found.append(Finding("discovery_port", WRONG, text, cure))
     if evidence.join_error:
         text = f"a multicast group could not be joined ({evidence.join_error})"
-        cure = "raise net.ipv4.igmp_max_memberships if it is that; broadcasts and addresses work without"
+        cure = "try raising net.ipv4.igmp_max_memberships; broadcast and --peer still work"
         found.append(Finding("no_group", DOUBTFUL, text, cure))
     near = [peer for peer in evidence.peers if peer.is_near and peer.is_reached()]
     if not evidence.uses_multicast:
         text = "the node was started with --no-multicast: it finds others by addresses only"
         cure = (
             f"to be found by new nodes, write `no-multicast = false` into {evidence.home}/swarm.toml and"
-            " start it again: an option that is left out stays as it was"
+            " restart it; leaving the option out keeps its last value"
         )
         found.append(Finding("multicast_off", NOTE, text, cure))
     elif not evidence.discovery_error and not evidence.echoes:
-        text = "our own hellos to everybody do not come back to this host"
-        cure = f"let UDP port {DISCOVERY_PORT} in at this host's firewall, and do not filter IGMP"
+        text = "this host does not receive its own multicast"
+        cure = f"allow UDP port {DISCOVERY_PORT} and IGMP in this host's firewall"
         found.append(Finding("no_echo", DOUBTFUL, text, cure))
     if not near or not evidence.uses_multicast or evidence.discovery_error:
         return found
     heard = [way for way in (MULTICAST, BROADCAST, MULTICAST_IPV6) if evidence.ways.get(way)]
     if not heard:
-        text = f"nothing sent to everybody is heard of {_names(near)}, which can be reached"
+        text = f"no multicast or broadcast received from {_names(near)}, although unicast works"
         cure = (
-            f"let UDP port {DISCOVERY_PORT} in at this host's firewall; on Wi-Fi, switch off client isolation"
-            " and multicast filters of the access point; members stay, but new nodes need --peer or --scan"
+            f"allow UDP port {DISCOVERY_PORT} in this host's firewall; on Wi-Fi, disable client isolation and"
+            " multicast filtering on the access point; until then new nodes need --peer or --scan"
         )
         found.append(Finding("multicast_not_heard", DOUBTFUL, text, cure))
     elif MULTICAST not in heard:
-        text = f"IPv4 multicast of other hosts is not heard, {_ways(heard)} is: probably a switch that snoops"
-        cure = "nothing is lost; to repair it, enable an IGMP querier on the router, or disable IGMP snooping"
+        text = f"IPv4 multicast does not arrive but {_ways(heard)} does, probably due to IGMP snooping"
+        cure = "discovery still works; to fix it, enable an IGMP querier on the router or disable snooping"
         found.append(Finding("multicast_not_heard", DOUBTFUL, text, cure))
     else:
-        found.append(Finding("multicast", GOOD, f"other hosts are heard by {_ways(heard)}"))
+        found.append(Finding("multicast", GOOD, f"other hosts are discovered by {_ways(heard)}"))
     return found
 
 
@@ -183,20 +184,19 @@ def _judge_peers(evidence: Evidence) -> list[Finding]:
         found.append(Finding("own_firewall", WRONG, text, _firewall("this host", "udp", no_udp[0])))
     else:
         for peer in no_udp:
-            text = f"UDP port {_port(peer)} of {_called(peer)} does not answer, TCP does: a firewall"
+            text = (
+                f"UDP port {_port(peer)} of {_called(peer)} does not answer but TCP does: probably a firewall"
+            )
             found.append(Finding("udp_blocked", WRONG, text, _firewall(peer.name, "udp", peer)))
     for peer in no_tcp:
         if peer.tcp == STRANGER:
             text = f"{_called(peer)} answers by TCP, but not as a node of this mesh ({peer.detail})"
-            cure = "see what listens there, and that its invitation is the right one"
+            cure = "check what listens on that port, and that it joined with the right invitation"
             found.append(Finding("stranger", WRONG, text, cure))
             continue
-        text = f"TCP port {_port(peer)} of {_called(peer)} cannot be reached, UDP can ({peer.detail})"
+        text = f"TCP port {_port(peer)} of {_called(peer)} is unreachable but UDP works ({peer.detail})"
         found.append(Finding("tcp_blocked", WRONG, text, _firewall(peer.name, "tcp", peer)))
     found += _judge_unreached(evidence, [peer for peer in tried if not peer.is_reached()])
-    if evidence.was_dialled is False and len(whole) > 1:
-        text = "no other node ever opened a connection to this one: perhaps this host's firewall lets none in"
-        found.append(Finding("never_dialled", NOTE, text, _firewall("this host", "tcp", whole[0])))
     return found
 
 
@@ -205,7 +205,7 @@ def _judge_unreached(evidence: Evidence, peers: list[PeerEvidence]) -> list[Find
     found: list[Finding] = []
     refused = [peer for peer in peers if REFUSED in (peer.udp, peer.tcp)]
     if refused:
-        text = f"the host is there, but no node listens: {_names(refused)}"
+        text = f"the host is up but no node is listening: {_names(refused)}"
         found.append(Finding("not_running", NOTE, text, "start the node there with `swarm join`"))
     silent = [peer for peer in peers if peer not in refused]
     vouched = [peer for peer in silent if peer.is_near and peer.state in ("alive", "suspect")]
@@ -227,7 +227,7 @@ def _judge_unreached(evidence: Evidence, peers: list[PeerEvidence]) -> list[Find
         is_there = [peer for peer in rest if peer.state in ("alive", "suspect")]
         level = DOUBTFUL if is_there else NOTE
         text = f"no answer from {_names(rest)}"
-        cure = "see that they run and that their addresses are right (`swarm nodes`)"
+        cure = "check that they are running and that their addresses are correct (`swarm nodes`)"
         found.append(Finding("no_answer", level, text, cure))
     return found
 
@@ -238,7 +238,7 @@ def _judge_clocks(evidence: Evidence) -> list[Finding]:
         if peer.skew_s is not None:
             told.append((peer, peer.skew_s))
     wrong = [(peer, skew) for peer, skew in told if abs(skew) > SKEW_MAX_S + peer.round_trip_s / 2]
-    cure = "set it: `timedatectl set-ntp true`, or install chrony; liveness does not depend on it, logs do"
+    cure = "run `timedatectl set-ntp true` or install chrony; this affects logs, not failure detection"
     if not wrong:
         return [Finding("clock", GOOD, f"clocks agree within {SKEW_MAX_S:g} s")] if told else []
     middle = statistics.median([skew for _, skew in told])
@@ -256,14 +256,12 @@ def _judge_sizes(evidence: Evidence) -> list[Finding]:
     for name in evidence.usable:
         mtu = evidence.mtu_bytes.get(name, MTU_MIN_BYTES)
         if mtu < MTU_MIN_BYTES:
-            text = f"{name} carries {mtu} bytes at once, a datagram of swarm has up to {MTU_MIN_BYTES}"
-            cure = (
-                f"`ip link set {name} mtu 1500` if the network allows it; large datagrams are cut in pieces"
-            )
+            text = f"the MTU of {name} is {mtu} bytes, but swarm sends packets of up to {MTU_MIN_BYTES}"
+            cure = f"`ip link set {name} mtu 1500` if the network allows it; large packets are fragmented"
             found.append(Finding("low_mtu", DOUBTFUL, text, cure))
     cut = [peer for peer in evidence.peers if peer.udp == ANSWERED and peer.udp_large in _UNHEARD]
     if cut:
-        text = f"datagrams of {MTU_MIN_BYTES} bytes do not get to {_names(cut)}, small ones do"
+        text = f"packets of {MTU_MIN_BYTES} bytes do not reach {_names(cut)}, but small ones do"
         cure = (
             "give all interfaces of the network the same MTU (`ip link`); VPNs and tunnels want a smaller one"
         )
@@ -293,7 +291,7 @@ def _ways(heard: list[str]) -> str:
 def _firewall(place: str, protocol: str, peer: PeerEvidence) -> str:
     port = _port(peer)
     return (
-        f"on {place}, let {protocol.upper()} port {port} in: `ufw allow {port}/{protocol}`, or"
+        f"on {place}, allow {protocol.upper()} port {port}: `ufw allow {port}/{protocol}`, or"
         f" `firewall-cmd --permanent --add-port={port}/{protocol}` and `firewall-cmd --reload`"
     )
 

@@ -407,5 +407,3 @@ def _add_what_the_node_heard(evidence: Evidence, node: dict[str, Any]) -> None:
     evidence.join_error = evidence.join_error or str(node.get("join_error", ""))
     evidence.other_meshes = sorted({*evidence.other_meshes, *node.get("other_meshes", [])})
     evidence.idle_options = list(node.get("idle_options", []))
-    if float(node.get("uptime_s", 0.0)) > 60.0:
-        evidence.was_dialled = int(node.get("accepted", 0)) > 0

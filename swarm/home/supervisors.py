@@ -120,7 +120,7 @@ class SystemdUnit(Supervisor):
         source = _source_folder()
         lines = [
             "[Unit]",
-            f"Description=swarm node in {str(self._home.root).replace('%', '%%')}",
+            f"Description=swarm node in {_systemd_word(str(self._home.root))}",
             "StartLimitIntervalSec=0",
             "",
             "[Service]",
@@ -252,7 +252,8 @@ def _source_folder() -> str:
 
 def _systemd_word(text: str) -> str:
     """Return a word as a unit file has it: in quotes, without any meaning of its own."""
-    escaped = text.replace("\\", "\\\\").replace('"', '\\"').replace("\n", "\\n").replace("%", "%%")
+    escaped = text.replace("\\", "\\\\").replace('"', '\\"').replace("%", "%%")
+    escaped = re.sub(r"[\x00-\x1f\x7f]", lambda found: found[0].encode("unicode_escape").decode(), escaped)
     return f'"{escaped}"'
 
 

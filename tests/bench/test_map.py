@@ -30,7 +30,9 @@ def test_map_is_no_slower_than_gnu_parallel(capsys):
         node.join("--new")
         (host.folder / "lines").write_text(expected)
         starts = {
-            "swarm map": lambda: host.swarm("map", "--home", str(node.home.root), "--lines", "lines", "--", "echo"),
+            "swarm map": lambda: host.swarm(
+                "map", "--home", str(node.home.root), "--lines", "lines", "--", "echo"
+            ),
             "parallel": lambda: host.spawn("parallel", "--plain", "-k", "-j", CORES, "-a", "lines", "echo"),
         }
         seconds = {name: [] for name in starts}
@@ -41,5 +43,7 @@ def test_map_is_no_slower_than_gnu_parallel(capsys):
                 seconds[name].append(time.perf_counter() - began)
     ours, theirs = [statistics.median(values) for values in seconds.values()]
     with capsys.disabled():
-        print(f"\n{COMMANDS} commands: swarm map {ours:.2f} s, parallel {theirs:.2f} s, ratio {ours / theirs:.2f}")
+        print(
+            f"\n{COMMANDS} commands: swarm {ours:.2f} s, parallel {theirs:.2f} s, ratio {ours / theirs:.2f}"
+        )
     assert ours <= theirs

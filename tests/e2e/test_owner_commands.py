@@ -42,7 +42,7 @@ def states_below(node: Node) -> list[str]:
 def check_that_wrong_words_are_named(host: Host, node: Node) -> None:
     for words, complaint in (
         (("policy", "set", "cpu=0"), "cpu in `swarm policy set` is '0'; it lies between 1 and 100"),
-        (("policy", "set", "battery"), "'battery' is no rule; write KEY=VALUE"),
+        (("policy", "set", "battery"), "'battery' is not a rule; write KEY=VALUE"),
         (("pause", "soon"), "'soon' is no length of time; write for example 30m, 1h or 2d"),
         (("resume", "1h"), "give --always as well"),
     ):
@@ -60,13 +60,13 @@ def test_a_paused_node_stands_still_says_why_and_goes_on(host: Host) -> None:
     wait_for(lambda: len(states_below(node)) >= 2, what="the program")
 
     said = command(host, node, "pause", "1h")
-    assert said.startswith("this node computes nothing: paused by its owner until ")
+    assert said.startswith("this node is not computing: paused by its owner until ")
     wait_for(lambda: set(states_below(node)) == {"T"}, what="the standstill")
     status = node.ask("status")
     assert status["reason"].startswith("paused by its owner until ")
     assert "paused by its owner" in command(host, node, "nodes")
 
-    assert command(host, node, "resume").strip() == "this node computes"
+    assert command(host, node, "resume").strip() == "this node is computing"
     end.write_text("now\n")
     assert finished_json(job)["state"] == "done"
     assert node.ask("status")["reason"] in ("", "idle")
@@ -148,7 +148,7 @@ def test_an_input_that_may_not_be_copied_is_waited_for_and_not_made_again(host: 
     second.join(first.join("--new")["invitation"])
     wait_for(lambda: agreed_leader([first, second]), 60.0, "two nodes that agree")
     said = command(host, second, "pause", "1h", "--network")
-    assert said.startswith("this node copies no objects: paused by its owner until ")
+    assert said.startswith("this node is not transferring objects: paused by its owner until ")
     begun = host.folder / "begun"
     line = f"echo once >> {begun}; yes swarm | head -c 1000000 > made"
     make = {"id": "make", "command": ["sh", "-c", line], "outputs": ["made"], "tags": ["node=one"]}
@@ -163,7 +163,7 @@ def test_an_input_that_may_not_be_copied_is_waited_for_and_not_made_again(host: 
     job = finished_json(host.swarm(*words))["job"]
     wait_for(lambda: len(events(second, "object_refused")) > 1, 120.0, "two attempts that found it forbidden")
     assert first.ask("job", {"job": job})["state"] == "running"
-    assert command(host, second, "resume", "--network").strip() == "this node copies objects"
+    assert command(host, second, "resume", "--network").strip() == "this node is transferring objects"
     wait_for(lambda: first.ask("job", {"job": job})["state"] == "done", 60.0, "the end of the job")
     assert begun.read_text() == "once\n", "nothing was made again"
 

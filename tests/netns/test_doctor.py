@@ -118,6 +118,12 @@ def test_a_host_without_a_node_is_examined_too(healthy: Clinic) -> None:
     assert report.text("reached").count("10.93.0.") == 3
 
 
+def test_a_client_login_is_told_of_no_problem(healthy: Clinic) -> None:
+    invitation = healthy.nodes[0].ask("invite", {"client": True})["invitation"]
+    report = healthy.examine("--mesh", invitation, host=healthy.outsider)
+    assert set(report.findings) - {"root"} == {"interface", "reached", "clock"}
+
+
 def test_an_invitation_without_addresses_is_enough_where_calls_are_heard(healthy: Clinic) -> None:
     report = healthy.examine("--mesh", new_invitation("clinic", [], healthy.secret), host=healthy.outsider)
     assert report.problems == []
@@ -131,7 +137,7 @@ def test_multicast_that_is_dropped(healthy: Clinic, ways: tuple[str, ...]) -> No
     assert "multicast_not_heard" in report.problems
     is_all = ways == EVERYBODY
     assert report.text("multicast_not_heard").startswith(
-        "nothing sent to everybody" if is_all else "IPv4 multicast"
+        "no multicast or broadcast" if is_all else "IPv4 multicast"
     )
     assert ("no_echo" in report.problems) == is_all
     assert [code for code in report.problems if code not in ("multicast_not_heard", "no_echo")] == []
@@ -167,7 +173,7 @@ def test_small_frames_on_the_way_and_here(healthy: Clinic) -> None:
     ip("-n", healthy.outsider.namespace, "link", "set", "eth0", "mtu", "1300")
     report = healthy.examine("--mesh", healthy.invitation, host=healthy.outsider)
     assert "low_mtu" in report.problems
-    assert "eth0 carries 1300 bytes" in report.text("low_mtu")
+    assert "MTU of eth0 is 1300" in report.text("low_mtu")
 
 
 @pytest.mark.parametrize("skew_s", [90.0, -7200.0])
@@ -245,5 +251,5 @@ def test_a_host_without_a_network(clinic: Clinic) -> None:
     assert "no_network" in report.problems
     told, out, _ = finished(lone.swarm("doctor", "--seconds", "1", "--quiet"), 60.0)
     assert told == 1
-    assert out.startswith("WRONG    no interface leads to other hosts\n")
-    assert "cure: " in out
+    assert out.startswith("error    no network interface is connected\n")
+    assert "fix: " in out

@@ -77,7 +77,7 @@ def remove_command(name: str, home: Path | None, as_json: bool) -> None:
     if as_json:
         print_json({"removed": files})
     else:
-        click.echo("the node has stopped and is not started by itself any more; `swarm join` starts it")
+        click.echo("the node has stopped and no longer starts at boot; `swarm join` starts it")
 
 
 def _wait_ready(home: Home) -> dict[str, object]:

@@ -135,12 +135,12 @@ def join_command(
     ready = started.ready
     click.echo(f"node {ready['name']} is ready in mesh {started.mesh} at {ready['host']}:{ready['port']}")
     if printed:
-        click.echo(f"\nThis founded the mesh. On every other computer run:\n\n  swarm join {printed}\n")
-        click.echo("Whoever has this invitation belongs to the mesh: pass it on like a password.")
+        click.echo(f"\nThis created the mesh. On every other computer run:\n\n  swarm join {printed}\n")
+        click.echo("Anyone with this invitation can join the mesh: treat it like a password.")
     elif invitation and _is_alone(started.home):
         click.echo(
-            f"swarm: no other node of mesh {started.mesh} answers yet; this one goes on looking. "
-            "If one runs, the invitation may be another mesh's, or the network at fault: see `swarm doctor`",
+            f"swarm: no other node of mesh {started.mesh} answers yet; this one keeps looking. "
+            "If one is running, check the invitation, or run `swarm doctor` to check the network",
             err=True,
         )
 
@@ -286,7 +286,7 @@ def _stop(home: Path | None, as_json: bool, drain: bool, timeout_s: float) -> No
         return
     click.echo(f"the node (pid {pid}) has {'left' if drain else 'stopped'}")
     if kept and "results" not in kept:
-        click.echo("no leader was there to say whether others have the results that are on its disk")
+        click.echo("no leader was reachable, so some results may exist only on its disk")
     elif kept:
         click.echo(
             f"only on its disk, until it is back: results of ended jobs: {kept['results']} "

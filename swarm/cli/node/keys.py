@@ -75,10 +75,10 @@ def rotate_command(without: tuple[str, ...], detach: bool, home: Path | None, as
     if as_json:
         print_json({**started, "rotating": said["rotating"], "keys": said["keys"]})
     elif said["rotating"]:
-        click.echo(f"the mesh goes over to the key {started['fingerprint']}; see `swarm key list`")
+        click.echo(f"the mesh is switching to key {started['fingerprint']}; see `swarm key list`")
     else:
-        click.echo(f"the mesh has gone over to the key {newest['fingerprint']}")
-        click.echo("Invitations made before do not work any more; `swarm invite` prints a new one.")
+        click.echo(f"the mesh has switched to key {newest['fingerprint']}")
+        click.echo("Earlier invitations no longer work; `swarm invite` prints a new one.")
 
 
 def _call(home: Path | None, op: str, args: dict[str, Any]) -> Any:

@@ -42,7 +42,7 @@ def admit_command(code: str, peer: str | None, home: Path | None, as_json: bool)
             rows = [[device["name"], f"{device['plate']}-…", device["host"]] for device in waiting]
             print_table(["DEVICE", "CODE", "HOST"], rows)
         else:
-            click.echo("no device waits nearby")
+            click.echo("no device is waiting nearby")
         return
     args: dict[str, Any] = {"code": code}
     if peer:
@@ -80,7 +80,7 @@ def wait_for_admission(options: DaemonOptions, timeout_s: float, as_json: bool) 
             print_json({"code": code.to_text(), "host": host, "port": port, "timeout_s": timeout_s})
             return
         click.echo(
-            f"On any node of the mesh that this device shall join, run:\n\n  swarm admit {code.to_text()}\n"
+            f"On any node of the mesh that this device should join, run:\n\n  swarm admit {code.to_text()}\n"
         )
         click.echo(f"The code is good for one attempt. Waiting at {host}:{port}; Ctrl-C ends it.")
 

@@ -21,7 +21,7 @@ def _moment(_ctx: click.Context, _parameter: click.Parameter, value: str | None)
     text = value.strip().removesuffix("Z")
     if _MOMENT.fullmatch(text) is None:
         raise click.BadParameter(
-            f"{value!r} is no moment; write it in UTC as events have it, for example 2026-01-31T18:05:00Z"
+            f"{value!r} is not a time; write it in UTC, for example 2026-01-31T18:05:00Z"
         )
     return f"{text}Z" if "." in text else text
 

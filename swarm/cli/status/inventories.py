@@ -71,11 +71,11 @@ def ansible(hosts: Sequence[ListedHost]) -> dict[str, Any]:
     made unique by the id where two nodes share one.
     """
     living = [(host, row) for host in hosts for row in host.rows]
-    names = [str(row.get("name") or row.get("id")) for _, row in living]
+    names = [_host_name(row) for _, row in living]
     groups: dict[str, dict[str, list[str]]] = {"swarm": {"hosts": []}}
     variables: dict[str, dict[str, Any]] = {}
     for host, row in living:
-        name = str(row.get("name") or row.get("id"))
+        name = _host_name(row)
         if names.count(name) > 1:
             name = f"{name}-{str(row.get('id'))[:8]}"
         variables[name] = _variables(host.host, row)
@@ -89,13 +89,26 @@ def ansible(hosts: Sequence[ListedHost]) -> dict[str, Any]:
 
 
 def _variables(host: str, row: dict[str, Any]) -> dict[str, Any]:
-    told = {f"swarm_{key}": row.get(key) for key in ("id", "slots", "memory", "python", "arch", "platform")}
+    told = {
+        f"swarm_{key}": _literal(row.get(key))
+        for key in ("id", "slots", "memory", "python", "arch", "platform")
+    }
     return {
         "ansible_host": host,
         **told,
         "swarm_leader": bool(row.get("leader")),
-        "swarm_tags": _own_tags(row),
+        "swarm_tags": [_literal(tag) for tag in _own_tags(row)],
     }
+
+
+def _host_name(row: dict[str, Any]) -> str:
+    """Return a node's name without what Ansible reads as a template, a range or a port."""
+    return re.sub(r"[][{}:]", "_", str(row.get("name") or row.get("id")))
+
+
+def _literal(value: object) -> object:
+    """Return a value so that Ansible does not evaluate it as a Jinja template."""
+    return {"__ansible_unsafe": value} if isinstance(value, str) and re.search(r"\{[{%#]", value) else value
 
 
 def _own_tags(row: dict[str, Any]) -> list[str]:

@@ -33,7 +33,7 @@ def power_text(row: Mapping[str, object]) -> str:
     battery, charging = row.get("battery"), row.get("charging")
     words = [] if battery is None else [f"{battery} %"]
     if charging is not None:
-        words.append("power from outside" if charging is True else "being drained")
+        words.append("on external power" if charging is True else "discharging")
     return ", ".join(words) or UNKNOWN
 
 

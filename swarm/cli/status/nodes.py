@@ -60,7 +60,7 @@ def nodes_command(
     if as_sh + as_mpi + as_ansible + as_json > 1:
         raise click.UsageError("--json, --sh, --mpi and --ansible exclude each other: give one")
     if (param or group) and not service:
-        raise click.UsageError("--param and --group say more about a service: give --service as well")
+        raise click.UsageError("--param and --group need --service")
     rows = ask("nodes", {}, home, mesh)
     if service:
         from swarm.cli.services import with_service

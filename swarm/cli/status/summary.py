@@ -37,7 +37,7 @@ def status_command(as_line: bool, home: Path | None, mesh: str, as_json: bool) -
         click.echo(f"{value.get('name', '')}: {does}; nodes: {states}; jobs: {jobs or 'none'}")
         return
     click.echo(f"node     {value.get('name', '')} ({str(value.get('node', ''))[:8]})")
-    click.echo(f"leader   {value.get('leader') or 'none at present'}")
+    click.echo(f"leader   {value.get('leader') or 'none elected'}")
     click.echo(f"members  {states}")
     click.echo(f"jobs     {jobs or 'none'}")
     click.echo(f"machine  {machine_text(value)}")

@@ -401,10 +401,11 @@ def _tags(source: _Source) -> tuple[str, ...]:
     tags, where = source.texts("tag")
     for tag in tags:
         size = len(tag.encode("utf-8", "surrogatepass"))
-        is_text = not any(letter.isspace() or "\ud800" <= letter <= "\udfff" for letter in tag)
+        is_text = tag.isprintable() and " " not in tag
         if not 0 < size <= TAG_SIZE_MAX or not is_text:
             raise ConfigError(
-                f"{where} has {tag!r}; a tag is key=value, UTF-8 without spaces, at most {TAG_SIZE_MAX} bytes"
+                f"{where} has {tag!r}; a tag is key=value, UTF-8 without spaces or control characters, "
+                f"at most {TAG_SIZE_MAX} bytes"
             )
     tags += [f"{EXECUTOR_TAG}{name}" for name in source.executors]
     if len(tags) > TAG_COUNT_MAX:

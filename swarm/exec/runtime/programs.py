@@ -93,7 +93,8 @@ def run_program(
     label = f"program {order.label!r}"
     if stdin is not None and stdin.is_dir():
         raise wrong(f"the stdin of {label} is a directory; give it one file")
-    environment = {**os.environ, **order.environment}
+    # Copying the variables costs a third of what it takes to start a short program.
+    environment = {**os.environ, **order.environment} if order.environment else None
     created = None if order.created is None else CreatedFiles(folder)
     try:
         _Run(label, argv, folder, environment, order.is_shell, stdin, stdout, stream).finish(settle)
@@ -288,7 +289,7 @@ class _Run:
         label: str,
         argv: list[str],
         folder: Path,
-        environment: dict[str, str],
+        environment: dict[str, str] | None,
         is_shell: bool,
         stdin: Path | None,
         stdout: Path | None,

@@ -227,11 +227,16 @@ class Dispatcher:
             if not reasons[-1]:
                 held.append(worker.held)
         if held:
-            return f"waiting: {len(held)} of {len(reasons)} nodes fit and hold back; for one, {held[0]}"
+            return f"waiting: {len(held)} of {len(reasons)} nodes fit but are unavailable ({held[0]})"
         telling = [why for why in reasons if why != RUNS_NOTHING]
-        first = telling[0] if telling else "no node runs tasks"
-        more = " (what has no source text needs the Python that sent it)" if options.python else ""
-        return f"waiting: no node of {len(reasons)} fits {task.spec.name!r}; for one, {first}{more}"
+        if not telling:
+            return "waiting: no node runs tasks"
+        name = task.spec.name
+        cores = max([worker.cores for worker in self.workers.values()])
+        if options.cpus > cores:
+            return f"waiting: task {name!r} needs {options.cpus:g} cores; no node has more than {cores:g}"
+        more = " (code without source needs the Python that sent it)" if options.python else ""
+        return f"waiting: no node can run task {name!r}; one was ruled out because {telling[0]}{more}"
 
     def _note_stall(self, job: Job, stall: str) -> None:
         if job.stall != stall:

@@ -240,8 +240,8 @@ def why_lacking(job: Job) -> str:
     """Return what people are told of READY tasks that wait for the client's bytes, "" when there are none."""
     for index in list(job.lacking):
         if job.tasks[index].state == READY:
-            lacking = job.lacking[index]
-            return f"waiting: no node has the bytes of task {lacking}, which the client brought"
+            name = job.tasks[index].spec.name
+            return f"waiting: no node has an input of task {name!r} that the client uploaded"
         del job.lacking[index]
     return ""
 

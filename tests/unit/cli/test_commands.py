@@ -96,7 +96,7 @@ def test_status(answers: dict[str, Any], capsys: pytest.CaptureFixture[str]) -> 
     out = capsys.readouterr().out
     assert "2 alive, 1 dead" in out
     assert "1 running" in out
-    assert "none at present" in out
+    assert "none elected" in out
     assert "draining" in out
     assert run(["status", "--line"]) == 0
     assert capsys.readouterr().out == "laptop: draining; nodes: 2 alive, 1 dead; jobs: 1 running\n"
@@ -124,7 +124,7 @@ def test_status_shows_the_machine(answers: dict[str, Any], capsys: pytest.Captur
     answers["status"] = {"name": "pi", "node": "abc", **known, "temperature": 47.6, "network": "wifi"}
     assert run(["status"]) == 0
     out = capsys.readouterr().out
-    line = "machine  3 of 4 slots free; load 0.5; battery 80 %, being drained; heat 48C; network wifi\n"
+    line = "machine  3 of 4 slots free; load 0.5; battery 80 %, discharging; heat 48C; network wifi\n"
     assert line in out
     assert "reason   idle\n" in out
     answers["status"] = {"name": "pi", "node": "abc", "slots": 4.0, "slots_free": 0, "battery": None}
@@ -182,8 +182,8 @@ def test_doctor(is_wrong: bool, monkeypatch: pytest.MonkeyPatch, capsys: pytest.
     assert {"code", "level", "text", "cure"} == set(told["findings"][0])
     assert run(["doctor", "--quiet"]) == 1
     lines = capsys.readouterr().out.splitlines()
-    assert lines[0] == "WRONG    no interface leads to other hosts"
-    assert lines[1].startswith("           cure: connect to a network")
+    assert lines[0] == "error    no network interface is connected"
+    assert lines[1].startswith("           fix: connect to a network")
     assert len(lines) == (4 if is_wrong else 2)
 
 

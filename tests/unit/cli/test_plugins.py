@@ -74,7 +74,7 @@ def test_help_survives_commands_that_are_broken(package: Path, capsys: pytest.Ca
     [
         ("gone", "No module named 'greetings_of_the_past'"),
         ("absent", "absent_command"),
-        ("broken", "it is no click command"),
+        ("broken", "it is not a click command"),
     ],
 )
 def test_a_broken_command_is_one_line(

@@ -90,8 +90,8 @@ def test_nothing_to_do_is_wrong_usage(capsys: pytest.CaptureFixture[str]) -> Non
         (["submit", "--memory", "2", "a.py"], ["--memory", "2 is 2 bytes", "2G"]),
         (["submit", "--disk", "1.5", "a.py"], ["--disk", "1.5G"]),
         (["join", "--memory", "500"], ["--memory", "500M"]),
-        (["submit", "--cpus", "two", "a.py"], ["--cpus", "'two' is no number"]),
-        (["submit", "--retries", "1.5", "a.py"], ["--retries", "'1.5' is no whole number"]),
+        (["submit", "--cpus", "two", "a.py"], ["--cpus", "'two' is not a number"]),
+        (["submit", "--retries", "1.5", "a.py"], ["--retries", "'1.5' is not a whole number"]),
         (["submit", "count.py", "--megabytes", "4"], ["swarm submit count.py -- --megabytes"]),
         (["submit", "--command", "wc", "-c"], ["-c", "after `--`"]),
         (["submit", "--with", "data.csv", "a.py"], ["--with", "--working-dir"]),
@@ -265,7 +265,7 @@ def test_a_full_disk_is_said_so(option: str) -> None:
         command = [sys.executable, "-m", "swarm.cli.main", option]
         done = subprocess.run(command, stdout=full, stderr=subprocess.PIPE, text=True, check=False)
     assert done.returncode == 1
-    assert done.stderr == "swarm: the output cannot be written: No space left on device\n"
+    assert done.stderr == "swarm: cannot write the output: No space left on device\n"
 
 
 def test_json_of_anything() -> None:

@@ -69,7 +69,7 @@ def test_a_healthy_host_has_no_problem() -> None:
     assert problems(healthy()) == {}
     told = [finding.text for finding in judge(healthy())]
     assert "reached by UDP and TCP: b (10.0.0.7:7117), c (10.0.0.8:7117)" in told
-    assert "other hosts are heard by IPv4 multicast and broadcast" in told
+    assert "other hosts are discovered by IPv4 multicast and broadcast" in told
     assert "eth0: 10.0.0.5, fe80::5" in told
 
 
@@ -146,6 +146,13 @@ def test_without_a_secret_udp_is_not_judged() -> None:
     assert problems(healthy(*peers, has_secret=False)) == {}
 
 
+def test_a_client_login_has_no_findings_on_a_healthy_mesh() -> None:
+    """It cannot open the hellos of its own mesh, which therefore sounds like another one."""
+    peers = [peer("b", 7, udp="untried", udp_large="untried")]
+    client = healthy(*peers, has_secret=False, has_node=False, ways={}, callers=[], other_meshes=["10.0.0.7"])
+    assert {finding.level for finding in judge(client)} == {GOOD}
+
+
 def test_multicast_that_was_switched_off_is_no_problem() -> None:
     found = judge(healthy(uses_multicast=False, ways={}, echoes=[]))
     cures = [finding.cure for finding in found if finding.code == "multicast_off"]
@@ -176,7 +183,7 @@ def test_another_mesh_is_a_problem_for_who_is_alone() -> None:
     assert problems(healthy(other_meshes=["10.0.0.9"])) == {}
     found = problems(healthy(other_meshes=["10.0.0.9"], peers=[], callers=[]))
     assert set(found) == {"other_mesh", "alone"}
-    assert "heard from 10.0.0.9" in found["other_mesh"].text
+    assert "discovered at 10.0.0.9" in found["other_mesh"].text
 
 
 def test_a_node_that_knows_nobody_tries_the_addresses_of_its_invitation(tmp_path: Path) -> None:

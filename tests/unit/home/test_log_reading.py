@@ -56,4 +56,4 @@ def test_people_and_programs_read_them(home: Home, capsys: pytest.CaptureFixture
 
 def test_a_wrong_moment_is_named(home: Home, capsys: pytest.CaptureFixture[str]) -> None:
     assert run(["events", "--after", "yesterday", "--home", str(home.root)]) == 2
-    assert "'yesterday' is no moment; write it in UTC" in capsys.readouterr().err
+    assert "'yesterday' is not a time; write it in UTC" in capsys.readouterr().err

@@ -68,6 +68,14 @@ def test_a_unit_starts_the_node_of_its_home(home: Home, tmp_path: Path) -> None:
         assert "swarm.service" not in analysed.stderr, analysed.stderr
 
 
+def test_the_path_of_a_home_adds_no_line_to_the_unit(tmp_path: Path) -> None:
+    (plain,) = SystemdUnit("swarm", Home(tmp_path / "a"), tmp_path).files().values()
+    (odd,) = SystemdUnit("swarm", Home(tmp_path / "a\nb=c\rd\\"), tmp_path).files().values()
+    keys = [[line.partition("=")[0] for line in text.splitlines()] for text in (plain, odd)]
+    assert keys[0] == keys[1]
+    assert "\\\n" not in odd, "a backslash at the end joins two lines"
+
+
 def test_a_unit_is_written_enabled_and_removed(home: Home, tmp_path: Path, called: Path) -> None:
     unit = SystemdUnit("swarm-two", home, tmp_path / "config")
     assert not unit.is_installed()

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import csv
+import io
 import json
 import sys
 from dataclasses import asdict
@@ -450,3 +452,21 @@ def test_progress_is_shown_on_a_terminal_and_nowhere_else(
     captured = capsys.readouterr()
     assert captured.out == ""
     assert "2/4" in captured.err
+
+
+def test_brackets_in_a_name_are_no_markup_on_a_terminal(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("FORCE_COLOR", "1")
+    shown = io.StringIO()
+    monkeypatch.setattr(shown, "isatty", lambda: True)
+    monkeypatch.setattr("sys.stderr", shown)
+    with progress("results [/tmp]", 10.0) as show:
+        show(5.0)
+    assert "results [/tmp]" in shown.getvalue()
+
+
+def test_names_in_a_sweep_are_no_formulas(tmp_path: Path) -> None:
+    words = ["--nodes", "1", "--seconds", "1", "--seeds", "0", "--processes", "1", "--out", str(tmp_path)]
+    sim("sweep", *words, "--set", 'name="=1+1","@x"')
+    cells = {cell for row in csv.reader((tmp_path / "results.csv").read_text().splitlines()) for cell in row}
+    assert {"'=1+1", "'@x"} <= cells
+    assert not {"=1+1", "@x"} & cells

@@ -46,6 +46,11 @@ def test_shell_words(capsys: pytest.CaptureFixture[str]) -> None:
     assert capsys.readouterr().out == "10.0.0.1 fd00::2 10.0.0.9\n"
 
 
+def test_templates_stay_text_for_ansible() -> None:
+    made = inventories.ansible(inventories.hosts_of([row("{{a}}", "10.0.0.1:1", tags=["j={{7*7}}", "k=v"])]))
+    assert made["_meta"]["hostvars"]["__a__"]["swarm_tags"] == [{"__ansible_unsafe": "j={{7*7}}"}, "k=v"]
+
+
 def test_mpi_hostfile(capsys: pytest.CaptureFixture[str]) -> None:
     assert run(["nodes", "--mpi"]) == 0
     assert capsys.readouterr().out.splitlines() == ["10.0.0.1 slots=8", "fd00::2 slots=2", "10.0.0.9 slots=1"]

@@ -314,6 +314,11 @@ def test_a_small_machine_takes_fewer_tasks_at_once(tmp_path: Path) -> None:
     assert load(tmp_path, toml='memory = "200M"\ncores = 2').cores == 2
 
 
+def test_a_tag_with_a_control_character_is_named(tmp_path: Path) -> None:
+    with pytest.raises(ConfigError, match=r"'a=\\x1b\[31m'.*control characters"):
+        load(tmp_path, toml='tag = ["a=\\u001b[31m"]')
+
+
 def test_own_executors_are_tags_too(tmp_path: Path) -> None:
     settings = load(tmp_path, toml='tag = ["x=y"]\n[executors.images]\ncommand = ["/opt/w", "--fast"]')
     assert settings.executors == {"images": ["/opt/w", "--fast"]}

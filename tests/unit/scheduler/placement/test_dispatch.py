@@ -132,7 +132,7 @@ def test_what_no_node_can_run_is_said_at_once_and_once() -> None:
     env.watch(ONE)
     env.submit(bag(2, options=TaskOptions(tags=("gpu",))))
     (update,) = [one for one in env.take_updates(ONE) if one.reason]
-    assert update.reason == "waiting: no node of 2 fits 't'; for one, it has no tag gpu"
+    assert update.reason == "waiting: no node can run task 't'; one was ruled out because it has no tag gpu"
     assert update.state == "running"
     for _ in range(3):
         env.submit(bag(1), job=OTHER_JOB)
@@ -155,7 +155,10 @@ def test_a_resource_that_nobody_has_is_said_until_somebody_has_it() -> None:
     env.watch(ME)
     env.submit(bag(2, options=TaskOptions(resources=(("gpu", 1),))))
     (update,) = [one for one in env.take_updates(ME) if one.reason]
-    assert update.reason == "waiting: no node of 1 fits 't'; for one, it has 0 gpu of the 1 asked for"
+    assert (
+        update.reason
+        == "waiting: no node can run task 't'; one was ruled out because it has 0 gpu of the 1 asked for"
+    )
     env.join(ONE, cores=4.0, resources=["gpu=1"])
     (first,) = env.take_given(1)
     assert (first.node, first.order.resources) == (ONE, (("gpu", 1),))
@@ -168,7 +171,7 @@ def test_what_cannot_run_does_not_hold_up_the_rest() -> None:
     env = SchedulerEnv(1)
     env.submit(part(task(options=TaskOptions(cpus=64.0)), task(), task()))
     assert tasks_of(env, 2) == [1, 2]
-    assert env.job().stall.endswith("it has 1 cores of the 64 asked for")
+    assert env.job().stall.endswith("task 't' needs 64 cores; no node has more than 1")
 
 
 def test_a_task_whose_only_node_is_full_does_not_hold_up_those_behind_it() -> None:
@@ -188,8 +191,10 @@ def test_a_job_says_which_function_waits_for_which_python() -> None:
     env.watch(ONE)
     env.submit(bag(2, options=TaskOptions(python="3.99")))
     (update,) = [one for one in env.take_updates(ONE) if one.reason]
-    assert update.reason.startswith("waiting: no node of 1 fits 't'; for one, it runs Python ")
-    assert update.reason.endswith(", not 3.99 (what has no source text needs the Python that sent it)")
+    assert update.reason.startswith(
+        "waiting: no node can run task 't'; one was ruled out because it runs Python "
+    )
+    assert update.reason.endswith(", not 3.99 (code without source needs the Python that sent it)")
 
 
 def test_no_node_at_all_is_said_too() -> None:
@@ -197,7 +202,7 @@ def test_no_node_at_all_is_said_too() -> None:
     job = Job(JOB, 1, 0.0)
     job.add_part(0, bag(1), dispatcher.estimates)
     dispatcher.place([job], 0.0)
-    assert job.stall == "waiting: no node of 0 fits 't'; for one, no node runs tasks"
+    assert job.stall == "waiting: no node runs tasks"
     assert isinstance(dispatcher.take_effects()[0], Notify)
 
 
