@@ -329,6 +329,14 @@ def test_help_is_quick() -> None:
     assert spent_s < HELP_SHARE * click_s, (spent_s, click_s)
 
 
+@pytest.mark.parametrize(("typed", "offered"), [("swarm ma", "map"), ("swarm map --sa", "--save")])
+def test_shell_completion(typed: str, offered: str) -> None:
+    asked = {"_SWARM_COMPLETE": "bash_complete", "COMP_WORDS": typed, "COMP_CWORD": str(typed.count(" "))}
+    command = [sys.executable, "-m", "swarm"]
+    done = subprocess.run(command, env={**os.environ, **asked}, capture_output=True, text=True, check=True)
+    assert done.stdout == f"plain,{offered}\n"
+
+
 def test_the_module_is_the_command() -> None:
     ended = subprocess.run(
         [sys.executable, "-m", "swarm", "nothing"], check=False, capture_output=True, text=True
