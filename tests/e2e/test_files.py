@@ -125,7 +125,7 @@ def test_retry_keeps_the_files_of_finished_tasks_and_saves_all_results(laptop):
     job = job_in(laptop.run("submit", file, code=1)[1])
     assert laptop.run("logs", job, "bad")[0] == "made\n", "the standard output of a task that failed"
     rows = json.loads(laptop.run("job", job, "--json")[0])["tasks_detail"]
-    assert [row["task"] for row in rows] == [0, 1, 2]
+    assert [row["number"] for row in rows] == [0, 1, 2]
     _, err = laptop.run("retry", job, "-o", "partial", code=1)
     assert "runs 1 of 3 tasks again" in err
     assert b"made\n" in laptop.files("partial").values()

@@ -19,7 +19,7 @@ from swarm.cli.shared import ask, json_option, mesh_options, print_json
 def cancel_command(identity: str, task: str | None, home: Path | None, mesh: str, as_json: bool) -> None:
     """Cancel a job: kill its running tasks and start no more.
 
-    With TASK (a name or number), only that task is killed. It fails without retries, as do the tasks that
+    With TASK, only that task is killed. It fails without retries, as do the tasks that
     depend on it. Other tasks continue if the job is a script or a map, or has `on_error = "continue"`.
     """
     row = {} if task is None else one_task(partial(ask, home=home, mesh=mesh), identity, task)

@@ -9,7 +9,7 @@ from typing import Any
 
 import click
 
-from swarm.cli.jobs.task_names import job_details, one_task
+from swarm.cli.jobs.task_names import TaskNames, job_details, one_task
 from swarm.cli.shared import ask, json_option, mesh_options, print_json
 from swarm.cli.tables import print_table, wide_option
 from swarm.cli.text import printable, printable_lines
@@ -54,9 +54,9 @@ def jobs_command(wide: bool, home: Path | None, mesh: str, as_json: bool) -> Non
 def job_command(
     identity: str, task: str | None, wide: bool, home: Path | None, mesh: str, as_json: bool
 ) -> None:
-    """Show a job and its tasks, or one TASK (a name or number) with its notes.
+    """Show a job and its tasks, or one TASK with its notes.
 
-    ID can be a prefix of the job ID, here and in every other command.
+    In every command, ID can be a prefix of the job ID, and TASK is a name from this list.
     """
     asker = partial(ask, home=home, mesh=mesh)
     if task is None:
@@ -66,18 +66,18 @@ def job_command(
         value = asker("job", {"job": identity, "task": found["task"]})
         value["tasks_detail"] = [{**found, **value["tasks_detail"][0]}]
     rows = value["tasks_detail"]
-    for row in rows:
-        row["task"] = row.pop("number")
     if as_json:
         print_json(value)
         return
     for line in _head_lines(value):
         click.echo(printable(line))
+    names = TaskNames(asker, value)
     print_table(
-        ("task", "name", "state", "attempts", "node", "progress", "error"),
+        ("task", "state", "attempts", "node", "progress", "error"),
         [
             [
-                *[row.get(key) for key in ("task", "name", "state", "attempts", "node")],
+                names.label(row["task"]),
+                *[row.get(key) for key in ("state", "attempts", "node")],
                 f"{row['progress']:.0%} {row.get('doing', '')}".rstrip() if "progress" in row else "",
                 row.get("error"),
             ]
@@ -108,7 +108,7 @@ def _head_lines(job: dict[str, Any]) -> list[str]:
         if row.get("other_results"):
             nodes = ", ".join([str(other.get("node")) for other in row["other_results"]])
             lines.append(
-                f"task {row['task']} ({row['name']}) is not deterministic: the result from {row['node']} is "
+                f"task {row['name']!r} is not deterministic: the result from {row['node']} is "
                 f"used, and {nodes} computed a different one"
             )
     return lines

@@ -33,7 +33,7 @@ def logs_command(
     mesh: str,
     as_json: bool,
 ) -> int:
-    """Show the standard output and standard error of a job, or of one TASK (a name or number).
+    """Show the standard output and standard error of a job, or of one TASK.
 
     With several tasks, each line starts with the task name. Standard output that is a task's result appears
     once that task has ended.
@@ -106,5 +106,4 @@ class _Logs:
         self._terminal.finish()
 
     def _named(self, task: int) -> dict[str, object]:
-        row = self._names.row(task)
-        return {"task": row["number"], "name": row["name"]}
+        return {"task": task, "name": self._names.row(task)["name"]}

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import click
 
@@ -11,12 +11,9 @@ from swarm.cli.jobs.delivery import Delivery
 from swarm.cli.jobs.follow import asker
 from swarm.cli.jobs.job_results import CREATED, FILE, list_results
 from swarm.cli.jobs.result_files import save_options
-from swarm.cli.jobs.task_names import TaskNames, job_details
+from swarm.cli.jobs.task_names import job_details
 from swarm.cli.shared import complain, connect, json_option, mesh_options, print_json, to_json
 from swarm.cli.text import counted
-
-if TYPE_CHECKING:
-    from swarm.client.mesh import Mesh
 
 _WHY_NO_RESULTS: Final = {
     "running": "has no results yet; `swarm attach {}` waits for it to end",
@@ -46,7 +43,7 @@ def results_command(
     mesh: str,
     as_json: bool,
 ) -> int:
-    """Show or save the results of a job, or of one TASK (a name or number)."""
+    """Show or save the results of a job, or of one TASK."""
     delivery = Delivery(save, output, as_json, is_quiet=save is not None or output is not None)
     with connect(home, mesh, "swarm results") as opened:
         state, tasks = list_results(opened, identity)
@@ -56,9 +53,9 @@ def results_command(
             tasks = named or [one for one in tasks if one[0].order in [row["task"] for row in rows]]
         delivery.prepare()
         delivery.deliver(opened, tasks)
-        if as_json:
-            print_json({"job": identity, "state": state, "results": _described(opened, delivery)})
-            return 1 if delivery.lost else 0
+    if as_json:
+        print_json({"job": identity, "state": state, "results": _described(delivery)})
+        return 1 if delivery.lost else 0
     if task is not None and not tasks:
         complain(f"task {task!r} has no results; see `swarm job {identity}`")
     elif task is None and (why := (_WHY_SOME_RESULTS if tasks else _WHY_NO_RESULTS).get(state)):
@@ -72,15 +69,10 @@ def results_command(
     return 1 if delivery.lost else 0
 
 
-def _described(opened: Mesh, delivery: Delivery) -> list[dict[str, object]]:
-    from swarm.core.ids import short
-
-    pairs = [pair for task in delivery.values for pair in task]
-    jobs = {result.job for result, _ in pairs}
-    names = {job: TaskNames(asker(opened), job_details(asker(opened), short(job))) for job in jobs}
+def _described(delivery: Delivery) -> list[dict[str, object]]:
     return [
         {
-            "task": names[result.job].row(result.task)["number"],
+            "task": result.order,
             "output": result.output,
             "name": result.name,
             "role": result.role,
@@ -88,5 +80,6 @@ def _described(opened: Mesh, delivery: Delivery) -> list[dict[str, object]]:
             "size": result.size,
             "value": to_json(value),
         }
-        for result, value in pairs
+        for task in delivery.values
+        for result, value in task
     ]

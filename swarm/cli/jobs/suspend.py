@@ -21,7 +21,7 @@ from swarm.cli.shared import ask, json_option, mesh_options, print_json
 def suspend_command(
     identity: str, task: str | None, finish: bool, home: Path | None, mesh: str, as_json: bool
 ) -> None:
-    """Suspend a job or one TASK (a name or number) until `swarm continue`.
+    """Suspend a job or one TASK until `swarm continue`.
 
     Running tasks are stopped and later restart from the beginning, without using up a retry. Finished tasks
     stay finished. The suspension survives node restarts. To pause this computer instead, use `swarm pause`.

@@ -1,6 +1,7 @@
-"""Tasks as users name them: by their name, or by a number that counts only their own tasks, from 0.
+"""Tasks as users name them: by their name, or as ``name#number`` where several share one.
 
-On the wire a task is an index that also counts input files and functions. Commands never show that index.
+That number counts only the user's tasks. The index, which also counts input files and functions, is never
+shown; programs find it in the JSON field ``task`` and may pass it instead of a name.
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ Ask: TypeAlias = Callable[[str, dict[str, Any]], Any]
 
 
 def job_details(ask: Ask, identity: str, named: str | None = None) -> dict[str, Any]:
-    """Return a job with a row for each task, or for each that `named` means; a name outranks a number.
+    """Return a job with a row for each task, or for each that `named` means; a name outranks an index.
 
     Raises:
         SwarmError: there is no such job or task, or nobody to ask.
@@ -29,8 +30,8 @@ def job_details(ask: Ask, identity: str, named: str | None = None) -> dict[str, 
     # A leader of 0.1.0 lists all tasks, without numbers.
     rows = [{"number": number, **row} for number, row in enumerate(details["tasks_detail"])]
     if named is not None:
-        by_name = [row for row in rows if row["name"] == named]
-        rows = by_name or [row for row in rows if str(row["number"]) == named]
+        by_name = [row for row in rows if named in (row["name"], _numbered(row))]
+        rows = by_name or [row for row in rows if str(row["task"]) == named]
         if not rows:
             job = details["job"]
             raise SwarmError(f"job {job} has no task {named[:200]!r}; `swarm job {job}` lists its tasks")
@@ -46,8 +47,8 @@ def one_task(ask: Ask, identity: str, named: str) -> dict[str, Any]:
     """
     rows = job_details(ask, identity, named)["tasks_detail"]
     if len(rows) > 1:
-        numbers = ", ".join([str(row["number"]) for row in rows[:5]]) + (", …" if len(rows) > 5 else "")
-        raise click.UsageError(f"{len(rows)} tasks are named {named!r}; give a number instead: {numbers}")
+        numbers = ", ".join([_numbered(row) for row in rows[:3]]) + (", …" if len(rows) > 3 else "")
+        raise click.UsageError(f"{len(rows)} tasks are named {named!r}; choose one of {numbers}")
     return dict(rows[0])
 
 
@@ -80,6 +81,10 @@ class TaskNames:
         return dict(self._rows[task])
 
     def label(self, task: int) -> str:
-        """Return what stands before a line of its output: the name, with the number if others share it."""
+        """Return what a task is called in tables and logs: its name, numbered if others share it."""
         row = self.row(task)
-        return printable(row["name"]) + (f"[{row['number']}]" if self._uses[row["name"]] > 1 else "")
+        return printable(_numbered(row) if self._uses[row["name"]] > 1 else row["name"])
+
+
+def _numbered(row: dict[str, Any]) -> str:
+    return f"{row['name']}#{row['number']}"

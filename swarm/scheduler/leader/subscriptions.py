@@ -267,7 +267,7 @@ def details_of(
         job, now, names: which, at what time, and what nodes are called.
         watches: know how far running tasks are, and what tasks noted.
         only: number of a task: there is a row for that one alone, data or not, which also has its notes.
-        named: what a user typed for a task: only rows with that name or ``number`` are wanted. A ``number``
+        named: what a user typed for a task: its name, ``name#number``, or its index. A ``number``
             counts the tasks that are not mere data, from 0.
     """
     details = summary_of(job, now)
@@ -276,12 +276,14 @@ def details_of(
     for task in job.tasks.values():
         number = task.number
         is_shown = not task.is_data if only is None else task.index == only
-        if not is_shown or (named is not None and named not in (task.spec.name, str(number))):
+        if not is_shown:
+            continue
+        if named is not None and named not in (task.spec.name, f"{task.spec.name}#{number}", str(task.index)):
             continue
         error = "" if task.failure is None else task.failure.message
         size += ROW_BYTES + len(task.spec.name) + len(error)
         if size > LISTED_BYTES_MAX and only is None:
-            hint = f"`swarm job {short(job.job)} NUMBER` shows one"
+            hint = f"`swarm job {short(job.job)} TASK` shows one"
             texts = [job.told_reason(), f"the tasks from {number} on are not listed; {hint}"]
             details["reason"] = "; ".join([text for text in texts if text])
             break

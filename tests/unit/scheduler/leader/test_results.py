@@ -47,6 +47,12 @@ def test_standard_output_that_is_a_result_is_a_log_row():
 
 def test_numbers_skip_data_and_a_task_is_found_by_name_or_number():
     job = finished(data(), task(0, name="a"), data(), task(2, name="b"))
-    for named, expected in ((None, [(1, 0), (3, 1)]), ("b", [(3, 1)]), ("1", [(3, 1)]), ("data", [])):
+    for named, expected in (
+        (None, [(1, 0), (3, 1)]),
+        ("b", [(3, 1)]),
+        ("b#1", [(3, 1)]),
+        ("1", [(1, 0)]),
+        ("2", []),
+    ):
         rows = details_of(job, 0.0, {}, named=named)["tasks_detail"]
         assert [(row["task"], row["number"]) for row in rows] == expected
