@@ -139,8 +139,8 @@ def _is_kept(home: Home, name: ObjectName, node: str, of_job: Callable[[str, str
     job, task, output = short(name[0]), name[1], name[2]
     if (task, output) in [(row["task"], row["output"]) for row in of_job("results", job)["results"]]:
         return True
-    if task in [row["task"] for row in of_job("job", job)["tasks_detail"]]:
-        return False  # a task made it; what was brought is not listed there
+    if task in [row["task"] for row in of_job("job", job)["tasks_detail"] if "checkpointed" not in row]:
+        return False  # a task made it; what was brought is not listed there, unless a checkpoint brought it
     try:
         holders = _ask(home, "locate", job=job, task=task, output=output)["holders"]
     except SwarmError:  # nobody is to hold it

@@ -1,4 +1,4 @@
-"""What the sync and the trio face of a mesh share: adding work, which never waits."""
+"""What the sync and the trio face of a mesh share: adding work."""
 
 from __future__ import annotations
 

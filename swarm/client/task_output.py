@@ -49,11 +49,10 @@ class LineCutter:
         for line in lines:
             self._on_line(task, stream, line)
 
-    def finish(self) -> None:
-        """Hand on what did not end with a newline."""
-        rest, self._rest = self._rest, {}
-        for (task, _, stream), line in rest.items():
-            self._on_line(task, stream, line)
+    def finish(self, goes_on: Callable[[int], bool] = lambda _task: False) -> None:
+        """Hand on what did not end with a newline, but for tasks that go on."""
+        for key in [key for key in self._rest if not goes_on(key[0])]:
+            self._on_line(key[0], key[2], self._rest.pop(key))
 
 
 def show_output(job: ClientJob) -> None:
@@ -68,4 +67,5 @@ def show_output(job: ClientJob) -> None:
 
     cutter = LineCutter(on_line)
     job.on_output.append(cutter.take)
+    job.on_checkpoint.append(lambda scope: cutter.finish(scope.may_run))
     job.on_change.append(on_change)

@@ -9,7 +9,7 @@ from swarm.core.errors import ConfigError
 
 FACT_BANDS: Final = (
     ("load", 1.0, 0.5),
-    ("memory_free", 268435456.0, 0.25),
+    ("memory_free", 33554432.0, 0.25),
     ("battery", 5.0, 0.0),
     ("temperature", 8.0, 0.0),
     ("slots_free", 0.0, 0.25),
@@ -17,7 +17,7 @@ FACT_BANDS: Final = (
 """How far the numbers of a node's capacity move without being told again: what alters no decision.
 
 * ``load``: one process more or less that wants a core; on a loaded machine half as much again.
-* ``memory_free``, bytes: 256 MiB, the smallest memory that a task is likely to ask for, or a quarter.
+* ``memory_free``, bytes: a quarter, but at least 32 MiB; sessions submit less to a board that runs short.
 * ``battery``, percent: a laptop loses 5 in a quarter of an hour, so that is how often it tells.
 * ``temperature``, degrees Celsius: a resting processor wanders by some 5; limits lie 10 and more apart.
 * ``slots_free``: a quarter of them; none and one are always told apart.

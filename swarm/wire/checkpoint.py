@@ -22,7 +22,7 @@ from typing import Final, final
 from swarm.core.errors import DecodeError
 from swarm.core.spans import Spans, spans_untrusted
 from swarm.wire.codec import Body, pack, unpack_untrusted
-from swarm.wire.facts import Completion, completion_untrusted
+from swarm.wire.facts import Completion, Output, completion_untrusted
 
 NO_PART: Final = -1
 """Stands for the part that holds a checkpoint, whose number only the client knows."""
@@ -106,13 +106,13 @@ class Checkpoint:
         self.work_count: Final = work_count
         self.numbers: Final = numbers
 
-    def brought(self) -> list[tuple[int, int]]:
-        """Return (task, output) of the large results that the client brings with this checkpoint."""
-        found: list[tuple[int, int]] = []
+    def brought(self) -> list[tuple[int, int, Output]]:
+        """Return (task, output, object) of the large results that the client brings with it."""
+        found: list[tuple[int, int, Output]] = []
         for row in self.settled:
             for number, output in enumerate(row.completion.outputs or []):
                 if row.part == NO_PART and output.data is None:
-                    found.append((row.completion.task, number))
+                    found.append((row.completion.task, number, output))
         return found
 
     def to_wire(self) -> bytes:

@@ -26,7 +26,7 @@ from swarm.core.errors import DecodeError
 from swarm.core.ids import DIGEST_SIZE, INDEX_MAX
 from swarm.core.records import Record
 from swarm.core.resources import Resources, resource_words, resources_untrusted
-from swarm.wire.checkpoint import NO_PART, Checkpoint, checkpoint_untrusted
+from swarm.wire.checkpoint import Checkpoint, checkpoint_untrusted
 from swarm.wire.codec import Body, pack, unpack_untrusted
 from swarm.wire.facts import Output, digest_of
 from swarm.wire.messages import KIND_DATA, KIND_FOREIGN, KIND_PYTHON
@@ -176,10 +176,8 @@ class JobPart(Record):
         for index, task in enumerate(self.tasks):
             if task.kind == KIND_DATA:
                 found.append((self.first_task + index, 0, data_output_untrusted(task.payload)))
-        for row in [] if self.checkpoint is None else self.checkpoint.settled:
-            for number, output in enumerate(row.completion.outputs or []):
-                if row.part == NO_PART:
-                    found.append((row.completion.task, number, output))
+        if self.checkpoint is not None:
+            found.extend(self.checkpoint.brought())
         return [entry for entry in found if entry[2].data is None]
 
     def fields(self) -> tuple[object, ...]:

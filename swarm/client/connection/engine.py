@@ -16,12 +16,14 @@ from typing import Any, Final, cast, final
 
 import trio
 
+from swarm.client.connection.backlog import Backlog
 from swarm.client.connection.cancels import Cancels
+from swarm.client.connection.checkpoints import LOOK_S, Checkpoints
 from swarm.client.connection.large_results import LargeResults
 from swarm.client.connection.session import Session, is_welcome
 from swarm.client.connection.transport import Link, Transport
 from swarm.client.jobs.job import ClientJob
-from swarm.client.specs.parts import PART_TASKS_MAX, Part, Upload
+from swarm.client.specs.parts import PART_TASKS_MAX, UNBOUNDED, Part, Upload
 from swarm.core.errors import (
     ConfigError,
     ConnectFailed,
@@ -78,6 +80,11 @@ class Engine:
             session, transport, self.call, lambda: self._address, self._is_going_on
         )
         self._cancels: dict[JobId, Cancels] = {}
+        self._checkpoints: Final = Checkpoints(
+            session, self.results, self.call, self._put, self._wait_for_news
+        )
+        self._backlogs: dict[JobId, Backlog] = {}
+        self._thread = 0
         self._unwatched: dict[JobId, bool] = {}
         self._token: trio.lowlevel.TrioToken | None = None
         self._is_waking = False
@@ -97,7 +104,7 @@ class Engine:
         Raises:
             ConnectFailed: no node could be reached at the start.
         """
-        self._token = trio.lowlevel.current_trio_token()
+        self._token, self._thread = trio.lowlevel.current_trio_token(), threading.get_ident()
         is_first = True
         try:
             while True:
@@ -144,6 +151,14 @@ class Engine:
                 if not isinstance(error, trio.RunFinishedError):
                     raise
 
+    def _hurry(self) -> bool:
+        """Have parts taken, also inside a bunch; return whether the calling thread can wait for that."""
+        if self._token is None or self._error is not None:
+            return False
+        with contextlib.suppress(trio.RunFinishedError):
+            self._token.run_sync_soon(self._on_wake, idempotent=True)
+        return threading.get_ident() != self._thread
+
     @contextlib.contextmanager
     def bunch(self) -> Iterator[None]:
         """Let what this thread adds leave together; what another one adds takes along what is there."""
@@ -173,6 +188,9 @@ class Engine:
             job.fail(self._error)
             return False
         self._jobs[job.job] = job
+        if job.meta.get("session") is True:
+            self._backlogs[job.job] = Backlog()
+            job.builder.hurry = self._hurry
         return True
 
     def want_output(self, job: ClientJob) -> None:
@@ -356,6 +374,7 @@ class Engine:
                 nursery.start_soon(self._read, link, nursery.cancel_scope)
                 nursery.start_soon(self._write, link, nursery.cancel_scope)
                 nursery.start_soon(self._tick, nursery.cancel_scope)
+                nursery.start_soon(self._make_checkpoints)
         finally:
             with trio.CancelScope(shield=True):
                 await link.aclose()
@@ -403,7 +422,8 @@ class Engine:
             try:
                 for batch in batches:
                     objects = [
-                        Outgoing((job, one.task, 0), one.data, one.encoding, one.digest) for job, one in batch
+                        Outgoing((job, one.task, one.output), one.data, one.encoding, one.digest)
+                        for job, one in batch
                     ]
                     if len(batch) == 1 or not await self._transport.put_batch(self._address, objects):
                         async with alone:  # else large ones share the network, and the room in the store
@@ -425,7 +445,7 @@ class Engine:
 
     async def _upload(self, job: JobId, upload: Upload) -> None:
         try:
-            await self._transport.put(self._address, (job, upload.task, 0), upload.data, upload.encoding)
+            await self._put(job, upload)
         except StorageError as error:
             if not self.session.is_awaited(job, upload):
                 return  # the mesh has the part and its arguments; this was one more copy
@@ -434,6 +454,22 @@ class Engine:
             if followed is not None:
                 followed.fail(StorageError(f"node {self.session.node_name} cannot keep an argument: {error}"))
             self._notify()
+
+    async def _put(self, job: JobId, upload: Upload) -> None:
+        await self._transport.put(
+            self._address, (job, upload.task, upload.output), upload.data, upload.encoding
+        )
+
+    async def _wait_for_news(self) -> None:
+        with trio.move_on_after(TICK_S):
+            await self._changed.wait()
+
+    async def _make_checkpoints(self) -> None:
+        while True:
+            await self._wait_for_news()
+            await trio.sleep(LOOK_S)
+            if await self._checkpoints.make_due(list(self._jobs.values())):
+                self._work.set()
 
     async def _tick(self, scope: trio.CancelScope) -> None:
         self._heard_at, self._asked_at = trio.current_time(), None
@@ -473,25 +509,32 @@ class Engine:
                 open_parts += 1
                 if job.job in self._unwatched:
                     self.session.watch(job.job, self._unwatched.pop(job.job), job)
-            if not open_parts:
-                self.session.release(job.job, job.table.take_released(), job.builder.parts_taken)
+            self.session.release(job.job, job.builder.take_released(), job.builder.parts_taken)
             if job.table.unsent and not job.is_finished():
                 self._cancels.setdefault(job.job, Cancels(job, self.session)).send()
             if job.is_finished():
                 self._cancels.pop(job.job, None)
+                self._backlogs.pop(job.job, None)
                 self.session.unwatch(job.job)
                 if not job.table.has_kept():
                     self._jobs.pop(job.job, None)
 
     def _take_part(self, job: ClientJob) -> Part | None:
         """Return the next part of a job, None for none; a job whose part cannot be written ends alone."""
+        backlog, now = self._backlogs.get(job.job), trio.current_time()
+        room = UNBOUNDED
+        if backlog is not None and not job.table.unsent:  # cancels go behind all tasks, and make room
+            room = backlog.room(job.counts[1] + job.counts[2], self.session.memory_free, now)
         try:
-            return job.builder.take_part(job.is_complete)
+            part = job.builder.take_part(job.is_complete, room) if room else None
         except (ValueError, OverflowError, TypeError) as error:
             self._jobs.pop(job.job, None)
             job.fail(ConfigError(f"a task of this job cannot be sent: {error}"))
             self._notify()
             return None
+        if backlog is not None and part is not None:
+            backlog.add(part, now)
+        return part
 
     def _on_wake(self) -> None:
         self._is_waking, self._is_urgent = False, True

@@ -24,6 +24,7 @@ from swarm.client.specs.sendable import packed
 from swarm.core.errors import DecodeError, SwarmError
 from swarm.core.ids import NO_BALLOT, NODE_ID_SIZE, Address, JobId, NodeId, short
 from swarm.core.released import Released
+from swarm.wire.checkpoint import Scope
 from swarm.wire.codec import Body, Stamp, pack_frame, unpack_frame_untrusted
 from swarm.wire.messages import (
     CLIENT_ACCEPTED,
@@ -125,6 +126,7 @@ class Session:
         node: id of the attached node, b"" while there is none.
         node_name: its name.
         peers: the nodes that the last welcome named.
+        memory_free: bytes, the least that it and the leader have; 0 when it does not say.
         counts: of frames received, refused and undecodable.
     """
 
@@ -132,6 +134,7 @@ class Session:
         self.node: NodeId = b""
         self.node_name = ""
         self.peers: list[Peer] = []
+        self.memory_free = 0
         self.counts = {"frames": 0, "bad_frames": 0, "late_answers": 0, "connections": 0}
         self._last_node: NodeId = b""
         self._is_connected = False
@@ -139,7 +142,7 @@ class Session:
         self._submissions: dict[tuple[JobId, int], _Submission] = {}
         self._watches: dict[JobId, _Watch] = {}
         self._calls: dict[int, _Call] = {}
-        self._uploads: dict[JobId, dict[int, Upload]] = {}  # by task
+        self._uploads: dict[JobId, dict[tuple[int, int], Upload]] = {}  # by task and output
         self._released: dict[JobId, Released] = {}
         self._closed: dict[JobId, dict[str, object]] = {}
         self._outgoing: list[Outgoing] = []
@@ -147,14 +150,23 @@ class Session:
 
     # What the client wants
 
-    def submit(self, job: JobId, part: Part) -> None:
-        """Send a part until it is acknowledged."""
+    def submit(self, job: JobId, part: Part, is_uploaded: bool = False) -> None:
+        """Send a part until it is acknowledged; `is_uploaded`: the attached node has its uploads already."""
         submission = _Submission(self._request(), job, part)
         self._submissions[job, part.number] = submission
         if part.uploads:
-            self._uploads.setdefault(job, {}).update({upload.task: upload for upload in part.uploads})
+            self._uploads.setdefault(job, {}).update({(one.task, one.output): one for one in part.uploads})
         if self._is_connected:
-            self._send_part(submission)
+            self._send_part(submission, is_uploaded)
+
+    def trim(self, job: JobId, scope: Scope) -> None:
+        """Say nothing more of the tasks that a checkpoint forgets."""
+        if job in self._uploads:
+            self._uploads[job] = {
+                key: one for key, one in self._uploads[job].items() if scope.needs_task(key[0])
+            }
+        if job in self._released:
+            self._released[job].keep_only(scope.needs_task)
 
     def watch(self, job: JobId, with_output: bool, follower: Follower) -> None:
         """Have a follower told about a job until :meth:`unwatch`; its first news are the whole state."""
@@ -230,6 +242,10 @@ class Session:
     def unacknowledged_count(self, job: JobId) -> int:
         """Return how many parts of a job are not acknowledged."""
         return sum([1 for key in self._submissions if key[0] == job])
+
+    def is_unacknowledged_before(self, job: JobId, number: int) -> bool:
+        """Return whether one of the first `number` parts of a job is not acknowledged."""
+        return any([key[0] == job and key[1] < number for key in self._submissions])
 
     def is_awaited(self, job: JobId, upload: Upload) -> bool:
         """Return whether a part that is not acknowledged needs an upload."""
@@ -355,7 +371,7 @@ class Session:
         elif len(keepers) >= min(len(self.peers) or 1, KEEPERS_MIN):
             uploads = self._uploads.get(job, {})
             for upload in submission.part.uploads:
-                uploads.pop(upload.task, None)
+                uploads.pop((upload.task, upload.output), None)
 
     def _on_refused(self, body: Body) -> None:
         request, code, message = body.take_int(), body.take_int(), body.take_text()
@@ -413,13 +429,15 @@ class Session:
             peers.append(Peer(peer, peer_name, (fields.take_text(), fields.take_int())))
             names[peer] = peer_name
         self.node, self.node_name, self.peers = node, name, peers
+        self.memory_free = body.take_int() if body.has_more() else 0
         self._names.update(names)
 
     # Sending
 
-    def _send_part(self, submission: _Submission) -> None:
+    def _send_part(self, submission: _Submission, is_uploaded: bool = False) -> None:
         part = submission.part
-        self._outgoing.extend((submission.job, upload) for upload in part.uploads)
+        if not is_uploaded:
+            self._outgoing.extend((submission.job, upload) for upload in part.uploads)
         self._send(CLIENT_SUBMIT, [submission.request, submission.job, part.number, part.blob, part.total])
 
     def _send(self, kind: int, body: list[object]) -> None:

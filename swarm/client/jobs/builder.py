@@ -4,6 +4,9 @@ Tasks are added by the threads of the user and taken by the thread of the sessio
 numbering and what has not been taken. Pickling happens outside the lock: an argument becomes a position
 among the task's inputs at once, and that input becomes a number only when the task is appended. So bytes
 that the client brings are always appended together with the first task that uses them.
+
+A checkpoint forgets what is not kept. So a part of a session refers only to its own tasks and to kept ones,
+and a task is released only behind the last part that refers to it.
 """
 
 from __future__ import annotations
@@ -11,21 +14,34 @@ from __future__ import annotations
 import copy
 import operator
 import threading
-from collections import OrderedDict
+import time
+from collections import deque
 from collections.abc import Callable, Hashable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final
 
 from swarm.client.errors import Diverged
+from swarm.client.jobs.data_cache import DataCache
 from swarm.client.jobs.futures import BaseFuture, FutureJob
 from swarm.client.jobs.nested_tasks import inner_tasks
 from swarm.client.specs.options import in_environment, make_options, pinned_to_python
-from swarm.client.specs.parts import Data, Inputs, Part, PendingTask, Upload, bounded_count
+from swarm.client.specs.parts import (
+    PART_TASKS_MAX,
+    TASK_WEIGHT,
+    UNBOUNDED,
+    Data,
+    Inputs,
+    Part,
+    PendingTask,
+    Upload,
+    bounded_count,
+)
 from swarm.client.specs.program_orders import options_of, order_of
 from swarm.client.specs.sendable import checked_text, packed
 from swarm.client.specs.signatures import check_call
 from swarm.client.specs.snapshots import Batch, Snapshots
 from swarm.client.specs.tasks import Call, OutputOf, Preset, Program, ResultOf, position_of
 from swarm.core.errors import GraphError, SwarmError
+from swarm.core.ids import INDEX_MAX
 from swarm.serialization.serialize import (
     PYTHON_VERSION,
     Reference,
@@ -34,6 +50,7 @@ from swarm.serialization.serialize import (
     dump_value,
 )
 from swarm.serialization.stand_ins import StandIn
+from swarm.wire.checkpoint import Scope
 from swarm.wire.facts import Output, digest_of
 from swarm.wire.job_part import TASKS_MAX, JobPart, TaskOptions, TaskSpec, data_payload, digest_of_task
 from swarm.wire.messages import (
@@ -47,12 +64,11 @@ if TYPE_CHECKING:
     from swarm.client.jobs.future_table import FutureTable
     from swarm.client.specs.environments import JobEnvironments
 
-FUNCTION_BYTES_MAX: Final = 8 * 1024 * 1024
-"""Of the functions that the mesh keeps for further calls, if they are more than `_FUNCTIONS_MIN`."""
+PENDING_BYTES_MAX: Final = 32 * 1024 * 1024
+PENDING_COUNT_MAX: Final = 2 * PART_TASKS_MAX
+"""Who adds to a session while more than this waits to be sent, waits too."""
+_FULL_LOOK_S: Final = 0.02
 _FUNCTIONS_MIN: Final = 4
-_FUNCTION_SIZE_MIN: Final = 8192
-UPLOADS_REMEMBERED_MAX: Final = 100_000
-"""So many large arguments travel once, however often they are given: the mesh has them until the job ends."""
 _SEPARATE_MIN: Final = 4096
 """An argument of this many pickled bytes becomes an object of its own when the whole call is too large."""
 
@@ -66,6 +82,10 @@ class JobBuilder:
         nodes: in the job of a graph, the task of each node added so far.
         environment: of tasks that name none; see `TaskOptions`.
         snapshots: pickles its functions.
+        is_checkpointed: whether the mesh may forget its tasks; a script that runs again needs them all.
+        weight: of all parts so far; see `Part`.
+        released_count: how many tasks were released.
+        hurry: has parts taken at once; returns whether the calling thread may wait for that.
     """
 
     def __init__(
@@ -81,21 +101,24 @@ class JobBuilder:
         self.nodes: Final[dict[Hashable, int]] = {}
         self.environment = b""
         self.snapshots: Final = Snapshots()
+        self.is_checkpointed = meta.get("session") is True
+        self.weight, self.released_count = 0, 0
+        self.hurry: Callable[[], bool] = lambda: False
         self._owner = owner
         self._meta: Final = meta
         self._table = table
         self._make_future = make_future
         self._wake = wake
         self._lock = threading.Lock()
-        self._names: list[str] = []
+        self._names: dict[int, str] = {}
         self._pending: list[PendingTask] = []
-        self._first_pending = 0
+        self._first_pending, self._pending_bytes = 0, 0
         self._uploads: list[Upload] = []
         self._data: dict[bytes, int] = {}
-        self._uploaded: dict[bytes, int] = {}
-        self._function_data: OrderedDict[bytes, tuple[int, int]] = OrderedDict()
-        self._function_bytes = 0
-        self._unused_functions: list[int] = []
+        self._uploaded: Final = DataCache(1)
+        self._function_data: Final = DataCache(_FUNCTIONS_MIN)
+        self._evicted: list[int] = []
+        self._releases: Final[deque[tuple[int, list[int]]]] = deque()  # each due when so many tasks are taken
         self._output_names: dict[int, tuple[str, ...]] = {}
         self._last_options = (make_options(), make_options(python=PYTHON_VERSION))
         self._end: SwarmError | None = None
@@ -110,7 +133,7 @@ class JobBuilder:
         Args:
             older: jobs whose futures may be arguments here; their results are brought as data.
         """
-        self._is_recorded = True
+        self._is_recorded, self.is_checkpointed = True, False
         self._older = older
 
     def go_through(self, digests: list[bytes], parts: int) -> None:
@@ -212,6 +235,7 @@ class JobBuilder:
             self._table.register(future)
         future.settle(Output(data.key[:-1], len(data.data), data.encoding, data.data))
         self._wake()
+        self._wait_for_room()
         return future
 
     def add_specs(self, specs: list[TaskSpec], brought: Mapping[int, tuple[bytes, int]]) -> None:
@@ -303,11 +327,11 @@ class JobBuilder:
 
     def task_name(self, task: int) -> str:
         """Return the name of a task, its number when this client did not submit it."""
-        return self._names[task] if task < len(self._names) else f"task {task}"
+        return self._names.get(task, f"task {task}")
 
     def task_count(self) -> int:
         """Return how many tasks were added, data included."""
-        return len(self._names)
+        return self._first_pending + len(self._pending if self._found is None else self._names)
 
     def has_pending(self) -> bool:
         """Return whether tasks wait to be taken."""
@@ -322,14 +346,19 @@ class JobBuilder:
         with self._lock:
             self._end = error
 
-    def take_part(self, is_last: bool = False) -> Part | None:
+    def is_full(self) -> bool:
+        """Return whether more waits to be taken than should."""
+        return self._pending_bytes > PENDING_BYTES_MAX or len(self._pending) > PENDING_COUNT_MAX
+
+    def take_part(self, is_last: bool = False, room: int = UNBOUNDED) -> Part | None:
         """Return everything added since the last take as one part (bounded), None when there is nothing.
 
         Args:
             is_last: no task is added any more, so the part may say how many parts there are.
+            room: the weight that the part may have; it has one task that runs in any case.
         """
         with self._lock:
-            count = bounded_count(self._pending)
+            count = bounded_count(self._pending, room)
             if not count:
                 return None
             taken, self._pending = self._pending[:count], self._pending[count:]
@@ -338,23 +367,57 @@ class JobBuilder:
             self.parts_taken += 1
             uploads = [upload for upload in self._uploads if upload.task < end]
             self._uploads = [upload for upload in self._uploads if upload.task >= end]
-            if not self._pending and not self._is_recorded:
+            if self.is_checkpointed or not (self._pending or self._is_recorded):
                 self._data.clear()
-                while self._unused_functions:  # only now, behind the last task that calls them
-                    self._table.mark_kept(self._unused_functions[-1])
-                    self._table.dropped.append(self._unused_functions.pop())
             total = number + 1 if is_last and not self._pending else 0
-        table = self._table
-        specs: list[TaskSpec] = []
-        for index, task in enumerate(taken, first):
-            is_kept = task.is_kept
-            if is_kept is None:
-                is_kept = self._is_recorded or table.is_wanted(index)
-                if is_kept and not self._is_recorded:
-                    table.mark_kept(index)
-            specs.append(task.spec(is_kept))
+            size = sum([task.size for task in taken])
+            self._pending_bytes -= size
+            # Under the lock: no task that is added later can use a future that is gone by now.
+            specs = [task.spec(self._is_kept(task, index, end)) for index, task in enumerate(taken, first)]
         blob = JobPart(first, self._meta if number == 0 else {}, specs).to_wire()
-        return Part(number, blob, uploads, total)
+        weight, run_count = size + TASK_WEIGHT * count, sum([spec.kind != KIND_DATA for spec in specs])
+        self.weight += weight
+        return Part(number, blob, uploads, total, weight, run_count)
+
+    def take_released(self) -> list[int]:
+        """Return the tasks whose results neither a future needs nor a task that has not been taken."""
+        dropped = self._table.take_released()
+        with self._lock:
+            if dropped or self._evicted:
+                self._releases.append((self._first_pending + len(self._pending), dropped + self._evicted))
+                self._evicted = []
+        released: list[int] = []
+        while self._releases and self._releases[0][0] <= self._first_pending:
+            released += self._releases.popleft()[1]
+        self.released_count += len(released)
+        return released
+
+    def take_checkpoint(self, packed: bytes, scope: Scope, uploads: list[Upload]) -> Part:
+        """Return a checkpoint as the next part, and forget the tasks that it forgets."""
+        with self._lock:
+            first, number = self._first_pending, self.parts_taken
+            self.parts_taken += 1
+            self._names = {task: name for task, name in self._names.items() if scope.needs_task(task)}
+            self._output_names = {
+                task: one for task, one in self._output_names.items() if task in self._names
+            }
+        return Part(number, JobPart(first, {"checkpoint": packed}, []).to_wire(), uploads, 0)
+
+    def _is_kept(self, task: PendingTask, index: int, end: int) -> bool:
+        """Return whether the mesh is to keep the outputs of a task in a part that ends before task `end`."""
+        if task.is_kept or (task.is_kept is None and self._is_recorded):
+            return True
+        is_held = task.is_kept is None and self._table.is_wanted(index)
+        if not is_held and not (self.is_checkpointed and task.last_use >= end):
+            return False
+        self._table.mark_kept(index)
+        if not is_held:
+            self._table.dropped.append(index)  # released behind the later part that needs it
+        return True
+
+    def _wait_for_room(self) -> None:
+        while self.is_full() and self._end is None and self.hurry():
+            time.sleep(_FULL_LOOK_S)
 
     def _add(
         self,
@@ -383,32 +446,39 @@ class JobBuilder:
             self._table.register(future)
             if names:
                 self._output_names[index] = names
+            if self.is_checkpointed:
+                self._evicted += self._function_data.evict() + self._uploaded.evict()
         self._wake()
+        self._wait_for_room()
         return future
 
     def _environment_inputs(self, environment: bytes) -> list[int]:
         if self._environments is None:
             from swarm.client.specs.environments import JobEnvironments  # few jobs have any
 
-            self._environments = JobEnvironments(self._append_data, self._append)
+            self._environments = JobEnvironments(self._append_data, self._append, self.is_checkpointed)
         return self._environments.inputs_of(environment)
 
     def _append(self, pending: PendingTask) -> int:
-        index = self._first_pending + len(self._pending if self._found is None else self._names)
+        index = self.task_count()
         self.run_count += pending.kind != KIND_DATA
         if self._found is not None:
             if index >= len(self._found) or digest_of_task(pending.spec(False)) != self._found[index]:
                 raise Diverged
-            self._names.append(pending.name)
+            self._names[index] = pending.name
             return index
         if self._end is not None:
             raise self._end.with_traceback(None)
-        if index >= TASKS_MAX:
+        if len(self._names) >= TASKS_MAX or index + 1 >= INDEX_MAX:
             raise GraphError(
                 f"{pending.name!r} would be task {index + 1} of this session, and a job has at most "
-                f"{TASKS_MAX}; open another session with swarm.connect()"
+                f"{TASKS_MAX} at a time and {INDEX_MAX - 1} in all; open another session with swarm.connect()"
             )
-        self._names[index:] = [pending.name]
+        self._names[index] = pending.name
+        for source in pending.inputs[::2]:
+            if self._first_pending <= source < index:
+                self._pending[source - self._first_pending].last_use = index
+        self._pending_bytes += pending.size
         self._pending.append(pending)  # now it is a task; an interrupt before this leaves none behind
         return index
 
@@ -425,32 +495,25 @@ class JobBuilder:
                 return known
         is_inline = len(data.data) <= INLINE_SIZE_MAX
         output = Output(data.key[:-1], len(data.data), data.encoding, data.data if is_inline else None)
-        index = self._append(
-            PendingTask(KIND_DATA, data.name, -1, data_payload(output), [], 1, make_options(), is_kept)
-        )
+        pending = PendingTask(KIND_DATA, data.name, -1, data_payload(output), [], 1, make_options(), is_kept)
+        if not is_inline:
+            pending.size += len(data.data)
+            pending.is_kept = self.is_checkpointed if is_kept is False else is_kept  # while it is cached
+        index = self._append(pending)
         if not is_inline and self._found is None:
             self._uploads.append(Upload(index, data.data, data.encoding, output.digest))
-        if is_kept is False:
+        if is_kept is False and is_inline:
             self._data[data.key] = index
-            if not is_inline and len(self._uploaded) < UPLOADS_REMEMBERED_MAX:
-                self._uploaded[data.key] = index
+        elif is_kept is False:
+            self._uploaded.put(data.key, index, len(data.data))
         return index
 
     def _function_task(self, data: Data) -> int:
-        """Return the task that has the bytes of a function; the least recently used ones are given up."""
-        kept = self._function_data
-        known = kept.get(data.key)
-        if known is not None:
-            kept.move_to_end(data.key)
-            return known[0]
-        index, size = kept[data.key] = self._append_data(data, True), max(len(data.data), _FUNCTION_SIZE_MIN)
-        self._function_bytes += size
-        while (
-            self._function_bytes > FUNCTION_BYTES_MAX and len(kept) > _FUNCTIONS_MIN and not self._is_recorded
-        ):
-            _, (unused, size) = kept.popitem(last=False)
-            self._function_bytes -= size
-            self._unused_functions.append(unused)
+        """Return the task that has the bytes of a function."""
+        index = self._function_data.get(data.key)
+        if index is None:
+            index = self._append_data(data, True)
+            self._function_data.put(data.key, index, len(data.data))
         return index
 
     def _add_built(

@@ -15,8 +15,10 @@ from swarm.client.jobs.future_table import FutureTable
 from swarm.client.jobs.futures import BaseFuture
 from swarm.client.jobs.stall_notice import Standstill
 from swarm.client.jobs.task_errors import error_of
+from swarm.client.specs.parts import Part, Upload
 from swarm.core.errors import DecodeError, SwarmError, TaskCancelled
 from swarm.core.ids import JobId
+from swarm.wire.checkpoint import Checkpoint, Scope
 from swarm.wire.facts import completion_untrusted, outputs_untrusted
 from swarm.wire.live import TEXT_STREAM_MAX
 
@@ -114,6 +116,8 @@ class ClientJob:
         on_output: called with task, attempt, stream and bytes of new printed output.
         news: what tasks told besides text.
         standstill: says on stderr why it stands still.
+        checkpoint_part: the number of the part with its last checkpoint, -1 for none.
+        on_checkpoint: called with the scope of each checkpoint, in the session's thread.
     """
 
     def __init__(self, job: JobId, meta: Mapping[str, object], owner: Owner) -> None:
@@ -134,6 +138,9 @@ class ClientJob:
         self.news: Final = TaskNews()
         self.standstill: Final = Standstill()
         self.error: SwarmError | None = None
+        self.checkpoint_part = -1
+        self.on_checkpoint: list[Callable[[Scope], object]] = []
+        self._forgotten_count = 0
         self._owner = owner
         self._is_ended = False
         self._is_whole_coming = False
@@ -230,8 +237,21 @@ class ClientJob:
         """
         rows = details["tasks_detail"]
         left = [row["task"] for row in rows if row["state"] not in FINAL_STATES]
-        is_all = len(rows) == self.builder.run_count
+        is_all = len(rows) + self._forgotten_count == self.builder.run_count
         return is_all and bool(left) and all([self.table.is_given_up(task) for task in left])
+
+    def take_checkpoint(self, packed: bytes, checkpoint: Checkpoint, uploads: list[Upload]) -> Part:
+        """Return a checkpoint as the next part, and forget what is known here of the tasks that it ends."""
+        scope = checkpoint.scope
+        for callback in self.on_checkpoint:
+            callback(scope)
+        part = self.builder.take_checkpoint(packed, scope, uploads)
+        self.checkpoint_part, self._forgotten_count = part.number, sum(checkpoint.forgotten[:2])
+        self._printed = {key: one for key, one in self._printed.items() if scope.needs_task(key[0])}
+        for by_task in (self.news.progress, self.table.cancelled):
+            for task in [task for task in list(by_task) if not scope.needs_task(task)]:
+                del by_task[task]
+        return part
 
     def rename(self, job: JobId) -> None:
         """Give the job another id; nothing of it has been sent."""

@@ -266,11 +266,13 @@ class JobEnvironments:
     Args:
         append_data: adds bytes that the client brings, and returns their task.
         append: adds a task and returns its number.
+        is_kept: whether the mesh has to be told to keep them for later tasks.
     """
 
     def __init__(
-        self, append_data: Callable[[Data, bool], int], append: Callable[[PendingTask], int]
+        self, append_data: Callable[[Data, bool], int], append: Callable[[PendingTask], int], is_kept: bool
     ) -> None:
+        self._is_kept = is_kept
         self._append_data = append_data
         self._append = append
         self._inputs: dict[bytes, list[int]] = {}
@@ -286,7 +288,7 @@ class JobEnvironments:
         archives = _archives[environment]
         inputs: list[int] = []
         for archive in archives:
-            inputs += (self._append_data(archive, False), 0)
+            inputs += (self._append_data(archive, self._is_kept), 0)
         description = described(environment)
         if len(archives) < description.input_count():
             function = self._append_data(
@@ -294,6 +296,8 @@ class JobEnvironments:
             )
             payload = dump_plain_call((description.requirements,), {})
             assert payload is not None, "a list of texts can be pickled"
-            wheels = PendingTask(KIND_PYTHON, "wheels", function, payload, [], 1, _COLLECTOR_OPTIONS, False)
+            wheels = PendingTask(
+                KIND_PYTHON, "wheels", function, payload, [], 1, _COLLECTOR_OPTIONS, self._is_kept
+            )
             inputs += (self._append(wheels), 0)
         return inputs

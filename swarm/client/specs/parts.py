@@ -7,19 +7,24 @@ from typing import Final, Protocol
 from swarm.serialization.serialize import Reference
 from swarm.wire.facts import digest_of
 from swarm.wire.job_part import TaskOptions, TaskSpec
+from swarm.wire.messages import KIND_DATA
 
 PART_TASKS_MAX: Final = 50_000
 PART_BYTES_MAX: Final = 8 * 1024 * 1024
+TASK_WEIGHT: Final = 2000
+"""Bytes that a task takes in the memory of the leader besides its payload, about."""
+UNBOUNDED: Final = 2**62
 
 
 class Upload:
     """Bytes too large for a message, to be put into the store of the node that gets the part."""
 
-    __slots__ = ("data", "digest", "encoding", "task")
+    __slots__ = ("data", "digest", "encoding", "output", "task")
 
-    def __init__(self, task: int, data: bytes, encoding: int, digest: bytes = b"") -> None:
+    def __init__(self, task: int, data: bytes, encoding: int, digest: bytes = b"", output: int = 0) -> None:
         self.digest: Final = digest
         self.task: Final = task
+        self.output: Final = output
         self.data: Final = data
         self.encoding: Final = encoding
 
@@ -30,15 +35,21 @@ class Part:
     Attributes:
         number: its place in the job, from 0.
         total: how many parts the job has, 0 while more may follow.
+        weight: bytes that its tasks take in the mesh until they have ended, about.
+        run_count: how many of its tasks are not mere data.
     """
 
-    __slots__ = ("blob", "number", "total", "uploads")
+    __slots__ = ("blob", "number", "run_count", "total", "uploads", "weight")
 
-    def __init__(self, number: int, blob: bytes, uploads: list[Upload], total: int) -> None:
+    def __init__(
+        self, number: int, blob: bytes, uploads: list[Upload], total: int, weight: int = 0, run_count: int = 0
+    ) -> None:
         self.number: Final = number
         self.blob: Final = blob
         self.uploads: Final = uploads
         self.total: Final = total
+        self.weight: Final = weight
+        self.run_count: Final = run_count
 
 
 class Data(Reference):
@@ -85,9 +96,25 @@ class Inputs:
 
 
 class PendingTask:
-    """A task added and not taken yet; `is_kept` None means as long as somebody holds a future of it."""
+    """A task added and not taken yet; `is_kept` None means as long as somebody holds a future of it.
 
-    __slots__ = ("function", "inputs", "is_kept", "kind", "name", "options", "output_count", "payload")
+    Attributes:
+        size: bytes of its payload and its upload.
+        last_use: the last task that was added with an output of this one as input, -1 for none.
+    """
+
+    __slots__ = (
+        "function",
+        "inputs",
+        "is_kept",
+        "kind",
+        "last_use",
+        "name",
+        "options",
+        "output_count",
+        "payload",
+        "size",
+    )
 
     def __init__(
         self,
@@ -108,6 +135,7 @@ class PendingTask:
         self.output_count = output_count
         self.options = options
         self.is_kept = is_kept
+        self.size, self.last_use = len(payload), -1
 
     def spec(self, is_kept: bool) -> TaskSpec:
         """Return the task as parts carry it."""
@@ -123,11 +151,13 @@ class PendingTask:
         )
 
 
-def bounded_count(pending: list[PendingTask]) -> int:
-    """Return how many of the pending tasks fit into one part."""
-    size = 0
+def bounded_count(pending: list[PendingTask], room: int = UNBOUNDED) -> int:
+    """Return how many of the pending tasks fit into one part, and into a weight of `room`."""
+    size, has_work = 0, False
     for count, task in enumerate(pending):
         size += len(task.payload) + 8 * len(task.inputs)
-        if count and (count >= PART_TASKS_MAX or size > PART_BYTES_MAX):
+        room -= task.size + TASK_WEIGHT
+        if (count and (count >= PART_TASKS_MAX or size > PART_BYTES_MAX)) or (room < 0 and has_work):
             return count
+        has_work = has_work or task.kind != KIND_DATA or task.is_kept is None
     return len(pending)

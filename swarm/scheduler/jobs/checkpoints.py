@@ -125,7 +125,7 @@ def propose(job: Job, after: object, config: SchedulerConfig) -> dict[str, objec
     packed: bytes | None = None
     if plan is not None:
         checkpoint = _checkpoint_of(job, plan)
-        job.pin([task for task, _ in checkpoint.brought()])
+        job.pin([task for task, _, _ in checkpoint.brought()])
         packed = checkpoint.to_wire()
     return {"checkpoint": packed, "pause_s": PAUSE_MIN_S + PAUSE_TASK_S * len(job.tasks)}
 

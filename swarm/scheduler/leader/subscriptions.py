@@ -298,6 +298,8 @@ def details_of(
             "duration_s": round(task.duration_s, 6),
             "error": error,
         }
+        if task.is_settled:
+            row["checkpointed"] = True
         if task.is_unsure:
             row["digests"] = [output.digest.hex() for output in task.outputs or []]
             row["other_results"] = _others_of(task, names)

@@ -21,7 +21,7 @@ def test_a_part_that_cannot_be_written_ends_only_its_job(monkeypatch: pytest.Mon
     async def body(mesh: aio.Mesh, fake: FakeMesh) -> None:
         bad = new_job(mesh, "bad", is_session=False)
 
-        def refuse(_is_last: bool) -> Part | None:
+        def refuse(_is_last: bool, _room: int) -> Part | None:
             raise UnicodeEncodeError("utf-8", "\udcff", 0, 1, "surrogates not allowed")
 
         monkeypatch.setattr(bad.builder, "take_part", refuse)
@@ -38,7 +38,7 @@ def test_a_graph_that_cannot_be_sent_is_told_at_the_end(monkeypatch: pytest.Monk
     async def body(mesh: aio.Mesh, fake: FakeMesh) -> None:
         graph = mesh.run_graph({"tasks": [{"id": "a", "command": ["x"]}]})
 
-        def refuse(_is_last: bool) -> Part | None:
+        def refuse(_is_last: bool, _room: int) -> Part | None:
             raise OverflowError("int too big to convert")
 
         monkeypatch.setattr(graph.job.builder, "take_part", refuse)

@@ -126,7 +126,9 @@ def test_the_error_of_a_task_keeps_its_message_when_it_is_handed_out() -> None:
 
 @pytest.mark.parametrize("field", ["_names", "_pending"])
 def test_an_interrupt_while_a_task_is_added_does_not_shift_the_others(job: ClientJob, field: str) -> None:
-    class Interrupting(list[Any]):
+    plain = type(getattr(job.builder, field))
+
+    class Interrupting(plain):
         def append(self, item: object) -> None:
             raise KeyboardInterrupt
 
@@ -137,7 +139,7 @@ def test_an_interrupt_while_a_task_is_added_does_not_shift_the_others(job: Clien
     setattr(job.builder, field, Interrupting(getattr(job.builder, field)))
     with pytest.raises(KeyboardInterrupt):
         call(job, max, 3, 4)
-    setattr(job.builder, field, list(getattr(job.builder, field)))
+    setattr(job.builder, field, plain(getattr(job.builder, field)))
     held.append(call(job, max, 5, 6))
     tasks = take(job).tasks
     assert [arguments(tasks[future.task].payload)[0] for future in held] == [(1, 2), (5, 6)]

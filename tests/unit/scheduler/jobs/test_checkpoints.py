@@ -65,7 +65,7 @@ def test_what_stays(case):
     given = proposed(build.job, config)
     scope = given.checkpoint.scope
     assert (members(scope.open), members(scope.settled)) == (still_open, settled)
-    assert given.checkpoint.brought() == brought
+    assert [row[:2] for row in given.checkpoint.brought()] == brought
     assert take(build.job, 1, given)
     assert build.job.counts() == counts
 
