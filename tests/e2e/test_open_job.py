@@ -102,3 +102,10 @@ def test_a_future_knows_where_and_how_long_its_task_ran(mesh):
     future.result(60)
     assert future.ran[0] == "local-1"
     assert future.ran[1] >= 0.05
+
+
+def test_a_job_that_is_cancelled_with_discard_is_forgotten_even_after_its_end(mesh):
+    with mesh.open_job("discarded") as job:
+        job.submit(swarm.task(abs, -1))
+    mesh.call("cancel", {"job": job.id, "discard": True})
+    wait_for(lambda: not states(mesh, "discarded"), 10)

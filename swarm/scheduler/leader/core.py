@@ -679,6 +679,10 @@ class Scheduler:
             return ""  # the answer says why
         if index is None and op == "cancel":
             self._records.intend(job.job, INTENT_CANCEL, 0, now)
+            if args.get("discard") is True:
+                job.is_discarded = True
+                self._timers.cancel(TIMER_EXPIRE, job.job)
+                self._touched[job.job] = True
         elif index is None:
             suspend(self.jobs, job, mode_asked(op, args), self._records, now)
         elif not isinstance(index, int) or why_no_task(job, index):

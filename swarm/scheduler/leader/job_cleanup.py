@@ -21,6 +21,8 @@ from swarm.wire.messages import (
     RECORD_OFFER,
 )
 
+DISCARDED_TTL_S: Final = 1.0
+"""Time for the end of a job to be told before the job is forgotten."""
 FEW_TASKS: Final = 100
 """A job of no more takes no memory worth counting: there are never more than `jobs_max` of them."""
 
@@ -104,6 +106,8 @@ def ttl_of(job: Job, config: SchedulerConfig) -> float:
 
     A session's results were for its client alone; a script that runs again wants those of its sessions.
     """
+    if job.is_discarded:
+        return DISCARDED_TTL_S
     return config.session_ttl_s if job.is_session and not job.life[0] else config.results_ttl_s
 
 
