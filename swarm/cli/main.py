@@ -53,6 +53,7 @@ COMMANDS: Final = {
     "submit": ("swarm.cli.submit.command", "Run a script, workflow or command."),
     "map": ("swarm.cli.submit.map", "Run a command for each of many files, numbers or lines."),
     "run": ("swarm.cli.run", "Run a command on selected nodes now."),
+    "rain": ("swarm.compat.rain.cluster.cli", "Start and stop clusters for Rain programs."),
 }
 """Where each command lives, and what `swarm --help` says of it without importing it."""
 

@@ -1,0 +1,4 @@
+"""Rain's client API, command and executor protocol on a mesh; see docs/guide/rain.md.
+
+Programs import it as ``rain``: the package in `swarm.compat.rain.toplevel` is installed under that name.
+"""

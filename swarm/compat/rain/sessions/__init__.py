@@ -1,0 +1,1 @@
+"""A Rain session as a job of the mesh."""

@@ -1,0 +1,188 @@
+"""A session that this client submits to.
+
+The mesh keeps a task's outputs while its future is held. Each future is held until its task has finished, so
+that the client hears the report, and after that only while an output is kept.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import json
+import time
+from collections import Counter
+from typing import TYPE_CHECKING, Any, Final, final
+
+import swarm
+from swarm.client.specs.tasks import call_of, split_options
+from swarm.compat.rain.cluster.event_log import EventLog
+from swarm.compat.rain.executor.runner import EXECUTOR_TAG, run_task
+from swarm.compat.rain.model.errors import RainException, TaskFailure
+from swarm.compat.rain.sessions.run import DataObject, End, Run, Task
+from swarm.core.errors import AttemptsExhausted, ConfigError, SwarmError, TaskFailed
+
+if TYPE_CHECKING:
+    from swarm.client.jobs.futures import Future
+    from swarm.client.mesh import Mesh
+
+ACCEPT_TIMEOUT_S: Final = 10.0
+MANIFEST: Final = "rain manifest"
+"""The name of the task whose result describes one submission of a detached session."""
+
+
+def job_suffix(session_id: int) -> str:
+    """Return how the name of a session's job ends."""
+    return f" (Rain session {session_id})"
+
+
+@final
+class OwnRun(Run):
+    """See the module's text."""
+
+    def __init__(self, mesh: Mesh, session_id: int, log: EventLog, name: str, detached: bool) -> None:
+        self._job = mesh.open_job(name[:100] + job_suffix(session_id), fail_fast=True, detached=detached)
+        super().__init__(mesh, self._job.id, session_id, log)
+        self._is_detached = detached
+        self._has_submitted = False
+        self._futures: dict[object, Future[Any]] = {}
+        """Of kept objects: that of its producer, or of the constant itself."""
+
+    def submit(self, tasks: list[Task], dataobjs: list[DataObject]) -> None:
+        tags = self._executor_tags(tasks)
+        try:  # before anything is sent
+            plans = [(task, _description(task), _options(task, tags)) for task in tasks]
+        except (TypeError, ValueError, ConfigError) as error:
+            raise RainException(f"a task cannot be submitted: {error}") from error
+        if self._log.is_on:
+            specs = [
+                {**t.spec._to_json(), **({"config": None} if t.task_type == "py/" else {})} for t in tasks
+            ]
+            objects = [item.spec._to_json() for item in dataobjs]
+            self._log.add("ClientSubmit", self._session_id, tasks=specs, dataobjs=objects)
+        self._has_submitted = True
+        uses = Counter([given for task in tasks for given in task.inputs])
+        with self._changed:
+            for given, count in uses.items():
+                given._consumers += count
+        try:
+            numbers = [self._add(*plan, uses) for plan in plans]
+            if self._is_detached:
+                self._add_manifest(tasks, numbers, dataobjs)
+        except SwarmError as error:  # the job has ended; a task that failed meanwhile says why
+            with self._changed:
+                self._changed.wait_for(lambda: self._error is not None, 1.0)
+            self._fail(str(error))
+
+    def read(self, dataobj: DataObject) -> bytes:
+        return self._futures[dataobj][dataobj._position + 1].fetched()[0]
+
+    def release(self, dataobj: DataObject) -> None:
+        self._futures.pop(dataobj, None)
+        self._mesh.wake()
+
+    def end(self, cancel: bool) -> None:
+        self._job.close(cancel)
+        if cancel and self._has_submitted:
+            self._futures.clear()
+            self._discard()
+
+    def refresh(self) -> str:
+        return self._job.reason
+
+    def _add(self, task: Task, description: str, options: dict[str, Any], uses: Counter[DataObject]) -> int:
+        """Submit a task and return its number. `uses` counts the inputs of the tasks that are to follow."""
+        is_function = task.task_type == "py/"
+        sources = [
+            self._source(given, is_function and not number) for number, given in enumerate(task.inputs)
+        ]
+        future = self._job.submit(call_of(run_task, (description, sources), {}, options))
+        uses.subtract(task.inputs.data)
+        for given in task.inputs:
+            if not uses[given] and not given.is_kept():
+                self._futures.pop(given, None)
+        for output in task.outputs:
+            if uses[output] or output.is_kept():
+                self._futures[output] = future
+        with self._changed:
+            self.pending[task] = future.task
+        future.add_done_callback(functools.partial(self._on_done, task))
+        return future.task
+
+    def _source(self, dataobj: DataObject, in_memory: bool) -> tuple[object, object, int]:
+        """Return an input as `run_task` takes it."""
+        if dataobj._producer is not None:
+            future = self._futures[dataobj]
+            return swarm.as_file(future[dataobj._position + 1]), future, dataobj._position
+        if dataobj not in self._futures:
+            self._futures[dataobj] = self._job.put(dataobj._data)
+        return self._futures[dataobj] if in_memory else swarm.as_file(self._futures[dataobj]), None, 0
+
+    def _on_done(self, task: Task, future: Future[Any]) -> None:
+        if self._error is not None:
+            return
+        try:
+            end = End(future.result(), *(future.ran or ("", 0.0)), time.time())
+            self._record(task, end)
+        except TaskFailed as error:
+            if isinstance(error.__cause__, TaskFailure):
+                self._fail(error.__cause__.args[0], task, error.__cause__.args[1])
+            else:
+                lost = "Lost connection to executor\n" if isinstance(error, AttemptsExhausted) else ""
+                self._fail(f"{lost}{error}", task)
+        except SwarmError as error:
+            self._fail(str(error))
+        else:
+            self._finish(task, end)
+            return
+        self._futures.clear()  # nothing of a failed session can be fetched
+
+    def _record(self, task: Task, end: End) -> None:
+        if self._log.is_on:
+            info = self.info_of(end)._to_json()
+            begun = {name: info[name] for name in ("governor", "start_time") if name in info}
+            self._log.add(
+                "TaskStarted", self._session_id, end.heard_at - end.duration_s, task=task.id, info=begun
+            )
+            self._log.add("TaskFinished", self._session_id, task=task.id, info=info)
+
+    def _executor_tags(self, tasks: list[Task]) -> set[str]:
+        """Return the tags of the nodes, if any task is for an external executor."""
+        if all([task.task_type.startswith(("py/", "buildin/")) for task in tasks]):
+            return set()
+        return {tag for node in self._mesh.nodes() if node["state"] == "alive" for tag in node["tags"] or ()}
+
+    def _add_manifest(self, tasks: list[Task], numbers: list[int], dataobjs: list[DataObject]) -> None:
+        """Leave in the mesh what `Client.attach_session` needs."""
+        manifest = {
+            "tasks": [(task.spec._to_json(), number) for task, number in zip(tasks, numbers, strict=True)],
+            "objects": [(item.spec._to_json(), item.is_kept()) for item in dataobjs],
+        }
+        future = self._job.submit(swarm.task(bytes, json.dumps(manifest).encode(), name=MANIFEST, cpus=0))
+        self._futures[future] = future
+        with contextlib.suppress(TimeoutError):  # then the mesh has the tasks, whatever happens to the client
+            future.result(ACCEPT_TIMEOUT_S)
+
+
+def _description(task: Task) -> str:
+    inputs, outputs = [[item.spec._to_json() for item in side] for side in (task.inputs, task.outputs)]
+    return json.dumps([task.spec._to_json(), inputs, outputs], separators=(",", ":"))
+
+
+def _options(task: Task, node_tags: set[str]) -> dict[str, Any]:
+    """Return the options of the swarm task. Its name is what the scheduler estimates durations by."""
+    units = dict(task.spec.resources)
+    tags = units.pop("tags", ())
+    tags = [tags] if isinstance(tags, str) else list(tags)
+    executor = EXECUTOR_TAG + task.task_type.partition("/")[0]
+    is_program = task.task_type == "buildin/run"
+    options = {
+        "name": task.name or (" ".join(task.spec.config["args"])[:40] if is_program else task.task_type),
+        "outputs": len(task.outputs) + 1,
+        "cpus": units.pop("cpus", 1),
+        "memory": units.pop("memory", 0),
+        "tags": [*tags, executor] if executor in node_tags else tags or (),  # else it fails wherever it runs
+        "python": task._python,
+        "resources": units or (),
+    }
+    split_options(options)  # checks them
+    return options

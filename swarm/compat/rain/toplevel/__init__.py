@@ -1,0 +1,1 @@
+"""Packages that are installed beside `swarm` under their own names (pyproject.toml)."""
