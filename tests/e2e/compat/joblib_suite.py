@@ -39,7 +39,6 @@ NOT_APPLICABLE = {
     "needs the initializer of a process pool": """
         initializer_context initializer_parallel initializer_reused initializer_not_reused""",
     "expects the class SequentialBackend for n_jobs=1": "warning_about_timeout_not_supported_by_backend",
-    "expects a RecursionError itself, which a mesh reports as text": "thread_bomb_mitigation",
     "needs a worker of its own for each Parallel, beyond the slots": "multiple_generator_call_separated_gc",
 }
 LEFT_OUT = {f"test_{name}" for names in NOT_APPLICABLE.values() for name in names.split()}
