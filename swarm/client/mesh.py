@@ -155,7 +155,7 @@ class Mesh(MeshBase[Future[Any]]):
         job = new_job(self, name, is_session=not detached, on_error=on_error, more=more)
         self.start_job(job)
         self._open_jobs[job] = True
-        return OpenJob(job, self.engine, self._end_open_job)
+        return OpenJob(job, self.engine.bunch, self._end_open_job)
 
     def imap(
         self,

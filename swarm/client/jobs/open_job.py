@@ -7,7 +7,6 @@ from collections.abc import Callable, Iterable
 from contextlib import AbstractContextManager
 from typing import Any, Self, TypeVar, cast, final
 
-from swarm.client.connection.engine import Engine
 from swarm.client.jobs.futures import Future, gather
 from swarm.client.jobs.job import ClientJob
 from swarm.client.jobs.task_errors import fresh
@@ -27,9 +26,14 @@ class OpenJob:
     Its futures can be arguments only of its own tasks.
     """
 
-    def __init__(self, job: ClientJob, engine: Engine, close: Callable[[ClientJob, bool], None]) -> None:
+    def __init__(
+        self,
+        job: ClientJob,
+        bunch: Callable[[], AbstractContextManager[None]],
+        close: Callable[[ClientJob, bool], None],
+    ) -> None:
         self._job = job
-        self._engine = engine
+        self._bunch = bunch
         self._close = close
 
     @property
@@ -52,7 +56,7 @@ class OpenJob:
 
     def bunch(self) -> AbstractContextManager[None]:
         """Return a block whose tasks are sent together at its end, which costs less; do not wait in it."""
-        return self._engine.bunch()
+        return self._bunch()
 
     def gather(self, futures: Iterable[Future[T]]) -> list[T]:
         """Return the results of futures in order.
