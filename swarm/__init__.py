@@ -28,6 +28,7 @@ if TYPE_CHECKING:
     from swarm.client.remote import remote
     from swarm.client.specs.external_calls import executor
     from swarm.client.tasks import as_file, program, result_of, task
+    from swarm.compat.executor import MeshExecutor
     from swarm.core.errors import SwarmError, TaskCancelled, TaskError, TaskFailed, TaskTimedOut
     from swarm.exec.runtime.progress_reporting import progress
     from swarm.exec.runtime.staging import stage
@@ -39,6 +40,7 @@ __all__ = [
     "Future",
     "GraphJob",
     "Mesh",
+    "MeshExecutor",
     "SwarmError",
     "TaskCancelled",
     "TaskError",
@@ -66,6 +68,7 @@ _HOMES = {
     "Future": "swarm.client.jobs.futures",
     "GraphJob": "swarm.client.graph_job",
     "Mesh": "swarm.client.mesh",
+    "MeshExecutor": "swarm.compat.executor",
     "SwarmError": "swarm.core.errors",
     "TaskCancelled": "swarm.core.errors",
     "TaskError": "swarm.core.errors",

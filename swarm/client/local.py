@@ -103,8 +103,12 @@ class LocalNodes:
             return
         homes, self.homes = self.homes, []
         if homes:
-            with ThreadPoolExecutor(max_workers=len(homes)) as pool:
-                list(pool.map(_stop, homes))
+            try:
+                with ThreadPoolExecutor(max_workers=len(homes)) as pool:
+                    list(pool.map(_stop, homes))
+            except RuntimeError:  # there are no new threads while Python exits
+                for home in homes:
+                    _stop(home)
         for ready in self.ready:
             cut_lifeline(int(ready["pid"]))
 

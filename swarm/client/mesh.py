@@ -23,6 +23,7 @@ from swarm.client.connection.locate import find_reach
 from swarm.client.connection.script_restart import start_again, submitted_before
 from swarm.client.connection.transport import NetTransport, Transport
 from swarm.client.errors import Refused
+from swarm.client.executor import Executor
 from swarm.client.graph_job import GraphJob
 from swarm.client.jobs import futures
 from swarm.client.jobs.futures import BaseFuture, Future
@@ -66,8 +67,9 @@ class Mesh(MeshBase[Future[Any]]):
         self._rerun: Rerun | None = None
         self._closer = 0
         self._open_jobs: dict[ClientJob, bool] = {}
-        self._is_private = False
+        self.is_private = False
         self._callbacks = CallbackThread()
+        self.on_close: list[Callable[[bool], object]] = []
         self._thread = threading.Thread(target=self._main, name="swarm session", daemon=True)
 
     def open(self) -> Self:
@@ -156,6 +158,22 @@ class Mesh(MeshBase[Future[Any]]):
         self.start_job(job)
         self._open_jobs[job] = True
         return OpenJob(job, self.engine.bunch, self._end_open_job)
+
+    def get_executor(self, max_workers: int | None = None) -> Executor:
+        """Return a `concurrent.futures.Executor` that runs calls on this mesh and reserves no keywords.
+
+        Shutting it down leaves the mesh open. Closing the mesh shuts it down first.
+
+        Args:
+            max_workers: how many calls may run at once; None for as many as the mesh has slots.
+
+        Raises:
+            ValueError: `max_workers` is less than 1.
+            LocalProtocolError: the mesh is closed.
+        """
+        if self._is_closing:
+            raise LocalProtocolError(CLOSED)
+        return Executor(self, max_workers)
 
     def imap(
         self,
@@ -321,6 +339,16 @@ class Mesh(MeshBase[Future[Any]]):
             Refused: the mesh did not take a graph.
             ConnectionLost: the mesh went away while it was waited for.
         """
+        try:
+            for finish in list(self.on_close):
+                finish(cancel)
+        except BaseException:  # an interrupt: nothing is waited for any more
+            cancel = True
+            raise
+        finally:
+            self._close(cancel)
+
+    def _close(self, cancel: bool) -> None:
         with self._lock:
             was_closing, self._is_closing = self._is_closing, True
             self._closer = self._closer or threading.get_ident()
@@ -648,13 +676,13 @@ def default_mesh() -> Iterator[Mesh]:
         yield mesh
         return
     mesh = _unopened()
-    mesh._is_private = True
+    mesh.is_private = True
     with mesh.open():
         yield mesh
 
 
 def _innermost() -> Mesh | None:
-    return next((mesh for mesh in open_meshes[::-1] if not mesh._is_private), None)
+    return next((mesh for mesh in open_meshes[::-1] if not mesh.is_private), None)
 
 
 def submit(function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Future[Any]:
@@ -669,6 +697,7 @@ def _close_copies() -> None:
     for mesh in open_meshes:
         mesh._lock = threading.Lock()
         mesh._is_closing = True
+        mesh.on_close.clear()
         mesh._callbacks = CallbackThread()
         for job in (*mesh.engine._jobs.values(), mesh._session_job):
             if job is not None:
