@@ -192,6 +192,7 @@ def test_a_running_task_that_is_cancelled_frees_its_slot(mesh, tmp_path):
     with occupied(mesh, tmp_path) as busy:
         assert busy.cancel()
         assert mesh.submit(abs, -1).result(WAIT_S) == 1
+        assert isinstance(mesh.submit(str, busy).exception(WAIT_S), swarm.TaskCancelled)
 
 
 def test_a_cancelled_task_goes_on_while_another_needs_it(mesh, tmp_path):

@@ -21,19 +21,25 @@ class Cancels:
         self._session = session
         self._is_asking = self._is_paused = False
         self._needed: list[int] = []  # by other tasks, which a later cancel may take away
+        self._later: list[int] = []  # see `JobBuilder.not_cancellable`
+        self._parts = 0
 
     def send(self) -> None:
-        """Ask for what was cancelled since the last time, once the tasks that may need it have left."""
-        table = self._job.table
-        count = min(len(table.unsent), TASKS_MAX)
-        if not count or self._is_asking or self._is_paused or self._job.builder.has_pending():
+        """Ask for what was cancelled since the last time, or had to wait for a part that has left since."""
+        table, builder = self._job.table, self._job.builder
+        if self._is_asking or self._is_paused:
             return
-        tasks = [table.unsent.popleft() for _ in range(count)]
+        if not table.unsent and not (self._later and builder.parts_taken > self._parts):
+            return
+        tasks = [*self._later, *[table.unsent.popleft() for _ in range(len(table.unsent))]]
         tasks = [task for task in tasks if table.is_given_up(task)]
+        self._later, self._parts = builder.not_cancellable(tasks), builder.parts_taken
+        tasks = sorted(set(tasks).difference(self._later))
+        table.unsent.extend(tasks[TASKS_MAX:])
         if tasks:
-            tasks, self._needed, self._is_asking = self._needed + tasks, [], True
+            tasks, self._needed, self._is_asking = self._needed + tasks[:TASKS_MAX], [], True
             # Under "task", not a new name: a leader of 0.1.0 would else cancel the whole job.
-            question = {"job": self._job.job, "task": tasks, "parts": self._job.builder.parts_taken}
+            question = {"job": self._job.job, "task": tasks, "parts": self._parts}
             self._session.call("cancel", question, lambda answer: self._on_answer(tasks, answer))
 
     def retry(self) -> None:

@@ -416,7 +416,8 @@ class Engine:
         Raises:
             ConnectionLost: the node does not take them any more.
         """
-        batches, errors = _batches_of(uploads), []
+        batches = _batches_of(uploads)
+        errors: list[SwarmError] = []
 
         async def lane() -> None:
             try:
@@ -510,7 +511,7 @@ class Engine:
                 if job.job in self._unwatched:
                     self.session.watch(job.job, self._unwatched.pop(job.job), job)
             self.session.release(job.job, job.builder.take_released(), job.builder.parts_taken)
-            if job.table.unsent and not job.is_finished():
+            if job.table.cancelled and not job.is_finished():
                 self._cancels.setdefault(job.job, Cancels(job, self.session)).send()
             if job.is_finished():
                 self._cancels.pop(job.job, None)

@@ -346,6 +346,16 @@ class JobBuilder:
         with self._lock:
             self._end = error
 
+    def not_cancellable(self, tasks: Sequence[int]) -> list[int]:
+        """Return those of the tasks that have not been taken, or that one of these still needs."""
+        with self._lock:
+            first, pending = self._first_pending, list(self._pending)
+        needed: set[int] = set()
+        for index in reversed(range(first, first + len(pending))):
+            if index in needed or not self._table.is_given_up(index):
+                needed.update(pending[index - first].inputs[::2])
+        return [task for task in tasks if task >= first or task in needed]
+
     def is_full(self) -> bool:
         """Return whether more waits to be taken than should."""
         return self._pending_bytes > PENDING_BYTES_MAX or len(self._pending) > PENDING_COUNT_MAX

@@ -21,7 +21,7 @@ class FutureTable:
     """The futures of one job.
 
     Attributes:
-        dropped: tasks whose future is gone or cancelled.
+        dropped: tasks whose future is gone.
         cancelled: tasks that were cancelled by their submitter, whatever became of them.
         unsent: those of them of which the mesh has not been told.
         remembers: whether all outcomes are kept, see :meth:`remember`.
@@ -69,28 +69,23 @@ class FutureTable:
             future.settle(self._error)
 
     def is_wanted(self, task: int) -> bool:
-        """Return whether somebody holds a future of the task, or may ask for one."""
-        return self.remembers or self._is_held(task)
+        """Return whether somebody holds a future of the task, or may ask for one.
 
-    def _is_held(self, task: int) -> bool:
+        One that was cancelled counts, for it may still become an argument.
+        """
         reference = self._first.get(task)
-        future = None if reference is None else reference()
-        if future is not None and not future.cancelled():
+        if self.remembers or (reference is not None and reference() is not None):
             return True
-        if task not in self._others:
-            return False
-        others = [other() for other in self._others[task]]
-        return any([other is not None and not other.cancelled() for other in others])
+        return task in self._others and bool(self.held_of([task]))
 
     def cancel(self, task: int) -> None:
         """Take that the submitter cancelled a future of the task."""
         self.cancelled[task] = None
         self.unsent.append(task)
-        self.dropped.append(task)
 
     def is_given_up(self, task: int) -> bool:
         """Return whether the submitter cancelled the task, and holds no other future of it."""
-        return task in self.cancelled and not self._is_held(task)
+        return task in self.cancelled and all([future.cancelled() for future in self.held_of([task])])
 
     def mark_kept(self, task: int) -> None:
         """Remember that the mesh was told to keep the task's result for us."""

@@ -315,14 +315,24 @@ def test_results_of_dropped_futures_are_ignored(job: ClientJob) -> None:
     tell(job, success(1, 1), success(77, 1))
 
 
-def test_cancelled_futures_are_released(job: ClientJob) -> None:
+def test_cancelled_futures_are_released_when_they_are_dropped(job: ClientJob) -> None:
     future = call(job, max, 1, 2)
     take(job)
     assert future.cancel()
     assert future.cancel(), "as other futures say the second time"
-    with pytest.raises(TaskCancelled):
-        future.result()
+    assert isinstance(future.exception(), TaskCancelled)
+    assert job.table.take_released() == [], "it may still become an argument"
+    del future
     assert job.table.take_released() == [1]
+
+
+def test_a_cancel_waits_only_for_unsent_tasks_that_need_it(job: ClientJob) -> None:
+    needed, unneeded = call(job, abs, 1), call(job, abs, 2)
+    take(job)
+    between, unsent = call(job, abs, needed), call(job, abs, unneeded)
+    call(job, abs, between)
+    cancelled = [future.task for future in (needed, unneeded, between, unsent) if future.cancel()]
+    assert job.builder.not_cancellable(cancelled) == [needed.task, between.task, unsent.task]
 
 
 def test_a_task_is_given_up_when_the_futures_of_all_its_outputs_are_cancelled(job: ClientJob) -> None:
@@ -333,7 +343,6 @@ def test_a_task_is_given_up_when_the_futures_of_all_its_outputs_are_cancelled(jo
     assert not job.table.is_given_up(1), "somebody waits for the second"
     assert second.cancel()
     assert job.table.is_given_up(1)
-    assert job.table.take_released() == [1]
 
 
 def test_a_job_that_ends_badly_ends_its_futures(job: ClientJob) -> None:
