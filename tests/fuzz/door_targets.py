@@ -35,6 +35,7 @@ from swarm.net.streams.websocket import (
     receive_upgrade_untrusted,
     request_upgrade,
 )
+from swarm.net.transfer.batches import announced_untrusted, names_untrusted, sizes_untrusted
 from swarm.net.transfer.blocks import Blocks
 from swarm.net.transfer.hard_links import link_untrusted, write_place
 from swarm.net.transfer.object_server import ObjectServer
@@ -362,6 +363,24 @@ DOOR_TARGETS = [
     Target("refusal", plain(message_in_untrusted), lambda _: [b'{"message": "no"}'], JSON),
     Target("http", _http, _http_requests),
     Target("range", plain(_range), lambda _: [b"bytes=1-2", b"bytes=-5", b"bytes=7-"], errors=(ValueError,)),
+    Target(
+        "batch-names",
+        plain(names_untrusted),
+        lambda _: [b"aaaaaaaaaaaaaaaa.1.0,aaaaaaaaaaaaaaaa.2.0"],
+        errors=(ValueError,),
+    ),
+    Target(
+        "batch-put",
+        plain(announced_untrusted),
+        lambda _: [b"aaaaaaaaaaaaaaaa.1.0:70000:1"],
+        errors=(ValueError,),
+    ),
+    Target(
+        "batch-sizes",
+        plain(lambda data: sizes_untrusted(data, 3)),
+        lambda _: [b"70000,-,1"],
+        errors=(ValueError,),
+    ),
     Target("link", _link, _places),
     Target("blocks", plain(_blocks), lambda _: [b"1", b"ff", b"80"], errors=(ValueError,)),
     Target(
