@@ -51,13 +51,19 @@ def sim_command() -> None:
     """
 
 
+def _seconds(text: str) -> float:
+    from swarm.core.durations import duration_s
+
+    return duration_s(text, "it")
+
+
 def set_options(function: Callable[..., Any]) -> Callable[..., Any]:
     """Add the options that change a scenario."""
     options = [
         click.option(
             "--nodes", type=int, help="Replace the scenario's hosts with this many identical nodes."
         ),
-        click.option("--seconds", type=float, help="Simulated duration, in seconds."),
+        click.option("--seconds", type=_seconds, metavar="DURATION", help="Simulated time, e.g. 90 or 2h."),
         click.option(
             "--set",
             "settings",

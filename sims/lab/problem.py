@@ -6,7 +6,6 @@ beside this module in clusters.json.
 
 from __future__ import annotations
 
-import json
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from math import isfinite
@@ -17,6 +16,8 @@ from typing import Final
 from sims.network.config import SHARINGS
 from sims.workload.graph import GraphBuilder, TaskGraph
 from swarm.core.errors import ConfigError, GraphError
+from swarm.formats.documents import parse_json
+from swarm.formats.text import read_text
 
 MIB: Final = 1_048_576
 IMODES: Final = ("exact", "user", "mean")
@@ -187,10 +188,7 @@ def named_workers(name: str, bandwidth_mib_s: float, path: str | Path = CLUSTERS
 
 
 def _read_clusters(path: str | Path) -> Mapping[str, object]:
-    try:
-        document: object = json.loads(Path(path).read_text(encoding="utf-8"))
-    except (OSError, ValueError) as error:
-        raise ConfigError(f"{path}: cannot be read: {error}") from error
+    document = parse_json(read_text(path), str(path))
     if not isinstance(document, Mapping) or document.get("format") != "swarm-clusters":
         raise ConfigError(f"{path}: a file of clusters has the format 'swarm-clusters'")
     if document.get("version") != 1:

@@ -6,7 +6,6 @@ import re
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from math import ceil
-from pathlib import Path
 from typing import Final
 
 from sims.runs.running import InvariantBroken, run
@@ -18,6 +17,7 @@ from sims.trials.run import run_case
 from sims.trials.shrink import minimum, shrink
 from sims.whole_files import OutputError
 from swarm.core.errors import ConfigError
+from swarm.formats.text import read_text
 
 RUNS_MAX: Final = 400
 
@@ -63,9 +63,11 @@ def read_trial(text: str, profile: str) -> Case:
     if text.isdecimal():
         return draw(int(text), profile)
     try:
-        return from_json(Path(text).read_text(encoding="utf-8"))
-    except (OSError, UnicodeDecodeError) as error:
-        raise OutputError(f"{text}: cannot be read: {error}") from error
+        content = read_text(text)
+    except ConfigError as error:
+        raise OutputError(str(error)) from None
+    try:
+        return from_json(content)
     except ConfigError as error:
         raise ConfigError(f"{text}: {error}") from None
 

@@ -126,11 +126,11 @@ def read_trace(path: str | Path) -> Iterator[Event]:
         OutputError: the file cannot be read, or a line is no row; names the line.
     """
     file = Path(path)
-    is_csv = file.suffix == ".csv"
-    if not is_csv and file.suffix != ".jsonl":
+    is_csv = file.suffix.lower() == ".csv"
+    if not is_csv and file.suffix.lower() != ".jsonl":
         raise OutputError(f"{path}: is no trace; its name must end with .csv or .jsonl")
     try:
-        with file.open(encoding="utf-8", newline="" if is_csv else None) as lines:
+        with file.open(encoding="utf-8-sig", newline="" if is_csv else None) as lines:
             rows: Iterator[Any] = csv.reader(lines) if is_csv else iter(lines)
             for number, row in enumerate(rows, 1):
                 if is_csv and number == 1:

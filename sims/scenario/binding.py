@@ -16,6 +16,7 @@ from typing import Any, TypeVar
 
 from sims.scenario.source import Source, path_text
 from sims.scenario.toml_lines import Path
+from swarm.core.durations import duration_s
 from swarm.core.errors import ConfigError
 
 T = TypeVar("T")
@@ -165,10 +166,22 @@ def _checked(
         return _number(value, path, source, default)
     if int in expected and not isinstance(value, bool) and isinstance(value, Integral):
         return int(value)  # those of numpy too
+    if isinstance(value, str) and float in expected and str not in expected and _is_time(path):
+        try:
+            return duration_s(value, path_text(path))
+        except ConfigError as error:
+            source.refuse(path, str(error))
     if type(value) not in expected:
         names = " or ".join([_NAMES[plain] for plain in expected])
         source.refuse(path, f"{path_text(path)} is {shown(value)}, it must be {names}")
     return value
+
+
+def _is_time(path: Path) -> bool:
+    """Return whether a key holds seconds; rates, such as ``bytes_s``, end in ``_s`` too."""
+    key = next(part for part in reversed(path) if isinstance(part, str))
+    is_rate = key.endswith(("bytes_s", "mib_s", "per_s"))
+    return key in ("seconds", "at", "for", "every", "until") or (key.endswith("_s") and not is_rate)
 
 
 def _number(value: Real, path: Path, source: Source, default: object) -> float:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import gzip
 import io
 from collections.abc import Mapping
 from functools import lru_cache
@@ -13,7 +12,8 @@ from xml.etree.ElementTree import ParseError, fromstring
 from sims.workload.convert import graph_of_networkx
 from sims.workload.graph import TaskGraph
 from sims.workload.graph_file import FORMAT, graph_of_document, read_json
-from swarm.core.errors import GraphError
+from swarm.core.errors import ConfigError, GraphError
+from swarm.formats.text import DATA_SIZE_MAX, read_bytes
 
 if TYPE_CHECKING:
     import networkx
@@ -40,7 +40,7 @@ def load_graph(path: str | Path) -> TaskGraph:
 
 @lru_cache(maxsize=16)
 def _load_once(path: str, _changed_ns: int, _size: int) -> TaskGraph:
-    if path.endswith(GRAPHML_ENDS):
+    if path.lower().endswith(GRAPHML_ENDS):
         return _task_graph_of(read_networkx(path), path)
     document = read_json(path)
     if isinstance(document, Mapping) and "nodes" in document and document.get("format") != FORMAT:
@@ -65,7 +65,7 @@ def read_networkx(path: str | Path) -> networkx.Graph[Any]:
     Raises:
         GraphError: the file cannot be read, or is neither; names it.
     """
-    if not str(path).endswith(GRAPHML_ENDS):
+    if not str(path).lower().endswith(GRAPHML_ENDS):
         document = read_json(path)
         if not isinstance(document, Mapping) or "nodes" not in document:
             raise GraphError(f"{path}: is no networkx node-link JSON; it has no `nodes`")
@@ -73,14 +73,12 @@ def read_networkx(path: str | Path) -> networkx.Graph[Any]:
     import networkx
 
     try:
-        content = Path(path).read_bytes()
-        if str(path).endswith(".gz"):
-            content = gzip.decompress(content)
+        content = read_bytes(path, DATA_SIZE_MAX)
         graph: networkx.Graph[Any] = networkx.read_graphml(io.BytesIO(content))
         elements = fromstring(content).iter()  # noqa: S314 - networkx has parsed it the same way
         named = {row.get("id"): True for row in elements if row.tag.rpartition("}")[2] == "node"}
-    except (OSError, EOFError) as error:
-        raise GraphError(f"{path}: cannot be read: {error}") from error
+    except ConfigError as error:
+        raise GraphError(str(error)) from None
     except (ParseError, networkx.NetworkXError, ValueError, KeyError) as error:
         raise GraphError(f"{path}: is no GraphML: {error}") from error
     _refuse_unknown(graph, named, path)

@@ -23,14 +23,13 @@ line.
 
 from __future__ import annotations
 
-import re
-import tomllib
 from collections.abc import Mapping
 from dataclasses import fields, replace
 from math import isfinite
 from pathlib import Path as FilePath
 from typing import Any, Final, TypeVar
 
+from sims.csv_rows import read_rows, seconds_in
 from sims.lab.gossip import gossip_settings
 from sims.network import NetworkConfig
 from sims.scenario.binding import bind, bind_value, check_keys, key_of, shown
@@ -47,6 +46,8 @@ from sims.workload.noise import Noise
 from swarm.core.errors import ConfigError
 from swarm.election.config import ElectionConfig
 from swarm.exec.worker.config import ExecConfig
+from swarm.formats.documents import parse_toml
+from swarm.formats.text import read_text
 from swarm.gossip.config import GossipConfig
 from swarm.scheduler.config import SchedulerConfig
 
@@ -115,10 +116,9 @@ def read_scenario(path: str | FilePath) -> Scenario:
     """
     file = find_scenario(path)
     try:
-        text = file.read_text(encoding="utf-8-sig")  # editors of Windows begin files with a mark
-    except (OSError, UnicodeDecodeError) as error:
-        problem = error.strerror if isinstance(error, OSError) else "it is not UTF-8"
-        raise ScenarioError(f"{file}: cannot be read: {problem}") from None
+        text = read_text(file)
+    except ConfigError as error:
+        raise ScenarioError(str(error)) from None
     return parse_scenario(text, str(file), file.parent)
 
 
@@ -134,16 +134,9 @@ def parse_scenario(text: str, name: str = "scenario", folder: FilePath | None = 
         ScenarioError: see :func:`read_scenario`.
     """
     try:
-        document = tomllib.loads(text)
-    except tomllib.TOMLDecodeError as error:
-        found = re.search(r" \(at line (\d+), column \d+\)$", str(error))
-        line = found.group(1) if found else str(text.count("\n") + 1)
-        problem = str(error)[: found.start()] if found else str(error)
-        raise ScenarioError(f"{name}: line {line}: is not TOML: {problem}") from None
-    except RecursionError:
-        raise ScenarioError(f"{name}: is no scenario: nested too deeply") from None
-    except ValueError as error:  # a number of thousands of digits
-        raise ScenarioError(f"{name}: is no scenario: {error}") from None
+        document = parse_toml(text, name)
+    except ConfigError as error:
+        raise ScenarioError(str(error)) from None
     return scenario_of_document(document, Source(name, key_lines(text), folder))
 
 
@@ -244,22 +237,15 @@ def _bind_network(document: Mapping[str, object], source: Source) -> dict[str, A
 
 def _read_latencies(file: str, path: Path, source: Source) -> list[float]:
     place = _place(path)
-    try:
-        lines = FilePath(file).read_text(encoding="utf-8").splitlines()
-    except (OSError, UnicodeDecodeError) as error:
-        source.refuse(path, f"{path_text(path)}: {file}: cannot be read: {error}")
     found: list[float] = []
-    for number, line in enumerate(lines, 1):
-        text = line.strip()
-        if not text or text.startswith("#"):
-            continue
-        try:
-            latency_s = float(text)
-        except ValueError:
-            source.refuse(path, f"{place}{file}: line {number}: {text!r} is no latency in seconds")
-        if not (isfinite(latency_s) and latency_s > 0):
-            source.refuse(path, f"{place}{file}: line {number}: the latency {text} must be above 0 seconds")
-        found.append(latency_s)
+    try:
+        for where, cells in read_rows(file, (("latency_s", "latency", "seconds"),)):
+            text = ", ".join(cells)
+            found.append(seconds_in(text, "latency", where))
+            if not (isfinite(found[-1]) and found[-1] > 0):
+                raise ConfigError(f"{where}: the latency {text} must be above 0 seconds")
+    except ConfigError as error:
+        source.refuse(path, f"{place}{error}")
     if not found:
         source.refuse(path, f"{place}{file}: the trace has no latency; write one on each line, in seconds")
     return found

@@ -12,6 +12,7 @@ from math import isfinite, log
 from pathlib import Path
 from typing import Final
 
+from sims.csv_rows import read_rows, seconds_in
 from swarm.core.errors import ConfigError
 from swarm.core.rng import Rng
 
@@ -108,38 +109,20 @@ class Arrivals:
 def read_arrivals(path: str | Path) -> list[tuple[float, str]]:
     """Return the times of a trace file, each with the label of its job ("" for none).
 
-    One job a line: seconds, and after a comma a label if wanted. Empty lines and lines that begin
-    with ``#`` are skipped, and so is a first line that begins with ``time_s``.
+    One job a line: seconds, and after a comma a label if wanted. :mod:`sims.csv_rows` says which
+    dialects of CSV are read; a header is optional.
 
     Raises:
         ConfigError: the file cannot be read, or a line is no time, or earlier than the line before.
     """
-    try:
-        lines = Path(path).read_text(encoding="utf-8").splitlines()
-    except (OSError, UnicodeDecodeError) as error:
-        raise ConfigError(f"{path}: cannot be read: {error}") from error
     arrivals: list[tuple[float, str]] = []
-    is_first = True
-    for number, line in enumerate(lines, 1):
-        text, _, label = line.partition(",")
-        text = text.strip()
-        if not line.strip() or text.startswith("#"):
-            continue
-        if is_first and text == "time_s":
-            is_first = False
-            continue
-        is_first = False
-        try:
-            time_s = float(text)
-        except ValueError:
-            raise ConfigError(f"{path}: line {number}: {text!r} is no time in seconds") from None
+    for where, (text, *label) in read_rows(path, (("time_s", "seconds", "time"), ("label", "job", "name"))):
+        time_s = seconds_in(text, "time", where)
         if not isfinite(time_s) or time_s < 0:
-            raise ConfigError(f"{path}: line {number}: the time {text} must be at least 0")
+            raise ConfigError(f"{where}: the time {text} must be at least 0")
         if arrivals and time_s < arrivals[-1][0]:
-            raise ConfigError(
-                f"{path}: line {number}: out of order: {text} comes after {arrivals[-1][0]}; sort the trace"
-            )
-        arrivals.append((time_s, label.strip()))
+            raise ConfigError(f"{where}: out of order: {text} comes after {arrivals[-1][0]}; sort the trace")
+        arrivals.append((time_s, ", ".join(label)))
     if not arrivals:
         raise ConfigError(f"{path}: the trace has no arrival")
     return arrivals

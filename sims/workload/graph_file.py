@@ -16,18 +16,18 @@ from __future__ import annotations
 
 import gzip
 import json
-import zlib
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Final, NoReturn
 
 from sims.workload.graph import AMOUNT, NUMBER_MAX, GraphBuilder, TaskGraph
-from swarm.core.errors import GraphError
+from swarm.core.errors import ConfigError, GraphError
+from swarm.formats.documents import parse_json
+from swarm.formats.text import DATA_SIZE_MAX, read_text
 
 FORMAT: Final = "swarm-graph"
 VERSION: Final = 1
 
-_GZIP_MAGIC: Final = b"\x1f\x8b"
 _CYCLE_NAMED_MAX: Final = 8
 
 
@@ -47,18 +47,9 @@ def read_json(path: str | Path) -> object:
         GraphError: the file cannot be read, or is no JSON.
     """
     try:
-        content = Path(path).read_bytes()
-        if content.startswith(_GZIP_MAGIC):
-            content = gzip.decompress(content)
-    except (OSError, EOFError, zlib.error) as error:
-        raise GraphError(f"{path}: cannot be read: {error}") from error
-    try:
-        document: object = json.loads(content)
-    except ValueError as error:
-        raise GraphError(f"{path}: is not JSON: {error}") from error
-    except RecursionError:
-        raise GraphError(f"{path}: is not a graph: nested too deeply") from None
-    return document
+        return parse_json(read_text(path, DATA_SIZE_MAX), str(path))
+    except ConfigError as error:
+        raise GraphError(str(error)) from None
 
 
 def write_graph(graph: TaskGraph, path: str | Path) -> None:

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import click
 
-from swarm.cli.shared import json_option, mesh_options, print_json
+from swarm.cli.shared import Duration, json_option, mesh_options, print_json
 from swarm.cli.text import printable
 
 _SIGNS = {"good": "ok", "note": "note", "doubtful": "warning", "wrong": "error"}
@@ -15,10 +15,10 @@ _SIGNS = {"good": "ok", "note": "note", "doubtful": "warning", "wrong": "error"}
 @click.command("doctor")
 @click.option(
     "--seconds",
-    type=click.FloatRange(min=1, max=600),
+    type=Duration(600, least_s=1),
     default=7.0,
     show_default=True,
-    help="Seconds to listen for other nodes.",
+    help="How long to listen for other nodes.",
 )
 @click.option("--quiet", is_flag=True, help="Show problems only.")
 @mesh_options

@@ -2,31 +2,30 @@
 
 from __future__ import annotations
 
-import re
 from pathlib import Path
 from typing import Any
 
 import click
 
-from swarm.cli.shared import home_option, json_option, print_json
+from swarm.cli.shared import Duration, home_option, json_option, print_json
 from swarm.cli.tables import print_table
 
-_TIME = re.compile(r"(\d{1,7}(?:\.\d+)?)\s*([smhd])")
 _COMPUTING = ("mode", "until", "reason")
-_SECONDS = {"s": 1.0, "m": 60.0, "h": 3600.0, "d": 86_400.0}
 
 
-def _seconds(_ctx: click.Context, _parameter: click.Parameter, value: str | None) -> float:
-    """Return the seconds that ``90s``, ``30m``, ``1h`` or ``2d`` mean, 0 for nothing."""
-    if value is None:
+def _seconds(_ctx: click.Context, _parameter: click.Parameter, words: tuple[str, ...]) -> float:
+    """Return the seconds that words such as ``30m`` or ``2 hours`` mean, 0 for none."""
+    if not words:
         return 0.0
-    match = _TIME.fullmatch(value.strip().lower())
-    if match is None:
+    try:
+        seconds = Duration().convert(" ".join(words), None, None)
+    except click.BadParameter as error:
         raise click.BadParameter(
-            f"{value!r} is no length of time; write for example 30m, 1h or 2d. "
-            "(Jobs stand still and go on by `swarm suspend ID` and `swarm continue ID`.)"
-        )
-    return float(match.group(1)) * _SECONDS[match.group(2)]
+            f"{error.message}. (For jobs, use `swarm suspend ID` and `swarm continue ID`.)"
+        ) from None
+    if not seconds:
+        raise click.BadParameter("it must be longer than 0; leave it out for no time limit")
+    return seconds
 
 
 _network_option = click.option(
@@ -35,7 +34,7 @@ _network_option = click.option(
 
 
 @click.command("pause")
-@click.argument("time", required=False, metavar="[TIME]", callback=_seconds)
+@click.argument("time", nargs=-1, metavar="[TIME]", callback=_seconds)
 @click.option("--finish", is_flag=True, help="Let running tasks finish, but accept no new ones.")
 @_network_option
 @home_option
@@ -56,7 +55,7 @@ def pause_command(time: float, finish: bool, network: bool, home: Path | None, a
 
 
 @click.command("resume")
-@click.argument("time", required=False, metavar="[TIME]", callback=_seconds)
+@click.argument("time", nargs=-1, metavar="[TIME]", callback=_seconds)
 @click.option(
     "--always",
     is_flag=True,

@@ -12,10 +12,11 @@ import click
 
 from swarm.cli.jobs.follow import Follower
 from swarm.cli.jobs.terminal import write_stream
-from swarm.cli.shared import complain, connect, json_option, mesh_options, print_json
+from swarm.cli.shared import Duration, complain, connect, json_option, mesh_options, print_json
 from swarm.cli.text import printable
 from swarm.client.task_output import LineCutter
 from swarm.core.machines import machine_tags, usual_tag
+from swarm.core.tags import tag_of
 
 if TYPE_CHECKING:
     from swarm.client.jobs.job import ClientJob
@@ -34,7 +35,7 @@ ASK_TIMEOUT_S = 2.0
     metavar="SEL",
     help="Run on these nodes: comma-separated names, IDs or tags.",
 )
-@click.option("--timeout", type=click.FloatRange(min=0), default=0.0, help="Time limit per node, in seconds.")
+@click.option("--timeout", type=Duration(), default=0.0, help="Time limit per node, e.g. 90s or 1h30m.")
 @mesh_options
 @json_option
 @click.option(
@@ -121,6 +122,7 @@ def choose_nodes(rows: list[dict[str, Any]], selected: tuple[str, ...]) -> list[
     chosen: dict[str, dict[str, Any]] = {}
     for word in [part.strip() for text in selected for part in text.split(",") if part.strip()]:
         meant = [row for row in rows if _matches(row, word)]
+        meant = meant or [row for row in rows if word in (row.get("tags") or [])]  # a node's name wins
         if not meant:
             known = ", ".join([str(row.get("name")) for row in living])
             raise click.UsageError(f"no node has the name, ID or tag {word!r}; the live nodes are {known}")
@@ -133,9 +135,13 @@ def choose_nodes(rows: list[dict[str, Any]], selected: tuple[str, ...]) -> list[
 
 def _matches(row: dict[str, Any], word: str) -> bool:
     if "=" in word:
-        tags = [str(tag) for tag in row.get("tags") or []]
-        tags += machine_tags(row)
-        return usual_tag(word) in tags or word in (f"node={row.get('name')}", f"id={row.get('id')}")
+        tags = [
+            *(row.get("tags") or []),
+            *machine_tags(row),
+            f"node={row.get('name')}",
+            f"id={row.get('id')}",
+        ]
+        return usual_tag(tag_of(word, "--on")) in tags
     return word == row.get("name") or (len(word) >= 4 and str(row.get("id", "")).startswith(word.lower()))
 
 

@@ -12,7 +12,7 @@ from typing import Any
 import click
 
 from swarm.cli.node.autostart import install_command, remove_command
-from swarm.cli.shared import home_option, json_option, print_json
+from swarm.cli.shared import complain, home_option, json_option, print_json
 from swarm.cli.tables import print_table, wide_option
 from swarm.cli.text import printable
 
@@ -164,13 +164,16 @@ def permanent_command(name: str, off: bool, home: Path | None, as_json: bool) ->
 @json_option
 def reload_command(home: Path | None, as_json: bool) -> None:
     """Reload all service files, including those of unpublished services."""
-    from swarm import services
+    from swarm.home.api_client import call_local
+    from swarm.home.directory import Home, default_home
 
-    count = services.reload_services(home=home)
+    answer = call_local(Home(home or default_home()), "services.reload")
+    for path, reason in answer.get("skipped", {}).items():
+        complain(f"skipped {path}: {reason}")
     if as_json:
-        print_json({"published": count})
+        print_json({"published": answer["published"]})
     else:
-        click.echo(f"{count} services are published")
+        click.echo(f"{answer['published']} services are published")
 
 
 def parse_params(texts: tuple[str, ...]) -> dict[str, Any]:

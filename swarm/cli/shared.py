@@ -49,9 +49,10 @@ def mesh_options(command: C) -> C:
 
 def _size_with_unit(_context: click.Context, _parameter: click.Parameter, text: str | None) -> str | None:
     """Refuse a bare number of less than a million bytes: who writes 2 means 2G."""
-    number = "" if text is None else text.strip()
-    if number.replace(".", "", 1).isdecimal() and 0 < float(number) < 1e6:
-        raise click.BadParameter(f"{number} is {number} bytes; write {number}G for gigabytes, or {number}M")
+    from swarm.core.sizes import missing_unit
+
+    if complaint := missing_unit(text or ""):
+        raise click.BadParameter(complaint)
     return text
 
 
@@ -61,11 +62,12 @@ def size_option(name: str, text: str) -> Callable[[C], C]:
 
 
 class Duration(click.ParamType):
-    """Seconds, written as in `swarm.core.durations`; at most `limit_s`."""
+    """Seconds, written as in `swarm.core.durations`; from `least_s` to `limit_s`."""
 
     name = "duration"
 
-    def __init__(self, limit_s: float = math.inf) -> None:
+    def __init__(self, limit_s: float = math.inf, least_s: float = 0.0) -> None:
+        self._least_s = least_s
         self._limit_s = limit_s
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> float:
@@ -76,9 +78,22 @@ class Duration(click.ParamType):
             seconds = duration_s(value, "it")
         except ConfigError as error:
             self.fail(str(error), param, ctx)
-        if seconds > self._limit_s:
-            self.fail(f"{value} is longer than the limit of {self._limit_s:.0f} seconds", param, ctx)
+        if not self._least_s <= seconds <= self._limit_s:
+            self.fail(
+                f"{value} is not between {self._least_s:.0f} and {self._limit_s:.0f} seconds", param, ctx
+            )
         return seconds
+
+
+def words_argument(name: str, *, required: bool = False) -> Callable[[C], C]:
+    """Return an argument that is one text even when it was typed or pasted with spaces in it."""
+    return click.argument(
+        name,
+        nargs=-1,
+        required=required,
+        metavar=name.upper() if required else f"[{name.upper()}]",
+        callback=lambda _context, _parameter, words: " ".join(words),
+    )
 
 
 def json_option(command: C) -> C:

@@ -39,3 +39,11 @@ def size_of(text: str) -> float:
     if factor is None or not has_digit or number.count(".") > 1:
         return -1.0
     return float(number) * factor
+
+
+def missing_unit(text: str) -> str:
+    """Return the complaint about a bare number below a million, else "": who writes 2 means 2G."""
+    number = text.strip()
+    if number.replace(".", "", 1).isdecimal() and 0 < float(number) < 1e6:
+        return f"{number} is {number} bytes; write {number}G for gigabytes, or {number}M"
+    return ""

@@ -89,7 +89,7 @@ def read_invitation(descriptor: int) -> str:
     """
     try:
         with os.fdopen(descriptor, "rb") as pipe:
-            return pipe.read().decode("ascii", "replace")
+            return pipe.read().decode(errors="replace")
     except OSError as error:
         raise StorageError(f"cannot read the invitation: {error.strerror}") from None
 

@@ -9,6 +9,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, fields, replace
 from typing import Final
 
+from swarm.core.durations import duration_s
 from swarm.core.errors import ConfigError
 from swarm.core.sizes import size_of
 from swarm.policy.hours import Hours
@@ -148,6 +149,8 @@ def _checked(name: str, value: object, where: str) -> bool | int | str:
     if isinstance(default, int):
         low, high = _RANGES[name]
         text = str(value).strip().rstrip("%")
+        if name.endswith("_s") and isinstance(value, str) and not text.isdecimal():
+            text = f"{duration_s(value, f'{name} in {where}'):.12g}"
         if (
             isinstance(value, bool)
             or not text.isascii()

@@ -17,8 +17,10 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Final, TypeAlias, final
 
-from swarm.core.errors import StorageError
+from swarm.core.errors import ConfigError, StorageError
 from swarm.core.records import Record
+from swarm.formats.documents import parse_json
+from swarm.formats.text import decode_text
 from swarm.registry.records import (
     BadService,
     Service,
@@ -79,9 +81,9 @@ def parse_service_untrusted(data: bytes, owner: str, path: str) -> Service:
     if len(data) > FILE_SIZE_MAX:
         raise BadService(f"a service file has at most {FILE_SIZE_MAX} bytes")
     try:
-        values = json.loads(data.decode("utf-8"))
-    except (ValueError, RecursionError) as error:
-        raise BadService(f"this is no JSON: {error}") from None
+        values = parse_json(decode_text(data, path), path)
+    except ConfigError as error:
+        raise BadService(str(error).removeprefix(f"{path}: ")) from None
     if not isinstance(values, dict):
         raise BadService(f"a service file holds one JSON object, not {shown(values)}")
     for key in values:
@@ -119,6 +121,8 @@ class ServiceFolder:
         self._known: dict[str, tuple[tuple[int, ...], Service | None]] = {}
         self._is_full = False
         self.services: tuple[Service, ...] = ()
+        self.skipped: dict[str, str] = {}
+        """Why files were skipped since this object was made, by path."""
 
     def look(self) -> bool:
         """Read what is new or changed; return whether :attr:`services` changed."""
@@ -139,8 +143,8 @@ class ServiceFolder:
                 continue
             other = services.setdefault(service.service_id, service)
             if other is not service:
-                self._complain(
-                    str(self.path / name),
+                self._skip(
+                    self.path / name,
                     f"the id {service.service_id!r} is that of {other.path}, which counts",
                 )
         before_all, self.services = self.services, tuple(services.values())
@@ -177,10 +181,14 @@ class ServiceFolder:
             data = self._read_bytes(path)
             return None if data is None else parse_service_untrusted(data, self._owner, str(path))
         except BadService as error:
-            self._complain(str(path), str(error))
+            self._skip(path, str(error))
         except OSError as error:
-            self._complain(str(path), error.strerror or "it cannot be read")
+            self._skip(path, error.strerror or "it cannot be read")
         return None
+
+    def _skip(self, path: Path, reason: str) -> None:
+        self.skipped[str(path)] = reason
+        self._complain(str(path), reason)
 
     def _read_bytes(self, path: Path) -> bytes | None:
         """Return what is in a file, None for a folder."""

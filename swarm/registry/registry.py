@@ -96,6 +96,11 @@ class Registry:
         self._unknown.clear()
         return self.look()
 
+    def skipped(self) -> dict[str, str]:
+        """Return why the machine's and the own user's files were skipped since the last reload, by path."""
+        folders = [*self._folders[""], *self._folders[self._own.name]]
+        return {path: reason for folder in folders for path, reason in folder.skipped.items()}
+
     def is_asked_first(self, name: str, now: float) -> bool:
         """Return whether a name is of a user that :meth:`load_user` should look for; never blocks."""
         user, colon, _ = name.partition(":")

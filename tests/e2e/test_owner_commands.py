@@ -43,7 +43,7 @@ def check_that_wrong_words_are_named(host: Host, node: Node) -> None:
     for words, complaint in (
         (("policy", "set", "cpu=0"), "cpu in `swarm policy set` is '0'; it lies between 1 and 100"),
         (("policy", "set", "battery"), "'battery' is not a rule; write KEY=VALUE"),
-        (("pause", "soon"), "'soon' is no length of time; write for example 30m, 1h or 2d"),
+        (("pause", "soon"), "a duration such as 90s, 1h30m, 2 days or 1:30:00, not 'soon'"),
         (("resume", "1h"), "give --always as well"),
     ):
         code, _, err = finished(host.swarm(*words, "--home", str(node.home.root)))

@@ -281,7 +281,7 @@ def test_a_dropped_file_is_visible_everywhere_in_two_seconds(place: Place, time_
     wait_for(lambda: all_find(place, others, "late", []), 15.0, "a disabled service")
     place.drop(1, "broken.json", '{"id": "late", ')
     wait_for(lambda: "broken.json" in place.nodes[1].last_log(), 5.0, "a line in the log")
-    assert "no JSON" in place.nodes[1].last_log()
+    assert "not JSON" in place.nodes[1].last_log()
 
 
 def test_the_command_line_finds_nodes_by_service_and_parameter(place: Place) -> None:

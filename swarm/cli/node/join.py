@@ -12,7 +12,15 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from swarm.cli.shared import home_option, json_option, print_json, size_option, size_text
+from swarm.cli.shared import (
+    Duration,
+    home_option,
+    json_option,
+    print_json,
+    size_option,
+    size_text,
+    words_argument,
+)
 
 if TYPE_CHECKING:
     from swarm.home.directory import Home
@@ -25,16 +33,16 @@ MEETING_PAUSE_S = 0.1
 
 
 @click.command("join")
-@click.argument("invitation", default="")
+@words_argument("invitation")
 @home_option
 @json_option
 @click.option("--pair", is_flag=True, help="Show a pairing code even if no mesh is discovered nearby.")
 @click.option(
     "--wait",
-    type=click.FloatRange(min=0, max=3600),
+    type=Duration(3600),
     default=600.0,
     show_default=True,
-    help="Seconds to wait for admission. With 0, exit with code 4 if a mesh is nearby.",
+    help="How long to wait for admission. With 0, exit with code 4 if a mesh is nearby.",
 )
 @click.option(
     "--quorum",
@@ -66,7 +74,7 @@ MEETING_PAUSE_S = 0.1
 )
 @size_option("--memory", "Memory to offer, e.g. 2G (GB) or 2Gi (GiB).")
 @size_option("--disk", "Disk space for stored objects, e.g. 20G or 10%.")
-@click.option("--tag", multiple=True, metavar="KEY=VALUE", help="Tag that tasks can require. Repeatable.")
+@click.option("--tag", multiple=True, metavar="KEY[=VALUE]", help="Tag that tasks can require. Repeatable.")
 @click.option(
     "--resource",
     multiple=True,
@@ -198,7 +206,7 @@ def _start(options: DaemonOptions, wait_s: float, as_json: bool) -> Started:
     type=click.FloatRange(min=0, min_open=True),
     help="CPU cores per node (default: an equal share).",
 )
-@click.option("--tag", multiple=True, metavar="KEY=VALUE", help="Tag for every node. Repeatable.")
+@click.option("--tag", multiple=True, metavar="KEY[=VALUE]", help="Tag for every node. Repeatable.")
 @json_option
 def up_command(nodes: int, cores: float | None, tag: tuple[str, ...], as_json: bool) -> None:
     """Run a temporary mesh on this host until interrupted."""
@@ -231,7 +239,7 @@ def up_command(nodes: int, cores: float | None, tag: tuple[str, ...], as_json: b
 
 
 @click.command("login")
-@click.argument("invitation")
+@words_argument("invitation", required=True)
 @home_option
 @json_option
 def login_command(invitation: str, home: Path | None, as_json: bool) -> None:
@@ -250,10 +258,10 @@ def login_command(invitation: str, home: Path | None, as_json: bool) -> None:
 @json_option
 @click.option(
     "--timeout",
-    type=click.FloatRange(0, 1e9),
+    type=Duration(1e9),
     default=3600.0,
     show_default=True,
-    help="Seconds to wait for running tasks and for results to be replicated.",
+    help="How long to wait for running tasks and for results to be replicated.",
 )
 def leave_command(home: Path | None, as_json: bool, timeout: float) -> None:
     """Finish running tasks, then stop this node.

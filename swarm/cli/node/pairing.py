@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import click
 
-from swarm.cli.shared import home_option, json_option, print_json
+from swarm.cli.shared import home_option, json_option, print_json, words_argument
 from swarm.cli.tables import print_table
 
 if TYPE_CHECKING:
@@ -20,7 +20,7 @@ ADMIT_TIMEOUT_S: Final = 120.0
 
 
 @click.command("admit")
-@click.argument("code", default="")
+@words_argument("code")
 @click.option("--peer", metavar="HOST[:PORT]", help="Address of the device, if multicast does not reach it.")
 @home_option
 @json_option

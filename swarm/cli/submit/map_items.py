@@ -12,6 +12,7 @@ from typing import IO, Final, NamedTuple
 import click
 
 from swarm.cli.submit.input_files import absolute
+from swarm.formats.text import DATA_SIZE_MAX, decode_text, read_stream
 
 ITEMS_MAX: Final = 1_000_000
 NAME_SIZE_MAX: Final = 120
@@ -75,15 +76,11 @@ def read_lines(file: IO[bytes]) -> list[str]:
     """Return the lines of a file that are not blank, or its pieces between NUL bytes (``find -print0``).
 
     Raises:
-        UsageError: it is not UTF-8, or UTF-16 with a byte order mark.
+        ConfigError: it is not text, or too large.
     """
-    data = file.read()
-    try:
-        text = data.decode("utf-16" if data.startswith((b"\xff\xfe", b"\xfe\xff")) else "utf-8-sig")
-    except UnicodeDecodeError as error:
-        line = data.count(b"\n", 0, error.start) + 1
-        raise click.UsageError(f"line {line} of {file.name} is not UTF-8 text; save it as UTF-8") from None
-    return [line for line in re.split("\0" if "\0" in text else r"\r\n|\r|\n", text) if line.strip()]
+    name = str(getattr(file, "name", "the list"))
+    text = decode_text(read_stream(file, name, DATA_SIZE_MAX), name, allows_nul=True)
+    return [line for line in text.split("\0" if "\0" in text else "\n") if line.strip()]
 
 
 def check_count(count: int) -> None:

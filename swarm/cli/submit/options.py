@@ -8,7 +8,7 @@ from typing import Any
 import click
 
 from swarm.cli.jobs.result_files import save_options
-from swarm.cli.shared import C, json_option, mesh_options, size_option, wait_option
+from swarm.cli.shared import C, Duration, json_option, mesh_options, size_option, wait_option
 
 
 def job_options(command: C) -> C:
@@ -45,12 +45,12 @@ def job_options(command: C) -> C:
         click.option(
             "--retries", type=click.IntRange(0, 1000), help="Number of times to retry a failed task."
         ),
-        click.option("--timeout", type=click.FloatRange(min=0), help="Time limit per task, in seconds."),
+        click.option("--timeout", type=Duration(), help="Time limit per task, e.g. 90s or 1h30m."),
         click.option("--cpus", type=click.FloatRange(min=0), help="CPU cores per task."),
         size_option("--memory", "Memory limit per task, e.g. 500M (MB) or 500Mi (MiB)."),
         size_option("--disk", "Disk limit per task, e.g. 500M."),
         click.option(
-            "--tag", multiple=True, metavar="KEY=VALUE", help="Run only on nodes with this tag. Repeatable."
+            "--tag", multiple=True, metavar="KEY[=VALUE]", help="Run only on nodes with this tag. Repeatable."
         ),
         click.option(
             "--resource",

@@ -29,6 +29,8 @@ from typing import Any, Final
 import networkx
 
 from swarm.core.errors import GraphError
+from swarm.core.sizes import missing_unit
+from swarm.formats.documents import NESTING_MAX, excerpt
 from swarm.wire.job_part import TASKS_MAX
 
 WORKFLOW_KEYS: Final = (
@@ -69,8 +71,15 @@ NODE_LINK_KEYS: Final = ("nodes", "links", "edges", "directed", "multigraph", "g
 ON_ERROR: Final = ("fail", "continue")
 """What a failed task ends: the whole job, or only what needs it."""
 
+NAME_SIZE_MAX: Final = 1_000
+"""Characters in the id or name of a task, or the name of a workflow."""
+
 _NAMED_MAX: Final = 8
-_NESTING_MAX: Final = 100
+_ONLY_FOR: Final = {
+    "command": ("inputs", "outputs", "stdin", "env", "shell", "write"),
+    "call": ("args", "kwargs"),
+}
+_DOTTED_KEY: Final = 'in TOML, a key with a dot needs quotes: "data.txt" = …'
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -141,17 +150,30 @@ def graph_of_document(document: object) -> networkx.DiGraph[Any]:
         _refuse_unknown_key("the workflow", document, DOCUMENT_KEYS)
         return _with_graph_keys(_graph_of_workflow(document["tasks"], ()), document)
     if "nodes" in document:
-        _refuse_unknown_key("the node-link graph", document, NODE_LINK_KEYS)
-        links = document.get("links", document.get("edges", []))
-        if not document.get("directed", True) or document.get("multigraph", False):
-            raise GraphError(
-                "a node-link graph of tasks is directed and no multigraph: check those two fields"
-            )
-        about = document.get("graph", {})
-        if not isinstance(about, Mapping):
-            raise GraphError(f"'graph' of a node-link graph is an object, not {_kind_text(about)}")
-        return _with_graph_keys(_graph_of_workflow(document["nodes"], links), {**about, **document})
+        return _graph_of_node_link(document)
     raise GraphError("a graph file has 'tasks' (a workflow) or 'nodes' and 'links' (networkx node-link)")
+
+
+def _graph_of_node_link(document: Mapping[str, object]) -> networkx.DiGraph[Any]:
+    _refuse_unknown_key("the node-link graph", document, NODE_LINK_KEYS)
+    if document.get("links") and document.get("edges") and document["links"] != document["edges"]:
+        raise GraphError("a node-link graph has 'links' or 'edges', not both; merge them")
+    if document.get("directed", True) != 1 or document.get("multigraph", False):
+        raise GraphError("a node-link graph of tasks is directed and no multigraph: check those two fields")
+    about, nodes = document.get("graph", {}), document["nodes"]
+    if not isinstance(about, Mapping):
+        raise GraphError(f"'graph' of a node-link graph is an object, not {_kind_text(about)}")
+    if isinstance(nodes, (list, tuple)):
+        nodes = [_named_by_label(node) for node in nodes]
+    links = document.get("links") or document.get("edges", [])
+    return _with_graph_keys(_graph_of_workflow(nodes, links), {**about, **document})
+
+
+def _named_by_label(node: object) -> object:
+    """Return a node whose `label`, which graph editors write, is its name unless it has one."""
+    if not isinstance(node, Mapping) or "label" not in node:
+        return node
+    return {"name": node["label"], **{key: value for key, value in node.items() if key != "label"}}
 
 
 def task_references(value: object) -> Iterator[tuple[str, str]]:
@@ -163,8 +185,8 @@ def task_references(value: object) -> Iterator[tuple[str, str]]:
     stack: list[tuple[object, int]] = [(value, 0)]
     while stack:
         item, depth = stack.pop()
-        if depth > _NESTING_MAX:
-            raise GraphError(f"arguments are nested deeper than {_NESTING_MAX} levels")
+        if depth > NESTING_MAX:
+            raise GraphError(f"arguments are nested deeper than {NESTING_MAX} levels")
         if isinstance(item, Mapping):
             if is_task_reference(item):
                 yield (str(item["task"]), str(item.get("output", "")))
@@ -205,8 +227,10 @@ def input_source(text: object, task: str) -> tuple[str, str, str]:
         if colon and kind == "task":
             identity, _, output = name.partition("/")
             return ("task", identity, output)
+    if isinstance(text, Mapping) and text and not {"file", "text", "task"} & set(text):
+        raise GraphError(f"task {task!r}: the input {excerpt(text)} is not understood; {_DOTTED_KEY}")
     raise GraphError(
-        f"task {task!r}: the input {text!r} is not understood; write 'file:PATH', 'text:CONTENT', "
+        f"task {task!r}: the input {excerpt(text)} is not understood; write 'file:PATH', 'text:CONTENT', "
         f"'task:ID' or 'task:ID/OUTPUT'"
     )
 
@@ -214,19 +238,24 @@ def input_source(text: object, task: str) -> tuple[str, str, str]:
 def _with_graph_keys(graph: networkx.DiGraph[Any], document: Mapping[str, object]) -> networkx.DiGraph[Any]:
     """Return a graph with what its document says about it as a whole."""
     if document.get("on_error", ON_ERROR[0]) not in ON_ERROR:
-        raise GraphError(f"'on_error' is {' or '.join(ON_ERROR)}, not {document['on_error']!r}")
+        raise GraphError(f"'on_error' is {' or '.join(ON_ERROR)}, not {excerpt(document['on_error'])}")
     if not isinstance(document.get("name", ""), str):
-        raise GraphError(f"'name' of a workflow is text, not {document['name']!r}")
+        raise GraphError(f"'name' of a workflow is text, not {excerpt(document['name'])}")
+    _check_name("the name of the workflow", document.get("name", ""))
     graph.graph.update({key: document[key] for key in GRAPH_KEYS if key in document})
+    if "environment" in document:
+        graph.graph["environment"] = _environment("the workflow", document["environment"])
     return graph
 
 
 def _refuse_unknown_key(what: str, given: Mapping[str, object], known: Sequence[str]) -> None:
     for name in given:
         if name not in known:
-            close = get_close_matches(str(name), known, 1)
+            close = get_close_matches(str(name)[:100].strip().lower(), known, 1)
             guess = f"did you mean {close[0]!r}? " if close else ""
-            raise GraphError(f"{what} has the unknown key {name!r}; {guess}known are {', '.join(known)}")
+            raise GraphError(
+                f"{what} has the unknown key {excerpt(name)}; {guess}known are {', '.join(known)}"
+            )
 
 
 def _graph_of_workflow(tasks: object, links: object) -> networkx.DiGraph[Any]:
@@ -236,57 +265,131 @@ def _graph_of_workflow(tasks: object, links: object) -> networkx.DiGraph[Any]:
     for number, task in enumerate(tasks):
         if not isinstance(task, Mapping) or "id" not in task:
             raise GraphError(f"task number {number} of the workflow has no 'id'")
-        key = str(task["id"])
+        key = _check_name(f"the id of task number {number}", task["id"])
         if key in graph:
             raise GraphError(f"two tasks have the id {key!r}; ids are unique in a workflow")
         _check_workflow_task(key, task)
-        graph.add_node(key, **{str(name): value for name, value in task.items() if name != "id"})
+        graph.add_node(key, **_attributes(key, task))
     missing: list[str] = []
     for key in list(graph.nodes):
         for needed in _workflow_needs(key, graph.nodes[key]):
             if needed in graph:
                 graph.add_edge(needed, key)
             else:
-                missing.append(f"{key!r} needs {needed!r}")
+                missing.append(f"{key!r} needs {excerpt(needed)}")
     if not isinstance(links, (list, tuple)):
         raise GraphError(f"the links of a node-link graph are a list, not {_kind_text(links)}")
     for link in links:
         if not isinstance(link, Mapping) or "source" not in link or "target" not in link:
-            raise GraphError(f"the link {link!r} has no 'source' or no 'target'")
+            raise GraphError(f"the link {excerpt(link)} has no 'source' or no 'target'")
         source, target = str(link["source"]), str(link["target"])
         if source in graph and target in graph:
             graph.add_edge(source, target)
         else:
-            missing.append(f"{target!r} needs {source!r}")
+            missing.append(f"{excerpt(target)} needs {excerpt(source)}")
     _refuse_unknown(missing)
     return graph
 
 
-def _check_workflow_task(key: str, task: Mapping[str, object]) -> None:
+def _attributes(key: str, task: Mapping[str, Any]) -> dict[str, object]:
+    attributes = {name: value for name, value in task.items() if name != "id"}
+    for name in ("env", "tags"):
+        if isinstance(task.get(name), Mapping):
+            attributes[name] = _texts(f"task {key!r}: {name!r}", task[name])
+    if "environment" in task:
+        attributes["environment"] = _environment(f"task {key!r}", task["environment"])
+    return attributes
+
+
+def _check_name(what: str, value: object) -> str:
+    """Return an id or name as text. Numbers are allowed, and the lists that networkx writes for tuples."""
+    if value is None or isinstance(value, (bool, Mapping)):
+        raise GraphError(f"{what} is text or a number, not {excerpt(value)}")
+    text = str(value)
+    if len(text) > NAME_SIZE_MAX:
+        raise GraphError(
+            f"{what}, {excerpt(value)}, has {len(text)} characters; the limit is {NAME_SIZE_MAX}"
+        )
+    return text
+
+
+def _texts(what: str, table: Mapping[str, object]) -> dict[str, str]:
+    """Return a table's values as text, with ``true`` and ``false`` as the file spells them."""
+    for name, value in table.items():
+        if value is None or isinstance(value, (Mapping, list, tuple)):
+            hint = f"; {_DOTTED_KEY}" if isinstance(value, Mapping) else ""
+            raise GraphError(f"{what}: {excerpt(name)} is text or a number, not {excerpt(value)}{hint}")
+    return {
+        name: str(value).lower() if isinstance(value, bool) else str(value) for name, value in table.items()
+    }
+
+
+def _environment(what: str, environment: object) -> object:
+    if isinstance(environment, Mapping) and isinstance(environment.get("env_vars"), Mapping):
+        return {**environment, "env_vars": _texts(f"{what}: 'env_vars'", environment["env_vars"])}
+    return environment
+
+
+def _check_workflow_task(key: str, task: Mapping[str, Any]) -> None:
     _refuse_unknown_key(f"task {key!r}", task, WORKFLOW_KEYS)
     if ("command" in task) == ("call" in task):
         raise GraphError(
             f"task {key!r} has either 'command' (a program) or 'call' (module:function), exactly one"
         )
-    command = task.get("command", ["-"])
-    is_shell_text = bool(task.get("shell", False)) and isinstance(command, str)
-    if not is_shell_text and (
+    _check_command(key, task)
+    _check_call(key, task)
+    other = "call" if "command" in task else "command"
+    for name in _ONLY_FOR[other]:
+        if task.get(name):  # programs that generate workflows write empty values for what they do not use
+            hint = "; put the arguments into 'command'" if other == "call" else ""
+            raise GraphError(f"task {key!r}: {name!r} applies only to a task with {other!r}{hint}")
+    if task.get("name"):
+        _check_name(f"the name of task {key!r}", task["name"])
+    for name in ("memory", "disk"):
+        if isinstance(task.get(name), (str, int, float)) and (complaint := missing_unit(str(task[name]))):
+            raise GraphError(f"task {key!r}: {name} {complaint}")
+    for name in ("args", "needs", "write"):
+        if not isinstance(task.get(name, []), (list, tuple)):
+            raise GraphError(f"task {key!r}: {name!r} is a list, not {excerpt(task[name])}")
+    for name in ("kwargs", "env", "inputs"):
+        if not isinstance(task.get(name, {}), Mapping):
+            raise GraphError(f"task {key!r}: {name!r} is an object, name: value, not {excerpt(task[name])}")
+    _check_paths(key, task)
+
+
+def _check_paths(key: str, task: Mapping[str, Any]) -> None:
+    outputs = task.get("outputs", {})
+    if not isinstance(outputs, (Mapping, list, tuple)):
+        raise GraphError(f"task {key!r}: 'outputs' is an object, name: path, or a list of paths")
+    paths = outputs.values() if isinstance(outputs, Mapping) else outputs
+    for name, values in (("outputs", paths), ("write", task.get("write", ()))):
+        for path in values:
+            if not isinstance(path, str):
+                hint = f"; {_DOTTED_KEY}" if isinstance(path, Mapping) else ""
+                raise GraphError(f"task {key!r}: a path in {name!r} is text, not {excerpt(path)}{hint}")
+
+
+def _check_command(key: str, task: Mapping[str, object]) -> None:
+    command, shell = task.get("command", ["-"]), task.get("shell")
+    if shell not in (None, True, False):
+        raise GraphError(f"task {key!r}: 'shell' is true or false, without quotes, not {excerpt(shell)}")
+    if shell and isinstance(command, str):
+        return
+    if (
         not isinstance(command, (list, tuple))
         or not command
         or not all(isinstance(word, str) for word in command)
     ):
+        hint = "; for a shell command line, add shell = true" if isinstance(command, str) else ""
         raise GraphError(
-            f'task {key!r}: \'command\' is a list of words such as ["cc", "-c", "a.c"], not {command!r}'
+            f'task {key!r}: \'command\' is a list of words such as ["cc", "-c", "a.c"], '
+            f"not {excerpt(command)}{hint}"
         )
-    _check_call(key, task)
-    for name in ("args", "needs", "write"):
-        if not isinstance(task.get(name, []), (list, tuple)):
-            raise GraphError(f"task {key!r}: {name!r} is a list, not {task[name]!r}")
-    for name in ("kwargs", "env", "inputs"):
-        if not isinstance(task.get(name, {}), Mapping):
-            raise GraphError(f"task {key!r}: {name!r} is an object, name: value, not {task[name]!r}")
-    if not isinstance(task.get("outputs", {}), (Mapping, list, tuple)):
-        raise GraphError(f"task {key!r}: 'outputs' is an object, name: path, or a list of paths")
+    if shell and len(command) > 1 and "$" not in command[0]:  # the shell gets further words as $0, $1, …
+        raise GraphError(
+            f"task {key!r}: with shell = true only {excerpt(command[0])} would run; "
+            f"write 'command' as one string"
+        )
 
 
 def _check_call(key: str, task: Mapping[str, object]) -> None:
@@ -295,7 +398,7 @@ def _check_call(key: str, task: Mapping[str, object]) -> None:
         if not isinstance(call, str) or not (call.isidentifier() or all(call.partition(":")[::2])):
             raise GraphError(
                 f"task {key!r}: 'call' is \"module:function\", or the name of one of swarm.builtins, "
-                f"not {call!r}"
+                f"not {excerpt(call)}"
             )
         return
     if "call" not in task or not isinstance(call, str) or not call:
@@ -303,7 +406,7 @@ def _check_call(key: str, task: Mapping[str, object]) -> None:
     if not (isinstance(executor, str) and executor) and not is_task_reference(executor):
         raise GraphError(
             f"task {key!r}: 'executor' is a name in the swarm.toml of nodes, or {{\"task\": id}}, "
-            f"not {executor!r}"
+            f"not {excerpt(executor)}"
         )
 
 
@@ -324,8 +427,8 @@ def _workflow_needs(key: str, task: Mapping[str, Any]) -> list[str]:
 def _graph_of_swarm_graph(document: Mapping[str, object]) -> networkx.DiGraph[Any]:
     if document.get("format") != "swarm-graph" or document.get("version") != 1:
         raise GraphError(
-            f"the format {document.get('format')!r} version {document.get('version')!r} is not known; "
-            f"known is 'swarm-graph' version 1"
+            f"the format {excerpt(document.get('format'))} version {excerpt(document.get('version'))} "
+            f"is not known; known is 'swarm-graph' version 1"
         )
     tasks = document.get("tasks")
     if not isinstance(tasks, list):
@@ -355,7 +458,9 @@ def _check_swarm_graph_task(number: int, task: Mapping[str, Any]) -> None:
         or not isinstance(cpus, (int, float))
         or cpus < 0
     ):
-        raise GraphError(f"task {number}: duration_s {duration!r} and cpus {cpus!r} are numbers, at least 0")
+        raise GraphError(
+            f"task {number}: duration_s {excerpt(duration)} and cpus {excerpt(cpus)} are numbers, at least 0"
+        )
     outputs, inputs = task.get("outputs"), task.get("inputs")
     if not isinstance(outputs, list) or not all(
         isinstance(item, Mapping) and isinstance(item.get("size_bytes"), int) and item["size_bytes"] >= 0

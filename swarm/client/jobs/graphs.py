@@ -19,6 +19,7 @@ import importlib
 import os
 import socket
 import sys
+import traceback
 from collections.abc import Hashable, Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
@@ -34,7 +35,10 @@ from swarm.client.specs.snapshots import Batch
 from swarm.client.specs.tasks import Call, OutputOf, Preset, Program, ResultOf, call_of, program, result_of
 from swarm.core.errors import ConfigError, GraphError
 from swarm.core.ids import JOB_ID_SIZE
+from swarm.formats.documents import parse_json, parse_toml
+from swarm.formats.text import DATA_SIZE_MAX, read_text
 from swarm.serialization.serialize import FileOf, Reference
+from swarm.wire.job_part import TASKS_MAX
 
 if TYPE_CHECKING:
     import networkx
@@ -42,7 +46,6 @@ if TYPE_CHECKING:
     from swarm.client.jobs.futures import BaseFuture
     from swarm.client.jobs.graph_import import GraphTask
 
-GRAPH_FILE_SIZE_MAX: Final = 256 * 1024 * 1024
 INPUT_FILE_SIZE_MAX: Final = 4 * 1024 * 1024 * 1024
 PRIORITY_MAX: Final = 1_000_000_000
 
@@ -314,7 +317,7 @@ def import_function(text: str, folder: Path) -> Any:
     A name alone is one of `swarm.builtins`.
 
     Raises:
-        ConfigError: there is no such module or function.
+        ConfigError: there is no such module or function, or importing the module fails.
     """
     if ":" not in text:
         found = getattr(builtins, text, None) if text in builtins.__all__ else None
@@ -331,12 +334,25 @@ def import_function(text: str, folder: Path) -> Any:
         found = importlib.import_module(module_name)
         for part in name.split("."):
             found = getattr(found, part)
-    except (ImportError, AttributeError, UnicodeEncodeError) as error:
-        raise ConfigError(f"'call' names {text!r}: {error}") from None
+    except (Exception, SystemExit) as error:  # importing runs the code of the user
+        raise ConfigError(f"'call' names {text!r}: {_import_problem(error, folder)}") from None
     finally:
         if is_added:
             sys.path.remove(str(folder))
     return found
+
+
+def _import_problem(error: BaseException, folder: Path) -> str:
+    """Return why an import failed, with the innermost line that lies in `folder`."""
+    frames = traceback.extract_tb(error.__traceback__)[1:]
+    places = [(frame.filename, frame.lineno) for frame in frames if folder in Path(frame.filename).parents]
+    problem = str(error)
+    if isinstance(error, SyntaxError) and error.filename:
+        places, problem = [(error.filename, error.lineno)], error.msg
+    if not places and isinstance(error, (ImportError, AttributeError)):
+        return problem
+    place = f"{places[-1][0]}, line {places[-1][1]}: " if places else ""
+    return f"{place}{type(error).__name__}: {' '.join(problem.split())[:300]}"
 
 
 def _placed(value: object) -> object:
@@ -377,36 +393,16 @@ def _nodes_used(work: Call | Program, works: Mapping[Call | Program, Hashable]) 
 
 
 def _read_document(path: Path) -> object:
-    try:
-        if path.stat().st_size > GRAPH_FILE_SIZE_MAX:
-            raise ConfigError(f"{path} is larger than {GRAPH_FILE_SIZE_MAX} bytes")
-        data = path.read_bytes()
-    except OSError as error:
-        raise ConfigError(f"cannot read {path}: {error.strerror}") from None
-    try:
-        if path.suffix == ".toml":
-            import tomllib
-
-            return tomllib.loads(data.decode())
-        if path.suffix == ".gz":
-            data = _unzipped(data)
-        import json
-
-        return json.loads(data)
-    except (ValueError, OSError, EOFError, RecursionError) as error:
-        kind = "TOML" if path.suffix == ".toml" else "JSON"
-        raise ConfigError(f"{path} is no {kind}: {error}") from None
-
-
-def _unzipped(data: bytes) -> bytes:
-    """Return what a gzip file holds; ValueError, OSError or EOFError when it is none."""
-    import gzip
-    import zlib
-
-    try:
-        return gzip.decompress(data)
-    except zlib.error as error:
-        raise ValueError(str(error)) from None
+    text = read_text(path, DATA_SIZE_MAX)
+    is_toml = path.name.lower().removesuffix(".gz").endswith(".toml")
+    # Parsing millions of tasks takes a minute and gigabytes, so they are counted first: each has an id, and
+    # a key that says what it does.
+    count = text.count("[[tasks]]" if is_toml else '"id"')
+    if count > TASKS_MAX and not is_toml:
+        count = min(count, sum([text.count(key) for key in ('"command"', '"call"', '"duration_s"')]))
+    if count > TASKS_MAX:
+        raise GraphError(f"it has {count} tasks, a job at most {TASKS_MAX}; split it into several jobs")
+    return parse_toml(text, str(path)) if is_toml else parse_json(text, str(path))
 
 
 def _anchored(environment: Any, folder: Path) -> Any:

@@ -27,6 +27,7 @@ from swarm.client.specs.sendable import checked_text
 from swarm.core.errors import ConfigError
 from swarm.core.machines import TRANSFERS_TAG
 from swarm.exec.runtime.environments import INHERITED_VARIABLE, Description, collect_wheels, described
+from swarm.formats.text import read_text
 from swarm.serialization.archives import packed_files
 from swarm.serialization.serialize import dump_function, dump_plain_call
 from swarm.wire.job_part import TaskOptions
@@ -148,11 +149,7 @@ def _list_of(environment: Mapping[str, Any], key: str) -> list[Any]:
 def _requirements(environment: Mapping[str, Any]) -> list[str]:
     given = environment.get("requirements") or []
     if isinstance(given, (str, Path)):
-        path = Path(given).expanduser()
-        try:
-            given = path.read_text(encoding="utf-8").splitlines()
-        except (OSError, UnicodeDecodeError) as error:
-            raise ConfigError(f"cannot read the requirements {str(path)!r}: {error}") from None
+        given = read_text(Path(given).expanduser()).split("\n")
     elif not isinstance(given, (list, tuple)):
         raise ConfigError(f"requirements are a list such as ['numpy==2.1'] or a file, not {given!r}")
     lines = [checked_text(str(line), "the requirement").partition(" #")[0].strip() for line in given]
@@ -242,7 +239,7 @@ def _patterns(root: Path) -> list[str]:
     file = root / IGNORE_FILE
     if not file.is_file():
         return []
-    lines = [line.strip() for line in file.read_text(encoding="utf-8", errors="replace").splitlines()]
+    lines = [line.strip() for line in read_text(file, errors="replace").split("\n")]
     return [line for line in lines if line and not line.startswith("#")]
 
 

@@ -8,10 +8,12 @@ from functools import lru_cache
 from typing import Any, Final
 
 from swarm.client.specs.sendable import INTEGER_MAX, checked_text, shown
+from swarm.core.durations import duration_s
 from swarm.core.errors import ConfigError
 from swarm.core.machines import usual_tag
 from swarm.core.resources import Resources, resources_of
 from swarm.core.sizes import size_of
+from swarm.core.tags import tag_of
 from swarm.wire.job_part import TaskOptions
 
 WISHES: Final = (
@@ -66,10 +68,10 @@ def _size_of(text: str | int, what: str) -> int:
 
 
 def tags_of(tags: object) -> tuple[str, ...]:
-    """Return tags as sorted ``key=value`` words, from a mapping or from such words.
+    """Return tags as sorted ``key=value`` or ``key`` words, from a mapping or from such words.
 
     Raises:
-        ConfigError: a word without a key or a value.
+        ConfigError: a word is no tag, or has nothing on one side of its ``=``.
     """
     if isinstance(tags, str):
         tags = (tags,)
@@ -79,11 +81,11 @@ def tags_of(tags: object) -> tuple[str, ...]:
         words = [str(word) for word in tags]
     else:
         raise ConfigError(f"tags {tags!r} are a mapping or a list of 'key=value' words")
+    words = [tag_of(checked_text(word, "the tag"), "tags") for word in words]
     for word in words:
         key, equals, value = word.partition("=")
-        if not key or not equals or not value:
+        if equals and not (key and value):
             raise ConfigError(f"the tag {word!r} is not of the form key=value")
-        checked_text(word, "the tag")
     return tuple(sorted({usual_tag(word) for word in words}))
 
 
@@ -91,7 +93,7 @@ def make_options(
     cpus: float = 1.0,
     memory: str | int = 0,
     retries: int = 0,
-    timeout_s: float = 0.0,
+    timeout_s: float | str = 0.0,
     tags: object = (),
     python: str = "",
     disk: str | int = 0,
@@ -105,7 +107,7 @@ def make_options(
         cpus: cores that the task may use, >= 0; a part of one slows it down, and occupies a whole one.
         memory: what it may use, as :func:`size_bytes` reads it; 0 for no limit of its own.
         retries: further attempts after an error of its own, 0 to 1000.
-        timeout_s: how long one attempt may run, seconds, 0 for ever.
+        timeout_s: how long one attempt may run, in seconds or as text such as "1h30m"; 0 for ever.
         tags: what its node must have, as :func:`tags_of` reads it.
         python: the minor version that its node must run, such as "3.11"; "" for any.
         disk: what it may write, read as `memory`; 0 for the limit of its node.
@@ -150,7 +152,7 @@ def _options(
         _number("cpus", cpus),
         size_bytes(memory),
         retries,
-        _number("timeout_s", timeout_s),
+        duration_s(timeout_s, "timeout_s") if isinstance(timeout_s, str) else _number("timeout_s", timeout_s),
         tags,
         python,
         size_bytes(disk, "disk"),

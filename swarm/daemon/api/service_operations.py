@@ -146,7 +146,8 @@ class ServiceOperations:
     async def _reload(self, args: dict[str, object]) -> object:
         del args
         await self._keeper.change(self._keeper.registry.reload)
-        return {"published": len(self._keeper.registry.services)}
+        registry = self._keeper.registry
+        return {"published": len(registry.services), "skipped": registry.skipped()}
 
 
 def _name(args: dict[str, object]) -> str:

@@ -22,6 +22,7 @@ from swarm.core.ids import Address
 from swarm.core.quorums import QUORUMS
 from swarm.core.resources import GPU, Resources, resources_of
 from swarm.core.sizes import size_of
+from swarm.core.tags import tag_of
 from swarm.daemon.config.executor_settings import EXECUTOR_TAG, executor_settings
 from swarm.daemon.config.limit_settings import limits_of
 from swarm.daemon.sensors import host
@@ -29,6 +30,8 @@ from swarm.exec.ipc.store_quota import HALF, bound_of, store_size
 from swarm.exec.ipc.variables import COMMANDS_VARIABLE, CUDA_VARIABLE, GUESTS_VARIABLE
 from swarm.exec.isolation.android import is_android
 from swarm.exec.isolation.limits import ISOLATED, Limits
+from swarm.formats.documents import check_spellings, excerpt, parse_toml
+from swarm.formats.text import read_text
 from swarm.gossip.config import PRESETS
 from swarm.home.directory import Home, read_json_file, write_private
 from swarm.home.json_text import to_json
@@ -138,20 +141,20 @@ class _Source:
     def text(self, setting: str, default: str) -> tuple[str, str]:
         value, where = self.values.get(setting, (default, ""))
         if isinstance(value, bool) or not isinstance(value, (str, int, float)):
-            raise ConfigError(f"{where} must be one value, not {value!r}")
+            raise ConfigError(f"{where} must be one value, not {excerpt(value)}")
         return str(value), where
 
     def texts(self, setting: str) -> tuple[list[str], str]:
         value, where = self.values.get(setting, ([], ""))
         items = [value] if isinstance(value, str) else value
         if not isinstance(items, (list, tuple)) or not all(isinstance(item, str) for item in items):
-            raise ConfigError(f"{where} must be a list of texts, not {value!r}")
+            raise ConfigError(f"{where} must be a list of texts, not {excerpt(value)}")
         return list(items), where
 
     def switch(self, setting: str) -> bool:
         value, where = self.values.get(setting, (False, ""))
         if not isinstance(value, bool):
-            raise ConfigError(f"{where} must be true or false, not {value!r}")
+            raise ConfigError(f"{where} must be true or false, not {excerpt(value)}")
         return value
 
 
@@ -296,19 +299,19 @@ def _add_environment(source: _Source, environment: Mapping[str, str]) -> None:
 
 def _add_file(source: _Source, file: Path) -> None:
     try:
-        text = file.read_text(encoding="utf-8")
+        file.stat()
     except FileNotFoundError:
         return
-    except (OSError, UnicodeDecodeError) as error:
-        raise ConfigError(f"cannot read {file}: {error}") from None
-    import tomllib  # most nodes have no such file
-
-    try:
-        values = tomllib.loads(text)
-    except (tomllib.TOMLDecodeError, RecursionError) as error:
-        raise ConfigError(f"{file} is no TOML: {error}") from None
+    except OSError:
+        pass  # reading it says what is wrong
+    values = parse_toml(read_text(file), str(file))
+    check_spellings(values, str(file))
     for key, value in values.items():
         setting = key.replace("-", "_")
+        if setting in ("policy", "limits") and not isinstance(value, dict):
+            raise ConfigError(f"{key} in {file} is {excerpt(value)}; it must be a table, [{key}]")
+        if isinstance(value, dict) and setting != "executors":
+            check_spellings(value, f"[{key}] in {file}")
         if setting == "marcopolo" and isinstance(value, dict):
             is_enabled, source.marcopolo = marcopolo_settings(value, f"[{key}] in {file}")
             source.add(setting, is_enabled, f"enabled of [{key}] in {file}")
@@ -316,17 +319,17 @@ def _add_file(source: _Source, file: Path) -> None:
         if setting == "executors":
             source.executors = executor_settings(value, f"{key} in {file}")
             continue
-        if setting == "policy" and isinstance(value, dict):
+        if setting == "policy":
             source.policy = with_values(source.policy, value, f"[{key}] in {file}")
             continue
-        if setting == "limits" and isinstance(value, dict):
+        if setting == "limits":
             source.limits = (value, f"[{key}] in {file}")
             continue
         if setting not in _SETTINGS:
             known = ", ".join(
                 [name.replace("_", "-") for name in (*_SETTINGS, "executors", "limits", "policy")]
             )
-            raise ConfigError(f"{file} sets {key!r}, which is unknown; known are {known}")
+            raise ConfigError(f"{file} sets {excerpt(key)}, which is unknown; known are {known}")
         source.add(setting, value, f"{key} in {file}")
 
 
@@ -398,15 +401,11 @@ def _size(source: _Source, setting: str, default: int, read: Callable[[str, str]
 
 
 def _tags(source: _Source) -> tuple[str, ...]:
-    tags, where = source.texts("tag")
+    words, where = source.texts("tag")
+    tags = list(dict.fromkeys([tag_of(word, where) for word in words]))
     for tag in tags:
-        size = len(tag.encode("utf-8", "surrogatepass"))
-        is_text = tag.isprintable() and " " not in tag
-        if not 0 < size <= TAG_SIZE_MAX or not is_text:
-            raise ConfigError(
-                f"{where} has {tag!r}; a tag is key=value, UTF-8 without spaces or control characters, "
-                f"at most {TAG_SIZE_MAX} bytes"
-            )
+        if len(tag.encode()) > TAG_SIZE_MAX:
+            raise ConfigError(f"{where} has {excerpt(tag)}; a tag has at most {TAG_SIZE_MAX} bytes")
     tags += [f"{EXECUTOR_TAG}{name}" for name in source.executors]
     if len(tags) > TAG_COUNT_MAX:
         raise ConfigError(

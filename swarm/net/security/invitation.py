@@ -119,12 +119,12 @@ class Invitation(Record):
 
     @classmethod
     def from_text(cls, text: str) -> Invitation:
-        """Return the invitation that `text` is; white space and upper case do no harm.
+        """Return the invitation that `text` is; white space, upper case and quotes around it do no harm.
 
         Raises:
             ConfigError: says which part of the text is wrong.
         """
-        prefix, payload = _unarmour("".join(text.split()).lower())
+        prefix, payload = _unarmour(_unwrapped(text))
         try:
             body = Body(_fields(payload))
             if prefix == NODE_PREFIX:
@@ -137,6 +137,12 @@ class Invitation(Record):
             return cls(b"", credentials, body.take_text(), _take_addresses(body))
         except DecodeError as error:
             raise ConfigError(f"the invitation's content is wrong: {error}") from None
+
+
+def _unwrapped(text: str) -> str:
+    """Return an invitation without what chats and mail add: line breaks, invisible marks, punctuation."""
+    visible = "".join([letter for letter in text if letter.isprintable() and letter != " "])
+    return visible.lower().strip("\"'`“”„‘’«»<>()[]*.,;!")
 
 
 def _fields(payload: bytes) -> list[object]:

@@ -32,6 +32,7 @@ from __future__ import annotations
 import hmac
 import os
 import secrets
+import unicodedata
 from hashlib import sha256
 from typing import Final, final
 
@@ -105,12 +106,12 @@ class Code(Record):
 
     @classmethod
     def from_text(cls, text: str) -> Code:
-        """Return the code that somebody typed; spaces and dashes do no harm.
+        """Return the code that somebody typed; spaces, dashes, quotes and other punctuation do no harm.
 
         Raises:
             ConfigError: it has not eight digits.
         """
-        digits = "".join(text.replace("-", " ").split())
+        digits = "".join([letter for letter in unicodedata.normalize("NFKC", text) if letter.isalnum()])
         if len(digits) != CODE_DIGITS or not (digits.isascii() and digits.isdecimal()):
             raise ConfigError(f"a code has {CODE_DIGITS} digits, for example 42-917-305; this is {text!r}")
         return cls(int(digits[:PLATE_DIGITS]), digits[PLATE_DIGITS:])

@@ -472,7 +472,7 @@ def test_scripts_that_cannot_be_sent(tmp_path: Path, monkeypatch: pytest.MonkeyP
     with pytest.raises(ConfigError, match=r"no\.py"):
         script_payload(tmp_path / "no.py", [])
     (tmp_path / "binary.py").write_bytes(b"\xff\xfe\x00")
-    with pytest.raises(ConfigError, match=r"no UTF-8"):
+    with pytest.raises(ConfigError, match=r"not UTF-8"):
         script_payload(tmp_path / "binary.py", [])
     (tmp_path / "large.py").write_text("import data\n")
     (tmp_path / "data.py").write_text("X = 1\n" * 100)

@@ -104,7 +104,7 @@ def test_nothing_to_do_is_wrong_usage(capsys: pytest.CaptureFixture[str]) -> Non
         (["map", "--range", "1-3", ".", "--", "echo"], ["only one of"]),
         (["map", "no-such.txt", "--", "wc"], ["'no-such.txt'", "--lines"]),
         (["map", "--lines", os.devnull, "--", "wc"], ["no lines"]),
-        (["submit", "--tag", "gpu", "a.py"], ["gpu", "key=value"]),
+        (["submit", "--tag", "gpu=", "a.py"], ["gpu=", "key=value"]),
         (["run", "--all"], ["command", "--"]),
         (["run", "--", "uptime"], ["--all", "--on"]),
         (["run", "--all", "--on", "x", "--", "uptime"], ["--all", "--on"]),
@@ -157,9 +157,9 @@ def test_bad_files_are_refused_before_a_mesh_is_looked_for(
     cycle = {"tasks": [{"id": name, "command": ["x"], "needs": [needs]} for name, needs in ("ab", "ba")]}
     cases: list[tuple[str, list[str]]] = [
         (write(tmp_path / "cycle.json", cycle), ["cycle.json", "cycle", "'a'", "'b'"]),
-        (write(tmp_path / "broken.json", "{"), ["broken.json", "no JSON"]),
-        (write(tmp_path / "broken.toml", "["), ["broken.toml", "no TOML"]),
-        (write(tmp_path / "broken.py", "def f(:\n"), ["broken.py", "no Python", "line 1"]),
+        (write(tmp_path / "broken.json", "{"), ["broken.json", "not JSON"]),
+        (write(tmp_path / "broken.toml", "["), ["broken.toml", "not TOML"]),
+        (write(tmp_path / "broken.py", "def f(:\n"), ["broken.py", "not valid Python", "line 1"]),
         (write(tmp_path / "empty.json", {"tasks": []}), ["empty.json", "no tasks"]),
         (
             write(tmp_path / "ghost.json", {"tasks": [{"id": "a", "command": ["x"], "needs": ["ghost"]}]}),

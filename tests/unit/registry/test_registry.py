@@ -198,7 +198,7 @@ def test_disabled_hides_a_service(world: World) -> None:
 @pytest.mark.parametrize(
     ("text", "why"),
     [
-        ("{", "no JSON"),
+        ("{", "not JSON"),
         ("[1]", "one JSON object"),
         ("{}", "id is missing"),
         ('{"id": ""}', "1 to 30 characters, not ''"),

@@ -33,7 +33,7 @@ def test_tags_from_mapping_and_words() -> None:
     assert tags_of("a=1") == ("a=1",)
 
 
-@pytest.mark.parametrize("tags", [["gpu"], ["=1"], ["a="], 7])
+@pytest.mark.parametrize("tags", [["a b"], ["=1"], ["a="], 7])
 def test_wrong_tags(tags: object) -> None:
     with pytest.raises(ConfigError, match=r"tag"):
         tags_of(tags)

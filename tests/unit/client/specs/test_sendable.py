@@ -108,7 +108,7 @@ def test_a_refused_question_is_not_asked_later() -> None:
 def test_a_workflow_nested_too_deeply(tmp_path: Path) -> None:
     path = tmp_path / "deep.json"
     path.write_text("[" * 100_000)
-    with pytest.raises(ConfigError, match="is no JSON"):
+    with pytest.raises(ConfigError, match="nested too deeply"):
         add_graph(job(), path, (), {})
 
 

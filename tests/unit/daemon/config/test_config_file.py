@@ -169,7 +169,7 @@ def test_wrong_options_name_value_and_cure(tmp_path: Path, options: DaemonOption
     ("toml", "said"),
     [
         ("colour = 1", "sets 'colour', which is unknown; known are name, port"),
-        ("name = ", "is no TOML"),
+        ("name = ", "line 1: is not TOML"),
         ("name = ['a']", "must be one value, not ['a']"),
         ("peer = 3", "must be a list of texts, not 3"),
         ("no-multicast = 'yes'", "must be true or false, not 'yes'"),
@@ -188,7 +188,7 @@ def test_wrong_files_are_named(tmp_path: Path, toml: str, said: str) -> None:
 
 def test_a_file_that_cannot_be_read(tmp_path: Path) -> None:
     (tmp_path / "swarm.toml").write_bytes(b"name = '\xff'")
-    with pytest.raises(ConfigError, match="cannot read"):
+    with pytest.raises(ConfigError, match="cannot be read"):
         load(tmp_path)
 
 

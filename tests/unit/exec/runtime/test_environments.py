@@ -88,7 +88,7 @@ def test_folders_are_read_again_for_each_session(tmp_path: Path) -> None:
             "the requirement './mine' is a file of this computer; name it in",
         ),
         ({"requirements": ["-c pins.txt"]}, "'-c pins.txt' is a file of this computer; write its lines"),
-        ({"requirements": "/nowhere.txt"}, "cannot read the requirements '/nowhere.txt'"),
+        ({"requirements": "/nowhere.txt"}, "/nowhere.txt: cannot be read"),
         ({"env_vars": ["A=1"]}, "env_vars are a mapping"),
         ({"env_vars": {"A=B": "1"}}, "env_vars has 'A=B': '1'; names have letters"),
         ({"env_vars": {"A": "\0"}}, "env_vars has 'A': "),

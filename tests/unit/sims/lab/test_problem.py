@@ -42,7 +42,7 @@ def test_an_unknown_cluster_is_refused_with_the_known_ones() -> None:
 @pytest.mark.parametrize(
     ("content", "complaint"),
     [
-        ("{", "cannot be read"),
+        ("{", "is not JSON"),
         ("[]", "has the format 'swarm-clusters'"),
         ('{"format": "swarm-clusters", "version": 2}', "version is 2, this program reads 1"),
         ('{"format": "swarm-clusters", "version": 1, "clusters": 5}', "clusters must be an object"),

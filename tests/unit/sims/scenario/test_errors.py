@@ -59,7 +59,10 @@ PLAIN = [
         "f.toml: line 2: time: sample_s is 0, it must be above 0 and at least seconds / 1000000",
     ),
     ("[network]\nlatency_s = -0.1", "f.toml: line 2: network: latency_s is -0.1, it must be above 0"),
-    ("[network]\nlatency_s = '1 ms'", "f.toml: line 2: network.latency_s is '1 ms', it must be a number"),
+    (
+        "[network]\nlatency_s = 'short'",
+        "f.toml: line 2: network.latency_s is a duration such as 90s, 1h30m, 2 days or 1:30:00, not 'short'",
+    ),
     ("[network]\nloss = 1.5", "f.toml: line 2: network: loss is 1.5, it must be a share in [0, 1)"),
     (
         "[network]\nmodel = 'x'",
@@ -361,7 +364,7 @@ def test_a_cycle_in_a_graph_names_its_tasks(tmp_path: Path) -> None:
         ("time_s,host,event\n5,n0,explode", "line 2: the event 'explode' is not known"),
         ("# only\n\n", "the trace has no event"),
         ("5,n0", "line 1: '5,n0' is no event; write `seconds,host,event`"),
-        ("x,n0,up", "line 1: 'x' is no time in seconds"),
+        ("x,n0,up", "line 1: 'x' is not a time in seconds"),
         ("-1,n0,up", "line 1: the time -1 must be at least 0"),
         ("nan,n0,up", "line 1: the time nan must be at least 0"),
         ("1,n9,up", "there is no host, group or site 'n9'"),
@@ -387,7 +390,7 @@ def test_latencies_that_are_no_numbers_name_their_line(tmp_path: Path) -> None:
     (tmp_path / "rtt.txt").write_text("0.01\nfast\n")
     message = refused("[network]\nlatency_file = 'rtt.txt'", tmp_path)
     assert message.startswith("f.toml: line 2: ")
-    assert "line 2: 'fast' is no latency in seconds" in message
+    assert "line 2: 'fast' is not a latency in seconds" in message
     assert "cannot be read" in refused("[network]\nlatency_file = 'none.txt'", tmp_path)
 
 
@@ -475,7 +478,7 @@ def test_disks_that_are_flushed_without_end_are_refused(tmp_path: Path) -> None:
 
 
 def test_numbers_of_thousands_of_digits_are_refused(tmp_path: Path) -> None:
-    assert "is no scenario: Exceeds the limit" in refused(f"[time]\nseed = {'1' * 5000}", tmp_path)
+    assert "thousands of digits" in refused(f"[time]\nseed = {'1' * 5000}", tmp_path)
 
 
 def test_nested_beyond_reason_is_an_error_like_others(tmp_path: Path) -> None:

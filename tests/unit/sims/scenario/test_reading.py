@@ -278,7 +278,7 @@ def test_task_graphs_are_read_in_every_form(tmp_path: Path) -> None:
             '{"nodes": [{"id": 1}], "links": [], "directed": false, "multigraph": false}',
             "not directed",
         ),
-        ("g.graphml.gz", "x", "cannot be read"),
+        ("g.graphml.gz", "x", "is no GraphML"),
     ],
 )
 def test_graphs_that_are_none_are_refused(name: str, content: str, words: str, tmp_path: Path) -> None:

@@ -78,8 +78,8 @@ def test_a_trace_file_holds_times_and_labels(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("text", "complaint"),
     [
-        ("0\nlater\n", "line 2: 'later' is no time in seconds"),
-        ("0\ntime_s\n", "line 2: 'time_s' is no time"),
+        ("0\nlater\n", "line 2: 'later' is not a time in seconds"),
+        ("0\ntime_s\n", "line 2: 'time_s' is not a time"),
         ("-1\n", "line 1: the time -1 must be at least 0"),
         ("nan\n", "line 1: the time nan must be"),
         ("1\n3\n# x\n2\n", "line 4: out of order: 2 comes after 3.0; sort the trace"),
@@ -98,6 +98,6 @@ def test_a_wrong_trace_file_is_refused_with_its_line(tmp_path: Path, text: str, 
 def test_a_trace_file_that_cannot_be_read_is_named(tmp_path: Path) -> None:
     with pytest.raises(ConfigError, match=r"none\.csv: cannot be read"):
         read_arrivals(tmp_path / "none.csv")
-    (tmp_path / "bytes.csv").write_bytes(b"\xff\xfe")
+    (tmp_path / "bytes.csv").write_bytes(b"\xff\xfd")
     with pytest.raises(ConfigError, match=r"bytes\.csv: cannot be read"):
         read_arrivals(tmp_path / "bytes.csv")

@@ -230,13 +230,13 @@ def test_a_file_that_cannot_be_read_is_named(tmp_path: Path) -> None:
     with pytest.raises(GraphError, match=r"none\.json: cannot be read"):
         read_graph(path)
     path.write_text('{"format": ')
-    with pytest.raises(GraphError, match=r"none\.json: is not JSON: .*line 1"):
+    with pytest.raises(GraphError, match=r"none\.json: line 1: is not JSON"):
         read_graph(path)
     path.write_bytes(b"\xff\xfe\xfd")
-    with pytest.raises(GraphError, match=r"none\.json: is not JSON"):
+    with pytest.raises(GraphError, match=r"none\.json: cannot be read"):
         read_graph(path)
     path.write_text("[" * 100_000)
-    with pytest.raises(GraphError, match=r"none\.json: is not a graph: nested too deeply"):
+    with pytest.raises(GraphError, match=r"none\.json: is nested too deeply"):
         read_graph(path)
     with pytest.raises(GraphError, match="cannot be written"):
         write_graph(diamond(), tmp_path / "missing" / "g.json")

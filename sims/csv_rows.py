@@ -1,0 +1,114 @@
+"""Traces that users write or export from a spreadsheet: CSV in its usual dialects."""
+
+from __future__ import annotations
+
+import csv
+import re
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Final
+
+from swarm.core.errors import ConfigError
+from swarm.formats.documents import excerpt
+from swarm.formats.text import DATA_SIZE_MAX, read_text
+
+_ERROR_CELL: Final = re.compile(r"#(N/A|NV|[A-Z]+(/0)?[!?]|#+(?=[,;\t|].*\w))\s*([,;\t|]|$)")
+"""What a spreadsheet writes for a formula that failed or a column that is too narrow; not a comment."""
+_DELIMITER: Final = re.compile(r'(?:"[^"]*"|[^,;\t|]*(?:,\d+)?) *([;\t|])(?!\s*,)')
+"""The first cell, perhaps with a decimal comma, and then a delimiter other than the comma."""
+_NUMBER_START: Final = re.compile(r"\s*[-+]?[.,]?\d|#")
+
+
+def read_rows(path: str | Path, columns: Sequence[Sequence[str]]) -> list[tuple[str, list[str]]]:
+    """Return (``file: line N``, cells) for each row of data, without empty cells at the end.
+
+    Cells are separated by commas, semicolons, tabs or bars and may be quoted. Empty rows and ``#`` comments
+    are skipped. A header is optional; it may order the columns, add others, and have titles above it.
+
+    Args:
+        path: of the file.
+        columns: for each column that is wanted, its names in lower case. The first one holds numbers.
+
+    Raises:
+        ConfigError: the file cannot be read, or its header has a column twice.
+    """
+    lines = [
+        (f"{path}: line {number}", line)
+        for number, line in enumerate(read_text(path, DATA_SIZE_MAX).split("\n"), 1)
+        if line.strip(' \t,;|"\xa0') and not _is_comment(line.strip())
+    ]
+    for index, (where, line) in enumerate(lines):
+        delimiter = _delimiter([line], len(columns))
+        cells = [cell.lower() for cell in _cells(line, delimiter, where)]
+        if any([cell in columns[0] for cell in cells]) and not _NUMBER_START.match(cells[0]):
+            order = _order(cells, columns, where)
+            if len(cells) == 1:
+                delimiter = _delimiter([line for _, line in lines[index + 1 :]], len(columns))
+            return [(at, _picked(_cells(row, delimiter, at), order)) for at, row in lines[index + 1 :]]
+        if any([_NUMBER_START.match(cell) for cell in cells[:1]]):
+            break
+    delimiter = _delimiter([line for _, line in lines], len(columns))
+    return [(where, _cells(line, delimiter, where)) for where, line in lines]
+
+
+def seconds_in(cell: str, what: str, where: str) -> float:
+    """Return the number in a cell, which may have a decimal comma; `what` names it in messages.
+
+    Raises:
+        ConfigError: it is not a number, or is ambiguous, like ``1,500``.
+    """
+    if re.fullmatch(r"[1-9]\d{0,2},\d{3}", cell):
+        raise ConfigError(
+            f"{where}: {cell!r} is ambiguous; write {cell.replace(',', '.')} or {cell.replace(',', '')}"
+        )
+    try:
+        return float(cell.replace(",", "."))
+    except ValueError:
+        raise ConfigError(f"{where}: {excerpt(cell)} is not a {what} in seconds") from None
+
+
+def _is_comment(line: str) -> bool:
+    return line.startswith(("#", '"#')) and not _ERROR_CELL.match(line.replace('"', ""))
+
+
+def _delimiter(lines: list[str], width: int) -> str:
+    """Return the delimiter of the first line that has one. In a single column, a comma is a decimal mark."""
+    for line in lines:
+        if found := _DELIMITER.match(line.lstrip() if "," in line else line):
+            return found[1]
+        if "," in line and (width > 1 or not re.fullmatch(r"\s*\d+,\d+\s*", line)):
+            return ","
+    return ";"
+
+
+def _cells(line: str, delimiter: str, where: str) -> list[str]:
+    try:
+        return _trimmed(next(csv.reader([line], delimiter=delimiter, skipinitialspace=True)))
+    except csv.Error as error:
+        raise ConfigError(f"{where}: is not CSV: {error}") from None
+
+
+def _order(header: list[str], columns: Sequence[Sequence[str]], where: str) -> list[int]:
+    """Return the positions of the columns, none where the header does not name them all."""
+    order: list[int] = []
+    for names in columns:
+        places = [place for place, cell in enumerate(header) if cell in names]
+        if len(places) > 1:
+            raise ConfigError(f"{where}: the column {names[0]} is given twice; remove one")
+        order += places
+    if len(order) < len(columns) and header[0] not in columns[0]:
+        wanted = ",".join([names[0] for names in columns])
+        raise ConfigError(f"{where}: the header lacks a column; write `{wanted}`")
+    # Under a header with just these columns, further cells are mistakes that the caller should see.
+    return [] if len(order) < len(columns) or order == list(range(len(header))) else order
+
+
+def _picked(cells: list[str], order: list[int]) -> list[str]:
+    return [cells[place] if place < len(cells) else "" for place in order] or cells
+
+
+def _trimmed(cells: list[str]) -> list[str]:
+    cells = [cell.strip() for cell in cells]
+    while len(cells) > 1 and not cells[-1]:
+        cells.pop()
+    return cells

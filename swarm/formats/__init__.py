@@ -1,0 +1,1 @@
+"""Reading the files that users write: text in its usual encodings, JSON and TOML."""
