@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import mmap
 import os
 from collections.abc import Sequence
 from pathlib import Path
@@ -27,8 +28,10 @@ MEMORY_BOUND = 64 * 1024 * 1024
 
 
 def is_mapped(array: Any) -> bool:
-    """Return whether an array lies in memory that is neither its own nor writable."""
-    return not array.flags.writeable and not array.flags.owndata
+    """Return whether an array lies in a mapped file."""
+    while hasattr(array, "base"):
+        array = array.base
+    return isinstance(getattr(array, "obj", None), mmap.mmap)
 
 
 def filled(number: int, size: int) -> bytes:
