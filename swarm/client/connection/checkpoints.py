@@ -27,6 +27,9 @@ WEIGHT_MIN: Final = 128 * 1024
 LOOK_S: Final = 0.05
 AGAIN_S: Final = 10.0
 """Pause after a failure, and between questions while tasks are unfinished and nothing else happens."""
+PAUSE_FACTOR: Final = 10.0
+PAUSE_MAX_S: Final = 5.0
+"""A slow leader is left alone for so many times as long as its answer took, but not longer than this."""
 FETCH_S: Final = 600.0
 """A large result that has to be computed again may take any time; the next proposal will do without it."""
 CODE_FAILED: Final = 1
@@ -80,6 +83,7 @@ class Checkpoints:
 
     async def _make(self, job: ClientJob) -> float:
         """Ask for a checkpoint and submit it, if there is one; return the seconds until the next question."""
+        asked_at = trio.current_time()
         try:
             answer = await self._ask("checkpoint", {"session": job.job, "after": job.checkpoint_part})
         except Refused as refusal:
@@ -88,11 +92,12 @@ class Checkpoints:
             if refusal.code == CODE_NO_MESH:
                 return LOOK_S
             raise
+        least_s = min(PAUSE_FACTOR * (trio.current_time() - asked_at), PAUSE_MAX_S)
         fields = answer if isinstance(answer, dict) else {}
         packed, pause_s = fields.get("checkpoint"), fields.get("pause_s")
         if isinstance(packed, bytes):
             await self._submit(job, packed, checkpoint_untrusted(packed))
-        return pause_s if isinstance(pause_s, float) else AGAIN_S
+        return max(pause_s, least_s) if isinstance(pause_s, float) else AGAIN_S
 
     async def _submit(self, job: ClientJob, packed: bytes, checkpoint: Checkpoint) -> None:
         uploads: list[Upload] = []

@@ -90,8 +90,7 @@ class _Plan:
             return True
         if task.state == FAILED or task.has_data():
             return self._level >= _SMALL
-        is_result = task.state == DONE and task.spec.kind != KIND_DATA
-        return self._level == _ALL and is_result and not task.is_released and is_available(task)
+        return self._level == _ALL and _is_result(task) and not task.is_released and is_available(task)
 
     def _weigh(self) -> None:
         for index in self.needed:
@@ -139,7 +138,7 @@ def _choose(job: Job, config: SchedulerConfig) -> _Plan | None:
     plan = _Plan(job, _SMALL)
     if plan.rows_bytes > ROWS_BYTES_MAX:
         plan = _Plan(job, _NO_MORE)
-    elif any([job.tasks[index].state == DONE for index in plan.open]):
+    elif any([_is_result(job.tasks[index]) for index in plan.open]):
         whole = _Plan(job, _ALL)
         gain = plan.kept_bytes - whole.kept_bytes
         fits = whole.rows_bytes <= ROWS_BYTES_MAX and whole.brought_bytes <= BROUGHT_BYTES_MAX
@@ -177,6 +176,10 @@ def _checkpoint_of(job: Job, plan: _Plan) -> Checkpoint:
     return Checkpoint(scope, job.meta, (done, failed, attempts), rows, job.work_count, numbers)
 
 
+def _is_result(task: Task) -> bool:
+    return task.state == DONE and task.spec.kind != KIND_DATA
+
+
 def _outcome_of(task: Task) -> Completion:
     if task.state == FAILED:
         return told_failure(task)
@@ -197,7 +200,11 @@ def _outcome_bytes(task: Task) -> int:
     failure = task.failure
     if failure is not None:
         return len(failure.message) + len(failure.traceback) + len(failure.pickled)
-    return sum([output.size for output in task.outputs or [] if output.data is not None])
+    size = 0
+    if task.outputs is not None:
+        for output in task.outputs:
+            size += 0 if output.data is None else output.size
+    return size
 
 
 def _stored_bytes(task: Task) -> int:

@@ -6,6 +6,7 @@ import os
 import pytest
 
 from swarm.client.connection.backlog import TRICKLE_S, Backlog
+from swarm.client.jobs import data_cache
 from swarm.client.jobs.data_cache import BYTES_MIN, DataCache
 from swarm.client.jobs.job import ClientJob
 from swarm.client.specs.options import make_options
@@ -34,10 +35,12 @@ def test_a_dropped_result_is_kept_for_a_later_part_and_released_behind_it(sessio
     assert session.builder.take_released() == [last.task - 1]
 
 
-def test_fresh_large_arguments_are_released_and_a_repeated_one_is_sent_once(session):
-    shared, uploads, released = os.urandom(2 * BYTES_MIN), 0, 0
+def test_fresh_large_arguments_are_released_and_a_repeated_one_is_sent_once(monkeypatch):
+    monkeypatch.setattr(data_cache, "BYTES_MIN", 100_000)
+    session = ClientJob(b"j" * 10, {"session": True}, FakeOwner())
+    shared, uploads, released = os.urandom(200_000), 0, 0
     for _ in range(6):
-        call(session, shared, os.urandom(1_000_000))
+        call(session, shared, os.urandom(70_000))
         uploads += len(session.builder.take_part().uploads)
         released += len(session.builder.take_released())
     assert (uploads, released) == (7, 5)
