@@ -231,8 +231,10 @@ def _next_ended() -> tuple[int, int] | None:
             seen = os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOHANG | os.WNOWAIT)
             if seen is None:
                 return None
-            _kill_group(seen.si_pid)
-            return os.waitpid(seen.si_pid, 0)
+            # macOS also reports stopped children, which hide those that ended; waitpid() skips them.
+            if seen.si_code in (os.CLD_EXITED, os.CLD_KILLED, os.CLD_DUMPED):
+                _kill_group(seen.si_pid)
+                return os.waitpid(seen.si_pid, 0)
         pid, status = os.waitpid(-1, os.WNOHANG)
     except ChildProcessError:
         return None
