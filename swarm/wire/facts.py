@@ -66,6 +66,10 @@ class Failure(Record):
     def fields(self) -> tuple[object, ...]:
         return (self.kind, self.type_name, self.message, self.traceback, self.pickled, self.status)
 
+    def is_failed_build(self) -> bool:
+        """Return whether the task never started because its node could not build its environment."""
+        return self.type_name == "EnvironmentFailed" and not self.traceback
+
     def to_wire(self) -> list[object]:
         """Return the layout described at the top of this module."""
         row: list[object] = [self.kind, self.type_name, self.message, self.traceback, self.pickled]

@@ -15,6 +15,7 @@ from __future__ import annotations
 
 import errno
 import importlib
+import json
 import os
 import site
 import subprocess
@@ -185,7 +186,7 @@ def _put_first(variable: str, folders: list[Path]) -> None:
 
 
 def install(requirements: Sequence[str], wheels: IO[bytes], folder: Path) -> None:
-    """Install packages into a folder: from wheels, and from the package index only what these lack.
+    """Install packages into a folder: from wheels, else with the node's own packages, else from the index.
 
     Args:
         requirements: lines as in a requirements file of pip.
@@ -203,8 +204,26 @@ def install(requirements: Sequence[str], wheels: IO[bytes], folder: Path) -> Non
         try:
             _pip([*words, "--no-index"], requirements, Path(scratch))
         except EnvironmentFailed:  # wheels for another Python or machine
-            _check_downloads(requirements)
-            _pip([*words, "--upgrade"], requirements, Path(scratch))
+            try:
+                if lacking := _wheels_lacking(requirements, found, Path(scratch)):
+                    _pip([*words, "--no-index", "--no-deps"], lacking, Path(scratch))
+            except EnvironmentFailed:
+                _check_downloads(requirements)
+                _pip([*words, "--upgrade"], requirements, Path(scratch))
+
+
+def _wheels_lacking(requirements: Sequence[str], wheels: Path, scratch: Path) -> list[str]:
+    """Return the URLs of the wheels that meet the requirements together with the node's own packages.
+
+    ``pip install --target`` ignores those, so a phone would compile the numpy that Termux has installed.
+
+    Raises:
+        EnvironmentFailed: both together do not meet them.
+    """
+    report = scratch / "report.json"
+    words = ["install", "--dry-run", "--report", str(report), "--no-index", "--find-links", str(wheels)]
+    _pip(words, requirements, scratch)
+    return [item["download_info"]["url"] for item in json.loads(report.read_bytes())["install"]]
 
 
 def collect_wheels(requirements: Sequence[str]) -> bytes:

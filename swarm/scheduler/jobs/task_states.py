@@ -71,6 +71,7 @@ class Task:
         retractions: how often it was taken back from a queue; a bound on moving it to and fro.
         avoided: nodes from which others could not get the outputs; it runs elsewhere while it fits elsewhere.
         failed_on: nodes on which it failed; it is tried on others first.
+        failed_builds: nodes that could not build its environment.
         is_unsure: whether accepted outputs of two attempts differed: it does not compute the same every time.
         others: (node, attempt, digests) of successes whose outputs differed from the winner's, None for none.
         lost: of the outputs that nobody has any more, so that it runs again: (node, attempt, digests).
@@ -114,6 +115,7 @@ class Task:
         self.retractions = 0
         self.avoided: dict[NodeId, bool] | None = None
         self.failed_on: dict[NodeId, bool] | None = None
+        self.failed_builds: list[NodeId] | None = None
 
     def is_final(self) -> bool:
         """Return whether nothing more is to be done for this task."""

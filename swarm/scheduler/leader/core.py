@@ -315,7 +315,8 @@ class Scheduler:
                 self._timers.set(TIMER_DOUBT, b"", now + self._config.collect_s)
         else:
             kind = completion.failure.kind
-            self.quarantine.on_failure(job_id, task, completion.node, kind, self.dispatcher, now)
+            if not completion.failure.is_failed_build():  # that node is still good for other environments
+                self.quarantine.on_failure(job_id, task, completion.node, kind, self.dispatcher, now)
             take_failure(job, task, completion, completion.failure, self.dispatcher, self._config, now)
 
     # Messages

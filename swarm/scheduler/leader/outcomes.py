@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from swarm.core.ids import NodeId
 from swarm.core.rounding import to_ms
 from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.jobs.invalidation import outdate_descendants
@@ -15,6 +16,8 @@ from swarm.wire.facts import Completion, Failure
 from swarm.wire.messages import ERROR_CANCELLED, ERROR_EXECUTOR_DIED, ERROR_NODE
 
 BACKOFF_MAX_S: Final = 10.0
+REBUILD_PAUSE_S: Final = 600.0
+"""How long a node that could not build an environment is passed over for the tasks that need it."""
 
 
 def take_success(
@@ -82,8 +85,14 @@ def take_failure(
     job.stop(task, completion.attempt, completion.node)
     if task.is_final():
         return
+    if failure.is_failed_build() and completion.node in dispatcher.workers:
+        worker = dispatcher.workers[completion.node]
+        worker.avoid_environment(task.spec.options.environment, now, now + REBUILD_PAUSE_S)
     if failure.kind == ERROR_CANCELLED:
         is_over = True
+    elif failure.is_failed_build() and _may_build_elsewhere(task, completion.node, config):
+        task.failed_builds = [*(task.failed_builds or []), completion.node]
+        is_over = False
     elif failure.kind == ERROR_EXECUTOR_DIED:
         task.deaths += 1
         is_over = task.deaths >= config.executor_deaths_max
@@ -105,6 +114,16 @@ def take_failure(
         job.fail(task, job.details.fitted(failure))
     elif was_running:
         job.give_back(task, completion.attempt)
+
+
+def _may_build_elsewhere(task: Task, node: NodeId, config: SchedulerConfig) -> bool:
+    """Return whether a failure to build the task's environment on a node is free of charge.
+
+    A task goes back to such a node only when no other is left, so the second failure there is its own. The
+    nodes that are present do not count here: a new leader must reach the same verdict from the facts alone.
+    """
+    tried = task.failed_builds or []
+    return node not in tried and len(tried) + 1 < config.node_faults_max
 
 
 def _pause_s(count: int, config: SchedulerConfig) -> float:

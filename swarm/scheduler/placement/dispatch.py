@@ -26,6 +26,7 @@ from swarm.scheduler.placement.node_choice import (
     lacking_data,
     make_assignment,
     why_lacking,
+    without_failed_builds,
 )
 from swarm.scheduler.placement.node_deaths import why_spared
 from swarm.scheduler.placement.reservations import Reservations
@@ -172,13 +173,14 @@ class Dispatcher:
                 continue
             if task.avoided is not None and _is_freed(job, task, workers, now):
                 continue
-            worker = choose_worker(job, task, workers, self.estimates, self._config, now)
+            able = without_failed_builds(task, workers, now) if task.spec.options.environment else workers
+            worker = choose_worker(job, task, able, self.estimates, self._config, now)
             if worker is not None:
                 self._reservations.note_given(task.spec.options)
                 self._give(job, task, worker, False)
                 self._run_ahead(job, task, worker)
                 placed += 1
-            elif confined < CONFINED_MAX and self._has_room(task, workers):
+            elif confined < CONFINED_MAX and self._has_room(task, able):
                 # The nodes that get its inputs are full, others are not.
                 self.delayed.append((now + CONFINED_RETRY_S, job, task))
                 confined += 1

@@ -72,6 +72,20 @@ def choose_worker(
     return _earliest(job, task, workers, estimates, config)
 
 
+def without_failed_builds(task: Task, workers: list[Worker], now: float) -> list[Worker]:
+    """Return the nodes that have not failed to build the task's environment; all when no other fits."""
+    options, tried = task.spec.options, task.failed_builds or []
+    others = [
+        worker
+        for worker in workers
+        if worker.node not in tried and worker.failed_builds.get(options.environment, now) <= now
+    ]
+    for worker in others:
+        if worker.could_run(options):
+            return others
+    return workers
+
+
 def _without_quarantined(task: Task, workers: list[Worker]) -> list[Worker]:
     """Return the nodes that are not quarantined, or may have this task as a probe; all when no other fits."""
     has_quarantined = False

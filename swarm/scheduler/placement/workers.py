@@ -73,6 +73,7 @@ class Worker:
         is_stuck: whether nothing has ended since, for long: nothing more is to wait there.
         cut_from: nodes with which it could not exchange objects -> until when that is believed.
         failing: different tasks that failed on it since one succeeded.
+        failed_builds: environment that it could not build -> until when tasks that need it go elsewhere.
         blames_tasks: whether one of them was to blame itself, as the node says.
         quarantine: why it is given nothing, "" when it is (`swarm.scheduler.placement.quarantine`).
         is_probed: whether a quarantined node may be given one task.
@@ -126,6 +127,7 @@ class Worker:
         self.cut_from: dict[NodeId, float] = {}
         self.failing = 0
         self.blames_tasks = False
+        self.failed_builds: dict[bytes, float] = {}
         self.quarantine = ""
         self.is_probed = False
         self.reserved: TaskOptions | None = None
@@ -232,6 +234,11 @@ class Worker:
     def could_run(self, options: TaskOptions) -> bool:
         """Return whether it is there, stays, and fits a task with these options."""
         return self.has_reported and not self.is_draining and self.is_open_to(options)
+
+    def avoid_environment(self, environment: bytes, now: float, until: float) -> None:
+        """Take that this node could not build an environment, and is not to try again for a while."""
+        self.failed_builds = {other: end for other, end in self.failed_builds.items() if end > now}
+        self.failed_builds[environment] = until
 
     def takes(self, can_be_retried: bool) -> bool:
         """Return whether a task may be given to it as far as quarantine goes; a probe may fail."""

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import importlib.metadata
+import io
 import os
 import sys
+import zipfile
 from pathlib import Path
 
 import pytest
 
-from swarm.exec.runtime.environments import Description, ExecutorEnvironment
+from swarm.exec.runtime.environments import Description, ExecutorEnvironment, install
 from swarm.exec.runtime.failures import AttemptFailed
 from swarm.exec.runtime.task_data import TaskInput
 from swarm.serialization.archives import packed_files
@@ -33,7 +35,22 @@ def test_the_last_words_of_pip_are_the_tasks_error(tmp_path: Path) -> None:
         ExecutorEnvironment(home, tmp_path).enter(packed, [given])
     failure = caught.value.failure
     assert (failure.kind, failure.type_name) == (ERROR_TASK, "EnvironmentFailed")
+    assert failure.is_failed_build(), "the leader tries another node"
     assert failure.message.startswith("the requirements cannot be installed on this node: ERROR: ")
     assert "no-such-package==3.0" in failure.message
     assert (list(sys.path), dict(os.environ)) == before, "nothing is entered by half"
     assert [path for path in (tmp_path / "environments").iterdir() if path.is_dir()] == []
+
+
+@pytest.mark.skipif(not HAS_PIP, reason="this Python has no pip")
+@pytest.mark.slow
+def test_a_package_of_the_node_stands_in_for_a_wheel_that_does_not_fit(tmp_path: Path) -> None:
+    wheel = tmp_path / "tiny-1-py3-none-any.whl"
+    with zipfile.ZipFile(wheel, "w") as archive:
+        archive.writestr("tiny.py", "")
+        about = "Metadata-Version: 2.1\nName: tiny\nVersion: 1\nRequires-Dist: msgpack\n"
+        archive.writestr("tiny-1.dist-info/METADATA", about)
+        archive.writestr("tiny-1.dist-info/WHEEL", "Wheel-Version: 1.0\nRoot-Is-Purelib: true\n")
+        archive.writestr("tiny-1.dist-info/RECORD", "")
+    install(["--no-index", "tiny"], io.BytesIO(packed_files([(wheel.name, wheel)])), tmp_path / "out")
+    assert {path.name for path in (tmp_path / "out").glob("[!_]*")} == {"tiny.py", "tiny-1.dist-info"}

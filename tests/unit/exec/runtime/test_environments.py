@@ -233,10 +233,10 @@ def test_a_node_that_may_copy_nothing_does_not_ask_the_package_index(
         ) as caught:
             attempt()
         assert caught.value.failure.kind == ERROR_NODE, "another node is tried"
-    assert asked == ["wheels only"]
+    assert asked == ["wheels only"] * 2, "alone, and with the node's own packages"
     tell_executors(tmp_path, "")
     assert exec_environments.collect_wheels(["x==1"]) == wheels
-    assert asked == ["wheels only", "index"]
+    assert asked == ["wheels only", "wheels only", "index"]
 
 
 def test_what_the_node_tells_executors_goes_through_no_link_of_theirs(tmp_path: Path) -> None:

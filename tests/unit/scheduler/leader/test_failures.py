@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from swarm.core.ids import NodeId
 from swarm.gossip.table.rumours import LEFT, make_verdict
 from swarm.node.members import tell_scheduler
@@ -65,6 +67,40 @@ def test_where_every_node_is_at_fault_the_task_is_given_up_with_the_reason() -> 
     assert failure.message == (
         "given up: 10 attempts failed because of their nodes, the last one: No space left"
     )
+
+
+NO_WHEEL = Failure(ERROR_TASK, "EnvironmentFailed", "no wheel of numpy", "", b"")
+NUMPY = TaskOptions(environment=b"numpy")
+
+
+def test_tasks_leave_a_node_that_cannot_build_their_environment_and_wait_for_a_busy_one() -> None:
+    env = SchedulerEnv(2)
+    env.submit(bag(20, options=NUMPY))
+    waiting = env.take_given()
+    on_phone = [given for given in waiting if given.node == ONE]
+    assert on_phone
+    for given in on_phone:
+        env.fail(given, NO_WHEEL)
+    waiting = [given for given in waiting if given.node != ONE]
+    while waiting:
+        env.done(waiting.pop(0))
+        waiting += env.take_given()
+        assert ONE not in [given.node for given in waiting]
+    assert env.job().verdict == "done"
+    assert not env.core.dispatcher.workers[ONE].quarantine
+
+
+@pytest.mark.parametrize("nodes", [1, 3])
+def test_an_environment_that_no_node_can_build_fails_the_task_with_the_reason(nodes: int) -> None:
+    env = SchedulerEnv(nodes)
+    env.submit(bag(1, options=NUMPY))
+    tried = []
+    for _ in range(nodes + 1):
+        (given,) = env.take_given(1)
+        tried.append(given.node)
+        env.fail(given, NO_WHEEL)
+    assert len(set(tried)) == nodes
+    assert (env.job().verdict, env.task(0).failure) == ("failed", NO_WHEEL)
 
 
 def test_the_death_of_nodes_never_fails_a_task() -> None:
