@@ -291,8 +291,10 @@ class Scheduler:
         if self.is_collecting or job is None or completion.task >= job.task_count:
             self.pending.hold(job_id, completion)
             return
+        task = job.tasks.get(completion.task)
+        if task is None:
+            return  # a faulty checkpoint calls it open, and has dropped its part
         self._touched[job_id] = True
-        task = job.tasks[completion.task]
         key = (job_id, task.index, completion.attempt)
         if is_live or not self.dispatcher.has_given(completion.node, key):
             self.dispatcher.end_attempt(completion.node, key)
