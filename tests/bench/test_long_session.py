@@ -30,8 +30,9 @@ def step(count, _ballast):
 
 
 def small_tasks(mesh, count, held):
-    for first in range(0, count, BATCH):
-        values = range(first, min(first + BATCH, count))
+    batch = max(1, min(BATCH, count // 4))  # the first fifth has to reach the steady state
+    for first in range(0, count, batch):
+        values = range(first, min(first + batch, count))
         futures = mesh.map(same, values)
         assert mesh.gather(futures) == list(values)
         held.append(futures[0])
