@@ -60,8 +60,10 @@ def rank_new_tasks(tasks: dict[int, Task], new: list[Task], estimates: Estimates
     while raised and steps < ANCESTOR_STEPS_MAX:
         steps += 1
         task = tasks[raised.pop()]
+        if task.is_final():  # data that all tasks use has as many dependents to look at
+            continue
         rank = estimates.duration_s(task.spec.name) + _longest(tasks, task)
-        if rank > task.rank and not task.is_final():
+        if rank > task.rank:
             task.rank = rank
             _note_old_producers(task, task.index, raised)
 
