@@ -96,6 +96,21 @@ def test_one_executor_loads_a_function_once(one):
         assert len(set(fetched(session, *chain))) == 1
 
 
+def test_a_graph_that_is_sent_bit_by_bit_keeps_what_later_tasks_need(one, monkeypatch):
+    monkeypatch.setattr("swarm.compat.rain.sessions.own.IN_FLIGHT_MAX", 3)
+    with one.client().new_session() as session:
+        first = last = tasks.Concat([blob(b"x" * 100_000)])
+        first.output.keep()
+        session.submit()
+        for _ in range(10):
+            last = tasks.Sleep(last, 0)
+        last = tasks.Concat([first, last])
+        last.output.keep()
+        session.submit()
+        first.output.unkeep()
+        assert last.output.fetch().get_bytes() == b"x" * 200_000
+
+
 def test_a_crash_of_the_executor_fails_the_task(one):
     assert "Lost connection to executor" in failure(one.client(), remote()(lambda ctx: os._exit(3)))
 

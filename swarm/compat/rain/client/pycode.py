@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import inspect
+import sys
 import time
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final
@@ -78,6 +79,7 @@ class Remote:
         if not all([isinstance(given, InputBase) for given in self.inputs.values()]):
             raise TypeError(f"`inputs` maps names of parameters to `Input`, not as in {inputs!r}")
         self._auto_load = bool(auto_load)
+        self._config: dict[str, Any] = {}  # of the last call; calls that differ only in their inputs share it
 
     def __call__(
         self,
@@ -117,14 +119,12 @@ class Remote:
             )
             for key, value in kwargs.items()
         }
+        config = {"args": packed_args, "kwargs": packed_kwargs, "encode_outputs": [o.encode for o in wanted]}
+        self._config = self._config if config == self._config else config
         task = Task(
             call.inputs,
             wanted,
-            config={
-                "args": packed_args,
-                "kwargs": packed_kwargs,
-                "encode_outputs": [o.encode for o in wanted],
-            },
+            config=self._config,
             session=session,
             task_type="py/",
             cpus=self.cpus,
@@ -133,6 +133,10 @@ class Remote:
         )
         task._python = PYTHON_VERSION if call.sourceless else ""
         return task
+
+    def __getstate__(self) -> dict[str, Any]:
+        """A function that names another one takes it along, and should not change with its calls."""
+        return {**vars(self), "_config": {}}
 
     def _ship(self, session: SessionLike) -> tuple[DataObject, str]:
         """Make the function a constant of a session, which all its tasks there share."""
@@ -158,7 +162,7 @@ class Remote:
         for number, (wish, prototype) in enumerate(zip(given, self.outputs, strict=True)):
             wanted = prototype if wish is None else to_output(wish)
             merged = wanted.merge_with_prototype(prototype)
-            merged.label = f"out{number}" if merged.label is None else merged.label
+            merged.label = sys.intern(f"out{number}") if merged.label is None else merged.label
             merged.content_type = merged.encode or merged.content_type
             refined.append(merged)
         return refined
@@ -189,7 +193,9 @@ class _Arguments:
                 f"Pickling object {name} took {took_s:.1f} s > "
                 f"PICKLE_ARG_TIME_LIMIT={PICKLE_ARG_TIME_LIMIT}. Consider using a blob() for the data."
             )
-        self.inputs += [(f"{name}{{{number}}}", to_dataobj(item)) for number, item in enumerate(found)]
+        self.inputs += [
+            (sys.intern(f"{name}{{{number}}}"), to_dataobj(item)) for number, item in enumerate(found)
+        ]
         self.sourceless = self.sourceless or sourceless
         wish = specification or _PLAIN
         load = self._auto_load if wish.load is None else wish.load

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import inspect
 import traceback
 from collections.abc import Iterable, Mapping
@@ -48,8 +49,6 @@ class Task(Producer):
     """
 
     TASK_TYPE: ClassVar[str | None] = None
-    _python = ""  # the only version that can load its pickles, if there is one
-    _end: Any = None  # how it has finished; see `swarm.compat.rain.client.runs`
 
     def __init__(
         self,
@@ -88,6 +87,8 @@ class Task(Producer):
         )
         self.state: TaskState | None = None
         self.info: TaskInfo | None = None
+        self._python = ""  # the only version that can load its pickles, if there is one
+        self._end: Any = None  # see `swarm.compat.rain.sessions.run.End`
         self._origin = _calling_lines()
         session._tasks.append(self)
 
@@ -169,4 +170,9 @@ def _calling_lines() -> tuple[tuple[Any, int], ...]:
         if not frame.f_code.co_filename.startswith(_OWN_FOLDER):
             found.append((frame.f_code, frame.f_lineno))
         frame = frame.f_back
-    return tuple(reversed(found))
+    return _shared(tuple(reversed(found)))
+
+
+@functools.lru_cache(maxsize=64)
+def _shared(lines: tuple[tuple[Any, int], ...]) -> tuple[tuple[Any, int], ...]:
+    return lines

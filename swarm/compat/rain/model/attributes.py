@@ -14,7 +14,7 @@ from swarm.compat.rain.model.ids import ID
 _SHOWN_MAX: Final = 60
 
 
-@dataclass(repr=False, eq=False, kw_only=True)
+@dataclass(repr=False, eq=False, kw_only=True, slots=True)
 class AttributeBase:
     """Conversion to and from JSON."""
 
@@ -31,7 +31,7 @@ class AttributeBase:
         return f"<{type(self).__name__} {text if len(text) <= _SHOWN_MAX else text[:_SHOWN_MAX] + '[...]'}>"
 
 
-@dataclass(repr=False, eq=False, kw_only=True)
+@dataclass(repr=False, eq=False, kw_only=True, slots=True)
 class TaskSpecInput(AttributeBase):
     """The data object of one input of a task, and the label of that input."""
 

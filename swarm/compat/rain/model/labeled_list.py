@@ -33,19 +33,20 @@ class LabeledList(MutableSequence[Any]):
     ) -> None:
         self.data: list[Any] = []
         self.labels: list[Hashable] = []
-        self._index: dict[Hashable, int] = {}
+        self._index: dict[Hashable, int] | None = None  # built when needed: a graph has many such lists
         if isinstance(items, LabeledList):
             pairs = items.items()
         elif items is not None:
             pairs = [(None, item) for item in items] if labels is None else zip(labels, items, strict=False)
         for label, value in pairs or ():
             self.append(value, label)
+        self._index = None
 
     def append(self, val: Any, label: Hashable = None) -> None:
         """Add a value at the end."""
         self._check_label(label)
         if label is not None:
-            self._index[label] = len(self.data)
+            self._positions()[label] = len(self.data)
         self.data.append(val)
         self.labels.append(label)
 
@@ -54,7 +55,7 @@ class LabeledList(MutableSequence[Any]):
         self._check_label(label)
         self.data.insert(idx, val)
         self.labels.insert(idx, label)
-        self._reindex()
+        self._index = None
 
     def set(self, idx: int, val: Any, label: Hashable = None) -> None:
         """Replace the value and the label at an index."""
@@ -70,26 +71,26 @@ class LabeledList(MutableSequence[Any]):
         if label != self.labels[idx]:
             self._check_label(label)
             self.labels[idx] = label
-            self._reindex()
+            self._index = None
 
     def items(self) -> Iterator[tuple[Any, Any]]:
         """Return an iterator of (label, value)."""
         return zip(self.labels, self.data, strict=True)
 
     def __getitem__(self, key: Any) -> Any:
-        return self.data[key if isinstance(key, (int, slice)) else self._index[key]]
+        return self.data[key if isinstance(key, (int, slice)) else self._positions()[key]]
 
     def __setitem__(self, idx: Any, val: Any) -> None:
         if isinstance(idx, slice):
             self.data[idx] = values = list(val)
             self.labels[idx] = [None] * len(values)
-            self._reindex()
+            self._index = None
         else:
             self.set(idx, val)
 
     def __delitem__(self, idx: Any) -> None:
         del self.data[idx], self.labels[idx]
-        self._reindex()
+        self._index = None
 
     def __iter__(self) -> Iterator[Any]:
         return iter(self.data)
@@ -98,7 +99,7 @@ class LabeledList(MutableSequence[Any]):
         return len(self.data)
 
     def __contains__(self, key: object) -> bool:
-        return key in self._index
+        return key in self._positions()
 
     def __eq__(self, other: object) -> bool:
         return isinstance(other, LabeledList) and (self.data, self.labels) == (other.data, other.labels)
@@ -110,16 +111,15 @@ class LabeledList(MutableSequence[Any]):
     def _check_label(self, label: Hashable) -> None:
         if isinstance(label, (int, slice)):
             raise TypeError(f"a label cannot be an integer or a slice, as {label!r} is")
-        if label in self._index:
+        if label in self._positions():
             raise KeyError(f"Label {label!r} already present.")
 
     def _positions(self) -> dict[Hashable, int]:
-        return {label: position for position, label in enumerate(self.labels) if label is not None}
-
-    def _reindex(self) -> None:
-        self._index = self._positions()
+        if self._index is None:
+            self._index = {label: place for place, label in enumerate(self.labels) if label is not None}
+        return self._index
 
     def _check(self) -> None:
         """Assert that values, labels and index agree; Rain's class has this method too."""
         assert len(self.data) == len(self.labels), "each value has a label or None"
-        assert self._index == self._positions(), "the index follows the labels"
+        assert self._positions() == LabeledList(self)._positions(), "the index follows the labels"

@@ -9,8 +9,10 @@ from __future__ import annotations
 import contextlib
 import functools
 import json
+import math
+import threading
 import time
-from collections import Counter
+from collections import Counter, deque
 from typing import TYPE_CHECKING, Any, Final, final
 
 import swarm
@@ -25,6 +27,10 @@ if TYPE_CHECKING:
     from swarm.client.jobs.futures import Future
     from swarm.client.mesh import Mesh
 
+IN_FLIGHT_MAX: Final = 4000
+"""Unfinished tasks that the mesh has at once. Each costs the client 5 kB, so later ones wait in order."""
+NOT_SENT: Final = -1
+EVENT_ITEMS_MAX: Final = 1000
 ACCEPT_TIMEOUT_S: Final = 10.0
 MANIFEST: Final = "rain manifest"
 """The name of the task whose result describes one submission of a detached session."""
@@ -44,40 +50,42 @@ class OwnRun(Run):
         super().__init__(mesh, self._job.id, session_id, log)
         self._is_detached = detached
         self._has_submitted = False
+        self._node_tags: set[str] = set()
+        self._sending = threading.RLock()
+        self._unsent: deque[Task] = deque()
+        self._uses: Counter[DataObject] = Counter()  # by the tasks that are not sent
         self._futures: dict[object, Future[Any]] = {}
         """Of kept objects: that of its producer, or of the constant itself."""
 
     def submit(self, tasks: list[Task], dataobjs: list[DataObject]) -> None:
-        tags = self._executor_tags(tasks)
+        self._node_tags |= self._executor_tags(tasks)
         try:  # before anything is sent
-            plans = [(task, _description(task), _options(task, tags)) for task in tasks]
+            for task in tasks:
+                specs = [task.spec, *[item.spec for item in [*task.inputs, *task.outputs]]]
+                json.dumps([task.spec.config, *[spec.user for spec in specs]])
+                split_options(_options(task, self._node_tags))
         except (TypeError, ValueError, ConfigError) as error:
             raise RainException(f"a task cannot be submitted: {error}") from error
-        if self._log.is_on:
-            specs = [
-                {**t.spec._to_json(), **({"config": None} if t.task_type == "py/" else {})} for t in tasks
-            ]
-            objects = [item.spec._to_json() for item in dataobjs]
-            self._log.add("ClientSubmit", self._session_id, tasks=specs, dataobjs=objects)
+        self._record_submit(tasks, dataobjs)
         self._has_submitted = True
-        uses = Counter([given for task in tasks for given in task.inputs])
-        with self._changed:
-            for given, count in uses.items():
-                given._consumers += count
-        try:
-            numbers = [self._add(*plan, uses) for plan in plans]
-            if self._is_detached:
-                self._add_manifest(tasks, numbers, dataobjs)
-        except SwarmError as error:  # the job has ended; a task that failed meanwhile says why
-            with self._changed:
-                self._changed.wait_for(lambda: self._error is not None, 1.0)
-            self._fail(str(error))
+        with self._sending, self._changed:
+            for task in tasks:
+                self.pending[task] = NOT_SENT
+                for given in task.inputs:
+                    given._consumers += 1
+                    self._uses[given] += 1
+            self._unsent.extend(tasks)
+        numbers = self._send()
+        if self._is_detached and self._error is None:
+            self._add_manifest(tasks, numbers, dataobjs)
 
     def read(self, dataobj: DataObject) -> bytes:
         return self._futures[dataobj][dataobj._position + 1].fetched()[0]
 
     def release(self, dataobj: DataObject) -> None:
-        self._futures.pop(dataobj, None)
+        with self._sending:
+            if dataobj not in self._uses:
+                self._futures.pop(dataobj, None)
         self._mesh.wake()
 
     def end(self, cancel: bool) -> None:
@@ -89,22 +97,42 @@ class OwnRun(Run):
     def refresh(self) -> str:
         return self._job.reason
 
-    def _add(self, task: Task, description: str, options: dict[str, Any], uses: Counter[DataObject]) -> int:
-        """Submit a task and return its number. `uses` counts the inputs of the tasks that are to follow."""
+    def _send(self) -> list[int]:
+        """Give the mesh the tasks that there is room for, and return their numbers."""
+        numbers: list[int] = []
+        room = math.inf if self._is_detached else IN_FLIGHT_MAX
+        with self._sending, self._job.bunch():
+            while self._unsent and self._error is None and self._in_flight() < room:
+                task = self._unsent.popleft()
+                try:
+                    numbers.append(self._add(task))
+                except (SwarmError, TypeError, ValueError) as error:
+                    self._unsent.appendleft(task)
+                    # When the job has ended, the callback of a task in flight may still say why.
+                    if not (self._job.reason and self._in_flight()):
+                        self._fail(str(error))
+                    break
+        return numbers
+
+    def _in_flight(self) -> int:
+        return len(self.pending) - len(self._unsent)
+
+    def _add(self, task: Task) -> int:
+        """Submit a task and return its number."""
         is_function = task.task_type == "py/"
-        sources = [
-            self._source(given, is_function and not number) for number, given in enumerate(task.inputs)
-        ]
-        future = self._job.submit(call_of(run_task, (description, sources), {}, options))
-        uses.subtract(task.inputs.data)
+        sources = [self._source(given, is_function and not place) for place, given in enumerate(task.inputs)]
+        call = call_of(run_task, (_description(task), sources), {}, _options(task, self._node_tags))
+        future = self._job.submit(call)
         for given in task.inputs:
-            if not uses[given] and not given.is_kept():
-                self._futures.pop(given, None)
+            self._uses[given] -= 1
+            if not self._uses[given]:
+                del self._uses[given]
+                if not given.is_kept():
+                    self._futures.pop(given, None)
         for output in task.outputs:
-            if uses[output] or output.is_kept():
+            if output in self._uses or output.is_kept():
                 self._futures[output] = future
-        with self._changed:
-            self.pending[task] = future.task
+        self.pending[task] = future.task
         future.add_done_callback(functools.partial(self._on_done, task))
         return future.task
 
@@ -121,20 +149,27 @@ class OwnRun(Run):
         if self._error is not None:
             return
         try:
-            end = End(future.result(), *(future.ran or ("", 0.0)), time.time())
+            end = End(_shared(future.result()), *(future.ran or ("", 0.0)), time.time())
             self._record(task, end)
-        except TaskFailed as error:
+        except SwarmError as error:
             if isinstance(error.__cause__, TaskFailure):
                 self._fail(error.__cause__.args[0], task, error.__cause__.args[1])
             else:
                 lost = "Lost connection to executor\n" if isinstance(error, AttemptsExhausted) else ""
-                self._fail(f"{lost}{error}", task)
-        except SwarmError as error:
-            self._fail(str(error))
-        else:
-            self._finish(task, end)
+                self._fail(f"{lost}{error}", task if isinstance(error, TaskFailed) else None)
             return
-        self._futures.clear()  # nothing of a failed session can be fetched
+        self._finish(task, end)
+        if self._unsent and not self._is_detached and self._in_flight() <= IN_FLIGHT_MAX * 3 // 4:
+            self._send()
+
+    def _record_submit(self, tasks: list[Task], dataobjs: list[DataObject]) -> None:
+        for first in range(0, max(len(tasks), len(dataobjs)) if self._log.is_on else 0, EVENT_ITEMS_MAX):
+            specs = [task.spec._to_json() for task in tasks[first : first + EVENT_ITEMS_MAX]]
+            for spec in specs:
+                if spec["task_type"] == "py/":
+                    del spec["config"]  # pickles
+            objects = [item.spec._to_json() for item in dataobjs[first : first + EVENT_ITEMS_MAX]]
+            self._log.add("ClientSubmit", self._session_id, tasks=specs, dataobjs=objects)
 
     def _record(self, task: Task, end: End) -> None:
         if self._log.is_on:
@@ -163,6 +198,11 @@ class OwnRun(Run):
             future.result(ACCEPT_TIMEOUT_S)
 
 
+@functools.lru_cache(maxsize=64)
+def _shared(report: bytes) -> bytes:
+    return report
+
+
 def _description(task: Task) -> str:
     inputs, outputs = [[item.spec._to_json() for item in side] for side in (task.inputs, task.outputs)]
     return json.dumps([task.spec._to_json(), inputs, outputs], separators=(",", ":"))
@@ -175,7 +215,7 @@ def _options(task: Task, node_tags: set[str]) -> dict[str, Any]:
     tags = [tags] if isinstance(tags, str) else list(tags)
     executor = EXECUTOR_TAG + task.task_type.partition("/")[0]
     is_program = task.task_type == "buildin/run"
-    options = {
+    return {
         "name": task.name or (" ".join(task.spec.config["args"])[:40] if is_program else task.task_type),
         "outputs": len(task.outputs) + 1,
         "cpus": units.pop("cpus", 1),
@@ -184,5 +224,3 @@ def _options(task: Task, node_tags: set[str]) -> dict[str, Any]:
         "python": task._python,
         "resources": units or (),
     }
-    split_options(options)  # checks them
-    return options
