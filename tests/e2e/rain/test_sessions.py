@@ -130,12 +130,13 @@ def test_a_task_goes_where_most_of_its_input_is(three):
         assert small.info.governor != large.info.governor == both.info.governor
 
 
+@pytest.mark.timeout(120)
 def test_a_task_that_fits_no_governor_is_reported(one):
     with one.client().new_session() as session:
         tasks.Execute("true", resources={"memory": "900T"})
         session.submit()
         with pytest.raises(
-            RainWarning, match=r"no node of 2 fits 'true'.* memory"
+            RainWarning, match=r"no node can run task 'true'.* memory"
         ):  # warnings are errors here
             session.wait_all()
         tasks.Execute("true", resources={"memory": "plenty"})

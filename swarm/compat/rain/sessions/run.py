@@ -107,7 +107,7 @@ class Run(ABC):
             with self._changed:
                 if self._changed.wait_for(lambda: self._error is not None or is_done(), POLL_S):
                     break
-            if not reason.startswith("waiting: no node of"):
+            if not reason.startswith("waiting: no node can run"):
                 unfit_since = time.monotonic()
             elif reason != self._warned and time.monotonic() - unfit_since >= UNFIT_S:
                 self._warned = reason  # no error: a governor that fits may still join
