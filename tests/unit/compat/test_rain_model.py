@@ -182,7 +182,7 @@ def test_wrong_usage(arguments, complaint):
     assert (result.exit_code, complaint in result.output) == (2, True)
 
 
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig"])
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
 def test_files_from_any_editor(encoding, tmp_path):
     (tmp_path / "hosts").write_text("# boards\r\n pi@attic \r\n\r\nshed # slow\r\nshed", encoding)
     (tmp_path / "config").write_text("[executors.a]\r\ncommand = \"/bin/a 'b c'\"\r\n", encoding)
@@ -194,7 +194,7 @@ def test_files_from_any_editor(encoding, tmp_path):
     ("read", "data"),
     [
         (read_hosts, b"-oProxyCommand=x"),
-        (read_hosts, b"\xff\xfe"),
+        (read_hosts, b"attic \x00\x01"),
         (read_executors, b"[executors"),
         (read_executors, b"executors = 1"),
         (read_executors, b"[executors.a]\ncommand = 1"),

@@ -12,7 +12,6 @@ import sys
 import tempfile
 import threading
 import time
-import tomllib
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any, Final
@@ -27,6 +26,8 @@ from swarm.core.errors import ConfigError, ConnectFailed, SwarmError
 from swarm.core.ids import Address
 from swarm.daemon import daemon
 from swarm.exec.isolation.priority import set_process_name
+from swarm.formats.documents import parse_toml
+from swarm.formats.text import read_text
 from swarm.home.api_client import call_local
 from swarm.home.directory import Home, default_home, read_json_file
 from swarm.home.options import DaemonOptions
@@ -121,10 +122,7 @@ def read_executors(path: Path) -> dict[str, list[str]]:
     Raises:
         ConfigError: the file cannot be read, or is no such configuration.
     """
-    try:
-        tables: Any = tomllib.loads(path.read_text(encoding="utf-8-sig")).get("executors", {})
-    except (OSError, ValueError, RecursionError) as error:
-        raise ConfigError(f"cannot read {path}: {getattr(error, 'strerror', None) or error}") from None
+    tables = parse_toml(read_text(path), str(path)).get("executors", {})
     commands = {}
     for name, table in tables.items() if isinstance(tables, dict) else [("NAME", None)]:
         command = table.get("command") if isinstance(table, dict) else None

@@ -17,6 +17,7 @@ from swarm.compat.rain.cluster import registry
 from swarm.core.errors import ConfigError, SwarmError
 from swarm.core.hosts import address_text
 from swarm.core.ids import Address
+from swarm.formats.text import read_text
 
 READY_TIMEOUT_S: Final = 120.0
 _POLL_S: Final = 0.05
@@ -53,10 +54,7 @@ def read_hosts(path: Path) -> list[str]:
     Raises:
         ConfigError: it cannot be read, or a line is no host.
     """
-    try:
-        lines = path.read_text(encoding="utf-8-sig").splitlines()
-    except (OSError, ValueError) as error:
-        raise ConfigError(f"cannot read {path}: {getattr(error, 'strerror', None) or error}") from None
+    lines = read_text(path).splitlines()
     hosts = [host for line in lines if (host := line.partition("#")[0].strip())]
     for host in hosts:
         if host.startswith("-") or " " in host or not host.isprintable():
