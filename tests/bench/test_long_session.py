@@ -14,8 +14,8 @@ import swarm
 
 SCALE = float(os.environ.get("SWARM_BENCH_SCALE", "1"))
 GROWTH_MAX_MB = 20
-SETTLE_S = 8.0
-"""Dropped futures are released within a second, and a checkpoint follows within five more."""
+SETTLE_S = 5.0
+"""Dropped futures are released within a second, and a checkpoint follows within a few more."""
 BATCH = 10_000
 
 pytestmark = [pytest.mark.bench, pytest.mark.timeout(3600)]

@@ -27,8 +27,8 @@ WEIGHT_MIN: Final = 128 * 1024
 LOOK_S: Final = 0.05
 AGAIN_S: Final = 10.0
 """Pause after a failure, and between questions while tasks are unfinished and nothing else happens."""
-PAUSE_FACTOR: Final = 10.0
-PAUSE_MAX_S: Final = 5.0
+PAUSE_FACTOR: Final = 5.0
+PAUSE_MAX_S: Final = 1.0
 """A slow leader is left alone for so many times as long as its answer took, but not longer than this."""
 FETCH_S: Final = 600.0
 """A large result that has to be computed again may take any time; the next proposal will do without it."""

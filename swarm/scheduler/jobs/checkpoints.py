@@ -126,15 +126,16 @@ def propose(job: Job, after: object, config: SchedulerConfig) -> dict[str, objec
         checkpoint = _checkpoint_of(job, plan)
         job.pin([task for task, _, _ in checkpoint.brought()])
         packed = checkpoint.to_wire()
-    return {"checkpoint": packed, "pause_s": PAUSE_MIN_S + PAUSE_TASK_S * len(job.tasks)}
+    count = len(job.tasks) if plan is None else len(plan.needed)  # not the garbage: pauses would grow
+    return {"checkpoint": packed, "pause_s": PAUSE_MIN_S + PAUSE_TASK_S * count}
 
 
 def _choose(job: Job, config: SchedulerConfig) -> _Plan | None:
     """Return the plan to follow, None when it frees too little for what it costs."""
     least_bytes = config.checkpoint_bytes
-    total = sum([_bytes_of(task) for task in job.tasks.values()])
-    if total < least_bytes:
+    if not _may_free_enough(job, least_bytes):
         return None
+    total = sum([_bytes_of(task) for task in job.tasks.values()])
     plan = _Plan(job, _SMALL)
     if plan.rows_bytes > ROWS_BYTES_MAX:
         plan = _Plan(job, _NO_MORE)
@@ -150,6 +151,20 @@ def _choose(job: Job, config: SchedulerConfig) -> _Plan | None:
             plan = whole
     cost = plan.rows_bytes + TASK_BYTES * len(plan.needed) // 4
     return plan if total - plan.kept_bytes > max(least_bytes, cost) else None
+
+
+def _may_free_enough(job: Job, least_bytes: int) -> bool:
+    """Return False when no plan can pay, at a fraction of the cost of one; so while all futures are held."""
+    freed, staying = 0, 0
+    for task in job.tasks.values():
+        if not task.is_final():
+            staying += 1
+        elif task.is_kept:
+            staying += 1
+            freed += len(task.spec.payload)
+        else:
+            freed += _bytes_of(task)
+    return freed > max(least_bytes, TASK_BYTES * staying // 4)
 
 
 def _checkpoint_of(job: Job, plan: _Plan) -> Checkpoint:
