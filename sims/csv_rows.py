@@ -39,7 +39,7 @@ def read_rows(path: str | Path, columns: Sequence[Sequence[str]]) -> list[tuple[
     ]
     for index, (where, line) in enumerate(lines):
         delimiter = _delimiter([line], len(columns))
-        cells = [cell.lower() for cell in _cells(line, delimiter, where)]
+        cells = [_column_name(cell) for cell in _cells(line, delimiter, where)]
         if any([cell in columns[0] for cell in cells]) and not _NUMBER_START.match(cells[0]):
             order = _order(cells, columns, where)
             if len(cells) == 1:
@@ -86,6 +86,11 @@ def _cells(line: str, delimiter: str, where: str) -> list[str]:
         return _trimmed(next(csv.reader([line], delimiter=delimiter, skipinitialspace=True)))
     except csv.Error as error:
         raise ConfigError(f"{where}: is not CSV: {error}") from None
+
+
+def _column_name(cell: str) -> str:
+    """Return ``time_s`` for ``Time (s)``."""
+    return re.sub(r"[\s(\[]+", "_", cell.lower()).rstrip(")]")
 
 
 def _order(header: list[str], columns: Sequence[Sequence[str]], where: str) -> list[int]:

@@ -61,7 +61,7 @@ def size_option(name: str, text: str) -> Callable[[C], C]:
     return click.option(name, metavar="SIZE", callback=_size_with_unit, help=text)
 
 
-class Duration(click.ParamType):
+class Duration(click.ParamType):  # type: ignore[type-arg]  # older click cannot subscript it
     """Seconds, written as in `swarm.core.durations`; from `least_s` to `limit_s`."""
 
     name = "duration"

@@ -123,6 +123,8 @@ def _cure(kind: str, problem: str, before: str, rest: str) -> str:
     letter = rest[:1]
     if not rest and not before.strip():
         return "the file is empty"
+    if rest == "``":
+        return "remove the Markdown code fence"
     if letter and letter in "“”„‘’":
         return 'replace typographic quotes with "'
     if not letter.isascii() and not letter.isprintable():

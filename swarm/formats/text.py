@@ -35,9 +35,10 @@ def read_bytes(path: str | Path, size_max: int = SETTINGS_SIZE_MAX) -> bytes:
     """
     try:
         with Path(path).open("rb") as file:
-            _check_size(os.fstat(file.fileno()).st_size, str(path), size_max)
+            size = os.fstat(file.fileno()).st_size  # 0 for a pipe or device
+            _check_size(size, str(path), size_max)
             if not file.peek(2).startswith(_GZIP_MAGIC):
-                return read_stream(file, str(path), size_max)
+                return file.read() if size else read_stream(file, str(path), size_max)
             import gzip
 
             with gzip.open(file) as unzipped:

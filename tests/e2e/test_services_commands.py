@@ -120,6 +120,15 @@ def test_the_calls_do_what_they_say(pair: Pair, monkeypatch: pytest.MonkeyPatch)
         services.unpublish_service(name, home=one)
 
 
+def test_reload_names_the_files_that_it_skips(pair: Pair) -> None:
+    file = pair.folders[1] / "twice.json"
+    file.parent.mkdir(exist_ok=True)
+    file.write_text('{"id": "a", "id": "b"}')
+    _, _, said = finished(pair.host.swarm("service", "reload", *pair.at(1)))
+    file.unlink()
+    assert f"skipped {file}: line 1: the key 'id' is given twice" in said
+
+
 def test_a_host_without_a_node_finds_services_too(pair: Pair) -> None:
     folder = pair.folders[1]
     folder.mkdir(exist_ok=True)

@@ -36,7 +36,7 @@ from swarm.client.specs.tasks import Call, OutputOf, Preset, Program, ResultOf, 
 from swarm.core.errors import ConfigError, GraphError
 from swarm.core.ids import JOB_ID_SIZE
 from swarm.formats.documents import parse_json, parse_toml
-from swarm.formats.text import DATA_SIZE_MAX, read_text
+from swarm.formats.text import DATA_SIZE_MAX, MIB, decode_text, read_bytes
 from swarm.serialization.serialize import FileOf, Reference
 from swarm.wire.job_part import TASKS_MAX
 
@@ -97,6 +97,8 @@ def read_graph(source: object) -> tuple[list[GraphTask], Path, networkx.DiGraph[
         GraphError: the graph is wrong; the message names the nodes.
         ConfigError: the file cannot be read, or is no JSON or TOML.
     """
+    # Before networkx, which is slow to import: a file that cannot be read is refused at once.
+    document = _read_document(Path(source)) if isinstance(source, (str, os.PathLike)) else None
     import networkx
 
     from swarm.client.jobs.graph_import import graph_of_document, order_graph
@@ -105,7 +107,7 @@ def read_graph(source: object) -> tuple[list[GraphTask], Path, networkx.DiGraph[
     if isinstance(source, (str, os.PathLike)):
         path = Path(source)
         try:
-            graph = graph_of_document(_read_document(path))
+            graph = graph_of_document(document)
             return order_graph(graph), path.resolve().parent, graph
         except GraphError as error:
             raise GraphError(f"{path}: {error}") from None
@@ -393,16 +395,23 @@ def _nodes_used(work: Call | Program, works: Mapping[Call | Program, Hashable]) 
 
 
 def _read_document(path: Path) -> object:
-    text = read_text(path, DATA_SIZE_MAX)
     is_toml = path.name.lower().removesuffix(".gz").endswith(".toml")
-    # Parsing millions of tasks takes a minute and gigabytes, so they are counted first: each has an id, and
-    # a key that says what it does.
-    count = text.count("[[tasks]]" if is_toml else '"id"')
-    if count > TASKS_MAX and not is_toml:
-        count = min(count, sum([text.count(key) for key in ('"command"', '"call"', '"duration_s"')]))
-    if count > TASKS_MAX:
-        raise GraphError(f"it has {count} tasks, a job at most {TASKS_MAX}; split it into several jobs")
+    text = decode_text(_within_task_limit(read_bytes(path, DATA_SIZE_MAX), path, is_toml), str(path))
     return parse_toml(text, str(path)) if is_toml else parse_json(text, str(path))
+
+
+def _within_task_limit(data: bytes, path: Path, is_toml: bool) -> bytes:
+    """Return a file's content unless it plainly has too many tasks: parsing those would take gigabytes."""
+    # Arguments may have a key "id" too, so the keys that say what a task does are counted as well.
+    id_key = b"[[tasks]]" if is_toml else b'"id"'
+    work_keys = (id_key,) if is_toml else (b'"command"', b'"call"', b'"duration_s"')
+    ids = works = 0
+    for start in range(0, len(data), MIB):
+        ids += data.count(id_key, start, start + MIB)
+        works += sum([data.count(key, start, start + MIB) for key in work_keys])
+        if min(ids, works) > TASKS_MAX:
+            raise GraphError(f"{path}: it has more than {TASKS_MAX} tasks; split it into several jobs")
+    return data
 
 
 def _anchored(environment: Any, folder: Path) -> Any:

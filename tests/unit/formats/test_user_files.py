@@ -93,6 +93,7 @@ WRONG = [
     (parse_json, "{'a': 1}", "double quotes"),
     (parse_json, '{"a": "C:\\Users"}', "backslash"),
     (parse_json, " \n", "empty"),
+    (parse_toml, "```toml\na = 1\n```", "code fence"),
     (parse_json, "[" * 100_000, "nested too deeply; the limit is 100"),
     (parse_toml, "a = 1\na = 2\n", "line 2: .*given twice"),
     (parse_toml, "\na = “b”\n", "line 2: .*typographic quotes"),

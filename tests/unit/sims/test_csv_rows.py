@@ -18,6 +18,7 @@ def written(folder, text):
     [
         "1.5,n1,crash\n4,n1,up",
         "#time_s,host,event\n####\n# a, b; c\n1.5 ,\tn1 , crash\n\n4,n1,up\n",
+        "Time (s),Node,Event\n1.5,n1,crash\n4,n1,up",
         "seconds,host,event\n1.5,n1,crash\n4,n1,up",
         '"time_s","host","event"\n"1.5","n1","crash"\n"4","n1","up"',
         "TIME_S,HOST,EVENT,\n1.5,n1,Crash,\n,,,\n4,n1,UP,",

@@ -68,7 +68,7 @@ def test_too_many_tasks_are_refused_before_parsing(tmp_path, monkeypatch):
     path.write_text(json.dumps({"tasks": [{**CALL, "args": [{"id": 1}] * 5}]}))
     assert len(read_graph(path)[0]) == 1
     path.write_text(json.dumps({"tasks": [ECHO] * 3})[:-1])
-    with pytest.raises(GraphError, match="it has 3 tasks, a job at most 2"):
+    with pytest.raises(GraphError, match="it has more than 2 tasks"):
         read_graph(path)
 
 
