@@ -7,12 +7,12 @@ can afford.
 from __future__ import annotations
 
 import contextlib
-import fcntl
 import os
 from pathlib import Path
 from typing import Any, Final, final
 
 from swarm.core.errors import ConfigError, LocalProtocolError, StorageError
+from swarm.net.fsync import full_fsync
 
 MODE_DIRECTORY: Final = 0o700
 MODE_FILE: Final = 0o600
@@ -110,7 +110,7 @@ def write_private(path: Path, text: str) -> None:
         with os.fdopen(descriptor, "w", encoding="utf-8") as file:
             file.write(text)
             file.flush()
-            os.fsync(file.fileno())
+            full_fsync(file.fileno())
         os.replace(temporary, path)
     except OSError as error:
         with contextlib.suppress(OSError):  # a disk that became read-only refuses this, too
@@ -134,6 +134,8 @@ class HomeLock:
             LocalProtocolError: another daemon runs in this home; its pid is in the message.
             StorageError: the lock file cannot be made or written, or its file system has no locks.
         """
+        import fcntl  # not on Windows, where clients use this module too
+
         try:
             descriptor = os.open(self._path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, MODE_FILE)
         except OSError as error:
@@ -162,6 +164,8 @@ class HomeLock:
 
     def release(self) -> None:
         """Give the lock back; nothing happens when it is not held."""
+        import fcntl
+
         if self._descriptor >= 0:
             with contextlib.suppress(OSError):  # on a read-only disk the pid stays; nobody heeds it unlocked
                 os.ftruncate(self._descriptor, 0)
@@ -187,9 +191,11 @@ def other_machine(home: Home) -> str:
 def running_pid(home: Home) -> int | None:
     """Return the pid of the daemon that runs in `home`, None when none does."""
     try:
-        descriptor = os.open(home.lock, os.O_RDONLY | os.O_CLOEXEC)
+        descriptor = os.open(home.lock, os.O_RDONLY)
     except OSError:
         return None
+    import fcntl
+
     try:
         fcntl.flock(descriptor, fcntl.LOCK_SH | fcntl.LOCK_NB)
     except OSError:

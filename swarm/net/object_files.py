@@ -19,9 +19,12 @@ from typing import BinaryIO, Final, cast
 
 from swarm.core.errors import StorageError
 from swarm.core.ids import DIGEST_SIZE, OBJECT_MODE
+from swarm.net.fsync import full_fsync, sync_folder
 from swarm.net.new_files import name_new_file
 
 READ_SIZE: Final = 1024 * 1024
+_PLAIN_FILES_ONLY: Final[int] = getattr(os, "O_NOFOLLOW", 0) | getattr(os, "O_NONBLOCK", 0)
+"""Opening a pipe may wait for ever. Windows has neither flag, and no store that tasks write into."""
 
 
 class ObjectConflict(StorageError):
@@ -64,7 +67,7 @@ class IncomingObject:
         """Do what :meth:`finish` does, but leave it to the caller to sync the folder."""
         self._file.flush()
         seal_file(self._file.fileno())
-        os.fsync(self._file.fileno())  # its client will be told that the job is safe
+        full_fsync(self._file.fileno())  # its client will be told that the job is safe
         self._file.close()
         try:
             name_new_file(self._draft, self._path)
@@ -89,9 +92,8 @@ def open_in_store(path: Path, mode: str = "rb") -> BinaryIO:
 
 def open_no_link(path: str | Path, flags: int) -> int:
     """Return a descriptor as `os.open` does, of a plain file only; raises as :func:`open_in_store`."""
-    safe = flags | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC  # the opening of a pipe may wait for ever
     try:
-        descriptor = os.open(path, safe, 0o644)
+        descriptor = os.open(path, flags | _PLAIN_FILES_ONLY, 0o644)
     except OSError as error:
         if error.errno in (errno.ELOOP, errno.ENXIO):
             raise FileNotFoundError(errno.ENOENT, "this is no file", str(path)) from None
@@ -120,17 +122,8 @@ def read_at(descriptor: int, space: memoryview, start: int) -> int:
 def sync_file(path: Path) -> None:
     """Bring a file of the store, and its name, onto the disk; raises as :func:`open_in_store`."""
     with open_in_store(path) as file:
-        os.fsync(file.fileno())
+        full_fsync(file.fileno())
     sync_folder(path.parent)
-
-
-def sync_folder(folder: Path) -> None:
-    """Bring the names in a folder onto the disk."""
-    descriptor = os.open(folder, os.O_RDONLY)
-    try:
-        os.fsync(descriptor)
-    finally:
-        os.close(descriptor)
 
 
 def digest_file(path: Path) -> bytes:

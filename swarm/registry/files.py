@@ -21,6 +21,7 @@ from swarm.core.errors import ConfigError, StorageError
 from swarm.core.records import Record
 from swarm.formats.documents import parse_json
 from swarm.formats.text import decode_text
+from swarm.net.fsync import full_fsync
 from swarm.registry.records import (
     BadService,
     Service,
@@ -254,7 +255,7 @@ def write_file(
                         os.fchown(file.fileno(), user.uid, user.gid)
                     file.write(data)
                     file.flush()
-                    os.fsync(file.fileno())  # else a power cut may leave the name with nothing behind it
+                    full_fsync(file.fileno())  # else a power cut may leave the name with nothing behind it
                 os.rename(draft, name, src_dir_fd=place, dst_dir_fd=place)
             except BaseException:
                 os.unlink(draft, dir_fd=place)

@@ -27,6 +27,7 @@ from typing import Final, TypeAlias, final
 
 from swarm.core.effects import Erase, Persist
 from swarm.core.errors import StorageError
+from swarm.net.fsync import sync_folder
 
 Row: TypeAlias = tuple[str, bytes, bytes]
 """(table, key, value)."""
@@ -183,6 +184,7 @@ class Journal:
             raise StorageError(self._explain(error)) from None
         self._connection = connection
         connection.text_factory = bytes  # a flipped bit makes text that is none: no error, but damage
+        connection.execute("PRAGMA fullfsync=ON")  # on macOS, fsync stops at the drive's cache
         connection.execute("PRAGMA journal_mode=WAL")
         self._log_damage = _log_damage(connection, frames)
         connection.execute("PRAGMA synchronous=FULL")
@@ -192,7 +194,7 @@ class Journal:
         self._is_full_sync = True
         connection.execute(_CREATE)
         connection.execute(f"PRAGMA user_version={LAYOUT_VERSION}")
-        _sync_directory(self.path.parent)
+        sync_folder(self.path.parent)
         return connection
 
     def _disconnect(self) -> None:
@@ -412,11 +414,3 @@ def _remove(path: Path) -> None:
 def _move(path: Path, target: Path) -> None:
     for file in _files_of(path):
         os.replace(file, target.with_name(target.name + file.name.removeprefix(path.name)))
-
-
-def _sync_directory(directory: Path) -> None:
-    descriptor = os.open(directory, os.O_RDONLY)
-    try:
-        os.fsync(descriptor)
-    finally:
-        os.close(descriptor)

@@ -28,7 +28,8 @@ from swarm.core.ids import JobId, NodeId, ObjectName, object_path, parse_object_
 from swarm.daemon.storage.kept_objects import KeptObjects
 from swarm.daemon.storage.store_quota import StoreRoom
 from swarm.home.logs import Log
-from swarm.net.object_files import open_no_link, sync_folder
+from swarm.net.fsync import full_fsync, sync_folder
+from swarm.net.object_files import open_no_link
 from swarm.net.transfer.partial_downloads import DRAFT_AGE_MAX_S, DRAFT_PREFIX, is_stale
 from swarm.wire.facts import Output
 from swarm.wire.messages import INLINE_SIZE_MAX
@@ -271,7 +272,7 @@ def _sync_gently(path: Path) -> int:
             with contextlib.suppress(OSError), mmap.mmap(descriptor, size, offset=start) as view:
                 view.flush()  # syncs this range; where files cannot be mapped, the sync below does it all
             time.sleep(REST_SHARE * (time.monotonic() - began_s))  # in a thread of its own
-        os.fsync(descriptor)
+        full_fsync(descriptor)
     finally:
         os.close(descriptor)
     return status.st_mtime_ns

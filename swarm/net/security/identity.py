@@ -17,6 +17,7 @@ from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
 from swarm.core.errors import StorageError
 from swarm.core.ids import NODE_ID_SIZE, NodeId
+from swarm.net.fsync import full_fsync
 from swarm.net.new_files import name_new_file
 
 KEY_FILE: Final = "node.key"
@@ -87,7 +88,7 @@ def _write_new(path: Path, seed: bytes) -> None:
         with os.fdopen(descriptor, "wb") as file:
             file.write(seed)
             file.flush()
-            os.fsync(file.fileno())
+            full_fsync(file.fileno())
         with contextlib.suppress(FileExistsError):
             name_new_file(draft, path)
     finally:

@@ -15,7 +15,8 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from swarm.core.ids import ObjectName, object_path, parse_object_path
-from swarm.net.object_files import IncomingObject, open_in_store, sync_folder
+from swarm.net.fsync import sync_folder
+from swarm.net.object_files import IncomingObject, open_in_store
 from swarm.wire.messages import ENCODINGS
 
 BATCH_PATH: Final = "/batch"
