@@ -87,8 +87,9 @@ _ENCODINGS: Final = {b"%d" % encoding: encoding for encoding in ENCODINGS}
 
 
 class _Refused(Exception):
-    def __init__(self, status: int, message: str, counter: str) -> None:
+    def __init__(self, status: int, message: str, counter: str, *headers: tuple[bytes, bytes]) -> None:
         super().__init__(message)
+        self.headers = headers
         self.status = status
         self.counter = counter
 
@@ -170,7 +171,7 @@ class ObjectServer:
             await self._answer(http, event, is_head=is_head)
         except _Refused as refusal:
             self._counts[refusal.counter] += 1
-            close = [(b"connection", b"close")]
+            close = [(b"connection", b"close"), *refusal.headers]
             answer = {"message": str(refusal)}
             with trio.fail_after(STALL_TIMEOUT_S):
                 await http.answer_json(refusal.status, answer, close, is_head=is_head)
@@ -210,7 +211,8 @@ class ObjectServer:
         elif request.method == b"PUT":
             await self._put(http, request, name, path.removeprefix(_PREFIX).lower())
         else:
-            raise _Refused(405, "objects are read with GET and written with PUT", "bad_requests")
+            allow = (b"allow", b"GET, HEAD, PUT")
+            raise _Refused(405, "objects are read with GET and written with PUT", "bad_requests", allow)
 
     async def _get(self, http: HttpStream, request: h11.Request, file_name: str, *, is_head: bool) -> None:
         self._counts["gets"] += 1
@@ -274,12 +276,15 @@ class ObjectServer:
     ) -> None:
         start, end, status = 0, size, 200
         headers = [(b"content-type", b"application/octet-stream"), (b"accept-ranges", b"bytes")]
-        wanted = dict(request.headers).get(b"range")
-        if wanted is not None:
+        asked = dict(request.headers)
+        wanted = asked.get(b"range")
+        # RFC 9110: ranges are for GET only, and no If-Range can match, since objects have no validators.
+        if wanted is not None and not is_head and b"if-range" not in asked:
             try:
                 found = parse_range(wanted, size)
             except ValueError as error:
-                raise _Refused(416, f"{error} of {size} bytes", "bad_ranges") from None
+                whole = (b"content-range", b"bytes */%d" % size)
+                raise _Refused(416, f"{error} of {size} bytes", "bad_ranges", whole) from None
             if found is not None:
                 start, end = found
                 status = 206

@@ -69,8 +69,12 @@ async def _get(path: Path) -> None:
         assert headers[b"content-range"] == b"bytes 10-19/3000000"
         assert (await _request(a, "GET", f"/objects/{FILE}", [("range", "bytes=-5")]))[2] == DATA[-5:]
         assert (await _request(a, "GET", f"/objects/{FILE}", [("range", "bytes=2999990-")]))[2] == DATA[-10:]
-        assert (await _request(a, "GET", f"/objects/{FILE}", [("range", "bytes=3000000-")]))[0] == 416
-        status, headers, body = await _request(a, "HEAD", f"/objects/{FILE}", [])
+        status, headers, _ = await _request(a, "GET", f"/objects/{FILE}", [("range", "bytes=3000000-")])
+        assert (status, headers[b"content-range"]) == (416, b"bytes */3000000")
+        stale = [("range", "bytes=10-19"), ("if-range", '"other"')]
+        assert (await _request(a, "GET", f"/objects/{FILE}", stale))[::2] == (200, DATA)
+        assert (await _request(a, "DELETE", f"/objects/{FILE}", []))[1][b"allow"] == b"GET, HEAD, PUT"
+        status, headers, body = await _request(a, "HEAD", f"/objects/{FILE}", [("range", "bytes=10-19")])
         assert (status, headers[b"content-length"], body) == (200, b"3000000", b"")
         status, _, body = await _request(a, "GET", "/health", [])
         assert (status, json.loads(body)) == (200, {"status": "ok"})
