@@ -57,7 +57,15 @@ def limits_text(limits: dict[str, Any]) -> str:
         return "not limited"
     level = "isolated" if limits["sandbox"] == "isolated" else "limited"
     if limits["control_groups"]:
-        return f"{level}, held by control groups"
+        lacking = [
+            name for name in ("memory", "cpu", "pids") if name not in limits.get("controllers", [name])
+        ]
+        rest = (
+            f"; {' and '.join(lacking)} only by the watchdog (docs/operations/limits.md)" if lacking else ""
+        )
+        return f"{level}, held by control groups{rest}"
+    if not limits.get("watchdog", True):
+        return "memory, CPU and process limits are not enforced on this system; time, disk and output are"
     return (
         f"{level}, held by the watchdog; the node has no control group of its own (docs/operations/limits.md)"
     )

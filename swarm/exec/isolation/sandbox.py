@@ -94,7 +94,7 @@ def refusal(with_bubblewrap: bool = False) -> str:
     if landlock.version() == 0:
         return (
             "this kernel cannot isolate tasks: it has no Landlock (Linux 5.13 or newer, and named in"
-            " /sys/kernel/security/lsm); choose limits or none"
+            " /sys/kernel/security/lsm; the kernels of Raspberry Pi OS lack it); choose limits or none"
         )
     reason = seccomp.refusal()
     if reason:

@@ -34,6 +34,11 @@ _ROLLUP_FIELDS: Final = ("Pss_Anon:", "Pss_Shmem:", "SwapPss:")
 _STATUS_FIELDS: Final = ("RssAnon:", "RssShmem:", "VmSwap:")
 
 
+def can_measure(proc: Path = PROC) -> bool:
+    """Return whether this system tells the memory, CPU time and children of processes; macOS does not."""
+    return os.access(proc / "self/stat", os.R_OK)
+
+
 def process_tree(root: int, count_max: int = 0, proc: Path = PROC) -> list[int]:
     """Return `root` and its descendants, zombies too, parents first.
 

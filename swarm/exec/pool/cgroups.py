@@ -120,6 +120,10 @@ class ExecutorGroups:
     def __init__(self, base: Path) -> None:
         self.base: Final = base
 
+    def controllers(self) -> list[str]:
+        """Return the controllers that the groups have; a Raspberry Pi boots without ``memory``."""
+        return _read(self.base / "cgroup.subtree_control").replace("+", "").split()
+
     def make(self, name: str, limits: Limits) -> ExecutorGroup | None:
         """Return a new group, None when the system has no room for one."""
         place = self.base / name

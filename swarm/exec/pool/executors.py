@@ -35,6 +35,7 @@ from swarm.exec.isolation.killing import kill_marked, reason_of_end
 from swarm.exec.isolation.limits import NONE, Limits, output_offence
 from swarm.exec.isolation.limits import VARIABLE as LIMITS_VARIABLE
 from swarm.exec.isolation.scratch_removal import remove_folder
+from swarm.exec.isolation.usage import can_measure
 from swarm.exec.pool.cgroups import ExecutorGroups, find_groups
 from swarm.exec.pool.link import ExecutorLink
 from swarm.exec.pool.server_process import MARK_VARIABLE, mark_of, start_server, wait_or_kill
@@ -201,8 +202,13 @@ class ExecutorPool:
         return 0 if self._server is None else self._server.pid
 
     def limits_held(self) -> dict[str, object]:
-        """Return the level of the sandbox, and whether control groups hold the limits, too."""
-        return {"sandbox": self._limits.sandbox, "control_groups": self._groups is not None}
+        """Return the level of the sandbox, and what enforces the limits of memory, CPU and processes."""
+        return {
+            "sandbox": self._limits.sandbox,
+            "control_groups": self._groups is not None,
+            "controllers": [] if self._groups is None else self._groups.controllers(),
+            "watchdog": can_measure(),
+        }
 
     def statistics(self) -> dict[str, int]:
         """Return counts of executors, recalls, full queues, bad frames, servers, offences, looks for them."""

@@ -21,11 +21,14 @@ from swarm.cli.node import join
 from swarm.cli.run import EventPrinter, PrefixPrinter, choose_nodes, exit_code_of
 from swarm.cli.status import nodes, summary
 from swarm.cli.status.machines import battery_text
+from swarm.cli.status.summary import limits_text
 from swarm.client.jobs.job import ClientJob
 from swarm.client.jobs.task_errors import error_of
 from swarm.client.specs.scripts import script_payload
 from swarm.core.errors import ConfigError, ConnectFailed, TaskCancelled, TaskFailed
 from swarm.doctor.evidence import Evidence
+from swarm.exec.isolation.usage import can_measure
+from swarm.exec.pool.cgroups import ExecutorGroups
 from swarm.home import api_client
 from swarm.wire.facts import Failure
 from swarm.wire.messages import ENCODING_PICKLE, ENCODING_RAW, ERROR_TASK
@@ -152,6 +155,15 @@ def test_status_says_who_holds_the_limits_of_tasks(
     answers["status"] = {"limits": {"sandbox": sandbox, "control_groups": has_groups}}
     assert run(["status"]) == 0
     assert f"tasks    {expected}" in capsys.readouterr().out
+
+
+def test_status_claims_no_limit_that_a_mac_or_a_pi_does_not_enforce(tmp_path: Path) -> None:
+    assert can_measure()
+    mac = {"sandbox": "limits", "control_groups": False, "watchdog": can_measure(tmp_path)}
+    assert limits_text(mac).startswith("memory, CPU and process limits are not enforced")
+    (tmp_path / "cgroup.subtree_control").write_text("cpu pids\n")
+    pi = {"sandbox": "limits", "control_groups": True, "controllers": ExecutorGroups(tmp_path).controllers()}
+    assert limits_text(pi).startswith("limited, held by control groups; memory only by the watchdog")
 
 
 @pytest.mark.parametrize(
