@@ -190,9 +190,12 @@ class TermuxService(Supervisor):
     def files(self) -> dict[Path, str]:
         shell = f"#!{self._prefix}/bin/sh"
         source = _source_folder()
+        # termux-exec makes `#!/usr/bin/env` work. Termux's login preloads it, but Termux:Boot does not.
+        preloads = [shlex.quote(f"{self._prefix}/lib/libtermux-exec{end}.so") for end in ("-ld-preload", "")]
         run = [
             shell,
             "exec 2>&1",
+            *[f'[ -z "$LD_PRELOAD" ] && [ -f {path} ] && export LD_PRELOAD={path}' for path in preloads],
             "command -v termux-wake-lock >/dev/null && termux-wake-lock",
             *([f"export PYTHONPATH={shlex.quote(source)}"] if source else []),
             "cd /",

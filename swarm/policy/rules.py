@@ -82,13 +82,13 @@ class Rules:
 
 PHONE: Final = Rules(
     battery=False,
-    charge_min=90,
+    charge_min=75,  # many phones can be set to stop charging at 80 %
     battery_temperature_max=40,
     others_max=50,
     cpu=50,
     transfers="free",
 )
-"""What holds on phones and tablets unless the owner says otherwise: BOINC's defaults for Android."""
+"""What holds on phones and tablets unless the owner says otherwise; after BOINC's defaults for Android."""
 
 _RANGES: Final = {
     "charge_min": (0, 100),

@@ -142,6 +142,19 @@ def test_termux_runs_the_node_with_a_wake_lock(home: Home, tmp_path: Path, calle
     ]
 
 
+@pytest.mark.parametrize("name", ["libtermux-exec.so", "libtermux-exec-ld-preload.so"])
+def test_termux_exec_is_preloaded_without_a_login(
+    home: Home, tmp_path: Path, called: Path, name: str
+) -> None:
+    library = tmp_path / "usr/lib" / name
+    library.parent.mkdir(parents=True)
+    library.touch()
+    script = TermuxService("swarm", home, tmp_path / "usr").files()[tmp_path / "usr/var/service/swarm/run"]
+    script = "unset LD_PRELOAD\n" + script.rpartition("\nexec ")[0] + "\nprintenv LD_PRELOAD"
+    told = subprocess.run(["/bin/sh", "-c", script], capture_output=True, text=True, check=True)
+    assert told.stdout.splitlines()[-1] == str(library)
+
+
 def test_termux_services_that_do_not_run_are_said(
     home: Home, tmp_path: Path, called: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

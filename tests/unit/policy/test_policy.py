@@ -288,3 +288,7 @@ def test_every_rule_can_be_set_to_its_default() -> None:
 
 def test_a_program_may_be_named_by_its_path() -> None:
     assert Rules(programs="/usr/bin/Blender, steam,, /").program_names() == ["blender", "steam"]
+
+
+def test_a_phone_that_stops_charging_at_80_percent_computes() -> None:
+    assert decide(PHONE, charging=True, battery=79).reason == ""
