@@ -267,7 +267,8 @@ def _finish_all() -> None:
         dispatcher.shut_down(True, False)
 
 
-os.register_at_fork(after_in_child=_dispatchers.clear)
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=_dispatchers.clear)
 # As the standard executors do: `atexit` would come after other hooks have stopped the nodes.
 with contextlib.suppress(RuntimeError):  # first imported while Python exits
     threading._register_atexit(_finish_all)  # type: ignore[attr-defined]  # private

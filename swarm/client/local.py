@@ -27,7 +27,7 @@ from swarm.core.errors import ConfigError, ConnectionLost, SwarmError
 from swarm.core.ids import Address, short
 from swarm.home.api_client import call_local
 from swarm.home.directory import Home, running_pid
-from swarm.home.launch import cut_lifeline, start_daemon, stop_daemon
+from swarm.home.launch import check_can_run_nodes, cut_lifeline, start_daemon, stop_daemon
 from swarm.home.options import DaemonOptions
 from swarm.net.security.invitation import Invitation, new_secret
 
@@ -60,8 +60,9 @@ class LocalNodes:
             arguments: tags ``key=value`` for every node.
 
         Raises:
-            ConfigError: `count` is out of range.
+            ConfigError: `count` is out of range, or this is Windows.
         """
+        check_can_run_nodes()
         if not 1 <= count <= NODES_MAX:
             raise ConfigError(f"the number of nodes is from 1 to {NODES_MAX}, not {count!r}")
         self._count = count

@@ -249,7 +249,9 @@ class MeshBase(ABC, Generic[F]):
         """
         unread = [(output, future) for future in job.table.held() if (output := future.unfetched())]
         unread.sort(key=lambda pair: (pair[0].size.bit_length(), pair[1].task))
-        room = min(KEPT_BYTES_MAX, os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") // 8)
+        room = KEPT_BYTES_MAX
+        if hasattr(os, "sysconf"):  # not on Windows
+            room = min(room, os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") // 8)
         with trio.move_on_after(KEEP_S):
             for output, future in unread:
                 room -= output.size

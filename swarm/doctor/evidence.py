@@ -63,7 +63,7 @@ class Evidence:
         has_secret: whether datagrams could be sealed; with a client's invitation they cannot.
         uses_multicast: the running node does, or one would.
         is_root: this process may do anything.
-        is_phone: this is Android.
+        is_phone, is_mac: this is Android, or macOS.
         interfaces: all that are up.
         usable: names of those on which hellos go out.
         named: names of those that the node here was told to use, empty for no choice.
@@ -88,6 +88,7 @@ class Evidence:
     uses_multicast: bool = True
     is_root: bool = False
     is_phone: bool = False
+    is_mac: bool = False
     interfaces: list[Interface] = field(default_factory=list)
     usable: list[str] = field(default_factory=list)
     named: list[str] = field(default_factory=list)

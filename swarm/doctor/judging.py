@@ -208,6 +208,14 @@ def _judge_unreached(evidence: Evidence, peers: list[PeerEvidence]) -> list[Find
         text = f"the host is up but no node is listening: {_names(refused)}"
         found.append(Finding("not_running", NOTE, text, "start the node there with `swarm join`"))
     silent = [peer for peer in peers if peer not in refused]
+    barred = [peer for peer in silent if peer.is_near and UNREACHABLE in (peer.udp, peer.tcp)]
+    if evidence.is_mac and barred and not any(peer.is_near and peer.is_reached() for peer in evidence.peers):
+        text = f"no route to {_names(barred)}: macOS may be denying access to the local network"
+        cure = (
+            "allow your terminal under System Settings > Privacy & Security > Local Network, and start the"
+            " node from it, not over SSH"
+        )
+        found.append(Finding("local_network_denied", DOUBTFUL, text, cure))
     vouched = [peer for peer in silent if peer.is_near and peer.state in ("alive", "suspect")]
     others = any(peer.is_reached() for peer in evidence.peers) or evidence.router in (ANSWERED, REFUSED)
     is_isolated = bool(vouched) or len([peer for peer in silent if peer.is_near]) > 1

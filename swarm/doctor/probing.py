@@ -75,6 +75,7 @@ async def examine(home: Path | None, mesh: str, seconds: float) -> Evidence:
     """
     place = Home(home or default_home())
     evidence = Evidence(home=str(place.root), is_root=host_facts.is_root(), is_phone=is_android())
+    evidence.is_mac = sys.platform == "darwin"
     try:
         reach: Reach | None = find_reach("", mesh, home)
     except ConnectFailed:

@@ -21,7 +21,7 @@ import time
 from pathlib import Path
 from typing import Any, Final, NoReturn, final
 
-from swarm.core.errors import ConnectFailed, ProtocolError, SwarmError
+from swarm.core.errors import ConfigError, ConnectFailed, ProtocolError, SwarmError
 from swarm.home.api_client import call_local
 from swarm.home.directory import Home, default_home, other_machine, read_json_file, running_pid
 from swarm.home.options import DaemonOptions
@@ -72,6 +72,15 @@ class Started:
         self.mesh: Final = mesh
         self.is_founded: Final = is_founded
         self.damage: Final = damage
+
+
+def check_can_run_nodes() -> None:
+    """Raise ConfigError on Windows, which can only be a client."""
+    if not hasattr(os, "fork"):
+        raise ConfigError(
+            "a node cannot run on Windows itself: install WSL (`wsl --install`) and run swarm there. "
+            "To submit jobs from Windows, use `swarm login INVITATION`"
+        )
 
 
 def start_daemon(
@@ -287,7 +296,8 @@ def _forget_lifelines() -> None:
         _close(_lifelines.popitem()[1])
 
 
-os.register_at_fork(after_in_child=_forget_lifelines)
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=_forget_lifelines)
 
 
 def _exists(pid: int) -> bool:

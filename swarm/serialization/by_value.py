@@ -435,6 +435,8 @@ def fill_dataclass(kind: Any, state: tuple[Any, Any, dict[str, bool], list[Field
 
 def make_path(kind: str, path: str) -> pathlib.PurePath:
     """Return a path by the name of its class: where that stands differs between versions."""
+    if kind in ("PosixPath", "WindowsPath") and kind != type(pathlib.Path()).__name__:
+        return pathlib.Path(getattr(pathlib, f"Pure{kind}")(path).as_posix())  # it comes from another system
     made: pathlib.PurePath = getattr(pathlib, kind)(path)
     return made
 

@@ -10,7 +10,7 @@ import os
 import posixpath
 import shutil
 from collections.abc import Iterator, Mapping
-from pathlib import Path, PurePosixPath
+from pathlib import Path, PurePath, PurePosixPath
 from typing import IO, TYPE_CHECKING
 
 if TYPE_CHECKING:
@@ -141,6 +141,5 @@ def _members(source: IO[bytes]) -> Iterator[tuple[tarfile.TarInfo, IO[bytes] | N
 
 def _leads_out(path: str) -> bool:
     """Return whether a relative path leaves the folder that it begins in, or names nothing."""
-    if not path or path.startswith("/"):
-        return True
-    return os.path.normpath(path).split("/")[0] == ".."
+    # By this system's rules: on Windows a drive or a backslash leads out too.
+    return not path or bool(PurePath(path).anchor) or PurePath(os.path.normpath(path)).parts[:1] == ("..",)

@@ -116,9 +116,10 @@ _received: Final[dict[str, dict[Piece, None]]] = {}
 _shown: Final[dict[str, list[str]]] = {}
 _finding: Final = threading.Lock()
 """`ast.parse` is not thread-safe in some releases of CPython, such as 3.11.7."""
-os.register_at_fork(
-    before=_finding.acquire, after_in_parent=_finding.release, after_in_child=_finding.release
-)
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(
+        before=_finding.acquire, after_in_parent=_finding.release, after_in_child=_finding.release
+    )
 
 
 def piece_of(code: CodeType) -> Piece | None:

@@ -34,9 +34,10 @@ def install_command(name: str, is_print: bool, home: Path | None, as_json: bool)
     """
     from swarm.core.errors import ConfigError
     from swarm.home.directory import Home, default_home, running_pid
-    from swarm.home.launch import stop_daemon
+    from swarm.home.launch import check_can_run_nodes, stop_daemon
     from swarm.home.supervisors import find_supervisor
 
+    check_can_run_nodes()
     place = Home(home or default_home())
     supervisor = find_supervisor(name, place, os.environ)
     files = {str(path): text for path, text in supervisor.files().items()}

@@ -120,10 +120,12 @@ def join_command(
     Options are remembered for the next start, unless swarm.toml in the home directory overrides them (e.g.
     `scan = false`).
     """
+    from swarm.cli.node.host_warnings import host_warnings
     from swarm.client.connection.locate import parse_address
-    from swarm.home.launch import run_in_foreground
+    from swarm.home.launch import check_can_run_nodes, run_in_foreground
     from swarm.home.options import DaemonOptions
 
+    check_can_run_nodes()
     for address in peer:
         parse_address(address)
     options = DaemonOptions(
@@ -135,6 +137,8 @@ def join_command(
     started = _start(options, wait, as_json)
     if started.damage:
         click.echo(f"swarm: {started.damage}", err=True)
+    for warning in host_warnings(started.home):
+        click.echo(f"swarm: {warning}", err=True)
     printed = _invitation(started.home.root, False) if started.is_founded else ""
     if as_json:
         founded = {"invitation": printed} if printed else {}

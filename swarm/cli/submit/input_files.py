@@ -68,7 +68,7 @@ def shared_inputs(paths: Iterable[Path], command: Sequence[str]) -> dict[str, Da
         place = whole.relative_to(here).as_posix() if here in whole.parents else whole.name
         if sources.setdefault(place, whole) != whole:
             raise click.UsageError(f"--with {path} and {sources[place]} would both be called {place!r}")
-    covered = [place for place in sources if any([str(up) in sources for up in Path(place).parents])]
+    covered = [place for place in sources if any([up.as_posix() in sources for up in Path(place).parents])]
     return {place: read_input(path) for place, path in sources.items() if place not in covered}
 
 

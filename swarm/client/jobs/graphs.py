@@ -434,5 +434,5 @@ def _map(value: Any) -> dict[Any, Any]:
 def _user_name() -> str:
     try:
         return getpass.getuser()
-    except (KeyError, OSError):
+    except (ImportError, KeyError, OSError):
         return "somebody"

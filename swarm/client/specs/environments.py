@@ -26,10 +26,10 @@ from swarm.client.specs.parts import Data, PendingTask
 from swarm.client.specs.sendable import checked_text
 from swarm.core.errors import ConfigError
 from swarm.core.machines import TRANSFERS_TAG
-from swarm.exec.runtime.environments import INHERITED_VARIABLE, Description, collect_wheels, described
+from swarm.exec.ipc.environment import COLLECT_WHEELS, INHERITED_VARIABLE, Description, described
 from swarm.formats.text import read_text
 from swarm.serialization.archives import packed_files
-from swarm.serialization.serialize import dump_function, dump_plain_call
+from swarm.serialization.serialize import dump_plain_call
 from swarm.wire.job_part import TaskOptions
 from swarm.wire.messages import ENCODING_PICKLE, ENCODING_RAW, KIND_PYTHON
 
@@ -288,9 +288,7 @@ class JobEnvironments:
             inputs += (self._append_data(archive, self._is_kept), 0)
         description = described(environment)
         if len(archives) < description.input_count():
-            function = self._append_data(
-                Data(dump_function(collect_wheels)[0], ENCODING_PICKLE, "wheels"), True
-            )
+            function = self._append_data(Data(COLLECT_WHEELS, ENCODING_PICKLE, "wheels"), True)
             payload = dump_plain_call((description.requirements,), {})
             assert payload is not None, "a list of texts can be pickled"
             wheels = PendingTask(

@@ -14,7 +14,6 @@ received; the rest is ``region[received - base : length]``.
 
 from __future__ import annotations
 
-import fcntl
 import io
 import math
 import mmap
@@ -22,7 +21,6 @@ import os
 import socket
 import struct
 import tempfile
-import termios
 import threading
 import time
 from collections import deque
@@ -60,6 +58,8 @@ def create_page(folder: Path) -> int:
 
     Who reads what has been cut off dies (SIGBUS), so the kernel lets no task make the memory smaller.
     """
+    import fcntl  # not on Windows, where clients import this module too
+
     if hasattr(os, "memfd_create"):
         descriptor = os.memfd_create("swarm-outbox", os.MFD_CLOEXEC | os.MFD_ALLOW_SEALING)
         os.ftruncate(descriptor, PAGE_SIZE)
@@ -381,6 +381,9 @@ def wait_until_read(descriptors: tuple[int, ...], patience_s: float) -> None:
 
 
 def _unread_bytes(descriptor: int) -> int:
+    import fcntl
+    import termios
+
     try:
         return int.from_bytes(fcntl.ioctl(descriptor, termios.FIONREAD, b"\0\0\0\0"), "little")
     except OSError:

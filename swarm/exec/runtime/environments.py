@@ -26,10 +26,11 @@ import time
 from collections.abc import Sequence
 from functools import partial
 from pathlib import Path
-from typing import IO, Any, Final, NamedTuple
+from typing import IO, Final
 
 from swarm.core.errors import SwarmError
 from swarm.exec.ipc.downloads import why_none
+from swarm.exec.ipc.environment import INHERITED_VARIABLE, Description, described
 from swarm.exec.isolation.sandbox import ENVIRONMENTS
 from swarm.exec.runtime import programs
 from swarm.exec.runtime.env_cache import MadeFolders
@@ -37,51 +38,17 @@ from swarm.exec.runtime.failures import AttemptFailed, node_failure
 from swarm.exec.runtime.task_data import TaskInput
 from swarm.serialization import serialize
 from swarm.serialization.archives import packed_files, unpack_files
-from swarm.wire.codec import pack, unpack_untrusted
 from swarm.wire.facts import Failure, digest_of
 from swarm.wire.messages import ERROR_TASK
 
 WORDS_MAX: Final = 1500
 """Characters of pip's last words that an error shows."""
 
-INHERITED_VARIABLE: Final = "SWARM_ENVIRONMENT"
-"""Tells a script the folder with the environment that it runs in: what it submits runs in the same."""
-
 _folders: Final[list[MadeFolders]] = []
 
 
 class EnvironmentFailed(SwarmError):
     """An environment cannot be made on this node."""
-
-
-class Description(NamedTuple):
-    """What `TaskOptions.environment` says.
-
-    Attributes:
-        variables: of the environment of processes.
-        working_dir: digest of its archive, b"" for none.
-        modules: digests of the archives of modules.
-        requirements: lines as in a requirements file of pip.
-    """
-
-    variables: dict[str, str]
-    working_dir: bytes
-    modules: list[bytes]
-    requirements: list[str]
-
-    def packed(self) -> bytes:
-        """Return the bytes for `TaskOptions.environment`."""
-        return pack([self.variables, self.working_dir, self.modules, self.requirements])
-
-    def input_count(self) -> int:
-        """Return how many inputs of a task belong to its environment."""
-        return bool(self.working_dir) + len(self.modules) + bool(self.requirements)
-
-
-def described(packed: bytes) -> Description:
-    """Return what the bytes of a description say."""
-    fields: Any = unpack_untrusted(packed)
-    return Description(*fields)
 
 
 class ExecutorEnvironment:

@@ -18,12 +18,10 @@ to read what is in buffers of some megabytes, while nothing new fits into them.
 from __future__ import annotations
 
 import contextlib
-import fcntl
 import os
 import select
 import ssl
 import sys
-import termios
 from collections.abc import Callable
 from typing import Final, cast, final
 
@@ -44,6 +42,7 @@ THREAD_COUNT_MAX: Final = 32
 PATIENCE_S: Final = 1.0
 """How long a thread waits for the other side before trio does."""
 
+_SO_NWRITE: Final = 0x1024
 _RECORD_SIZE: Final = 16 * 1024
 _PARTS: Final = ("_ssl_object", "_incoming", "_outgoing")
 _threads: Final = trio.CapacityLimiter(THREAD_COUNT_MAX)
@@ -118,7 +117,21 @@ async def _receive(
 
 
 def _has_parts(stream: TlsStream) -> bool:
-    return all(hasattr(stream, part) for part in _PARTS)
+    """Return whether a thread can work on a stream; on Windows a socket is no file descriptor."""
+    return hasattr(select, "poll") and all(hasattr(stream, part) for part in _PARTS)
+
+
+def count_unsent(sock: trio.socket.SocketType) -> int:
+    """Return the bytes in the send buffer of a socket, 0 where the system does not tell."""
+    import fcntl
+    import termios
+
+    try:
+        if sys.platform == "darwin":  # its TIOCOUTQ is for terminals only
+            return sock.getsockopt(trio.socket.SOL_SOCKET, _SO_NWRITE)
+        return int.from_bytes(fcntl.ioctl(sock.fileno(), termios.TIOCOUTQ, bytes(4)), sys.byteorder)
+    except OSError:
+        return 0
 
 
 @final
@@ -312,11 +325,7 @@ class _Sender(_Mover):
 
     def count_untaken(self) -> int:
         """Return how many bytes have left for the other side, which has not taken them; 0 when unknown."""
-        try:
-            answer = fcntl.ioctl(self._socket.fileno(), termios.TIOCOUTQ, bytes(4))
-        except OSError:  # not every system tells
-            return 0
-        return int.from_bytes(answer, sys.byteorder)
+        return count_unsent(self._socket)
 
     def move(self) -> bool:
         """Move on; return whether everything has left. Raises ConnectionLost or OSError."""

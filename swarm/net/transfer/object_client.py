@@ -140,7 +140,7 @@ class ObjectClient:
         path = store / object_path(name)
         if _is_taken(path) and await trio.to_thread.run_sync(is_object, path, digest, size):
             return path
-        if size >= BLOCKS_MIN and sources:
+        if size >= BLOCKS_MIN and sources and hasattr(os, "pwrite"):  # Windows takes them whole
             is_here = await self._link(path, digest, size, sources)
             if is_here or await self._fetch_blocks(path, digest, size, sources):
                 self._counts["fetched"] += 1
@@ -554,7 +554,7 @@ def _is_quiet(stream: TlsStream) -> bool:
     """Return whether an idle connection is still open: nothing came, not even its end."""
     try:
         # The socket is in non-blocking mode; looking does not take anything away.
-        with socket.socket(fileno=os.dup(stream.transport_stream.socket.fileno())) as sock:
+        with socket.socket(fileno=socket.dup(stream.transport_stream.socket.fileno())) as sock:
             sock.setblocking(False)
             sock.recv(1, socket.MSG_PEEK)
     except BlockingIOError:

@@ -11,7 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from swarm.exec.runtime.environments import Description, ExecutorEnvironment, install
+from swarm.exec.ipc.environment import Description
+from swarm.exec.runtime.environments import ExecutorEnvironment, install
 from swarm.exec.runtime.failures import AttemptFailed
 from swarm.exec.runtime.task_data import TaskInput
 from swarm.serialization.archives import packed_files

@@ -12,8 +12,8 @@ from pathlib import Path
 import pytest
 
 from swarm.core.effects import InputValue
+from swarm.exec.ipc.environment import Description
 from swarm.exec.isolation.sandbox import TEMPORARY
-from swarm.exec.runtime.environments import Description
 from swarm.serialization.archives import packed_files
 from swarm.wire.codec import pack
 from swarm.wire.facts import digest_of

@@ -20,11 +20,11 @@ import pytest
 import trio
 
 from swarm.core.effects import ExecutorTask
+from swarm.exec.ipc.environment import Description
 from swarm.exec.isolation import usage
 from swarm.exec.isolation.limits import NONE, RESERVED, Limits
 from swarm.exec.isolation.usage import PROC, process_tree
 from swarm.exec.pool import cpu_throttle, watchdog
-from swarm.exec.runtime.environments import Description
 from swarm.serialization.archives import packed_files
 from swarm.wire.facts import Failure
 from swarm.wire.messages import ERROR_NODE, ERROR_TASK

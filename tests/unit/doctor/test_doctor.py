@@ -11,7 +11,7 @@ import pytest
 import trio
 
 from swarm.client.connection.locate import Reach
-from swarm.doctor.evidence import ANSWERED, REFUSED, SILENT, STRANGER, Evidence, PeerEvidence
+from swarm.doctor.evidence import ANSWERED, REFUSED, SILENT, STRANGER, UNREACHABLE, Evidence, PeerEvidence
 from swarm.doctor.judging import DOUBTFUL, GOOD, PROBLEMS, WRONG, Finding, judge
 from swarm.doctor.known import find_peers
 from swarm.doctor.probing import Prober, examine
@@ -210,3 +210,10 @@ def test_a_node_that_was_not_asked_runs_nevertheless(monkeypatch: pytest.MonkeyP
     lock.acquire()
     assert trio.run(examine, home.root, mesh, 0.0).has_node
     lock.release()
+
+
+def test_a_mac_without_a_route_to_its_neighbours_is_told_of_the_permission() -> None:
+    barred = peer("b", 7, outcome=UNREACHABLE)
+    assert "Local Network" in problems(healthy(barred, is_mac=True))["local_network_denied"].cure
+    assert "local_network_denied" not in problems(healthy(barred))
+    assert "local_network_denied" not in problems(healthy(barred, peer("c", 8), is_mac=True))

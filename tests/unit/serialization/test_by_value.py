@@ -19,6 +19,7 @@ import pytest
 
 from swarm.core.errors import SerializationError
 from swarm.serialization import by_value, sources
+from swarm.serialization.by_value import make_path
 from swarm.serialization.serialize import dump_function, dump_value, load_value
 
 ROOT = str(Path(__file__).resolve().parents[3])
@@ -222,3 +223,7 @@ def test_a_function_without_source_says_so_in_another_python(monkeypatch: pytest
         SerializationError, match=r"'lost' of <typed> came without source.*this is cpython-399"
     ):
         pickle.loads(data)
+
+
+def test_a_path_from_windows_arrives_as_a_path_of_this_system() -> None:
+    assert make_path("WindowsPath", r"data\a.csv") == Path("data/a.csv")

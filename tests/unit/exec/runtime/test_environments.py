@@ -22,11 +22,12 @@ from swarm.client.specs.environments import anchored, forget_environments, packe
 from swarm.client.specs.options import make_options
 from swarm.core.errors import ConfigError
 from swarm.exec.ipc.downloads import tell_executors, why_none
+from swarm.exec.ipc.environment import COLLECT_WHEELS, described
 from swarm.exec.runtime import environments as exec_environments
 from swarm.exec.runtime.env_cache import MadeFolders
-from swarm.exec.runtime.environments import described
 from swarm.exec.runtime.failures import AttemptFailed
 from swarm.serialization.archives import packed_files, unpack_files
+from swarm.serialization.serialize import load_function
 from swarm.wire.messages import ERROR_NODE, KIND_DATA, KIND_PYTHON
 from tests.unit.client.client_harness import FakeOwner, call, take
 
@@ -297,3 +298,7 @@ def test_variables_set_the_time_zone_and_do_not_hide_the_requirements(tmp_path: 
     found = asked_inside(tmp_path, variables, question)
     (packages,) = [path for path in (tmp_path / "environments").iterdir() if path.is_dir()]
     assert found == f"{packages}/bin:/mine {packages}:/mine JST"
+
+
+def test_clients_name_the_collector_of_wheels_without_importing_it() -> None:
+    assert load_function(COLLECT_WHEELS) is exec_environments.collect_wheels

@@ -1,0 +1,43 @@
+"""How a client describes an environment to the executors (`swarm.exec.runtime.environments`)."""
+
+from __future__ import annotations
+
+from typing import Any, Final, NamedTuple
+
+from swarm.wire.codec import pack, unpack_untrusted
+
+INHERITED_VARIABLE: Final = "SWARM_ENVIRONMENT"
+"""Tells a script the folder with the environment that it runs in: what it submits runs in the same."""
+
+COLLECT_WHEELS: Final = b"cswarm.exec.environments\ncollect_wheels\n."
+"""A pickle of `collect_wheels` under the name that all releases know; Windows cannot import its module."""
+
+
+class Description(NamedTuple):
+    """What `TaskOptions.environment` says.
+
+    Attributes:
+        variables: of the environment of processes.
+        working_dir: digest of its archive, b"" for none.
+        modules: digests of the archives of modules.
+        requirements: lines as in a requirements file of pip.
+    """
+
+    variables: dict[str, str]
+    working_dir: bytes
+    modules: list[bytes]
+    requirements: list[str]
+
+    def packed(self) -> bytes:
+        """Return the bytes for `TaskOptions.environment`."""
+        return pack([self.variables, self.working_dir, self.modules, self.requirements])
+
+    def input_count(self) -> int:
+        """Return how many inputs of a task belong to its environment."""
+        return bool(self.working_dir) + len(self.modules) + bool(self.requirements)
+
+
+def described(packed: bytes) -> Description:
+    """Return what the bytes of a description say."""
+    fields: Any = unpack_untrusted(packed)
+    return Description(*fields)
