@@ -3,8 +3,8 @@
 Fixtures that start nodes ask here before they kill them. Not a leak, because it is kept on purpose:
 
 * every object of a job that has not ended;
-* of one that has: its results (`swarm results`), and what its client brought on the nodes that the leader
-  counts on for it. Both go with the job, after an hour, those of a session after a minute;
+* of one that has: its results (`swarm results`), its archive, and what its client brought on the nodes that
+  the leader counts on for it. They go with the job, after a week, those of a session after a minute;
 * the beginning of a transfer that broke, for a quarter of an hour (`swarm.net.transfer.partial_downloads`);
 * in the scratch folder of an executor that lives: its temporary files, environment and own executors.
 
@@ -29,6 +29,7 @@ from swarm.home.api_client import call_local
 from swarm.home.directory import Home, running_pid
 from swarm.net.transfer.partial_downloads import DRAFT_PREFIX
 from swarm.scheduler.jobs.job import VERDICTS
+from swarm.scheduler.records.archived_jobs import ARCHIVE_TASK
 from tests.mesh_processes import read_log, wait_for
 
 ANSWER_S = 2.0
@@ -137,6 +138,8 @@ def _store_leaks(home: Home, files: list[Path], status: dict[str, Any]) -> list[
 def _is_kept(home: Home, name: ObjectName, node: str, of_job: Callable[[str, str], Any]) -> bool:
     """Return whether an object of an ended job is one of its results, or was brought and is to stay here."""
     job, task, output = short(name[0]), name[1], name[2]
+    if task == ARCHIVE_TASK:
+        return True
     if (task, output) in [(row["task"], row["output"]) for row in of_job("results", job)["results"]]:
         return True
     if task in [row["task"] for row in of_job("job", job)["tasks_detail"] if "checkpointed" not in row]:

@@ -38,6 +38,7 @@ from swarm.core.effects import (
     KillExecutor,
     LeaveFinished,
     Persist,
+    ReadObject,
     RecallTasks,
     RenewIdentity,
     RunTasks,
@@ -50,6 +51,7 @@ from swarm.core.effects import (
 )
 from swarm.core.rng import Rng
 from swarm.node import Node
+from swarm.scheduler.records.archived_jobs import ARCHIVE_TASK
 
 RENEWAL_S: Final = 0.5
 """Between the end of a node that yields its identity and its start with a new one."""
@@ -67,6 +69,7 @@ class Loop(Workplace, ABC):
     def __init__(self, network: Network, trace: Trace, rng: Rng) -> None:
         super().__init__(network, trace)
         self.client_frames: dict[tuple[int, int], list[bytes]] = {}
+        self._archives: dict[bytes, bytes] = {}  # by digest: the only objects whose bytes a node reads
         self.inputs = 0
         self.overflowed = 0
         self._rng: Final = rng
@@ -220,8 +223,8 @@ class Loop(Workplace, ABC):
             else:
                 node.on_object_missing(extra.effect.name, extra.failed, local)
         elif kind == kinds.KEPT:
-            assert isinstance(extra, KeepObject), "what was kept carries its effect"
-            self._end_keeping(now, local, host, node, extra)
+            assert isinstance(extra, (KeepObject, ReadObject)), "what the disk did carries its effect"
+            self._end_disk_work(now, local, host, node, extra)
         elif kind == kinds.EXECUTOR:
             if arrival.source in host.executors:
                 node.on_executor_ready(arrival.source, 1000 + arrival.source, local)
@@ -231,9 +234,13 @@ class Loop(Workplace, ABC):
             assert isinstance(extra, RecallTasks), "a recall carries its effect"
             self._recall_tasks(now, local, host, node, extra)
 
-    def _end_keeping(self, now: float, local: float, host: Host, node: Node, effect: KeepObject) -> None:
+    def _end_disk_work(
+        self, now: float, local: float, host: Host, node: Node, effect: KeepObject | ReadObject
+    ) -> None:
         held = host.store.get(effect.name)
-        if held is None:
+        if isinstance(effect, ReadObject):
+            node.on_object_read(effect.name, b"" if held is None else self._archives[held[0]], local)
+        elif held is None:
             node.on_object_missing(effect.name, [], local)
         elif held[0] == effect.digest:
             host.kept[effect.name] = 1
@@ -387,6 +394,10 @@ class Loop(Workplace, ABC):
         elif isinstance(effect, SpillObject):
             digest = blake2b(effect.data, digest_size=16).digest()
             host.store[effect.name] = (digest, len(effect.data))
+            if effect.name[1] == ARCHIVE_TASK:
+                self._archives[digest] = effect.data
+        elif isinstance(effect, ReadObject):
+            self.engine.schedule(now, kinds.KEPT, host.index, Arrival(host.epoch, -1, b""), effect)
         elif isinstance(effect, DropObject):
             host.store.pop(effect.name, None)
             host.kept.pop(effect.name, None)

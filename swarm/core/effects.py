@@ -258,10 +258,10 @@ class KeepObject(Effect):
 
 @final
 class SpillObject(Effect):
-    """Write a small object into the own store, before anything behind this effect reads it there.
+    """Write an object into the own store, before anything behind this effect reads it there.
 
-    The bytes are at most INLINE_SIZE_MAX. A store that cannot take them makes the executors that want
-    the object fail as those of a broken node do: their tasks run elsewhere.
+    The bytes are at most INLINE_SIZE_MAX, or the archive of a job. A store that cannot take them makes the
+    executors that want the object fail as those of a broken node do: their tasks run elsewhere.
     """
 
     __slots__ = ("data", "name")
@@ -272,6 +272,19 @@ class SpillObject(Effect):
 
     def fields(self) -> tuple[object, ...]:
         return (self.name, self.data)
+
+
+@final
+class ReadObject(Effect):
+    """Read an object of the own store; answered by `on_object_read`, with no bytes when that fails."""
+
+    __slots__ = ("name",)
+
+    def __init__(self, name: ObjectName) -> None:
+        self.name: Final = name
+
+    def fields(self) -> tuple[object, ...]:
+        return (self.name,)
 
 
 @final

@@ -62,6 +62,7 @@ from swarm.node.capacity import IDLE
 from swarm.node.config import NodeConfig
 from swarm.node.facts import merged
 from swarm.registry.registry import Registry
+from swarm.scheduler.config import SchedulerConfig
 from swarm.wire.codec import pack, unpack_untrusted
 
 NODE_TABLE: Final = "node"
@@ -189,6 +190,8 @@ class Assembly:
             is_amnesiac=bool(self.damage),
             quorum=self.mesh.invitation.quorum,
             gossip=gossip,
+            scheduler=SchedulerConfig(keep_s=self.settings.keep_s),
+            wall_offset_s=time.time() - SystemClock().now(),
             exec=_exec_config(self.settings.memory_bytes),
         )
         tags = tags_beside_power(config)
@@ -197,18 +200,7 @@ class Assembly:
             config = replace(config, facts=facts)
         recorder = None
         if self.settings.record:
-            about = {
-                "node_id": config.node_id,
-                "name": config.name,
-                "addresses": [list(address) for address in config.addresses],
-                "incarnation": config.incarnation,
-                "cores": config.cores,
-                "memory_bytes": config.memory_bytes,
-                "resources": config.resources,
-                "facts": facts,
-                "is_amnesiac": config.is_amnesiac,
-                "quorum": config.quorum,
-            }
+            about = _recorded(config)
             recorder = Recorder(self.home.recording, [seed, [list(row) for row in rows], about])
         self.node: Node = Node(config, rows, Rng(f"{seed}:{self.settings.name}"))
         self.keys.attach(self.node.gossip.members, self.udp)
@@ -290,8 +282,9 @@ class Assembly:
         self.kept: KeptObjects = KeptObjects(self.home.store, self.driver.persist)
         self.restored_objects: list[KeptObject] = []
         records = self.node.records
-        for kept in self.kept.restore(rows, lambda job: records.record(job) is not None):
-            if records.verdict(kept[0][0]):
+        archived = records.archived.jobs
+        for kept in self.kept.restore(rows, lambda job: records.record(job) is not None or job in archived):
+            if records.verdict(kept[0][0]) and kept[0][0] not in archived:
                 self.kept.drop(kept[0])  # its job was forgotten just before this node ended
             else:
                 self.restored_objects.append(kept)
@@ -302,6 +295,8 @@ class Assembly:
             self._spare_copies,
             self.driver.on_object_missing,
             self.settings.limits.free_bytes_min,
+            self.node.fetched_jobs,
+            self.driver.evict,
         )
         find = self.node.exec.find_object
         self.results: ResultKeeper = ResultKeeper(store, self.kept, find, self.room, self.driver, self.log)
@@ -336,6 +331,24 @@ def merge_rows(rows: list[Row], writes: Sequence[Persist]) -> list[Row]:
     written = {(write.table, write.key): write.value for write in writes}
     kept = [row for row in rows if (row[0], row[1]) not in written]
     return kept + [(table, key, value) for (table, key), value in written.items()]
+
+
+def _recorded(config: NodeConfig) -> dict[str, object]:
+    """Return what a replay needs to know of a node."""
+    return {
+        "node_id": config.node_id,
+        "name": config.name,
+        "addresses": [list(address) for address in config.addresses],
+        "incarnation": config.incarnation,
+        "cores": config.cores,
+        "memory_bytes": config.memory_bytes,
+        "resources": config.resources,
+        "facts": config.facts,
+        "is_amnesiac": config.is_amnesiac,
+        "quorum": config.quorum,
+        "keep_s": config.scheduler.keep_s,
+        "wall_offset_s": config.wall_offset_s,
+    }
 
 
 def _stored_incarnation(rows: list[Row]) -> int:

@@ -154,6 +154,19 @@ class MeshWorld:
                 fresh.unlink(missing_ok=True)
             self._log.event("object_not_spilled", {"object": object_path(name), "error": str(error)})
 
+    def read_object(self, name: ObjectName) -> None:
+        """Begin to read an object of the own store."""
+        assert self._fetches is not None, "objects are read while the world runs"
+        self._fetches.start_soon(self._read, name)
+
+    async def _read(self, name: ObjectName) -> None:
+        def read() -> bytes:
+            with contextlib.suppress(OSError), open_in_store(self._store / object_path(name)) as file:
+                return file.read()
+            return b""
+
+        self._driver.on_object_read(name, await trio.to_thread.run_sync(read, abandon_on_cancel=True))
+
     def drop_object(self, name: ObjectName) -> None:
         """Delete an object of the own store, and what was noted about it."""
         self._kept.drop(name)

@@ -43,6 +43,10 @@ class World(Protocol):
         """Write a small object into the own store at once."""
         ...
 
+    def read_object(self, name: ObjectName) -> None:
+        """Begin to read an object of the own store; answered by `on_object_read`."""
+        ...
+
     def drop_object(self, name: ObjectName) -> None:
         """Delete an object of the own store."""
         ...

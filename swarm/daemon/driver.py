@@ -32,6 +32,7 @@ from swarm.core.effects import (
     LeaveFinished,
     Notify,
     Persist,
+    ReadObject,
     RecallTasks,
     RenewIdentity,
     RunTasks,
@@ -43,7 +44,7 @@ from swarm.core.effects import (
     SpillObject,
 )
 from swarm.core.errors import StorageError
-from swarm.core.ids import Address, NodeId, ObjectName
+from swarm.core.ids import Address, JobId, NodeId, ObjectName
 from swarm.daemon.backend_interface import World
 from swarm.daemon.node_interface import NodeFace
 from swarm.daemon.recorder import Recorder
@@ -245,6 +246,14 @@ class Driver:
         self._commit_wanted.set()
         self._durable_wanted.set()
 
+    def on_object_read(self, name: ObjectName, data: bytes) -> None:
+        """See `Node.on_object_read`."""
+        self._node.on_object_read(name, data, self._input("on_object_read", (name, data)))
+
+    def evict(self, job: JobId) -> None:
+        """See `Node.evict`."""
+        self._node.evict(job, self._input("evict", (job,)))
+
     def set_addresses(self, addresses: list[Address]) -> None:
         """See `Node.set_addresses`."""
         self._node.set_addresses(addresses, self._input("set_addresses", (addresses,)))
@@ -372,7 +381,7 @@ class Driver:
                 self._perform_work(world, effect)
 
     def _perform_work(self, world: World, effect: Effect) -> None:
-        """Perform what concerns executors."""
+        """Perform what concerns executors, and what is rare."""
         match effect:
             case SpawnExecutor():
                 world.spawn_executor(effect.executor)
@@ -380,6 +389,8 @@ class Driver:
                 world.recall_tasks(effect)
             case KillExecutor():
                 world.kill_executor(effect.executor, effect.reason)
+            case ReadObject():
+                world.read_object(effect.name)
             case FreezeExecutors():
                 world.freeze_executors(effect.is_frozen)
             case _:

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from typing import Protocol
 
 from swarm.core.effects import Effect
-from swarm.core.ids import Address, NodeId, ObjectName
+from swarm.core.ids import Address, JobId, NodeId, ObjectName
 
 
 class NodeFace(Protocol):
@@ -54,6 +54,10 @@ class NodeFace(Protocol):
     ) -> None: ...
 
     def on_object_kept(self, name: ObjectName, digest: bytes, now: float) -> None: ...
+
+    def on_object_read(self, name: ObjectName, data: bytes, now: float) -> None: ...
+
+    def evict(self, job: JobId, now: float) -> None: ...
 
     def set_addresses(self, addresses: list[Address], now: float) -> None: ...
 

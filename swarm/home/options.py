@@ -15,7 +15,18 @@ from typing import Any, Final, NoReturn
 
 from swarm.home.directory import default_home
 
-_TEXTS: Final = ("name", "listen", "preset", "cores", "memory", "disk", "services", "sandbox", "quorum")
+_TEXTS: Final = (
+    "name",
+    "listen",
+    "preset",
+    "cores",
+    "memory",
+    "disk",
+    "keep",
+    "services",
+    "sandbox",
+    "quorum",
+)
 _LISTS: Final = ("peer", "interface", "tag", "resource")
 _SWITCHES: Final = (
     "no_multicast",
@@ -54,6 +65,7 @@ class DaemonOptions:
         scan: ask every host of the own /24, in private networks.
         preset: times of gossip that suit the network: ``lan``, ``local``, ``wan`` or ``phone``.
         cores, memory, disk: what the mesh may use (``2``, ``1.5G``).
+        keep: how long results and logs are kept (``7d``).
         tag: texts ``key=value``.
         resource: texts ``name=units``.
         services: folder of the services of this machine, where service files are looked for.
@@ -81,6 +93,7 @@ class DaemonOptions:
     cores: str | None = None
     memory: str | None = None
     disk: str | None = None
+    keep: str | None = None
     tag: tuple[str, ...] = ()
     resource: tuple[str, ...] = ()
     services: str | None = None

@@ -39,6 +39,7 @@ class NodeConfig:
         quorum: of the mesh, one of `QUORUMS`.
         gossip, election, scheduler, exec: settings of the cores.
         strict: settings of the election in a strict mesh, besides `election`.
+        wall_offset_s: Unix time less the node's time, to date what people read; 0 where there is none.
         interner: for many nodes in one process, which then hold equal things once; None in a daemon.
     """
 
@@ -57,6 +58,7 @@ class NodeConfig:
     strict: StrictConfig = field(default_factory=StrictConfig)
     scheduler: SchedulerConfig = field(default_factory=SchedulerConfig)
     exec: ExecConfig = field(default_factory=ExecConfig)
+    wall_offset_s: float = 0.0
     interner: Interner | None = None
 
     def __post_init__(self) -> None:

@@ -33,6 +33,7 @@ from swarm.core.effects import (
     Packet,
     SendHello,
     SendPacket,
+    SpillObject,
 )
 from swarm.core.errors import DecodeError
 from swarm.core.ids import EVERYWHERE, NO_BALLOT, NO_NODE, Address, Ballot, JobId, NodeId, ObjectName
@@ -59,11 +60,13 @@ from swarm.node.views import has_told, mesh_status, node_row, own_capacity, own_
 from swarm.scheduler.gateway.core import Gateway
 from swarm.scheduler.leader.core import Scheduler
 from swarm.scheduler.leader.invariants import check_scheduler
+from swarm.scheduler.records.archived_jobs import ARCHIVE_TASK
 from swarm.scheduler.records.core import JobRecords
 from swarm.wire.codec import Body
-from swarm.wire.facts import Output
+from swarm.wire.facts import Output, digest_of
 from swarm.wire.messages import (
     CLIENT_HELLO,
+    ENCODING_RAW,
     HELLO,
     INVENTORY,
     JOB_ENDED,
@@ -141,6 +144,7 @@ class Node:
         self.foreigners: Final = Foreigners(config.quorum)
         self.records = JobRecords(config.scheduler, config.node_id)
         self.records.restore(rows)
+        self.records.archived.wall_offset_s = config.wall_offset_s
         self.scheduler = Scheduler(config.scheduler, config.node_id, self.records)
         self.gateway = Gateway(config.scheduler, config.node_id, config.name, config.incarnation)
         self._own: Final[list[Effect]] = []
@@ -348,7 +352,7 @@ class Node:
         """A client put an object into the own store, or one was found there at start."""
         self._advance(now)
         output = Output(digest, size, encoding, None)
-        if self.records.verdict(name[0]):
+        if self.records.verdict(name[0]) and name[0] not in self.records.archived.jobs:
             self._out.append(DropObject(name))  # and the part that it is for will be refused
         else:
             self._own.extend(self._brought.take(self.exec, name, output, self.election.leader(), now))
@@ -359,6 +363,26 @@ class Node:
         self._advance(now)
         if self.election.leader():
             self._own.append(Message(self.election.leader(), OBJECT_KEPT, [[[*name, digest]]]))
+
+    def on_object_read(self, name: ObjectName, data: bytes, now: float) -> None:
+        """A `ReadObject` ended: the leader asked for the archive of a job."""
+        self._advance(now)
+        self._tell_scheduler_news(now)
+        self.scheduler.archivist.reader.on_read(name[0], data, now)
+
+    def evict(self, job: JobId, now: float) -> None:
+        """The store is full: drop one of :meth:`fetched_jobs` from all nodes."""
+        self._advance(now)
+        self.records.evict(job, self._config.name, now)
+
+    def fetched_jobs(self) -> list[tuple[JobId, int]]:
+        """Return the archived jobs whose results a client has, oldest first, and their bytes here."""
+        found: list[tuple[JobId, int]] = []
+        for job in self.records.archived.fetched():
+            size = sum([one[2] for one in self.exec.inventory([job])[1]])
+            if size:
+                found.append((job, size))
+        return found
 
     # Time
 
@@ -475,6 +499,10 @@ class Node:
             sources = [(node, places or self.gossip.addresses_of(node)) for node, places in effect.sources]
             kept = effect.kept_encoding
             self._out.append(FetchObject(effect.name, effect.digest, effect.size, sources, kept))
+        elif isinstance(effect, SpillObject) and effect.name[1] == ARCHIVE_TASK:
+            self._out.append(effect)
+            archive = Output(digest_of(effect.data), len(effect.data), ENCODING_RAW, None)
+            self.exec.put_object(effect.name, archive, self._now)
         else:
             self._out.append(effect)
 

@@ -24,6 +24,9 @@ NAMES_KEPT: Final = 1_000
 def pass_on(gateway: Gateway, records: JobRecords, core: ExecCore, scheduler: Scheduler, now: float) -> None:
     """Pass submissions, fetches, acceptances and news to those they are for."""
     for submission in gateway.take_submissions():
+        if submission.job in records.archived.jobs:  # the same work again: its client is told the results
+            gateway.on_accepted([(submission.token, submission.job, submission.number, [core.node_id])])
+            continue
         refusal = records.accept(
             submission.token,
             submission.job,
@@ -44,7 +47,8 @@ def pass_on(gateway: Gateway, records: JobRecords, core: ExecCore, scheduler: Sc
     records.note_ends(news, now)
     for item in news:
         if item.kind == NEWS_FORGET:
-            core.forget_job(item.job, now)
+            archived = records.archived.jobs.get(item.job)
+            core.forget_job(item.job, now, None if archived is None else archived.objects())
             gateway.forget_job(item.job)
         elif item.kind == NEWS_TRIM:
             _trim(gateway, records, core, item.job, now)

@@ -119,4 +119,4 @@ def _assign(
             # Else the leader has yet to hear of a checkpoint, whose objects a run could overwrite.
             wanted.append(assignment)
     core.assign(wanted, now)
-    return [Message(leader, JOB_FORGET, [[[job, verdict]]]) for job, verdict in ended.items()]
+    return [Message(leader, JOB_FORGET, [[records.tombstone(job)]]) for job in ended]

@@ -45,10 +45,13 @@ class SchedulerConfig:
         quarantine_s: for how long, before it gets one as a probe; doubles with each that fails.
         quarantine_max_s: the longest of these pauses.
         retry_backoff_s: pause before the first retry of a failed task; doubles, up to 10 s.
-        results_ttl_s: how long an ended job and its kept results stay, at least 0.1 s: its end has to be told
-            first.
+        keep_s: how long the results and the log of a job stay after its end, in an archive, unless the job
+            says otherwise; a daemon sets it from its `keep`. With 0 jobs are not archived.
+        archive_s: how long an ended job stays in memory before it is archived, at most.
+        results_ttl_s: how long an ended job stays that is not archived, such as a script's session; at least
+            0.1 s: its end has to be told first.
         session_ttl_s: the same for a session's job: its results were the client's, which is gone.
-        ended_bytes_max: memory for small results of ended jobs; beyond it the jobs that ended first go after
+        ended_bytes_max: memory for small results of ended jobs; beyond it the oldest jobs leave it after
             `session_ttl_s`. With those of running jobs they have to fit into the 192 MiB that a keeper can
             tell a new leader at once (`swarm.net.peers`).
         ended_tasks_max: tasks of ended jobs that stay, likewise; those of jobs of few do not count, and the
@@ -60,7 +63,7 @@ class SchedulerConfig:
         orphan_s: a session's job without any watcher for so long is cancelled.
         ask_timeout_s: how long a question to the leader may stay open.
         output_bytes_max: printed output kept per job, the oldest dropped first.
-        jobs_max: jobs that a node holds records of.
+        jobs_max: jobs that a node holds records of, and archived jobs besides.
         checkpoint_bytes: memory and disk that a checkpoint of a session has to free, >= 0: some two thousand
             tasks, so that `swarm job` lists all tasks of a short session.
         checkpoint_copy_ratio: bytes of large results that it may copy for each byte of lineage that this
@@ -89,6 +92,8 @@ class SchedulerConfig:
     quarantine_s: float = 60.0
     quarantine_max_s: float = 3600.0
     retry_backoff_s: float = 0.1
+    keep_s: float = 0.0
+    archive_s: float = 300.0
     results_ttl_s: float = 3600.0
     session_ttl_s: float = 60.0
     ended_bytes_max: int = 128 * 1024 * 1024
@@ -133,13 +138,14 @@ class SchedulerConfig:
             value = getattr(self, name)
             if not value > 0:
                 raise ConfigError(f"{name} must be more than 0, not {value}")
-        for name in ("results_ttl_s", "session_ttl_s"):
+        for name in ("archive_s", "results_ttl_s", "session_ttl_s"):
             value = getattr(self, name)
             if not value >= 0.1:
                 raise ConfigError(f"{name} must be at least 0.1, not {value}")
         for name in (
             "result_copy_bytes_max",
             "result_wait_s",
+            "keep_s",
             "default_duration_s",
             "retry_backoff_s",
             "ended_bytes_max",

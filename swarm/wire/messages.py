@@ -91,7 +91,8 @@ JOB_INTENT: Final = 56
 """[job, what: int, value: int]: close after `value` parts, cancel, ended, or suspend; grow-only like all
 facts"""
 JOB_FORGET: Final = 57
-"""[list of [job, verdict: str]]: ended and expired, keep a tombstone only"""
+"""[list of [job, verdict: str, more]]: ended, keep a tombstone only. `more` may be missing; it is a list that
+describes the job's archive, or a text that says why its results are gone"""
 JOB_ENDED: Final = 58
 """[list of job]: ended; who is no holder of its record may forget its completions"""
 
@@ -197,6 +198,9 @@ there is, 1,000,000, cancels one"""
 JOB_TRIM: Final = 110
 """[job, part, scope, is_replicated: bool] from the leader: drop what the checkpoint in this part replaces
 (`swarm.wire.checkpoint`); a keeper that lacks the part does so only when enough others have it"""
+JOB_LOG: Final = 111
+"""[job, log: bytes] between the leader and keepers: what the job printed, to be merged and kept with its
+record"""
 
 # Streams between nodes: more orders
 
@@ -212,7 +216,7 @@ OBJECT_KEEP: Final = 106
 (OBJECT_KEPT), or that you do not have them (OBJECT_LOST)"""
 
 SPARING: Final = (RECORD_SPARE, RECORD_CHECK, RECORD_CHECKED)
-MORE_FACTS: Final = (RECORD_COMPARE, TASK_INTENTS, JOB_TRIM)
+MORE_FACTS: Final = (RECORD_COMPARE, TASK_INTENTS, JOB_TRIM, JOB_LOG)
 
 ORDERS: Final = (
     ASSIGN,

@@ -24,7 +24,7 @@ from tests.netns.lab import Lab, NamespaceHost
 
 DISK_BYTES: Final = 96 * 1024 * 1024
 DISK_BYTES_PER_S: Final = 400_000
-"""More for each second of a run: results stay for an hour, and a store takes half of its disk at most."""
+"""More for each second of a run: results stay for a week, and a store takes half of its disk at most."""
 MOVED_FIRST: Final = 100
 """Addresses to which nodes move end with this number and those above it."""
 START_ATTEMPTS: Final = 40

@@ -173,7 +173,7 @@ def test_two_hundred_files_are_there_in_the_morning(host):
     for name, text in texts.items():
         (host.folder / "in" / name).write_text(text)
     ran, mended = host.folder / "ran", host.folder / "mended"
-    line = f"echo $3 >> {ran}; case $3 in 8|100|200) test -e {mended} || exit 3; esac; "
+    line = f"echo $3 >> {ran}; echo note $3 >&2; case $3 in 8|100|200) test -e {mended} || exit 3; esac; "
     line += 'tr a-z A-Z < "$1" > "$2"; echo $3'
     command = ["sh", "-c", line, "sh", "{}", "{.}.up", "{#}"]
     job = laptop.run("map", *[f"in/{name}" for name in texts], "--detach", "--", *command)[0].strip()
@@ -190,7 +190,9 @@ def test_two_hundred_files_are_there_in_the_morning(host):
     laptop.run("results", job, "--save", "out")
     assert len(laptop.files("out")) == 2 * 197
     good = [(number, name) for number, name in enumerate(texts, 1) if number not in (8, 100, 200)]
-    assert laptop.run("logs", job)[0] == "".join(f"{name} | {number}\n" for number, name in good)
+    out, err = laptop.run("logs", job)
+    assert out == "".join(f"{name} | {number}\n" for number, name in good)
+    assert err == "".join(f"{name} | note {number}\n" for number, name in enumerate(texts, 1))
     ran.unlink()
     mended.touch()
     out, err = laptop.run("retry", job, "--save", "out")

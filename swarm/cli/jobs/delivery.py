@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from swarm.cli.jobs.follow import ASK_TIMEOUT_S
 from swarm.cli.jobs.job_results import STDOUT, VALUE, Result, shown
 from swarm.cli.jobs.result_files import ResultFolder, save_flat, writing_into
 from swarm.cli.jobs.terminal import write_stream
@@ -78,6 +80,15 @@ class Delivery:
                 self.values.append([(result, result.value()) for result in results])
             if is_printed:
                 write_stream(1, shown(results, len(self.submitted) == 1, not is_saved))
+
+    def report_fetched(self, opened: Mesh, tasks: list[list[Result]]) -> None:
+        """Tell the mesh if these, all results of an ended job, are saved: a full store may then drop them."""
+        from swarm.core.errors import SwarmError
+
+        if (self.save or self.output) and not self.lost:
+            for job in {results[0].job for results in tasks}:
+                with contextlib.suppress(SwarmError, TimeoutError):  # they merely stay for longer
+                    opened.call("fetched", {"job": job}, ASK_TIMEOUT_S)
 
     def values_by_task(self) -> dict[str, object]:
         """Return the collected values by task; those of a task with several outputs by their names."""

@@ -71,6 +71,7 @@ def show_end(
             delivery.save = None
             complain(str(error))
     delivery.deliver(opened, tasks)
+    delivery.report_fetched(opened, tasks)
     if failed:
         _show_failures(opened, job, shows_output, hint)
     if delivery.as_json:

@@ -38,8 +38,8 @@ def logs_command(
     With several tasks, each line starts with the task name. Standard output that is a task's result appears
     once that task has ended.
 
-    The mesh keeps the last 1 MiB of output per job and drops that of old jobs when space is short. A line on
-    standard error says when output is missing.
+    The mesh keeps the last 1 MiB of output per job for as long as the job's results. A line on standard
+    error says when output is missing.
     """
     if not follow:
         _Logs(partial(ask, home=home, mesh=mesh), identity, task, no_labels, as_json).show_kept()

@@ -53,6 +53,8 @@ def results_command(
             tasks = named or [one for one in tasks if one[0].order in [row["task"] for row in rows]]
         delivery.prepare()
         delivery.deliver(opened, tasks)
+        if task is None and state != "running":
+            delivery.report_fetched(opened, tasks)
     if as_json:
         print_json({"job": identity, "state": state, "results": _described(delivery)})
         return 1 if delivery.lost else 0

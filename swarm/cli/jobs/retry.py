@@ -85,6 +85,8 @@ def _retry_job(opened: Mesh, identity: str) -> tuple[ClientJob, int]:
                 priority=int(told["priority"]),
                 more={"retry_of": told["job"], "shift": told.get("shift", 0)},
             )
+            if told.get("keep_s") is not None:
+                job.meta["keep_s"] = told["keep_s"]
         part = job_part_untrusted(bytes(told["part"]))
         sources = told.get("sources") or [(task, 0) for task in told["bring"]]  # a leader of 0.1.0 has none
         brought = {

@@ -74,6 +74,7 @@ MEETING_PAUSE_S = 0.1
 )
 @size_option("--memory", "Memory to offer, e.g. 2G (GB) or 2Gi (GiB).")
 @size_option("--disk", "Disk space for stored objects, e.g. 20G or 10%.")
+@click.option("--keep", metavar="DURATION", help="How long to keep results and logs of jobs (default: 7d).")
 @click.option("--tag", multiple=True, metavar="KEY[=VALUE]", help="Tag that tasks can require. Repeatable.")
 @click.option(
     "--resource",

@@ -66,6 +66,8 @@ def launch(work: Work, given: dict[str, Any]) -> int:
             priority=given["priority"],
             more={"in_order": True} if work.is_map else None,
         )
+        if given["keep"] is not None:
+            job.meta["keep_s"] = given["keep"]
         with opened.engine.bunch():  # else each task wakes the session's thread
             kept = work.fill(job)
         job.is_complete = True

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import Any
+from typing import Any, Final
 
 import click
 
 from swarm.cli.jobs.result_files import save_options
 from swarm.cli.shared import C, Duration, json_option, mesh_options, size_option, wait_option
+
+KEEP_MAX_S: Final = 3650 * 86400.0
 
 
 def job_options(command: C) -> C:
@@ -40,6 +42,12 @@ def job_options(command: C) -> C:
             "word",
             default="",
             help="Idempotency key: resubmitting the same work with this key reuses the job.",
+        ),
+        click.option(
+            "--keep",
+            type=Duration(KEEP_MAX_S),
+            help="How long to keep results and logs after the job ends, e.g. 30d (default: 7d, or as the "
+            "nodes are set).",
         ),
         click.option("--priority", type=int, default=0, help="Job priority; higher runs first."),
         click.option(

@@ -29,6 +29,8 @@ def name_work(job: ClientJob, word: object, keep: Sequence[Hashable] = ()) -> No
         about += f"{sorted({job.builder.nodes[key] for key in keep})}\0"
     if job.meta["on_error"] != "fail":
         about += f"{job.meta['on_error']}\0"
+    if "keep_s" in job.meta:
+        about += f"{job.meta['keep_s']}s\0"
     job.meta["submitter"] = f"--id {word}"
     job.meta.pop("parent", None)
     job.rename(digest_of(_DOMAIN + about.encode() + job.builder.content())[:JOB_ID_SIZE])

@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import Final
 
 from swarm.compat.marcopolo.settings import MarcoPoloSettings, marcopolo_settings
+from swarm.core.durations import duration_s
 from swarm.core.errors import ConfigError
 from swarm.core.ids import Address
 from swarm.core.quorums import QUORUMS
@@ -40,6 +41,7 @@ from swarm.policy.rules import PHONE, Rules, with_values
 from swarm.registry.files import SYSTEM_FOLDER
 
 PORT_DEFAULT: Final = 7117
+KEEP_DEFAULT: Final = "7d"
 NAME_SIZE_MAX: Final = 63
 SIZE_MIN: Final = 10**6
 """Bytes: who gives a node less has left out the unit."""
@@ -61,6 +63,7 @@ _SETTINGS: Final = (
     "cores",
     "memory",
     "disk",
+    "keep",
     "tag",
     "resource",
     "services",
@@ -92,6 +95,7 @@ class Settings:
         cores: share of the machine for tasks, in cores; 0 for a node that runs none.
         memory_bytes: for tasks, > 0.
         store_bytes_max: for objects on disk, or `swarm.exec.ipc.store_quota.HALF`.
+        keep_s: how long results and logs stay after the end of their job, > 0.
         tags: texts ``key`` or ``key=value``, sorted; one for each own executor too.
         resources: what tasks may hold, each unit one at a time.
         services: folder of the services of this machine.
@@ -114,6 +118,7 @@ class Settings:
     cores: float
     memory_bytes: int
     store_bytes_max: int
+    keep_s: float
     tags: tuple[str, ...]
     resources: Resources
     services: Path
@@ -203,6 +208,7 @@ def load_settings(
         cores=_cores(source, memory_bytes),
         memory_bytes=memory_bytes,
         store_bytes_max=_size(source, "disk", HALF, read_disk),
+        keep_s=max(duration_s(*source.text("keep", KEEP_DEFAULT)), 1.0),
         tags=_tags(source),
         resources=_resources(source, environment),
         services=Path(source.text("services", str(SYSTEM_FOLDER))[0]).expanduser().absolute(),

@@ -1,4 +1,4 @@
-"""The bound of a store: copies that nobody needs go first, then what is to come is refused.
+"""The bound of a store: spare copies go first, then the oldest fetched jobs, then what is to come is refused.
 
 Everything in the folder counts: results, what clients brought, copies, and what is still being received. What
 executors write is bounded where they write it (`swarm.exec.ipc.store_quota`), by the same number.
@@ -13,7 +13,7 @@ from typing import Final, final
 
 import trio
 
-from swarm.core.ids import NodeId, ObjectName
+from swarm.core.ids import JobId, NodeId, ObjectName
 from swarm.exec.ipc.store_quota import bound_of, store_size
 
 SPARE_SHARE: Final = 0.1
@@ -32,6 +32,8 @@ class StoreRoom:
         spare_copies: returns (name, bytes) of files that nobody here needs and others have, oldest first.
         drop: takes away such a file and tells the mesh, as if it had been lost.
         free_bytes_min: what has to stay free on the disk.
+        fetched_jobs: returns (job, bytes here) of the jobs whose results a client has, oldest first.
+        evict: drops such a job from all nodes.
 
     Attributes:
         counts: copies dropped, and objects refused.
@@ -44,7 +46,11 @@ class StoreRoom:
         spare_copies: Callable[[], list[tuple[ObjectName, int]]],
         drop: Callable[[ObjectName, list[NodeId]], None],
         free_bytes_min: int = 0,
+        fetched_jobs: Callable[[], list[tuple[JobId, int]]] = list,
+        evict: Callable[[JobId], None] = lambda _job: None,
     ) -> None:
+        self._fetched_jobs = fetched_jobs
+        self._evict = evict
         self._free_bytes_min = free_bytes_min
         self._store = store
         self._bytes_max = bytes_max
@@ -60,7 +66,7 @@ class StoreRoom:
             return True
         excess = await trio.to_thread.run_sync(self._excess, size, 0.0)
         self._roomy_until_s, self._allowance = time.monotonic() + FRESH_S, int(-excess * SPARE_SHARE)
-        if excess > sum([length for _, length in self._spare_copies()]):
+        if excess > 0 and excess > sum([size for _, size in [*self._spare_copies(), *self._fetched_jobs()]]):
             return False
         self._drop_some(excess)
         return True
@@ -80,4 +86,8 @@ class StoreRoom:
             if excess > 0:
                 self._drop(name, [])
                 self.counts["copies_dropped"] += 1
+                excess -= length
+        for job, length in self._fetched_jobs() if excess > 0 else []:
+            if excess > 0:
+                self._evict(job)
                 excess -= length

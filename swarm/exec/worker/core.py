@@ -148,12 +148,18 @@ class ExecCore:
         for name in names:
             self._table.release(name)
 
-    def forget_job(self, job: JobId, now: float) -> None:
-        """Drop everything of a job: attempts, objects, completions remembered."""
+    def forget_job(self, job: JobId, now: float, staying: list[InputRef] | None = None) -> None:
+        """Drop everything of a job: attempts, completions remembered, and objects but those `staying`."""
         self._advance_clock(now)
         for run in self._runs.of_job(job):
             self._drop_run(run, "its job is over")
-        self._table.forget_job(job)
+        if staying is None:
+            self._table.forget_job(job)
+        else:
+            digests = {(job, ref.task, ref.output): ref.digest for ref in staying}
+            for entry in self._table.entries([job]):
+                if entry.name not in digests or (entry.is_present and entry.digest != digests[entry.name]):
+                    self._table.release(entry.name)
         self._ended.forget_job(job)
 
     def hold_back(self, reason: str, frozen_s: float, now: float) -> None:

@@ -61,6 +61,8 @@ LEADER_OPS: Final = (
     "fetch",
     "submitted",
     "only_on",
+    "remove",
+    "fetched",
     "checkpoint",
 )
 OWN_OPS: Final = ("status", "nodes")

@@ -76,6 +76,7 @@ class Job:
         verdict: "" while it runs; an ended job runs nothing again.
         is_safekeeping: whether all its tasks are final, and its verdict waits for large results to be safe.
         is_discarded: whether whoever cancelled it wants nothing of it kept; only this leader knows that.
+        is_crowded_out: whether it has ended and later jobs need its memory.
         is_reloaded: whether it had ended before this leader came.
         is_suspended: whether nothing of it is given out because somebody said so; `stall` says it.
         suspended_tasks: the same for single tasks; those that are READY may be in no heap meanwhile.
@@ -114,7 +115,7 @@ class Job:
         self.is_discarded = False
         self.is_reloaded = self.is_suspended = self.is_withheld = self.is_safekeeping = False
         self.started_at: Final = now
-        self.kept_bytes, self.ended_at = 0, 0.0
+        self.kept_bytes, self.ended_at, self.is_crowded_out = 0, 0.0, False
         self.offered: dict[NodeId, bool] = {}
         self.records: dict[NodeId, Holding] = {}
         self.updates: list[Completion] = []

@@ -31,7 +31,7 @@ from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.reruns import is_caller_gone, is_script_cancelled, may_run_again
 from swarm.scheduler.jobs.task_states import DONE, READY, Task
 from swarm.scheduler.leader.intake import is_coming_back, take_end, take_intent, take_part
-from swarm.scheduler.leader.job_cleanup import ask_for_ends, crowded_out, finish_job, tell_end, ttl_of
+from swarm.scheduler.leader.job_cleanup import ask_for_ends, crowded_out, finish_job, tell_end
 from swarm.scheduler.leader.outcomes import take_failure, take_success
 from swarm.scheduler.leader.queries import CODE_FAILED, CODE_NO_MESH, answer_question, find_job, why_no_task
 from swarm.scheduler.leader.reports import (
@@ -77,6 +77,10 @@ from swarm.scheduler.replication.result_durability import Safekeeping
 from swarm.scheduler.replication.result_replicas import Results
 from swarm.scheduler.replication.surplus_copies import SurplusCopies
 from swarm.scheduler.replication.trimming import Trimming
+from swarm.scheduler.retention.archive_reader import Request
+from swarm.scheduler.retention.archivist import Archivist
+from swarm.scheduler.retention.log_replicas import LogReplicas
+from swarm.scheduler.retention.periods import ttl_of
 from swarm.wire.codec import Body
 from swarm.wire.facts import Completion
 from swarm.wire.messages import (
@@ -143,6 +147,8 @@ class Scheduler:
         self._surplus = SurplusCopies(config)
         self.quarantine = Quarantine(config)
         self.lost_clients = LostClients()
+        self._logs = LogReplicas(config, records)
+        self.archivist = self._new_archivist()
         self._doubtful: dict[JobId, list[Task]] = {}
         self._questions: list[tuple[NodeId, list[object]]] = []
         self._losses: list[tuple[NodeId, list[object]]] = []
@@ -152,6 +158,11 @@ class Scheduler:
         self._timers = Timers()
         self._effects: list[Effect] = []
         self.counts: dict[str, int] = {"malformed": 0, "late": 0, "duplicates": 0, "stale_orders": 0}
+
+    def _new_archivist(self) -> Archivist:
+        return Archivist(
+            self._config, self._me, self._records, self.jobs, self.dispatcher, self.watches, self.names
+        )
 
     # Leadership
 
@@ -183,6 +194,7 @@ class Scheduler:
             if is_new or worker.is_draining or (was_barred and not worker.copies_nothing):
                 self.custody.note_members(now)
                 self.results.note_members(self.jobs, now)
+                self.archivist.note_members(b"", now)
             if is_new:
                 self._ask_report(node, now)
         elif known is not None:
@@ -214,6 +226,7 @@ class Scheduler:
             return
         self.pending.drop_node(node)
         self.quarantine.lose(node)
+        self.archivist.note_members(node, now)
         self.results.distrust(node)
         self.safekeeping.distrust(node)
         self._trimming.distrust(node)
@@ -231,7 +244,7 @@ class Scheduler:
             return
         for item in news:
             if item.kind == NEWS_FORGET:
-                self._forget(item.job)
+                self._forget(item.job, item.number > 0, now)
             elif item.kind == NEWS_HOLDER:
                 self._take_holder(item, now)
             elif item.kind == NEWS_COMPLETION and item.completion is not None:
@@ -246,6 +259,8 @@ class Scheduler:
         if record is None:
             return
         job = self._job(item.job, now)
+        if item.holding is not None and item.node not in job.records and not self.is_collecting:
+            self._logs.send(item.job, [item.node], self.dispatcher.workers)
         self.custody.take_holder(job, item.node, item.holding, now)
         note_brought(job, item.node)
         if self.is_collecting and item.holding is not None:
@@ -345,19 +360,21 @@ class Scheduler:
             self._touch(take_retracted(self.jobs, self.dispatcher, self.pending, sender, body, now))
         elif kind == TASK_OUTPUT:
             take_output(self.jobs, self.watches, sender, body)
+            self._logs.note_output(now)
         elif kind == OBJECT_COPIED:
-            self._note_found(copies_untrusted(sender, body))
+            self._note_found(copies_untrusted(sender, body), now)
             self.results.note_copies(now)
         elif kind == OBJECT_KEPT:
             kept = copies_untrusted(sender, body)
             self._touch(self.safekeeping.take_kept(kept, self.jobs, now))
+            self.archivist.take_synced(kept, now)
             self._surplus.take_kept(kept, self.jobs, self.dispatcher)
         elif kind == OBJECT_LOST:
             self._take_losses(sender, body.take_list(), now)
         elif kind == TASKS_BESIDE and self.is_collecting:
-            self._note_found(attempts_untrusted(sender, body, True))
+            self._note_found(attempts_untrusted(sender, body, True), now)
         elif kind == TASKS_BESIDE:
-            self._note_found(take_beside(self.jobs, self.dispatcher, sender, body))
+            self._note_found(take_beside(self.jobs, self.dispatcher, sender, body), now)
         elif kind == REPORTS_LOST:
             self.on_link_lost(sender, now)
         else:
@@ -393,6 +410,8 @@ class Scheduler:
             if len(self._questions) < QUESTIONS_MAX:
                 self._questions.append((sender, [request, op, args]))
             return
+        if self.archivist.take_question(Request(sender, request, op, args, now), now):
+            return
         tasks = args.get("task")
         if op == "cancel" and isinstance(tasks, list) and "parts" in args:
             answer = self._cancel_futures(args, tasks, now)
@@ -405,6 +424,7 @@ class Scheduler:
             return
         if op == "only_on":
             alone = only_on(args.get("node"), self.jobs, self.dispatcher.workers)
+            self.archivist.add_only_on(args.get("node"), alone)
             self._effects.append(Message(sender, ANSWER, [request, True, alone]))
             return
         if op == "checkpoint":
@@ -414,6 +434,8 @@ class Scheduler:
         ok, value = answer_question(
             self.jobs, self._records, self.watches, self.names, op, args, now, is_sure
         )
+        if op == "jobs" and isinstance(value, list):
+            value = self.archivist.summaries() + value
         self._effects.append(Message(sender, ANSWER, [request, ok, value]))
 
     def _propose(self, args: dict[str, object]) -> dict[str, object]:
@@ -436,8 +458,10 @@ class Scheduler:
         self._find_client(job_id)
         job = self.jobs.get(job_id)
         verdict = self._records.verdict(job_id)
-        if verdict:
-            self.watches.tell_forgotten(job_id, verdict, node)
+        if job_id in self._records.archived.jobs:
+            self.archivist.watch(job_id, node, now)
+        elif verdict:
+            self.watches.tell_forgotten(job_id, verdict, node, self._records.archived.why_gone(job_id))
         elif job is None:
             self._effects.extend(ask_for_ends([job_id], list(self.dispatcher.workers), self._me))
         if not verdict and (job is not None or self.is_collecting):
@@ -460,7 +484,8 @@ class Scheduler:
         self._timers.cancel(TIMER_REPORT, sender)
         running = [row.key() for row in attempts]
         self._touch(give_back_missing(self.jobs, self.dispatcher, self.pending, sender, running))
-        self._note_found(attempts + copies)
+        self._note_found(attempts + copies, now)
+        self.archivist.note_members(b"", now)
         if not self.is_collecting:
             self._ask_about([row.job for row in attempts + copies])
         self._check_collected(now)
@@ -523,7 +548,7 @@ class Scheduler:
                     self._touch(give_back_all(self.jobs, worker))
                 self._ask_report(subject, now)
             elif kind == TIMER_EXPIRE and subject in self.jobs:
-                self._records.forget(subject, self.jobs[subject].verdict, now)
+                self._let_go(self.jobs[subject], now)
             elif kind == TIMER_ORPHAN:
                 self._end_orphan(subject, now)
             elif kind == TIMER_DOUBT:
@@ -538,14 +563,31 @@ class Scheduler:
         if self.results.next_deadline() <= now:
             self.results.handle_deadline(self.jobs, self.dispatcher.workers, now)
         self._touch(self.safekeeping.take_due(now))
+        if self._logs.due_at <= now:
+            self._logs.write_all(self.jobs, self.watches, self.dispatcher.workers, now)
+        if self.archivist.due_at <= now:
+            self.archivist.tick(now)
         if self._surplus.look_at <= now:
             self._effects.extend(self._surplus.look(self.jobs, self.dispatcher.workers, now))
 
-    def _forget(self, job_id: JobId) -> None:
+    def _let_go(self, job: Job, now: float) -> None:
+        """Have an ended job archived or forgotten."""
+        self._logs.write(job, self.watches, self.dispatcher.workers)
+        again_at = self.archivist.let_go(job, now)
+        if again_at < math.inf:
+            self._timers.set(TIMER_EXPIRE, job.job, again_at)
+
+    def _forget(self, job_id: JobId, is_more: bool, now: float) -> None:
+        """Take that a job has a tombstone; `is_more`: that says something new about its results."""
         job = self.jobs.pop(job_id, None)
-        if job is None or not job.verdict:
-            self.watches.tell_end(job_id, self._records.verdict(job_id))
-        if job is not None or self.pending.has(job_id):
+        is_archived = self.archivist.on_forgotten(job_id, job, self.pending.found(job_id), now)
+        if not is_archived and (job is None or not job.verdict):
+            why = self._records.archived.why_gone(job_id)
+            self.watches.tell_end(job_id, self._records.verdict(job_id), why)
+        elif is_archived and (job is None or not job.verdict):
+            for node in self.watches.watchers(job_id):
+                self.archivist.watch(job_id, node, now)
+        if job is not None or is_more or self.pending.has(job_id):
             self._effects.extend(tell_end(job_id, self._records, self.dispatcher, self._me))
         if job is not None:
             self.dispatcher.forget_job(job)
@@ -557,7 +599,10 @@ class Scheduler:
         self.quarantine.forget_job(job_id)
         self.lost_clients.forget_job(job_id)
         self._doubtful.pop(job_id, None)
-        self.watches.drop_job(job_id)
+        if not is_archived:
+            self.watches.drop_job(job_id)
+        elif job is not None:
+            self.watches.drop_output(job_id)
         self._timers.cancel(TIMER_ORPHAN, job_id)
         self._timers.cancel(TIMER_EXPIRE, job_id)
 
@@ -609,6 +654,8 @@ class Scheduler:
             self.dispatcher.cancel_stopped(job)
             if self._may_end(job, now):
                 self.custody.spread(self.jobs, self.dispatcher.workers, now)
+                self._logs.write(job, self.watches, self.dispatcher.workers)
+                self.archivist.note_end(job, len(self.watches.watchers(job_id)) > 0)
                 keepers = self.custody.new_keepers(job_id)
                 self._effects.extend(finish_job(job, self.dispatcher, self._records, self._me, keepers, now))
                 self.custody.withhold(job, now)
@@ -643,6 +690,8 @@ class Scheduler:
         self._surplus = SurplusCopies(self._config)
         self.quarantine = Quarantine(self._config)
         self.lost_clients = LostClients()
+        self._logs = LogReplicas(self._config, self._records)
+        self.archivist = self._new_archivist()
         self._doubtful = {}
         self._questions = []
         self._losses = []
@@ -774,6 +823,8 @@ class Scheduler:
         """Have an ended job forgotten in a while; where nobody knows when it ended, that counts from now."""
         if job.ended_at < 0:
             job.ended_at = now
+        record = self._records.record(job.job)
+        job.kept_bytes += 0 if record is None else len(record.log)
         self._timers.set(TIMER_EXPIRE, job.job, now + ttl_of(job, self._config))
         self._has_ended = True
 
@@ -782,8 +833,10 @@ class Scheduler:
         if self._has_ended:
             self._has_ended = False
             for job in crowded_out(self.jobs, self._config):
-                when = max(now, job.ended_at + self._config.session_ttl_s)
-                self._timers.set(TIMER_EXPIRE, job.job, when)
+                if not job.is_crowded_out:
+                    job.is_crowded_out = True
+                    when = max(now, job.ended_at + self._config.session_ttl_s)
+                    self._timers.set(TIMER_EXPIRE, job.job, when)
 
     def _end_orphan(self, job_id: JobId, now: float) -> None:
         job = self.jobs.get(job_id)
@@ -871,6 +924,7 @@ class Scheduler:
             if len(self._losses) < LOSSES_MAX:
                 self._losses.append((sender, rows))
             return
+        self.archivist.take_losses(sender, rows, now)
         for job, task in take_lost(self.jobs, self.dispatcher, sender, rows, now):
             self._touched[job.job] = True
             self.results.note_lost(job, task, sender, now)
@@ -884,19 +938,20 @@ class Scheduler:
             except DecodeError:
                 self.counts["malformed"] += 1
 
-    def _note_found(self, rows: list[Found]) -> None:
+    def _note_found(self, rows: list[Found], now: float) -> None:
         concerned: dict[JobId, bool] = {}
         ended: dict[JobId, bool] = {}
         for found in rows:
-            verdict = self._records.verdict(found.job)
-            if not verdict:
+            if self.archivist.take_found(found, now):
+                continue
+            if not self._records.verdict(found.job):
                 self.pending.note(found)
                 job = self.jobs.get(found.job)
                 if job is not None and found.task < job.task_count:  # else it is adopted with its part
                     concerned[found.job] = True
             elif found.node != self._me and found.job not in ended:
                 ended[found.job] = True  # it was away when the job was forgotten
-                self._effects.append(Message(found.node, JOB_FORGET, [[[found.job, verdict]]]))
+                self._effects.append(Message(found.node, JOB_FORGET, [[self._records.tombstone(found.job)]]))
         if not self.is_collecting:
             for job_id in concerned:
                 self._adopt(job_id)
@@ -941,12 +996,14 @@ class Scheduler:
         if second < first:
             first = second
         second = min(self.quarantine.next_deadline(), self._surplus.look_at)
+        second = min(second, self._logs.due_at, self.archivist.due_at)
         return second if second < first else first
 
     def has_effects(self) -> bool:
         """Return whether `take_effects` would return any."""
         has_orders = self.dispatcher.has_effects() or self.results.has_effects()
         has_news = self.watches.has_effects() or self.quarantine.has_effects()
+        has_orders = has_orders or len(self.archivist.effects) > 0
         return len(self._effects) > 0 or has_orders or has_news or self.safekeeping.has_effects()
 
     def take_effects(self) -> list[Effect]:
@@ -957,6 +1014,8 @@ class Scheduler:
         effects.extend(self.results.take_effects())
         effects.extend(self.safekeeping.take_effects())
         effects.extend(self.quarantine.take_effects())
+        effects.extend(self.archivist.effects)
+        self.archivist.effects.clear()
         effects.extend(self.watches.take_effects())
         return effects
 

@@ -11,6 +11,7 @@ from swarm.scheduler.jobs.job import VERDICT_CANCELLED, VERDICT_DONE, VERDICT_FA
 from swarm.scheduler.jobs.task_states import FAILED
 from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.records.core import JobRecords
+from swarm.scheduler.retention.periods import ttl_of
 from swarm.wire.messages import (
     ERROR_DEPENDENCY,
     ERROR_DEPENDENCY_CANCELLED,
@@ -21,8 +22,6 @@ from swarm.wire.messages import (
     RECORD_OFFER,
 )
 
-DISCARDED_TTL_S: Final = 1.0
-"""Time for the end of a job to be told before the job is forgotten."""
 FEW_TASKS: Final = 100
 """A job of no more takes no memory worth counting: there are never more than `jobs_max` of them."""
 
@@ -87,7 +86,7 @@ def ask_for_ends(jobs: list[JobId], nodes: list[NodeId], me: NodeId) -> list[Eff
 
 def tell_end(job: JobId, records: JobRecords, dispatcher: Dispatcher, me: NodeId) -> list[Effect]:
     """Tell all nodes that a job has ended long ago: it expired just now, or a tombstone elsewhere says so."""
-    rows: list[object] = [[job, records.verdict(job)]]
+    rows: list[object] = [records.tombstone(job)]
     return [Message(node, JOB_FORGET, [rows]) for node in dispatcher.workers if node != me]
 
 
@@ -99,16 +98,6 @@ def bytes_in_memory(job: Job) -> int:
             for output in task.outputs:
                 total += 0 if output.data is None else output.size
     return total
-
-
-def ttl_of(job: Job, config: SchedulerConfig) -> float:
-    """Return how many seconds an ended job stays while there is memory for its results.
-
-    A session's results were for its client alone; a script that runs again wants those of its sessions.
-    """
-    if job.is_discarded:
-        return DISCARDED_TTL_S
-    return config.session_ttl_s if job.is_session and not job.life[0] else config.results_ttl_s
 
 
 def crowded_out(jobs: dict[JobId, Job], config: SchedulerConfig) -> list[Job]:

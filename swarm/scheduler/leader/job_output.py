@@ -10,6 +10,7 @@ from typing import Final, final
 
 from swarm.core.ids import NO_NODE, JobId
 from swarm.scheduler.jobs.job import Job
+from swarm.scheduler.records.job_log import CUT, GONE
 from swarm.wire.live import NO_TASK, STREAM_ITEMS, STREAM_NOTES, STREAM_PROGRESS
 
 PROGRESS_COUNT_MAX: Final = 10_000
@@ -19,9 +20,6 @@ ALL_BYTES_MAX: Final = 32 * 1024 * 1024
 """What the output of all jobs takes in memory, about: that of thirty jobs that print without end."""
 ROW_BYTES: Final = 200
 """What a row takes in memory besides its data, about."""
-
-_GONE: Final = b"swarm: what this job printed is not kept any more, that of later jobs took its place\n"
-_CUT: Final = b"swarm: only the newest of what this job printed is kept\n"
 
 
 @final
@@ -129,7 +127,7 @@ class JobOutput:
         kept = self._text.rows()
         if not self._text.is_cut:
             return kept
-        note: list[object] = [NO_TASK, 0, 2, 0, _CUT if kept else _GONE, NO_NODE]
+        note: list[object] = [NO_TASK, 0, 2, 0, CUT if kept else GONE, NO_NODE]
         rows: list[object] = [note]
         rows.extend(kept)
         return rows

@@ -11,7 +11,6 @@ from swarm.scheduler.leader.results import captured_stdout, results_of
 from swarm.scheduler.leader.subscriptions import Watches, details_of, summary_of
 from swarm.scheduler.leader.suspension import SUSPENDING_OPS
 from swarm.scheduler.records.core import JobRecords
-from swarm.scheduler.records.job_facts import EXPIRED
 from swarm.wire.live import NO_TASK
 
 CODE_FAILED = 1
@@ -54,7 +53,7 @@ def answer_question(
         message = f"what job {short(found.job)} consists of is on its way to a new leader; try again"
         return (False, {"code": CODE_NO_MESH, "message": message})
     if op in ("job", "logs"):
-        return _tell_tasks(found, watches, names, op, args, now)
+        return _tell_tasks(found, records, watches, names, op, args, now)
     if op == "results":
         return (True, results_of(found, args.get("first")))
     if op == "locate":
@@ -104,11 +103,18 @@ def _forgotten(jobs: dict[JobId, Job], records: JobRecords, wanted: object) -> s
         found = [job for job in jobs if first <= job <= last] + records.forgotten(first, last)
     if len(found) != 1 or not records.verdict(found[0]):
         return ""
-    return f"job {short(found[0])} has ended ({records.verdict(found[0])}) and {EXPIRED}"
+    job = found[0]
+    return f"job {short(job)} has ended ({records.verdict(job)}) and {records.archived.why_gone(job)}"
 
 
 def _tell_tasks(
-    job: Job, watches: Watches, names: dict[NodeId, str], op: str, args: dict[str, object], now: float
+    job: Job,
+    records: JobRecords,
+    watches: Watches,
+    names: dict[NodeId, str],
+    op: str,
+    args: dict[str, object],
+    now: float,
 ) -> tuple[bool, object]:
     """Answer "job" and "logs", of one task when it is given."""
     task = args.get("task")
@@ -116,16 +122,16 @@ def _tell_tasks(
     if task is not None and not has_log and why_no_task(job, task):
         return (False, {"code": CODE_FAILED, "message": why_no_task(job, task)})
     if op == "logs":
-        rows = _logs(watches, job, task)
+        rows = _logs(records.with_log(job.job, watches.output_rows(job.job)), task)
         if args.get("stdout") is True:
             rows.extend(captured_stdout(job, task))
         return (True, rows)
     return (True, details_of(job, now, names, watches, task, args.get("named")))
 
 
-def _logs(watches: Watches, job: Job, task: object) -> list[object]:
+def _logs(printed: list[object], task: object) -> list[object]:
     rows: list[object] = []
-    for row in watches.output_rows(job.job):
+    for row in printed:
         assert isinstance(row, list), "rows of output are lists"
         if task is None or row[0] in (task, NO_TASK):
             told: dict[str, object] = {"task": row[0], "attempt": row[1], "stream": row[2], "offset": row[3]}

@@ -42,15 +42,15 @@ def again(job: Job, facts: list[Completion], first: int, may_split: bool = True)
             than the first output is needed.
 
     Returns:
-        ``job``, ``name``, ``on_error`` and ``priority`` of the old job, and in ``total`` how many tasks it
-        has that are not data; ``again``, how many of those run again; ``tasks``, the length of the new job;
-        ``shift``; ``part``, the tasks from `first` on as a job part; ``bring``, the numbers of those among
-        them whose bytes the client has to bring, and in ``sources`` their [task, output] in the old job.
+        ``job``, ``name``, ``on_error``, ``priority`` and ``keep_s`` of the old job; in ``total`` how many
+        tasks it has that are not data; ``again``, how many of those run again; ``tasks``, the length of the
+        new job; ``shift``; ``part``, the tasks from `first` on as a job part; ``bring``, the numbers of those
+        whose bytes the client has to bring, and in ``sources`` their [task, output] in the old job.
     """
     refusal = _refusal(job)
     if refusal:
         return refusal
-    small = _small_results(job, facts)
+    small = small_results(job, facts)
     tasks = list(job.tasks.values())
     runs, needed = _plan(tasks, small, may_split)
     lost = [task.spec.name for task in tasks if runs[task.index] and task.spec.kind == KIND_DATA]
@@ -82,6 +82,7 @@ def again(job: Job, facts: list[Completion], first: int, may_split: bool = True)
         "name": job.name,
         "on_error": "fail" if job.fails_whole else "continue",
         "priority": job.priority,
+        "keep_s": job.meta.get("keep_s"),
         "total": job.counts()[0],
         "again": runs.count(True),
         "tasks": len(further) + len(job.tasks),
@@ -106,7 +107,7 @@ def _refusal(job: Job) -> str:
     return ""
 
 
-def _small_results(job: Job, facts: list[Completion]) -> dict[tuple[int, int], Output]:
+def small_results(job: Job, facts: list[Completion]) -> dict[tuple[int, int], Output]:
     """Return the winning outputs whose bytes the facts carry, by (task, output)."""
     small: dict[tuple[int, int], Output] = {}
     for completion in facts:

@@ -11,10 +11,10 @@ from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_graph import told_failure
 from swarm.scheduler.jobs.task_states import DONE, FAILED, STATE_NAMES, Task
 from swarm.scheduler.leader.job_output import ALL_BYTES_MAX, AllOutput
-from swarm.scheduler.records.job_facts import EXPIRED
+from swarm.scheduler.records.archived_jobs import EXPIRED
 from swarm.wire.batches import cut_rows
 from swarm.wire.facts import Completion, data_bytes, without_data
-from swarm.wire.live import progress_untrusted
+from swarm.wire.live import NO_TASK, progress_untrusted
 from swarm.wire.messages import JOB_UPDATE, WATCHED_OUTPUT
 
 DATA_BYTES_MAX: Final = 16 * 1024 * 1024
@@ -33,6 +33,9 @@ class Watches:
     Args:
         output_bytes_max: printed output kept for one job.
         all_output_bytes_max: memory for that of all jobs.
+
+    Attributes:
+        unsaved: the jobs that have printed since their logs were written into their records.
     """
 
     def __init__(self, output_bytes_max: int, all_output_bytes_max: int = ALL_BYTES_MAX) -> None:
@@ -41,12 +44,14 @@ class Watches:
         self._output: Final = AllOutput(output_bytes_max, all_output_bytes_max)
         self._effects: list[Effect] = []
         self._said = 0
+        self.unsaved: Final[dict[JobId, bool]] = {}
 
     def take_output_of(self, before: Watches, job: JobId) -> None:
         """Keep what the tasks of a job said when this node led before; they may tell it again."""
         log = before._output.of(job)
         if log is not None:
             self._output.take_over(job, log)
+            self.unsaved[job] = True
 
     def printed_jobs(self) -> list[JobId]:
         """Return the jobs of whose tasks anything was heard."""
@@ -100,7 +105,19 @@ class Watches:
         """Forget a job."""
         self._watchers.pop(job, None)
         self._owed.pop(job, None)
+        self.drop_output(job)
+
+    def drop_output(self, job: JobId) -> None:
+        """Forget what a job printed."""
         self._output.drop(job)
+        self.unsaved.pop(job, None)
+
+    def restore_output(self, job: JobId, rows: list[object]) -> None:
+        """Take what an archived job printed."""
+        self._output.drop(job)
+        for row in rows:
+            assert isinstance(row, list), "rows of output are lists"
+            self._output.add(job, row, 1 if row[0] == NO_TASK else len(row[4]))
 
     def tell_whole(self, job: Job, node: NodeId) -> None:
         """Send the whole state of a job: every kept result and every failure."""
@@ -116,19 +133,19 @@ class Watches:
         if log is not None:
             self._effects.append(Message(node, WATCHED_OUTPUT, [job.job, log.all_rows()]))
 
-    def tell_forgotten(self, job: JobId, verdict: str, node: NodeId) -> None:
-        """Send that a job has ended long ago and that its results have expired."""
+    def tell_forgotten(self, job: JobId, verdict: str, node: NodeId, why: str = EXPIRED) -> None:
+        """Send that a job has ended long ago, and why its results are gone."""
         no_counts: list[object] = [0, 0, 0, 0]
         no_completions: list[object] = []
-        reason = f"it has ended and {EXPIRED}"
+        reason = f"it has ended and {why}"
         self._said += 1
         body: list[object] = [job, verdict, 0, no_counts, no_completions, reason, True, 0, [self._said, 0]]
         self._effects.append(Message(node, JOB_UPDATE, body))
 
-    def tell_end(self, job: JobId, verdict: str) -> None:
+    def tell_end(self, job: JobId, verdict: str, why: str) -> None:
         """Send to all watchers of a job that it has ended long ago, as was just heard."""
         for node in self.watchers(job):
-            self.tell_forgotten(job, verdict, node)
+            self.tell_forgotten(job, verdict, node, why)
 
     def tell_news(self, job: Job) -> None:
         """Send what changed since the last time to all watchers who have been sent the whole before."""
@@ -172,6 +189,7 @@ class Watches:
         """Keep a row of what a task said and pass it on to the watchers, unless they were told it before."""
         if not self._output.add(job, row, size):
             return
+        self.unsaved[job] = True
         rows: list[object] = [row]
         for node in self._told(job):
             self._effects.append(Message(node, WATCHED_OUTPUT, [job, rows]))

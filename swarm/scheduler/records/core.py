@@ -29,8 +29,8 @@ from swarm.core.errors import DecodeError
 from swarm.core.ids import JOB_ID_SIZE, NODE_ID_SIZE, JobId, NodeId, ObjectName
 from swarm.core.timers import Timers
 from swarm.scheduler.config import SchedulerConfig
+from swarm.scheduler.records.archived_jobs import TABLE_ARCHIVED, ArchivedJobs
 from swarm.scheduler.records.job_facts import (
-    EXPIRED,
     NEWS_COMPLETION,
     NEWS_FORGET,
     NEWS_HOLDER,
@@ -39,6 +39,7 @@ from swarm.scheduler.records.job_facts import (
     NEWS_TRIM,
     TABLE_FACTS,
     TABLE_INTENTS,
+    TABLE_LOGS,
     TABLE_PARTS,
     TABLE_TOMBS,
     Holding,
@@ -47,6 +48,7 @@ from swarm.scheduler.records.job_facts import (
     holding_untrusted,
     task_intents_untrusted,
 )
+from swarm.scheduler.records.job_log import log_rows, merge_logs
 from swarm.scheduler.records.pending_writes import Keeping, Promise, fetch_time_s
 from swarm.scheduler.records.replica_eviction import GivingUp
 from swarm.scheduler.records.write_path import Acceptances
@@ -65,6 +67,7 @@ from swarm.wire.messages import (
     JOB_ENDED,
     JOB_FORGET,
     JOB_INTENT,
+    JOB_LOG,
     JOB_TRIM,
     MORE_FACTS,
     RECORD_CHECK,
@@ -112,6 +115,7 @@ class JobRecords:
 
     Attributes:
         keeping: parts that wait for their objects.
+        archived: what tombstones say besides their verdicts.
     """
 
     def __init__(self, config: SchedulerConfig, node_id: NodeId) -> None:
@@ -123,7 +127,8 @@ class JobRecords:
         self._tombs: dict[JobId, str] = {}
         self.keeping = Keeping()
         self._timers = Timers()
-        self._effects: list[Effect] = []
+        self._effects: Final[list[Effect]] = []
+        self.archived: Final = ArchivedJobs(self._effects)
         self._news: list[News] = []
         self.counts: dict[str, int] = {
             "malformed": 0,
@@ -144,6 +149,7 @@ class JobRecords:
     def start(self, now: float) -> None:
         """Let what was restored age from now on."""
         self._giving_up.start(now)
+        self.archived.start(now)
         for job in self._tombs:
             self._timers.set(TIMER_TOMB, job, now + self._config.tombstone_ttl_s)
 
@@ -177,6 +183,7 @@ class JobRecords:
             else:
                 self.send_facts(leader, job, list(record.facts.values()))
             self.send_task_intents([leader], job)
+            self.send_log(leader, job)
 
     def accept(
         self, token: int, job: JobId, number: int, parts_total: int, blob: bytes, part: JobPart, now: float
@@ -196,7 +203,8 @@ class JobRecords:
             "" when taken; otherwise why not (nothing was kept then).
         """
         if job in self._tombs:
-            return f"this job has ended ({self._tombs[job]}) and {EXPIRED}; submit it under a new id"
+            why = self.archived.why_gone(job)
+            return f"this job has ended ({self._tombs[job]}) and {why}; submit it under a new id"
         held = self._records.get(job)
         if held is None and len(self._records) >= self._config.jobs_max:
             self.counts["jobs_refused"] += 1
@@ -301,6 +309,8 @@ class JobRecords:
     def handle_deadline(self, now: float) -> None:
         """Replace keepers that are silent; offer what waits for it; forget tombstones that are old enough."""
         self.acceptances.handle_deadline(now)
+        if self.archived.save_at <= now:
+            self.archived.save(now)
         while True:
             due = self._timers.pop_due(now)
             if due is None:
@@ -308,12 +318,15 @@ class JobRecords:
             if due[0] == TIMER_OFFER:
                 if due[1] in self._records:
                     self._offer(due[1])
-            elif self._tombs.pop(due[1], None) is not None:
-                self._effects.append(Erase(TABLE_TOMBS, due[1]))
+            elif due[1] in self._tombs and due[1] not in self.archived.jobs:
+                self._drop_tombstone(due[1])
 
     def next_deadline(self) -> float:
         """Return when `handle_deadline` is wanted next."""
-        first, second = self.acceptances.next_deadline(), self._timers.next_deadline()
+        first, second = (
+            self.acceptances.next_deadline(),
+            min(self._timers.next_deadline(), self.archived.save_at),
+        )
         return first if first < second else second
 
     # Outputs
@@ -328,8 +341,8 @@ class JobRecords:
 
     def take_effects(self) -> list[Effect]:
         """Return and clear the effects, oldest first."""
-        effects = self._effects
-        self._effects = []
+        effects = self._effects.copy()
+        self._effects.clear()
         effects.extend(self.acceptances.take_effects())
         return effects
 
@@ -386,7 +399,7 @@ class JobRecords:
             job, what = body.take_id(JOB_ID_SIZE), body.take_int()
             self._on_intent(sender, job, what, body.take_index())
         elif kind == JOB_FORGET:
-            self._on_forget(body.take_list(), now)
+            self._on_forget(sender, body.take_list(), now)
         elif kind == JOB_ENDED:
             self._on_ended(sender, body.take_list())
         elif kind in SPARING:
@@ -428,11 +441,14 @@ class JobRecords:
                 self._effects.append(Persist(TABLE_INTENTS, job, pack(record.intents()), True))
             self._offer(job)
 
-    def _on_forget(self, rows: list[object], now: float) -> None:
+    def _on_forget(self, sender: NodeId, rows: list[object], now: float) -> None:
         for row in rows:
             entry = Body([row]).take_body()
             job = entry.take_id(JOB_ID_SIZE)
-            self.forget(job, entry.take_text(), now)
+            verdict, more = entry.take_text(), entry.take_any() if entry.has_more() else None
+            if isinstance(more, list) and self.archived.is_gone(job):
+                self._effects.append(Message(sender, JOB_FORGET, [[self.tombstone(job)]]))
+            self.forget(job, verdict, now, more)
 
     def _on_ended(self, sender: NodeId, rows: list[object]) -> None:
         """Forget jobs that others keep, if the present leader says so: it counts on what it was told."""
@@ -469,6 +485,7 @@ class JobRecords:
         record.kept = {}
         self.counts["given_up"] += 1
         self._effects.extend([Erase(table, job) for table in (TABLE_PARTS, TABLE_INTENTS, TABLE_FACTS)])
+        self._erase_log(job, record)
         if self._leader == self._me:
             self._hear_holder(job, self._me, None)
         else:
@@ -522,7 +539,7 @@ class JobRecords:
             numbers = [Body([number]).take_index() for number in entry.take_list()]
             parts_total, is_cancelled = entry.take_index(), entry.take_bool()
             if job in self._tombs:
-                self._effects.append(Message(sender, JOB_FORGET, [[[job, self._tombs[job]]]]))
+                self._effects.append(Message(sender, JOB_FORGET, [[self.tombstone(job)]]))
                 continue
             if parts_total:
                 self._merge_intent(job, INTENT_CLOSE, parts_total, False)
@@ -573,6 +590,11 @@ class JobRecords:
         """Return how a forgotten job ended, "" when it is not one."""
         return self._tombs.get(job, "")
 
+    def tombstone(self, job: JobId) -> list[object]:
+        """Return the row of a forgotten job in JOB_FORGET."""
+        more = self.archived.field(job)
+        return [job, self.verdict(job)] if more is None else [job, self.verdict(job), more]
+
     def forgotten(self, first: JobId, last: JobId) -> list[JobId]:
         """Return the forgotten jobs with ids from `first` to `last`."""
         return [job for job in self._tombs if first <= job <= last]
@@ -596,6 +618,8 @@ class JobRecords:
 
     def _restore_row(self, table: str, key: bytes, value: bytes) -> None:
         job = key[:JOB_ID_SIZE]
+        if table == TABLE_ARCHIVED:
+            self.archived.restore(key, value)
         if len(job) != JOB_ID_SIZE:
             return
         if table == TABLE_TOMBS:
@@ -605,26 +629,75 @@ class JobRecords:
             record = self._records.get(job) or JobRecord()
             record.restore(table, key[JOB_ID_SIZE:], value)
             self._records[job] = record
+        elif table == TABLE_LOGS and job not in self._tombs:
+            log_rows(value)
+            self._open(job).log = value
+
+    # Logs
+
+    def with_log(self, job: JobId, rows: list[object]) -> list[object]:
+        """Return the log in the record of a job, merged with newer rows."""
+        record = self._records.get(job)
+        return merge_logs([] if record is None else log_rows(record.log), rows, self._config.output_bytes_max)
+
+    def add_log(self, job: JobId, rows: list[object]) -> int:
+        """Merge rows into the log of a job; return its bytes if it has changed, else 0."""
+        record = self._records.get(job)
+        log = pack(self.with_log(job, rows)) if rows else b""
+        if record is None or log in (b"", record.log):
+            return 0
+        record.log = log
+        if record.is_kept:  # the end of a running job syncs it
+            self._effects.append(Persist(TABLE_LOGS, job, log, record.ended > 0))
+        return len(log)
+
+    def send_log(self, node: NodeId, job: JobId) -> None:
+        """Send the log of a job, if it has one, to the leader or a keeper."""
+        record = self._records.get(job)
+        if record is not None and record.log and node != self._me:
+            self._effects.append(Message(node, JOB_LOG, [job, record.log]))
+
+    def _erase_log(self, job: JobId, record: JobRecord | None) -> None:
+        if record is not None and record.log:
+            self._effects.append(Erase(TABLE_LOGS, job))
 
     # Merging
 
-    def forget(self, job: JobId, verdict: str, now: float) -> None:
-        """Replace everything known of a job by a tombstone, for `tombstone_ttl_s`; the oldest one may go."""
-        if job in self._tombs:
+    def forget(self, job: JobId, verdict: str, now: float, more: object = None) -> None:
+        """Replace everything known of a job by a tombstone, for `tombstone_ttl_s`; the oldest one may go.
+
+        `more` is what :meth:`ArchivedJobs.merge` takes; the news then has number 1 if that was new.
+        """
+        is_more = self.archived.merge(job, more, now)
+        if job in self._tombs and not is_more:
             return
-        self._records.pop(job, None)
+        self._erase_log(job, self._records.pop(job, None))
         self.keeping.forget_job(job)
         self._tombs[job] = verdict
         self._timers.set(TIMER_TOMB, job, now + self._config.tombstone_ttl_s)
         self._effects.append(Persist(TABLE_TOMBS, job, pack(verdict), False))
         if len(self._tombs) > self._config.tombstones_max:
-            oldest = next(iter(self._tombs))
-            del self._tombs[oldest]
-            self._timers.cancel(TIMER_TOMB, oldest)
-            self._effects.append(Erase(TABLE_TOMBS, oldest))
+            for oldest in self._tombs:
+                if oldest not in self.archived.jobs:
+                    self._drop_tombstone(oldest)
+                    break
         for table in (TABLE_PARTS, TABLE_INTENTS, TABLE_FACTS):
             self._effects.append(Erase(table, job))
-        self._news.append(News(NEWS_FORGET, job, 0, None, None))
+        self._news.append(News(NEWS_FORGET, job, 1 if is_more else 0, None, None))
+
+    def evict(self, job: JobId, node_name: str, now: float) -> None:
+        """Drop an archived job from all nodes, because the store of this one is full."""
+        if job in self.archived.jobs:
+            why = f"they had been fetched, and the store of {node_name} was full"
+            self.forget(job, self.verdict(job), now, self.archived.note(why, now))
+            if self._leader not in (b"", self._me):
+                self._effects.append(Message(self._leader, JOB_FORGET, [[self.tombstone(job)]]))
+
+    def _drop_tombstone(self, job: JobId) -> None:
+        del self._tombs[job]
+        self._timers.cancel(TIMER_TOMB, job)
+        self._effects.append(Erase(TABLE_TOMBS, job))
+        self.archived.drop(job)
 
     def _open(self, job: JobId) -> JobRecord:
         record = self._records.get(job)
@@ -639,6 +712,8 @@ class JobRecords:
         record = self._open(job)
         if durable and not record.is_kept:
             record.is_kept = True
+            if record.log:
+                self._effects.append(Persist(TABLE_LOGS, job, record.log, False))
             if record.has_intents():  # they left the disk if a copy was given up here before
                 self._effects.append(Persist(TABLE_INTENTS, job, pack(record.intents()), False))
             for completion in list(record.facts.values()):
@@ -803,6 +878,8 @@ class JobRecords:
         job = body.take_id(JOB_ID_SIZE)
         if kind == JOB_TRIM:
             self._on_trim(job, body)
+        elif kind == JOB_LOG:
+            self.add_log(job, log_rows(body.take_bytes()))
         elif self.intend_for_tasks(job, task_intents_untrusted(body)) and sender != self._leader != self._me:
             self._offer(job)  # it comes from a leader of before
 

@@ -16,12 +16,8 @@ from swarm.wire.job_part import JobPart
 TABLE_PARTS: Final = "parts"
 TABLE_INTENTS: Final = "intents"
 TABLE_FACTS: Final = "facts"
+TABLE_LOGS: Final = "logs"
 TABLE_TOMBS: Final = "tombs"
-
-EXPIRED: Final = (
-    "its results have expired: they stay an hour, or a minute when they are a session's or memory is short"
-)
-"""What is said of a job of which there is a tombstone only."""
 
 NEWS_PART: Final = 1
 NEWS_COMPLETION: Final = 2
@@ -43,6 +39,7 @@ class JobRecord:
         suspensions: the highest value of INTENT_SUSPEND; `swarm.scheduler.leader.suspension` reads it.
         task_intents: task -> the same for that task alone.
         facts: (task, attempt, node) -> completion.
+        log: what the job printed (`swarm.scheduler.records.job_log`), b"" for nothing.
         kept: parts that this node has on its disk with all objects they refer to, or is writing there.
         is_kept: whether it keeps the record: it has parts on disk, and then facts and intents too.
         submitted_at, ended_at: when a client brought the job, and when this node heard of its end; -1 where
@@ -60,6 +57,7 @@ class JobRecord:
         self.suspensions = 0
         self.task_intents: dict[int, int] = {}
         self.facts: dict[tuple[int, int, NodeId], Completion] = {}
+        self.log = b""
         self._details = FailureDetails()
         self._digest: tuple[int, bytes] = (-1, b"")  # of so many completions
         self.kept: dict[int, bool] = {}

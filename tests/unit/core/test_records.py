@@ -52,6 +52,7 @@ EXAMPLES: list[tuple[type[Record], tuple[Any, ...]]] = [
     (effects.Erase, ("t", b"k")),
     (effects.FetchObject, (NAME, b"d", 5, [(b"n", [PLACE])], 0)),
     (effects.KeepObject, (NAME, b"d" * 16)),
+    (effects.ReadObject, (NAME,)),
     (effects.SpillObject, (NAME, b"x")),
     (effects.DropObject, (NAME,)),
     (effects.InputValue, (NAME, b"d", 0, None)),

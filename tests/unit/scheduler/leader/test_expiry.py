@@ -6,7 +6,7 @@ import pytest
 
 from swarm.core.ids import JOB_ID_SIZE, short
 from swarm.scheduler.config import SchedulerConfig
-from swarm.scheduler.records.job_facts import EXPIRED
+from swarm.scheduler.records.archived_jobs import EXPIRED
 from swarm.wire.messages import (
     ANSWER,
     INTENT_CANCEL,

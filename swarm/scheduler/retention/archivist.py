@@ -1,0 +1,361 @@
+"""The leader's care for ended jobs that are kept: it archives them, replicates them and lets them expire.
+
+A job is archived in two steps. The leader writes its archive (`swarm.scheduler.retention.archive`) into its
+store and has it replicated. Once that is on enough disks, the record becomes a tombstone that names the
+archive and the large results (`swarm.scheduler.records.archived_jobs`). Until then nothing has changed, so a
+leader that fails in between leaves only a spare file, which goes with the record.
+
+Only the leader lets archived jobs expire, because it knows which of them a retry still needs.
+"""
+
+from __future__ import annotations
+
+import math
+from typing import Final, final
+
+from swarm.core.effects import Effect, Message, SpillObject
+from swarm.core.ids import JOB_ID_SIZE, JobId, NodeId, ids_beginning, short
+from swarm.scheduler.config import SchedulerConfig
+from swarm.scheduler.jobs.job import Job
+from swarm.scheduler.leader.queries import CODE_FAILED
+from swarm.scheduler.leader.subscriptions import Watches, summary_of
+from swarm.scheduler.placement.dispatch import Dispatcher
+from swarm.scheduler.records.archived_jobs import ARCHIVE_TASK, pack_objects
+from swarm.scheduler.records.core import JobRecords
+from swarm.scheduler.recovery.inventory import Found
+from swarm.scheduler.retention.archive import large_objects, pack_archive
+from swarm.scheduler.retention.archive_reader import ArchiveReader, Request
+from swarm.scheduler.retention.object_replicas import ObjectReplicas, takes_replicas
+from swarm.scheduler.retention.periods import keep_of, period_text, ttl_of
+from swarm.wire.codec import Body
+from swarm.wire.facts import digest_of
+from swarm.wire.messages import ANSWER, ENCODING_RAW, JOB_FORGET, KIND_DATA, KIND_PYTHON
+from swarm.wire.orders import InputRef
+
+TICK_S: Final = 1.0
+SYNCED_MIN: Final = 2
+"""On so many disks an archive is before it replaces the record, where there are as many nodes."""
+TASKS_MAX: Final = 20_000
+"""An archive is packed and read in one step: with more tasks the leader would stall, and lose its place."""
+LOOKED_MAX: Final = 1000
+"""Objects whose replicas are counted in one tick, about."""
+
+
+@final
+class Archivist:
+    """See the module's text; a leader makes one when it begins.
+
+    Args:
+        config, node_id, records: of the leader.
+        jobs, dispatcher, watches, names: its scheduler's, as they change.
+
+    Attributes:
+        due_at: when :meth:`tick` is wanted.
+        effects: for the scheduler to take and clear.
+    """
+
+    def __init__(
+        self,
+        config: SchedulerConfig,
+        node_id: NodeId,
+        records: JobRecords,
+        jobs: dict[JobId, Job],
+        dispatcher: Dispatcher,
+        watches: Watches,
+        names: dict[NodeId, str],
+    ) -> None:
+        self._config: Final = config
+        self._me: Final = node_id
+        self._records: Final = records
+        self._archived: Final = records.archived.jobs
+        self._jobs: Final = jobs
+        self._dispatcher: Final = dispatcher
+        self.effects: Final[list[Effect]] = []
+        self._replicas: Final = ObjectReplicas(config, self.effects)
+        self.reader: Final = ArchiveReader(node_id, records, self._replicas, watches, names, self.effects)
+        self._drafts: Final[dict[JobId, InputRef]] = {}
+        self._begun: Final[dict[JobId, float]] = {}  # when the first draft was written
+        self._unfetched: Final[dict[JobId, dict[tuple[int, int], bool]]] = {}
+        self._unchecked: Final[dict[JobId, bool]] = {}
+        self._check_from = 0.0
+        self._expire_at = math.inf
+        self.due_at = math.inf
+
+    # Jobs in memory
+
+    def note_end(self, job: Job, is_watched: bool) -> None:
+        """Take that a job has ended. A Python client that waits gets the small values by that."""
+        kinds = [task.spec.kind for task in job.tasks.values()] if keep_of(job, self._config) else []
+        if is_watched and kinds and all([kind in (KIND_DATA, KIND_PYTHON) for kind in kinds]):
+            results = [ref for ref in large_objects(job) if job.tasks[ref.task].is_kept]
+            self._unfetched[job.job] = {(ref.task, ref.output): True for ref in results}
+
+    def let_go(self, job: Job, now: float) -> float:
+        """Archive or forget an ended job whose time in memory is over; return when to call this again."""
+        keep_s, record = keep_of(job, self._config), self._records.record(job.job)
+        if record is None:
+            return math.inf
+        draft = self._drafts.get(job.job)
+        # A node of 0.1.0 drops all objects of a job that gets a tombstone.
+        is_mixed = any([worker.is_legacy for worker in self._dispatcher.workers.values()])
+        may_archive = not is_mixed and len(job.tasks) <= TASKS_MAX
+        is_stuck = not may_archive or now - self._begun.get(job.job, now) >= self._config.session_ttl_s
+        is_crowded = job.is_crowded_out or len(self._jobs) > self._config.jobs_max // 2
+        why = ""
+        if (job.is_crowded_out and not keep_s) or (is_crowded and is_stuck and keep_s):
+            why = "later jobs needed the memory"
+        elif not keep_s or (now - job.ended_at >= keep_s and job.job not in self._retries()):
+            why = f"they were kept for {period_text(keep_s or ttl_of(job, self._config))}"
+        if why:
+            is_dated = self._records.archived.wall_offset_s != 0
+            note = self._records.archived.note(why, now) if keep_s or is_dated else None
+            self._records.forget(job.job, job.verdict, now, note)
+            return math.inf
+        if may_archive and (draft is None or not self._replicas.holders(job.job, draft)):
+            self._write(job.job, pack_archive(job, record), now)
+        return now + max(self._config.session_ttl_s, ttl_of(job, self._config))
+
+    def _write(self, job_id: JobId, data: bytes, now: float) -> None:
+        self._begun.setdefault(job_id, now)
+        digest = digest_of(data)
+        number = int.from_bytes(digest[:3], "big")  # two leaders may write different ones
+        self._drafts[job_id] = InputRef(ARCHIVE_TASK, number, digest, len(data), ENCODING_RAW, None, [])
+        self.effects.append(SpillObject((job_id, ARCHIVE_TASK, number), data))
+        self._replicas.sync(Found(self._me, job_id, ARCHIVE_TASK, 0, number, digest))
+        self._wake(now + TICK_S)
+
+    def _commit(self, job: Job, draft: InputRef, now: float) -> None:
+        """Replace the record of a job by its archive when that is safe, else ask for another replica."""
+        takers = [worker for worker in self._dispatcher.workers.values() if takes_replicas(worker)]
+        wanted = max(1, min(SYNCED_MIN, self._config.replicas, len(takers)))
+        if self._replicas.synced_count(job.job, draft) < wanted:
+            self._replicas.replicate(job.job, draft, self._dispatcher.workers, now)
+            return
+        is_fetched = job.job in self._unfetched and not self._unfetched[job.job]
+        fields: list[object] = [now - job.ended_at, keep_of(job, self._config), is_fetched]
+        fields.extend([summary_of(job, now), job.retry_of, pack_objects([draft, *large_objects(job)])])
+        self._records.forget(job.job, job.verdict, now, fields)
+
+    def on_forgotten(self, job_id: JobId, job: Job | None, found: list[Found], now: float) -> bool:
+        """Take that a tombstone is new or has changed; return whether its job is archived.
+
+        Args:
+            job_id, job: which, and the view that the scheduler has dropped.
+            found: what nodes were found to have of it besides.
+            now: seconds.
+        """
+        self._drafts.pop(job_id, None)
+        self._begun.pop(job_id, None)
+        self._unfetched.pop(job_id, None)
+        archived = self._archived.get(job_id)
+        if archived is None:
+            self._replicas.forget_job(job_id)
+            self.reader.forget_job(job_id)
+        else:
+            for ref in [] if job is None else large_objects(job):
+                for node in ref.holders:
+                    self._replicas.note(Found(node, job_id, ref.task, 0, ref.output, ref.digest or b""))
+            for row in found:
+                self.take_found(row, now)
+            self._check(job_id, now)
+        if self._archived and (job is None or not job.is_session):
+            self._expire_at = min(self._expire_at, max(now + TICK_S, self._check_from))
+            self._wake(self._expire_at)
+        return archived is not None
+
+    # What nodes hold
+
+    def take_found(self, found: Found, now: float) -> bool:
+        """Take a row of an inventory if it is about an archive or an archived job; return whether it is."""
+        is_draft = found.task == ARCHIVE_TASK and found.job in self._drafts
+        if found.attempt or not (is_draft or found.job in self._archived):
+            return False
+        self._replicas.note(found)
+        self.reader.load(found.job, now)
+        if found.job in self._unchecked:
+            self._wake(now)
+        return True
+
+    def take_synced(self, rows: list[Found], now: float) -> None:
+        """Take that objects are on the disks of their holders."""
+        for found in rows:
+            if found.task == ARCHIVE_TASK and self.take_found(found, now):
+                self._replicas.note_synced(found)
+                if found.job in self._drafts:
+                    self._commit(self._jobs[found.job], self._drafts[found.job], now)
+
+    def take_losses(self, sender: NodeId, rows: list[object], now: float) -> None:
+        """Take the rows of OBJECT_LOST in which a node says that it lacks an object; raises DecodeError."""
+        for row in rows:
+            body = Body([row]).take_body()
+            key = (body.take_id(JOB_ID_SIZE), body.take_int(), body.take_int())
+            if body.take_bytes() == sender:
+                self._replicas.note_lost(key, sender)
+                self._check(key[0], now)
+
+    def note_members(self, lost: NodeId, now: float) -> None:
+        """Take that members have changed, or reported; `lost` is one that went, else b""."""
+        if lost:
+            self._replicas.lose(lost)
+        if self._archived:
+            self._unchecked.update(dict.fromkeys(self._archived, True))
+            self._check_from = now + self._config.recopy_delay_s
+            self._expire_at = min(self._expire_at, self._check_from)
+            self._wake(self._check_from)
+
+    def add_only_on(self, node: object, alone: dict[str, object]) -> None:
+        """Add to the answer to "only_on" what of archived jobs no other node has that stays."""
+        workers = self._dispatcher.workers
+        counts = {"records": 0, "results": 0, "bytes": 0}
+        for job_id, archived in self._archived.items():
+            for ref in archived.objects():
+                holders = [one for one in self._replicas.holders(job_id, ref) if one in workers]
+                others = [one for one in holders if one != node and not workers[one].is_draining]
+                if node in holders and not others:
+                    counts["records" if ref.task == ARCHIVE_TASK else "results"] += 1
+                    counts["bytes"] += ref.size
+        for key, count in counts.items():
+            alone[key] = Body([alone[key]]).take_int() + count
+
+    # Questions
+
+    def summaries(self) -> list[object]:
+        """Return the rows of archived jobs for `swarm jobs`, oldest first."""
+        order = sorted([(one.ended_s, job) for job, one in self._archived.items()])
+        return [self._archived[job].summary for _, job in order]
+
+    def watch(self, job_id: JobId, node: NodeId, now: float) -> None:
+        """Tell a node the whole state of an archived job."""
+        self.reader.ask(job_id, Request(node, 0, "", {}, now), now)
+        self._wake(now + TICK_S)
+
+    def take_question(self, request: Request, now: float) -> bool:
+        """Answer "remove", "fetched" and what is about an archived job; return whether it is one of those."""
+        found = self._find(request.args.get("job"))
+        if len(found) > 1:
+            wanted = request.args.get("job")
+            return self._reply(request, f"{wanted!r} is the beginning of {len(found)} jobs; give more of it")
+        if not found:
+            return False
+        job_id = found[0]
+        is_discarded = request.op == "cancel" and request.args.get("discard") is True
+        if request.op == "remove" or (is_discarded and job_id in self._archived):
+            return self._reply(request, self._remove(job_id, now), job_id)
+        if request.op == "fetched":
+            self._note_fetched(job_id, now)
+            return self._reply(request, "", job_id)
+        if job_id in self._archived:
+            self.reader.ask(job_id, request, now)
+            self._wake(now + TICK_S)
+            return True
+        task, output = request.args.get("task"), request.args.get("output", 0)
+        if request.op == "locate" and isinstance(task, int) and isinstance(output, int):
+            self._unfetched.get(job_id, {}).pop((task, output), None)
+        return False
+
+    def _find(self, wanted: object) -> list[JobId]:
+        if isinstance(wanted, bytes):
+            return [wanted] if wanted in self._jobs or wanted in self._archived else []
+        if not isinstance(wanted, str) or not wanted:
+            return []
+        first, last = ids_beginning(wanted, JOB_ID_SIZE)
+        return [job for job in dict.fromkeys([*self._jobs, *self._archived]) if first <= job <= last]
+
+    def _reply(self, request: Request, refusal: str, job_id: JobId = b"") -> bool:
+        told: dict[str, object] = (
+            {"code": CODE_FAILED, "message": refusal} if refusal else {"job": short(job_id)}
+        )
+        self.effects.append(Message(request.node, ANSWER, [request.number, not refusal, told]))
+        return True
+
+    def _remove(self, job_id: JobId, now: float) -> str:
+        """Drop the results of a job; return why not."""
+        name, job = short(job_id), self._jobs.get(job_id)
+        if job is not None and not job.verdict:
+            return f"job {name} has not ended; wait for it, or run `swarm cancel {name}` first"
+        retry = self._retries().get(job_id)
+        if retry is not None:
+            return f"job {name} holds results of its retry {short(retry)}; remove that job first"
+        note = self._records.archived.note("they were removed with `swarm rm`", now)
+        self._records.forget(job_id, self._records.verdict(job_id) if job is None else job.verdict, now, note)
+        return ""
+
+    def _note_fetched(self, job_id: JobId, now: float) -> None:
+        archived = self._archived.get(job_id)
+        if archived is not None:
+            fields = archived.to_wire(self._records.archived.uptime_s(now))
+            fields[2] = True
+            self._records.forget(job_id, self._records.verdict(job_id), now, fields)
+        elif self._jobs[job_id].verdict:
+            self._unfetched[job_id] = {}
+
+    def _retries(self) -> dict[JobId, JobId]:
+        """Return the jobs that hold results of a retry that is kept, and that retry."""
+        found = {one.retry_of: job_id for job_id, one in self._archived.items() if one.retry_of}
+        for job in self._jobs.values():
+            if job.retry_of and not self._records.verdict(job.job):
+                found[job.retry_of] = job.job
+        return found
+
+    # Time
+
+    def tick(self, now: float) -> None:
+        """Do what is due."""
+        self.due_at = math.inf
+        self.reader.tick(now)
+        for job_id, draft in self._drafts.items():
+            self._commit(self._jobs[job_id], draft, now)
+        if self._expire_at <= now:
+            self._expire(now)
+        if self._check_from <= now:
+            self._replicate(now)
+        if self._drafts or self._unchecked or not self.reader.is_idle():
+            self._wake(now + TICK_S)
+        self._wake(self._expire_at)
+
+    def _wake(self, when: float) -> None:
+        self.due_at = min(self.due_at, when)
+
+    def _check(self, job_id: JobId, now: float) -> None:
+        if job_id in self._archived:
+            self._unchecked[job_id] = True
+            self._wake(now + TICK_S)
+
+    def _replicate(self, now: float) -> None:
+        """Ask for missing replicas, job after job; one that lacks any is looked at again."""
+        room = LOOKED_MAX
+        for job_id in list(self._unchecked):
+            if room <= 0 or self._replicas.is_busy(now):
+                return
+            del self._unchecked[job_id]
+            archived = self._archived.get(job_id)
+            first = len(self.effects)
+            for ref in [] if archived is None else archived.objects():
+                room -= 1
+                if self._replicas.replicate(job_id, ref, self._dispatcher.workers, now):
+                    self._unchecked[job_id] = True
+                if ref.task == ARCHIVE_TASK and len(self.effects) > first:
+                    self._tell_new_holder(job_id)
+
+    def _tell_new_holder(self, job_id: JobId) -> None:
+        """Send the tombstone before the last order: its node may be new, or know that the job is gone."""
+        order = self.effects.pop()
+        assert isinstance(order, Message), "replicas are asked for by messages"
+        self.effects.extend([Message(order.peer, JOB_FORGET, [[self._records.tombstone(job_id)]]), order])
+
+    def _expire(self, now: float) -> None:
+        """Drop the jobs whose time is over, and beyond `jobs_max` the oldest, fetched ones first."""
+        uptime_s, retries = self._records.archived.uptime_s(now), self._retries()
+        order = sorted([(not one.is_fetched, one.ended_s, job) for job, one in self._archived.items()])
+        self._expire_at = math.inf
+        for _, ended_s, job_id in [row for row in order if row[2] not in retries]:
+            keep_s, why = self._archived[job_id].keep_s, ""
+            if ended_s + keep_s <= uptime_s + TICK_S / 2:
+                why = f"they were kept for {period_text(keep_s)}"
+            elif len(self._archived) > self._config.jobs_max:
+                why = f"a mesh keeps at most {self._config.jobs_max} jobs"
+            if why:
+                note = self._records.archived.note(why, now)
+                self._records.forget(job_id, self._records.verdict(job_id), now, note)
+            else:
+                self._expire_at = min(self._expire_at, now + ended_s + keep_s - uptime_s)

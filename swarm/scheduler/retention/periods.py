@@ -1,0 +1,49 @@
+"""For how long an ended job stays: in memory, and in all."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from swarm.scheduler.config import SchedulerConfig
+from swarm.scheduler.jobs.job import Job
+
+DISCARDED_TTL_S: Final = 1.0
+"""Time for the end of a job to be told before the job is forgotten."""
+MEMORY_SHARE: Final = 0.05
+"""A job is archived after this share of its time, if that is sooner than `archive_s`."""
+
+
+def keep_of(job: Job, config: SchedulerConfig) -> float:
+    """Return for how many seconds a job is kept after its end; 0 for one that is never archived.
+
+    There is always `session_ttl_s` for a client to fetch the results.
+    """
+    asked = job.meta.get("keep_s")
+    if job.is_session or job.is_discarded or not job.parts_added:
+        return 0.0
+    if isinstance(asked, (int, float)) and 0 <= asked < 1e12:
+        return max(float(asked), config.session_ttl_s)
+    return max(config.keep_s, config.session_ttl_s) if config.keep_s else 0.0
+
+
+def ttl_of(job: Job, config: SchedulerConfig) -> float:
+    """Return how many seconds an ended job stays in memory while there is room; then it is archived, or goes.
+
+    A session's results were for its client alone; a script that runs again wants those of its sessions.
+    """
+    if job.is_discarded:
+        return DISCARDED_TTL_S
+    keep_s = keep_of(job, config)
+    if keep_s:
+        return min(config.archive_s, MEMORY_SHARE * keep_s)
+    return config.session_ttl_s if job.is_session and not job.life[0] else config.results_ttl_s
+
+
+def period_text(seconds: float) -> str:
+    """Return a period in its largest unit, such as ``7 days``."""
+    size, unit = 1.0, "second"
+    for larger in ((60.0, "minute"), (3600.0, "hour"), (86400.0, "day")):
+        if seconds >= larger[0]:
+            size, unit = larger
+    count = round(seconds / size, 1)
+    return f"{count:g} {unit}" + ("" if count == 1 else "s")

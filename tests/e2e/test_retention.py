@@ -1,0 +1,71 @@
+"""`--keep`, `swarm rm` and a full store, with real nodes whose jobs have been archived."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+
+from tests.e2e.test_files import ALONE, Laptop, job_in
+from tests.mesh_processes import agreed_leader, free_port, wait_for
+
+KEEP = "8 minutes"
+"""So short that jobs are archived after 24 s."""
+
+
+def wait_archived(node, job):
+    """Only a job in memory has keepers of its record."""
+    wait_for(lambda: not node.ask("job", {"job": job})["records"], 120.0, "the archive")
+
+
+@pytest.mark.slow
+def test_an_archived_job_is_fetched_retried_and_removed(host):
+    words = (*ALONE, "--cores", "1", "--keep", KEEP)
+    nodes = [host.node(name, *words, "--port", str(free_port())) for name in "ab"]
+    nodes[1].join(nodes[0].join("--new")["invitation"])
+    leader = wait_for(lambda: agreed_leader(nodes), 60.0, "two nodes that agree")
+    (left,) = [node for node in nodes if node.name != leader]
+    laptop = Laptop(host, left)
+    line = f"echo note $0 >&2; [ $0 != 2 -o -e {host.folder}/mended ] && head -c ${{0}}00000 /dev/zero > f"
+    job = job_in(laptop.run("map", "--range", "1-3", "--", "sh", "-c", line, "{}", code=1)[1])
+    logs = laptop.run("logs", job)
+    assert logs[1] == "1 | note 1\n2 | note 2\n3 | note 3\n"
+    wait_archived(left, job)
+    for node in nodes:
+        node.kill()
+    left.begin()
+    left.wait_ready()
+    wait_for(lambda: agreed_leader([left], 1), 60.0, "the node that is left")
+    wait_archived(left, job)
+
+    assert laptop.run("logs", job) == logs
+    assert "3 | note 3" in laptop.run("attach", job, "--save", "out", code=1)[1]
+    assert {path: len(data) for path, data in laptop.files("out").items() if data} == {
+        "1/f": 100_000,
+        "3/f": 300_000,
+    }
+    (host.folder / "mended").touch()
+    err = laptop.run("retry", job, "--save", "out")[1]
+    assert "runs 1 of 3 tasks again" in err
+    assert "remove that job first" in laptop.run("rm", job, code=1)[1]
+    assert laptop.run("rm", job_in(err), job)[0].count("is removed") == 2
+    err = laptop.run("results", job, code=1)[1]
+    assert re.search(r"expired on 20\d\d-\d\d-\d\d \d\d:\d\d UTC: they were removed with `swarm rm`", err)
+    wait_for(lambda: not list(left.home.store.iterdir()), 30.0, "an empty store")
+
+
+@pytest.mark.slow
+def test_a_full_store_drops_fetched_results_and_keeps_older_ones_that_nobody_has(host):
+    node = host.node("a", *ALONE, "--cores", "1", "--disk", "10M")
+    node.join("--new")
+    laptop = Laptop(host, node)
+    words = ("map", "--range", "1-1", "--keep", KEEP)
+    command = ("--", "sh", "-c", "head -c 3200000 /dev/urandom > f", "{}")
+    detached = laptop.run(*words, "--detach", *command)[0].strip()
+    saved = job_in(laptop.run(*words, "--save", "first", *command)[1])
+    wait_archived(node, saved)
+    laptop.run(*words, "--save", "second", *command)
+    wait_for(lambda: saved not in [row["job"] for row in node.ask("jobs")], 60.0, "room")
+    assert "had been fetched, and the store of a was full" in laptop.run("results", saved, code=1)[1]
+    laptop.run("results", detached, "--save", "out")
+    assert len(laptop.files("out")["1/f"]) == 3_200_000
