@@ -46,6 +46,10 @@ from swarm.scheduler.leader.reports import (
     take_release,
     take_retracted,
 )
+from swarm.scheduler.leader.retention.archive_reader import Request
+from swarm.scheduler.leader.retention.archivist import Archivist
+from swarm.scheduler.leader.retention.log_replicas import LogReplicas
+from swarm.scheduler.leader.retention.periods import ttl_of
 from swarm.scheduler.leader.subscriptions import Watches
 from swarm.scheduler.leader.suspension import SUSPENDING_OPS, mode_asked, suspend, take_suspension
 from swarm.scheduler.leader.task_intents import (
@@ -77,10 +81,6 @@ from swarm.scheduler.replication.result_durability import Safekeeping
 from swarm.scheduler.replication.result_replicas import Results
 from swarm.scheduler.replication.surplus_copies import SurplusCopies
 from swarm.scheduler.replication.trimming import Trimming
-from swarm.scheduler.retention.archive_reader import Request
-from swarm.scheduler.retention.archivist import Archivist
-from swarm.scheduler.retention.log_replicas import LogReplicas
-from swarm.scheduler.retention.periods import ttl_of
 from swarm.wire.codec import Body
 from swarm.wire.facts import Completion
 from swarm.wire.messages import (

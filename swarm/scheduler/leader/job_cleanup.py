@@ -9,9 +9,9 @@ from swarm.core.ids import JobId, NodeId
 from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.jobs.job import VERDICT_CANCELLED, VERDICT_DONE, VERDICT_FAILED, VERDICTS, Job
 from swarm.scheduler.jobs.task_states import FAILED
+from swarm.scheduler.leader.retention.periods import ttl_of
 from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.records.core import JobRecords
-from swarm.scheduler.retention.periods import ttl_of
 from swarm.wire.messages import (
     ERROR_DEPENDENCY,
     ERROR_DEPENDENCY_CANCELLED,

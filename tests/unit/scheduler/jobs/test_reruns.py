@@ -10,7 +10,7 @@ from swarm.core.ids import DIGEST_SIZE, short
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.parentage import NO_LIFE, life_of
 from swarm.scheduler.jobs.reruns import may_run_again, submitted
-from swarm.scheduler.retention.periods import ttl_of
+from swarm.scheduler.leader.retention.periods import ttl_of
 from swarm.wire.job_part import TaskOptions, digest_of_task
 from tests.unit.scheduler.scheduler_builder import JOB, OTHER_JOB, JobBuilder, bag, task
 from tests.unit.scheduler.scheduler_env import SchedulerEnv

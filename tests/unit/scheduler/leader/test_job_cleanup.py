@@ -8,10 +8,10 @@ from swarm.core.effects import Message
 from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.jobs.job import VERDICTS
 from swarm.scheduler.leader.job_cleanup import crowded_out, finish_job
+from swarm.scheduler.leader.retention.periods import ttl_of
 from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.records.core import JobRecords
 from swarm.scheduler.records.job_facts import Holding
-from swarm.scheduler.retention.periods import ttl_of
 from swarm.wire.messages import JOB_ENDED, RELEASE_OBJECTS
 from tests.unit.scheduler.scheduler_builder import (
     JOB,

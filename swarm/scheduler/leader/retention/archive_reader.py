@@ -10,11 +10,11 @@ from swarm.core.errors import DecodeError
 from swarm.core.ids import JobId, NodeId, short
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.leader.queries import CODE_NO_MESH, answer_question
+from swarm.scheduler.leader.retention.archive import unpack_archive
+from swarm.scheduler.leader.retention.object_replicas import ObjectReplicas
 from swarm.scheduler.leader.subscriptions import Watches
 from swarm.scheduler.records.archived_jobs import Archived
 from swarm.scheduler.records.core import JobRecords
-from swarm.scheduler.retention.archive import unpack_archive
-from swarm.scheduler.retention.object_replicas import ObjectReplicas
 from swarm.wire.facts import digest_of
 from swarm.wire.messages import ANSWER, RELEASE_OBJECTS
 from swarm.wire.orders import InputRef

@@ -8,10 +8,10 @@ from typing import Final, final
 from swarm.core.ids import JobId, NodeId
 from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.jobs.job import Job
+from swarm.scheduler.leader.retention.periods import keep_of
 from swarm.scheduler.leader.subscriptions import Watches
 from swarm.scheduler.placement.workers import Worker
 from swarm.scheduler.records.core import JobRecords
-from swarm.scheduler.retention.periods import keep_of
 
 PAUSE_S: Final = 2.0
 BYTES_S: Final = 50_000

@@ -1,6 +1,6 @@
 """The leader's care for ended jobs that are kept: it archives them, replicates them and lets them expire.
 
-A job is archived in two steps. The leader writes its archive (`swarm.scheduler.retention.archive`) into its
+A job is archived in two steps. The leader writes its archive (see `archive` in this package) into its
 store and has it replicated. Once that is on enough disks, the record becomes a tombstone that names the
 archive and the large results (`swarm.scheduler.records.archived_jobs`). Until then nothing has changed, so a
 leader that fails in between leaves only a spare file, which goes with the record.
@@ -18,15 +18,15 @@ from swarm.core.ids import JOB_ID_SIZE, JobId, NodeId, ids_beginning, short
 from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.leader.queries import CODE_FAILED
+from swarm.scheduler.leader.retention.archive import large_objects, pack_archive
+from swarm.scheduler.leader.retention.archive_reader import ArchiveReader, Request
+from swarm.scheduler.leader.retention.object_replicas import ObjectReplicas, takes_replicas
+from swarm.scheduler.leader.retention.periods import keep_of, period_text, ttl_of
 from swarm.scheduler.leader.subscriptions import Watches, summary_of
 from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.records.archived_jobs import ARCHIVE_TASK, pack_objects
 from swarm.scheduler.records.core import JobRecords
 from swarm.scheduler.recovery.inventory import Found
-from swarm.scheduler.retention.archive import large_objects, pack_archive
-from swarm.scheduler.retention.archive_reader import ArchiveReader, Request
-from swarm.scheduler.retention.object_replicas import ObjectReplicas, takes_replicas
-from swarm.scheduler.retention.periods import keep_of, period_text, ttl_of
 from swarm.wire.codec import Body
 from swarm.wire.facts import digest_of
 from swarm.wire.messages import ANSWER, ENCODING_RAW, JOB_FORGET, KIND_DATA, KIND_PYTHON
