@@ -81,6 +81,7 @@ class _Carrier:
         is_broken: a write failed, or was cancelled and left half a frame behind.
         end: what ended the reading: an error of the stream or of the library, or LinkLost at its end.
         reading: cancelled to end the reader task.
+        opening: the scope of the opening handshake; cancelled when the reader ends.
     """
 
     def __init__(self, stream: TlsStream) -> None:
@@ -89,7 +90,7 @@ class _Carrier:
         self.is_broken = False
         self.end: Exception | None = None
         self.reading: Final = trio.CancelScope()
-        self._opening: Final = trio.CancelScope()
+        self.opening: Final = trio.CancelScope()
         self._unsent = bytearray()
 
     def start_soon(self, read: Callable[[], Awaitable[None]]) -> None:
@@ -101,14 +102,13 @@ class _Carrier:
                 await read()
         except Exception as error:  # noqa: BLE001 - whatever a peer provokes ends its connection only
             self.end = error
-        self._opening.cancel()  # the library would wait for the handshake for ever
+        self.opening.cancel()  # the library would wait for the handshake for ever
 
     @contextlib.contextmanager
-    def opening(self) -> Iterator[None]:
-        """Wait for the opening handshake inside; it is cancelled when the reader ends."""
+    def stopping_on_error(self) -> Iterator[None]:
+        """End the reader task when the block fails or is cancelled from outside."""
         try:
-            with self._opening:
-                yield
+            yield
         except BaseException:
             self.reading.cancel()
             raise
@@ -277,7 +277,7 @@ async def receive_upgrade_untrusted(stream: TlsStream, message_size_max: int = M
         RemoteProtocolError: it is something else, or the connection ended before it was complete.
     """
     carrier = _Carrier(stream)
-    with carrier.opening():
+    with carrier.stopping_on_error(), carrier.opening:
         request = await wrap_server_stream(
             cast(Any, carrier),
             cast(Any, carrier),
@@ -296,7 +296,7 @@ async def request_upgrade(stream: TlsStream, path: str, boot: bytes = b"") -> tu
         trio.BrokenResourceError: the connection broke.
     """
     carrier = _Carrier(stream)
-    with carrier.opening():
+    with carrier.stopping_on_error(), carrier.opening:
         connection = await wrap_client_stream(
             cast(Any, carrier),
             cast(Any, carrier),
