@@ -280,6 +280,26 @@ def test_the_class_of_an_error_passes_through_dependents_nested_tasks_and_pickle
         assert isinstance(error, swarm.TaskFailed)
 
 
+# Arguments
+
+
+@pytest.mark.parametrize("size", SIZES)
+def test_an_object_inside_two_arguments_stays_one(mesh, size):
+    class Optimizer:
+        def __init__(self, weights):
+            self.weights = weights
+
+    def train(model, optimizer, read, *, other, bonus):
+        optimizer.weights[0] += 1
+        return model["weights"][0], read()[0], other[0], bonus[0]
+
+    weights = [0] * size
+    for bonus in (7, mesh.put(7)):
+        arguments = {"weights": weights}, Optimizer(weights), lambda: weights
+        future = mesh.submit(train, *arguments, other=list(weights), bonus=[bonus, weights])
+        assert future.result(WAIT_S) == (1, 1, 0, 7)
+
+
 # Keywords
 
 

@@ -37,6 +37,7 @@ from swarm.client.specs.parts import (
 )
 from swarm.client.specs.program_orders import options_of, order_of
 from swarm.client.specs.sendable import checked_text, packed
+from swarm.client.specs.shared_objects import sharing_groups
 from swarm.client.specs.signatures import check_call
 from swarm.client.specs.snapshots import Batch, Snapshots
 from swarm.client.specs.tasks import Call, OutputOf, Preset, Program, ResultOf, position_of
@@ -545,15 +546,12 @@ class JobBuilder:
         self, args: tuple[Any, ...], kwargs: dict[str, Any], inputs: Inputs
     ) -> tuple[bytes, str]:
         sourceless = ""
-        separated: list[object] = []
         replaced: dict[int, object] = {}
         keys: set[bytes] = set()
-        for value in (*args, *kwargs.values()):
-            separated.append(replaced.get(id(value), value))
-            if isinstance(value, Reference) or id(value) in replaced:
-                continue
+        values = [value for value in (*args, *kwargs.values()) if not isinstance(value, Reference)]
+        for group in sharing_groups(values):
             try:
-                data, encoding, in_args = dump_value(value)
+                data, encoding, in_args = dump_value(group if len(group) > 1 else group[0])
             except SwarmError:
                 continue
             if len(data) >= _SEPARATE_MIN:
@@ -561,10 +559,12 @@ class JobBuilder:
                 stored = Data(data, encoding)
                 # Equal arguments are one input, but the task may change one and not the other.
                 own = StandIn(copy.deepcopy, stored) if stored.key in keys else stored
-                separated[-1] = replaced[id(value)] = own
                 keys.add(stored.key)
-        large_kwargs = dict(zip(kwargs, separated[len(args) :], strict=True))
-        payload, in_args = dump_call(tuple(separated[: len(args)]), large_kwargs, inputs)
+                for position, value in enumerate(group):
+                    replaced[id(value)] = StandIn(operator.getitem, own, position) if len(group) > 1 else own
+        large_args = tuple([replaced.get(id(value), value) for value in args])
+        large_kwargs = {name: replaced.get(id(value), value) for name, value in kwargs.items()}
+        payload, in_args = dump_call(large_args, large_kwargs, inputs)
         return payload, sourceless or in_args
 
     def _add_program(self, program: Program, needs: tuple[tuple[int, int], ...]) -> BaseFuture[Any]:
