@@ -53,9 +53,13 @@ def _reduce_error(error: BaseException) -> Any:
         return NotImplemented
     reduced: Any = error.__reduce__()
     _, arguments, *state = reduced
-    fields = {name: field.__get__(error) for name, field in _fields_of(kind).items()}
-    plain = {name: value for name, value in fields.items() if isinstance(value, (int, str, bytes))}
-    return make_error, (kind, arguments, plain), *state
+    return make_error, (kind, arguments, plain_fields(error)), *state
+
+
+def plain_fields(error: BaseException) -> dict[str, object]:
+    """Return the numbers and texts that an exception keeps outside of ``__dict__``, for `make_error`."""
+    fields = {name: field.__get__(error) for name, field in _fields_of(type(error)).items()}
+    return {name: value for name, value in fields.items() if isinstance(value, (int, str, bytes))}
 
 
 def _fields_of(kind: type) -> dict[str, MemberDescriptorType]:

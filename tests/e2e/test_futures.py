@@ -15,7 +15,9 @@ import queue
 import subprocess
 import threading
 import time
+import traceback
 from pathlib import Path
+from urllib.error import HTTPError
 
 import pytest
 import trio
@@ -242,6 +244,15 @@ def test_an_error_has_its_own_class_and_attributes(mesh):
             "returncode",
             3,
         ),
+        (lambda: json.loads("\n" * 100_000), json.JSONDecodeError, "lineno", 100_001),
+        (lambda: str(bytes(100_000) + b"\xff", "utf-8"), UnicodeDecodeError, "start", 100_000),
+        (
+            lambda: subprocess.check_output("seq 20000; exit 3", shell=True),
+            subprocess.CalledProcessError,
+            "returncode",
+            3,
+        ),
+        (raising(lambda: HTTPError("url", 404, "gone", {}, None)), HTTPError, "code", 404),
         (raising(lambda: Refusal(404, "gone")), Refusal, "code", 404),
         (raising(lambda: Frozen(7)), Frozen, "task", "fail"),
         (raising(lambda: ExceptionGroup("all", [KeyError()])), ExceptionGroup, "message", "all"),
@@ -257,6 +268,7 @@ def test_an_error_has_its_own_class_and_attributes(mesh):
         assert getattr(caught.value, attribute) == value
         assert "Traceback" in str(caught.value)
         assert type(caught.value.__cause__) is kind
+        assert "Traceback" in "".join(traceback.format_exception(caught.value))
 
 
 @pytest.mark.parametrize("kind", [StopIteration, SystemExit, KeyboardInterrupt, swarm.TaskCancelled])

@@ -120,6 +120,7 @@ def fresh(error: SwarmError) -> SwarmError:
         with contextlib.suppress(Exception):  # classes of the user's may not allow it
             cause = copy.copy(error.__cause__)
             cause.args = error.__cause__.args  # its `__init__` has run on what it had made itself
+            vars(cause).update(vars(error.__cause__))
             again.__cause__ = cause
     return again
 

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import contextlib
+import operator
 import pickle
 import traceback
 from pathlib import Path
 from types import TracebackType
-from typing import Final
+from typing import Any, Final
 
+from swarm.core.errors import SwarmError
 from swarm.serialization.serialize import dump_value
 from swarm.wire.facts import Failure
 from swarm.wire.messages import ERROR_NODE, ERROR_TASK
@@ -15,6 +18,7 @@ from swarm.wire.messages import ERROR_NODE, ERROR_TASK
 MESSAGE_SIZE_MAX: Final = 2000
 TRACEBACK_SIZE_MAX: Final = 32_768
 PICKLED_ERROR_SIZE_MAX: Final = 32_768
+_PART_SIZE_MAX: Final = 8192
 _CAUSES_MAX: Final = 8
 _OWN_FOLDERS: Final = tuple([str(Path(__file__).parents[2] / name) for name in ("exec", "serialization")])
 
@@ -99,10 +103,13 @@ def _traceback_text(error: BaseException) -> str:
         lines = traceback.format_exception(type(error), error, _user_frames(error.__traceback__))
     except Exception:  # likewise, of any error in the chain
         return f"{_type_name(error)}: its traceback cannot be printed\n"
-    text = "".join(lines)
-    if len(text) <= TRACEBACK_SIZE_MAX:
+    return _ends("".join(lines), TRACEBACK_SIZE_MAX)
+
+
+def _ends(text: str, size_max: int) -> str:
+    if len(text) <= size_max:
         return text
-    half = TRACEBACK_SIZE_MAX // 2
+    half = size_max // 2
     return f"{text[:half]}\n  [... {len(text) - 2 * half} characters ...]\n{text[-half:]}"
 
 
@@ -117,10 +124,56 @@ def _pickled_error(error: BaseException, kind: int) -> bytes:
     """Return the exception as bytes that surely load again, b"" when there are none."""
     if kind != ERROR_TASK or isinstance(error, (MemoryError, RecursionError)):
         return b""
-    try:
-        data, _, _ = dump_value(error)
-        if len(data) <= PICKLED_ERROR_SIZE_MAX and isinstance(pickle.loads(data), BaseException):
+    data = _loadable(error, PICKLED_ERROR_SIZE_MAX)
+    if not data and not isinstance(error, SwarmError):
+        with contextlib.suppress(Exception):  # the user's code runs; the text of the error travels anyway
+            data = _loadable(_Abridged(error), PICKLED_ERROR_SIZE_MAX)
+    return data
+
+
+def _loadable(value: object, size_max: int) -> bytes:
+    """Return the pickle of a value, b"" if there is none that loads and has at most `size_max` bytes."""
+    with contextlib.suppress(Exception):  # pickling runs the user's code
+        data, _, _ = dump_value([value] if type(value) is bytes else value)
+        if len(data) <= size_max:
+            pickle.loads(data)
             return data
-    except Exception:  # pickling runs the user's code; the text of the error travels anyway
-        return b""
     return b""
+
+
+class _Abridged:
+    """Is loaded as an exception without those of its parts that are large or cannot be pickled.
+
+    A `JSONDecodeError` holds its whole document, and an `HTTPError` its connection; handlers want the
+    position and the status.
+    """
+
+    def __init__(self, error: BaseException) -> None:
+        self._error = error
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        from swarm.serialization.instances import make_error, plain_fields  # they load cloudpickle
+
+        error = self._error
+        lost = [name for name, value in vars(error).items() if not _loadable(value, _PART_SIZE_MAX)]
+        state = {
+            name: _part(value)
+            for name, value in vars(error).items()
+            if name not in lost or isinstance(value, (str, bytes))
+        }
+        args = tuple([_part(value) for value in error.args])
+        if any(map(operator.is_not, args, error.args)):
+            lost.append("args")
+        note = f"swarm shortened or left out what could not be sent: {', '.join(lost)}"
+        state["__notes__"] = [*state.get("__notes__", ()), *([note] if lost else [])]
+        fields = {name: _part(value) for name, value in plain_fields(error).items()}
+        return make_error, (type(error), args, fields), state
+
+
+def _part(value: object) -> object:
+    """Return a part of an exception if it can be sent; else the ends of a text, or a description."""
+    if _loadable(value, _PART_SIZE_MAX):
+        return value
+    if isinstance(value, bytes):
+        return _ends(value.decode("latin-1"), _PART_SIZE_MAX // 2).encode("latin-1")
+    return _ends(value, _PART_SIZE_MAX // 2) if isinstance(value, str) else f"<{type(value).__name__}>"

@@ -198,7 +198,9 @@ def test_exception_that_cannot_travel(tmp_path: Path) -> None:
     async def test(h: Harness) -> None:
         failure = await h.failure(h.call(fail))
         assert failure.message == "locked"
-        assert failure.pickled == b""
+        error = pickled_error(failure)
+        assert (error.args, hasattr(error, "lock")) == (("locked",), False)
+        assert error.__notes__[0].endswith("could not be sent: lock")
 
     run_with_pool(tmp_path, test)
 
