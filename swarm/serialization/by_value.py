@@ -33,7 +33,12 @@ from cloudpickle import cloudpickle as tracking
 from swarm.core.errors import SerializationError
 from swarm.serialization.bare_classes import make_class, make_enum, members_of, outline_of
 from swarm.serialization.buffers import Buffers
-from swarm.serialization.class_fields import FieldState, dataclass_state
+from swarm.serialization.class_fields import (
+    FieldState,
+    dataclass_state,
+    has_constant_defaults,
+    remove_generated,
+)
 from swarm.serialization.deferred_state import Unfinished
 from swarm.serialization.hidden_globals import overlooked_variables
 from swarm.serialization.instances import reduce_instance
@@ -405,8 +410,10 @@ def fill_dataclass(kind: Any, state: tuple[Any, Any, dict[str, bool], list[Field
     fill, members, parameters, fields = state
     is_known = "__dataclass_params__" in kind.__dict__
     fill(kind, members)
-    if is_known:  # it came before, and the decorator would not do it twice
-        return
+    if is_known:
+        if _is_own[kind] or has_constant_defaults(kind):
+            return
+        remove_generated(kind)  # `__init__` holds the defaults and factories that came the first time
     annotations = members[0].get("__annotations__", {})
     slots: dict[str, object] = {}
     wanted: dict[str, object] = {}

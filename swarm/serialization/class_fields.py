@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
+import enum
 import inspect
 from types import FunctionType
 from typing import Any, Final, TypeAlias
@@ -10,8 +11,10 @@ from typing import Any, Final, TypeAlias
 FieldState: TypeAlias = tuple[str, str, dict[str, Any]]
 """The name of a field, its sort, and the keywords that make it."""
 
-_GENERATED_FILE: Final = "<string>"
+_GENERATOR: Final = "__create_fn__."
+"""The function in which the decorator defines methods. Their file name is also that of ``python -c``."""
 _PARAMETERS: Final = ("init", "repr", "eq", "order", "unsafe_hash", "frozen")
+_CONSTANT: Final = (int, float, str, bytes, type(None), type, enum.Enum, type(dataclasses.MISSING))
 
 
 def dataclass_state(kind: type, state: Any) -> tuple[Any, dict[str, bool], list[FieldState]]:
@@ -29,11 +32,26 @@ def dataclass_state(kind: type, state: Any) -> tuple[Any, dict[str, bool], list[
     return (members, slots), chosen, fields
 
 
+def has_constant_defaults(kind: Any) -> bool:
+    """Return whether no field of a dataclass has a default or a factory with a state of its own."""
+    fields = kind.__dataclass_fields__.values()
+    return all(
+        [isinstance(one, _CONSTANT) for field in fields for one in (field.default, field.default_factory)]
+    )
+
+
+def remove_generated(kind: type) -> None:
+    """Take out of a dataclass what the decorator made, so that it can be applied again."""
+    for name, value in list(vars(kind).items()):
+        if _is_generated(name, value):
+            delattr(kind, name)
+
+
 def _is_generated(name: str, value: object) -> bool:
     if name in ("__dataclass_fields__", "__dataclass_params__", "__replace__"):
         return True
     function = inspect.unwrap(value) if isinstance(value, FunctionType) else value
-    return isinstance(function, FunctionType) and function.__code__.co_filename == _GENERATED_FILE
+    return isinstance(function, FunctionType) and function.__code__.co_qualname.startswith(_GENERATOR)
 
 
 def _field_state(field: Any) -> FieldState:

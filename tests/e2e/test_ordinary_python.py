@@ -83,6 +83,33 @@ STATE = {
         ),
         [1, 2],
     ),
+    "a global behind the default factory of a dataclass, also an inherited one": (
+        (
+            "from dataclasses import dataclass, field\n"
+            "@dataclass\nclass A:\n n: int = field(default_factory=lambda: N)\n"
+            "@dataclass(order=True)\nclass B(A):\n m: int = 0\n"
+            "f = lambda: (A().n, B().n, B() < B(9))\nfound = []\n"
+            "for N in (1, 2, 1): found += [call(f), call(lambda b: type(b)().n, B())]"
+        ),
+        [(1, 1, True), 1, (2, 2, True), 2, (1, 1, True), 1],
+    ),
+    "an object that is the default of a dataclass": (
+        (
+            "from dataclasses import dataclass\nclass Box: pass\nBOX = Box()\n"
+            "@dataclass(frozen=True, slots=True)\nclass A:\n box: Box = BOX\n"
+            "f = lambda: (A().box.n, A() in {A(BOX)})\nfound = []\n"
+            "for BOX.n in (1, 2): found.append(call(f))"
+        ),
+        [(1, True), (2, True)],
+    ),
+    "the methods of a dataclass given to python -c": (
+        (
+            "import dataclasses\n"
+            "exec('@dataclasses.dataclass\\nclass A:\\n def __repr__(self): return str(5)')\n"
+            "found = call(repr, A())"
+        ),
+        "5",
+    ),
     "code and defaults that are replaced": (
         (
             "def f(a=1, *, b=1): return a + b\nfound = [call(f)]\n"
