@@ -79,7 +79,12 @@ class Delivery:
             if self.as_json:
                 self.values.append([(result, result.value()) for result in results])
             if is_printed:
-                write_stream(1, shown(results, len(self.submitted) == 1, not is_saved))
+                try:
+                    write_stream(1, shown(results, len(self.submitted) == 1, not is_saved))
+                except BrokenPipeError:
+                    if not is_saved:
+                        raise
+                    self.is_quiet = True  # `| head` has seen enough, but the files are still wanted
 
     def report_fetched(self, opened: Mesh, tasks: list[list[Result]]) -> None:
         """Tell the mesh if these, all results of an ended job, are saved: a full store may then drop them."""
