@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from swarm.cli.jobs.follow import ASK_TIMEOUT_S
-from swarm.cli.jobs.job_results import STDOUT, VALUE, Result, shown
+from swarm.cli.jobs.job_results import CREATED, STDOUT, VALUE, Result, shown
 from swarm.cli.jobs.result_files import ResultFolder, save_flat, writing_into
 from swarm.cli.jobs.terminal import write_stream
 from swarm.cli.shared import complain
@@ -96,13 +96,18 @@ class Delivery:
                     opened.call("fetched", {"job": job}, ASK_TIMEOUT_S)
 
     def values_by_task(self) -> dict[str, object]:
-        """Return the collected values by task; those of a task with several outputs by their names."""
+        """Return the collected values by task; those of a task with several outputs by their names.
+
+        Of a workflow task that another command submitted, only the last output: that is the released JSON of
+        `attach` and `retry`.
+        """
         found: dict[str, object] = {}
         for pairs in self.values:
             first = pairs[0][0]
             key, names = self.submitted.get(first.task, (first.name, ()))
             named = {names[one.output] if names else one.key(): value for one, value in pairs}
-            found[key] = named if len(pairs) > 1 else pairs[0][1]
+            is_named = len(pairs) > 1 and (bool(names) or pairs[-1][0].role == CREATED)
+            found[key] = named if is_named else pairs[-1][1]
         return found
 
     def _flat_name(self, result: Result) -> str:
