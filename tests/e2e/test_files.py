@@ -90,6 +90,14 @@ def test_files_have_the_same_names_from_every_command_and_flat_ones_keep_theirs(
     assert set(laptop.files("flat")) == {"1-a-stdout", "1-a-out.txt.gz.1", "1-a", "1-a.1", "2-b"}
 
 
+def test_results_that_cannot_be_saved_can_be_asked_for_again(laptop):
+    (laptop.folder / "cat.jpg").write_text("cat")
+    _, err = laptop.run("map", "cat.jpg", "--save", ".", "--", "cp", "{}", "{.}.png", code=1)
+    assert "cannot write into .: cat.jpg: File exists" in err
+    laptop.run("results", job_in(err), "--save", "small")
+    assert laptop.files("small") == {"cat.jpg/cat.png": b"cat"}
+
+
 def test_files_of_a_script_come_back_in_a_new_folder(laptop):
     (laptop.folder / "beside.py").write_text("ANSWER = '42'\n")
     (laptop.folder / "write.py").write_text(

@@ -57,7 +57,7 @@ def show_end(
         shows_output: what its tasks printed was shown, so it is not repeated with a failure.
         hint: a likely cure, said if tasks failed.
     """
-    from swarm.core.errors import StorageError
+    from swarm.core.errors import StorageError, SwarmError
     from swarm.core.ids import short
 
     name = short(job.job)
@@ -70,7 +70,11 @@ def show_end(
         except StorageError as error:
             delivery.save = None
             complain(str(error))
-    delivery.deliver(opened, tasks)
+    try:
+        delivery.deliver(opened, tasks)
+    except (SwarmError, TimeoutError, KeyboardInterrupt):
+        complain(f"job {name} has ended and keeps its results; `swarm results {name} --save DIR` saves them")
+        raise
     delivery.report_fetched(opened, tasks)
     if failed:
         _show_failures(opened, job, shows_output, hint)

@@ -7,6 +7,8 @@ from collections.abc import Callable
 from queue import Empty, SimpleQueue
 from typing import TYPE_CHECKING, Final, TypeAlias, final
 
+from swarm.cli.shared import complain
+
 if TYPE_CHECKING:
     from swarm.cli.jobs.task_names import Ask
     from swarm.client.jobs.job import ClientJob
@@ -52,6 +54,9 @@ class Follower:
             KeyboardInterrupt: also when nobody reads the output any more (``| head``).
             SwarmError: the mesh did not take the job, or no node answers any more.
         """
+        from swarm.core.errors import TransportError
+        from swarm.core.ids import short
+
         try:
             is_finished = False
             while not is_finished:
@@ -67,6 +72,9 @@ class Follower:
                     self._on_step(self._job)
         except BrokenPipeError:
             raise KeyboardInterrupt from None
+        if isinstance(self._job.error, TransportError) and self._job.counts[0]:
+            name = short(self._job.job)
+            complain(f"job {name} may still be running; `swarm attach {name}` follows it again")
         if self._job.error is not None:
             raise self._job.error
 

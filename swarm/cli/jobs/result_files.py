@@ -39,6 +39,9 @@ def writing_into(folder: Path, option: str) -> Iterator[None]:
         yield
     except (OSError, ValueError) as error:
         reason = getattr(error, "strerror", None) or error
+        culprit = getattr(error, "filename", None)
+        if culprit is not None and Path(culprit) != folder:
+            reason = f"{culprit}: {reason}"
         raise StorageError(
             f"cannot write into {folder}: {reason}; choose another directory with {option}"
         ) from None
