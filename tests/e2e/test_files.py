@@ -143,6 +143,15 @@ def test_retry_keeps_the_files_of_finished_tasks_and_saves_all_results(laptop):
     assert sorted(ran.read_text().split()) == ["good", "maker"]
 
 
+def test_logs_of_a_retry_show_the_named_task_whichever_job_ran_it(laptop):
+    command = ("sh", "-c", "echo said $0; [ $0 != 3 ]")
+    job = job_in(laptop.run("map", "--range", "1-3", "--", *command, code=1)[1])
+    retry = job_in(laptop.run("retry", job, code=1)[1])
+    assert laptop.run("logs", retry, "2") == ("said 2\n", ""), "2 is also the index of the task named 3"
+    assert laptop.run("logs", retry, "3") == ("said 3\n", "")
+    assert "no task is named '0'; using task '1'" in laptop.run("logs", job, "0")[1]
+
+
 def test_a_task_is_suspended_and_cancelled_by_its_name(laptop):
     job = laptop.run("map", "--range", "600-601", "--detach", "--", "sleep")[0].strip()
     laptop.run("suspend", job, "600")

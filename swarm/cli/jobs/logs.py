@@ -10,7 +10,7 @@ import click
 
 from swarm.cli.jobs.follow import asker, follow_job
 from swarm.cli.jobs.job_results import is_text
-from swarm.cli.jobs.task_names import Ask, TaskNames, job_details
+from swarm.cli.jobs.task_names import Ask, TaskNames, job_details, job_that_ran
 from swarm.cli.jobs.terminal import Terminal
 from swarm.cli.shared import ask, connect, json_option, mesh_options, print_json, size_text
 from swarm.core.ids import short
@@ -55,7 +55,7 @@ class _Logs:
     """The output of a job, or of the tasks that a user named."""
 
     def __init__(self, ask: Ask, identity: str, task: str | None, no_labels: bool, as_json: bool) -> None:
-        details = job_details(ask, identity, task)
+        details = job_details(ask, identity if task is None else job_that_ran(ask, identity, task), task)
         rows = details["tasks_detail"]
         self.job: str = details["job"]
         self._ask = ask
@@ -100,7 +100,8 @@ class _Logs:
                 self._terminal.finish()
             stream, data = row["stream"], row["data"]
             if "size" in row and (data is None or not is_text(data)):
-                note = f"swarm: {size_text(row['size'])} of standard output are a result and not shown here\n"
+                cure = f"`swarm results {self.job} --save DIR` saves it"
+                note = f"swarm: standard output ({size_text(row['size'])}) is not shown; {cure}\n"
                 stream, data = 2, note.encode()
             self.show(row["task"], row["attempt"], stream, data)
         self._terminal.finish()

@@ -6,16 +6,20 @@ shown; programs find it in the JSON field ``task`` and may pass it instead of a 
 
 from __future__ import annotations
 
+import contextlib
 from collections import Counter
 from collections.abc import Callable
-from typing import Any, TypeAlias, final
+from typing import Any, Final, TypeAlias, final
 
 import click
 
+from swarm.cli.shared import complain
 from swarm.cli.text import printable
 
 Ask: TypeAlias = Callable[[str, dict[str, Any]], Any]
 """Returns the mesh's answer to an operation with its arguments."""
+
+PAST_ALL_TASKS: Final = 2**31
 
 
 def job_details(ask: Ask, identity: str, named: str | None = None) -> dict[str, Any]:
@@ -32,10 +36,32 @@ def job_details(ask: Ask, identity: str, named: str | None = None) -> dict[str, 
     if named is not None:
         by_name = [row for row in rows if named in (row["name"], _numbered(row))]
         rows = by_name or [row for row in rows if str(row["task"]) == named]
+        if rows and not by_name and rows[0]["name"].isdigit():  # as in a map over a range: easily mistaken
+            complain(f"no task is named {named!r}; using task {rows[0]['name']!r}, which has that index")
         if not rows:
             job = details["job"]
             raise SwarmError(f"job {job} has no task {named[:200]!r}; `swarm job {job}` lists its tasks")
     return {**details, "tasks_detail": rows}
+
+
+def job_that_ran(ask: Ask, identity: str, named: str) -> str:
+    """Return the job that has a task of that name: the given one, or one that it is a retry of.
+
+    Raises:
+        SwarmError: there is no such job, or nobody to ask.
+    """
+    from swarm.client.errors import Refused
+
+    job: str | bytes = identity
+    seen: list[str | bytes] = []
+    with contextlib.suppress(Refused):  # an earlier job has expired
+        while job and job not in seen:
+            seen.append(job)
+            details = ask("job", {"job": job, "named": named})
+            if any([row["name"] == named for row in details["tasks_detail"]]):
+                return str(details["job"])
+            job = ask("results", {"job": job, "first": PAST_ALL_TASKS}).get("retry_of")
+    return identity
 
 
 def one_task(ask: Ask, identity: str, named: str) -> dict[str, Any]:
