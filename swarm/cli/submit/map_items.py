@@ -37,7 +37,7 @@ def file_items(names: Sequence[str]) -> list[Item]:
     """Return files and directories, each under its path below the directory that contains them all.
 
     Raises:
-        UsageError: one does not exist.
+        UsageError: one does not exist, or its name is not UTF-8.
     """
     for name in names:
         if not os.path.exists(name):  # noqa: PTH110 - a Path may raise
@@ -48,7 +48,13 @@ def file_items(names: Sequence[str]) -> list[Item]:
     if len({path.anchor for path in paths}) > 1:
         raise click.UsageError("the inputs are on different drives; map those of one drive at a time")
     top = os.path.commonpath([path.parent for path in paths]) if paths else ""
-    return [Item(path.relative_to(top).as_posix(), path) for path in paths]
+    items = [Item(path.relative_to(top).as_posix(), path) for path in paths]
+    for name, item in zip(names, items, strict=True):
+        try:
+            item.text.encode()
+        except UnicodeEncodeError:
+            raise click.UsageError(f"the name of the input {name!r} is not UTF-8; rename it") from None
+    return items
 
 
 def range_items(text: str) -> list[Item]:

@@ -60,3 +60,13 @@ def test_every_task_has_a_name_of_its_own():
     assert names[:3] == ["a", "a-2", "a-2-3"]
     assert len(set(names)) == 5
     assert max(len(name) for name in names) < 130
+
+
+def test_a_name_in_a_legacy_encoding_is_refused_with_its_cure(tmp_path):
+    path = tmp_path / "caf\udce9.txt"
+    try:
+        path.touch()
+    except OSError:
+        pytest.skip("this file system takes only UTF-8")
+    with pytest.raises(click.UsageError, match=r"caf.*is not UTF-8; rename it"):
+        file_items([str(path)])
