@@ -425,6 +425,28 @@ def results_of_functions(client, _folder):
 
 
 @program
+def declared_content_types(client, _folder):
+    @remote(outputs=[Output(content_type=name) for name in ("json", "text-latin2", "text", None)])
+    def write(ctx):
+        latin = ctx.blob("žluť", encode="text-latin2")
+        return "[1, 2]", "žluť", latin, latin
+
+    @remote(auto_load=True, auto_encode="json", inputs={"text": Input(content_type="text")})
+    def read(ctx, values, text):
+        return [*values, text]
+
+    with client.new_session() as session:
+        made = write()
+        both = read([*made.outputs[:3], tasks.Sleep(made.outputs[2], 0)], made.outputs[3])
+        raw = tasks.Concat([made.outputs[0]])
+        fetched(session, made, both, raw)
+        assert both.output.fetch().load() == [[1, 2], *["žluť"] * 4]
+        assert (made.outputs[0].fetch().load(), made.outputs[0].content_type) == ([1, 2], "json")
+        with pytest.raises(RainException, match=r"can't decode None.*get_bytes"):
+            raw.output.fetch().load()
+
+
+@program
 def drawing(client, _folder):
     with client.new_session() as session:
         first = tasks.Concat([blob("a", label='say "hi"')])

@@ -85,7 +85,7 @@ def test_arrow_takes_tables_and_other_values():
 def test_types_without_an_encoder(name):
     with pytest.raises(RainException, match="unsupported"):
         encode_value("x", name)
-    with pytest.raises(RainException, match="unsupported"):
+    with pytest.raises(RainException, match="unsupported" if name else "can't decode None"):
         decode_value(b"x", name)
 
 

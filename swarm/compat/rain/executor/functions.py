@@ -9,7 +9,7 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final
 
 from swarm.compat.rain.executor.context import Context
-from swarm.compat.rain.model.content_type import merge_content_types
+from swarm.compat.rain.model.content_type import encode_value, merge_content_types, refinement
 from swarm.compat.rain.model.data_instance import DataInstance
 from swarm.compat.rain.model.errors import RainException, TaskFailure
 from swarm.compat.rain.model.ids import ID
@@ -34,7 +34,8 @@ def run_function(ctx: Context, inputs: list[DataInstance]) -> list[DataInstance]
         args = [_argument(packed, inputs) for packed in config["args"]]
         kwargs = {name: _argument(packed, inputs) for name, packed in config["kwargs"].items()}
         values = _values(ctx, ctx.function(ctx, *args, **kwargs))
-        return [_instance(ctx, *pair) for pair in zip(values, config["encode_outputs"], strict=True)]
+        made = zip(values, config["encode_outputs"], ctx.output_specs, strict=True)
+        return [_instance(ctx, value, encode, spec.content_type) for value, encode, spec in made]
     except Exception:  # noqa: BLE001 - the user's function raises what it likes
         raise TaskFailure(f"{traceback.format_exc()}\nTask failed in executor") from None
 
@@ -54,7 +55,8 @@ def _argument(packed: dict[str, Any], inputs: list[DataInstance]) -> Any:
         assert given.spec is not None, "inputs have specifications"
         if packed["content_type"]:
             merged = merge_content_types(given.spec.content_type, packed["content_type"])
-            given.spec.content_type = given.info.content_type = merged
+            given.spec.content_type = merged
+            given.info.content_type = refinement(merged, given.info.content_type) or merged
         return given.load() if packed["load"] else given
 
     return load_call(base64.b64decode(packed["pickle"]), load_input)[0][0]
@@ -81,11 +83,14 @@ def _values(ctx: Context, result: Any) -> Sequence[Any]:
     return result
 
 
-def _instance(ctx: Context, value: Any, encode: str | None) -> DataInstance:
+def _instance(ctx: Context, value: Any, encode: str | None, declared: str | None) -> DataInstance:
     if isinstance(value, DataInstance):
         return value
     if encode is None and not isinstance(value, (str, bytes)):
         raise RainException(
             f"Invalid result object: {value!r:.200}; return bytes, str or a DataInstance, or set `encode`"
         )
+    if encode is None and isinstance(value, str) and declared:  # such as JSON that the function wrote itself
+        charset = declared if declared.startswith("text") else "text"
+        return ctx.blob(encode_value(value, charset), content_type=declared)
     return ctx.blob(value, encode=encode)

@@ -21,6 +21,7 @@ from swarm.compat.rain.executor.context import Context
 from swarm.compat.rain.executor.functions import run_function
 from swarm.compat.rain.model import directories
 from swarm.compat.rain.model.attributes import ObjectInfo, ObjectSpec, TaskSpec
+from swarm.compat.rain.model.content_type import refinement
 from swarm.compat.rain.model.data_instance import DataInstance
 from swarm.compat.rain.model.data_type import DataType
 from swarm.compat.rain.model.errors import RainException, TaskFailure
@@ -82,7 +83,7 @@ def _handler(task_type: str) -> Handler:
 def _input(spec: ObjectSpec, data: bytes | Path, fields: dict[str, Any]) -> DataInstance:
     info = ObjectInfo._from_json(fields)
     if spec.content_type:  # a task reads its inputs as what the client declared them to be
-        info.content_type = ""
+        info.content_type = refinement(spec.content_type, info.content_type)
     if isinstance(data, bytes):
         info.size = len(data)
         return DataInstance(spec.data_type, data=data, spec=spec, info=info)
@@ -100,7 +101,7 @@ def _results(ctx: Context, outputs: list[DataInstance], scratch: Path) -> Any:
         info = ObjectInfo._from_json(made.info._to_json())
         info.size = len(content) if isinstance(content, bytes) else content.stat().st_size
         if made.spec is not None and spec.content_type:  # an input, passed on as something else
-            info.content_type = ""
+            info.content_type = refinement(spec.content_type, info.content_type)
         infos.append(info._to_json())
     ctx.info.debug = ctx._debug_text()
     try:

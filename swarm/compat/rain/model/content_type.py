@@ -42,6 +42,11 @@ def merge_content_types(name_a: str | None, name_b: str | None) -> str | None:
     raise RainException(f"Incompatible content types: {name_a!r} and {name_b!r}")
 
 
+def refinement(declared: str | None, actual: str | None) -> str:
+    """Return `actual` if it is more specific than `declared`, as a text with its charset is; else ""."""
+    return actual if actual and actual != declared and actual.startswith(declared or "") else ""
+
+
 def is_type_instance(t: str | None, ctype: str | None) -> bool:
     """Return whether `t` is `ctype` or a subtype of it."""
     check_content_type(t)
@@ -90,7 +95,9 @@ def decode_value(data: bytes, content_type: str | None) -> Any:
         return library("cbor2").loads(data)
     if content_type == "arrow":
         return _decode_arrow(data)
-    if content_type is None or not content_type.startswith("text"):
+    if not content_type:
+        raise RainException("can't decode None content_type; use get_bytes(), or declare a content type")
+    if not content_type.startswith("text"):
         raise RainException(f"Decoding from {content_type!r} unsupported")
     return data.decode(_charset(content_type))
 
