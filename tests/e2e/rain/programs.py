@@ -447,6 +447,18 @@ def declared_content_types(client, _folder):
 
 
 @program
+def a_parameter_may_be_called_name(client, _folder):
+    @remote()
+    def greet(ctx, name="nobody"):
+        return f"Hello {name}"
+
+    with client.new_session() as session:
+        shown = Program(["cat", Input("name")], stdout=True)(name=blob("file"))
+        assert fetched(session, greet(name="Ada"), shown) == [b"Hello Ada", b"file"]
+        assert [remote()(lambda ctx: "")(name="a").name, Program("true")(name="b").name] == ["a", "b"]
+
+
+@program
 def drawing(client, _folder):
     with client.new_session() as session:
         first = tasks.Concat([blob("a", label='say "hi"')])

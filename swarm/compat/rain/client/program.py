@@ -46,8 +46,13 @@ class Program:
         self.cpus = cpus
         self.resources = resources
 
-    def __call__(self, *, name: str | None = None, **kw: Any) -> Execute:
-        """Return a task that runs the program; KeyError names an input that was not given."""
+    def __call__(self, **kw: Any) -> Execute:
+        """Return a task that runs the program. ``name=`` names the task, unless an input has that label.
+
+        Raises:
+            KeyError: with the label of an input that was not given.
+        """
+        name = kw["name"] if isinstance(kw.get("name"), str) else None
 
         def with_data(item: Any) -> Any:
             if isinstance(item, InputBase):

@@ -86,14 +86,13 @@ class Remote:
         *args: Any,
         output: str | OutputBase | None = None,
         outputs: Sequence[str | OutputBase | None] | None = None,
-        name: str | None = None,
         session: SessionLike | None = None,
         **kwargs: Any,
     ) -> Task:
         """Return a task that calls the function.
 
         Data objects and tasks anywhere in the arguments become its inputs. `output` or `outputs` refine those
-        of the function.
+        of the function. ``name=`` names the task, unless the function has such a parameter.
 
         Raises:
             TypeError: the function does not take these arguments.
@@ -102,6 +101,7 @@ class Remote:
         """
         session = session or get_active_session()
         signature = inspect.signature(self.fn)
+        name = None if "name" in signature.parameters else kwargs.pop("name", None)
         signature.bind(None, *args, **kwargs)
         wanted = self._refined_outputs(output, outputs)
         code, sourceless = session._functions.get(self.fn) or self._ship(session)
