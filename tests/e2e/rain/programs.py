@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import datetime
+import gzip
 import io
 import os
 import tarfile
@@ -456,6 +457,14 @@ def a_parameter_may_be_called_name(client, _folder):
         shown = Program(["cat", Input("name")], stdout=True)(name=blob("file"))
         assert fetched(session, greet(name="Ada"), shown) == [b"Hello Ada", b"file"]
         assert [remote()(lambda ctx: "")(name="a").name, Program("true")(name="b").name] == ["a", "b"]
+
+
+@program
+def small_inputs_are_ordinary_files(client, _folder):
+    pack = Program("gzip x", input_paths=["x"], output_paths=["x.gz"])
+    with client.new_session() as session:
+        (packed,) = fetched(session, pack(x=blob("text")))
+        assert gzip.decompress(packed) == b"text"
 
 
 @program

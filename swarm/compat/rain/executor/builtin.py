@@ -12,6 +12,7 @@ from typing import Final
 from swarm.compat.rain.executor.context import Context
 from swarm.compat.rain.model.data_instance import DataInstance
 from swarm.compat.rain.model.data_type import DataType
+from swarm.compat.rain.model.directories import make_read_only
 from swarm.compat.rain.model.errors import TaskFailure
 from swarm.compat.rain.model.ids import ID
 
@@ -19,6 +20,8 @@ Handler = Callable[[Context, list[DataInstance]], list[DataInstance]]
 """Runs a task of some type: takes its inputs and returns its outputs."""
 
 STDERR_SIZE_MAX: Final = 16_000
+COPY_SIZE_MAX: Final = 256 * 1024
+"""Larger inputs of programs are links, which programs such as gzip refuse."""
 
 
 def instance_at(path: Path, shown: str) -> DataInstance:
@@ -83,12 +86,7 @@ def _run(ctx: Context, inputs: list[DataInstance]) -> list[DataInstance]:
     folder, config = ctx._new_folder(), ctx.spec.config
     if not config["args"]:
         raise TaskFailure("Arguments are empty")
-    mapped: dict[str, ID] = {}
-    for wanted, key, given in zip(config["in_paths"], ctx.spec.inputs, inputs, strict=True):
-        if wanted["path"] not in mapped:
-            _map_input(given, _prepared(folder, wanted["path"]), wanted["write"])
-        if mapped.setdefault(wanted["path"], key.id) != key.id:
-            raise TaskFailure(f"Two inputs have the path '{wanted['path']}'; give each a path of its own")
+    copies = _map_inputs(ctx, inputs, folder)
     with (
         (folder / "+in" if (folder / "+in").exists() else Path(os.devnull)).open("rb") as stdin,
         (folder / "+out").open("wb") as stdout,
@@ -102,16 +100,49 @@ def _run(ctx: Context, inputs: list[DataInstance]) -> list[DataInstance]:
         how = f"exit with exit code {code}" if code > 0 else f"terminated by signal {-code}"
         said = tail_of(folder / "+err", STDERR_SIZE_MAX) if (folder / "+err").exists() else ""
         raise TaskFailure(f"Program {how}\nStderr: {said}\n")
+    for path, before in copies.items():
+        if _is_written(folder / path, before):  # mode bits do not bind root
+            raise TaskFailure(f"Program wrote into '{path}', which is read-only; give it write=True")
     return [instance_at(folder / path, path) for path in config["out_paths"]]
 
 
-def _map_input(given: DataInstance, place: Path, is_writable: bool) -> None:
-    if is_writable:
-        given.write(place)
-        return
+def _map_inputs(ctx: Context, inputs: list[DataInstance], folder: Path) -> dict[str, os.stat_result]:
+    """Put the inputs of a program into its directory, and return the status of the read-only copies."""
+    mapped: dict[str, ID] = {}
+    copies = {}
+    for wanted, key, given in zip(ctx.spec.config["in_paths"], ctx.spec.inputs, inputs, strict=True):
+        path = wanted["path"]
+        if path in mapped:
+            if mapped[path] != key.id:
+                raise TaskFailure(f"Two inputs have the path '{path}'; give each a path of its own")
+            continue
+        mapped[path], place = key.id, _prepared(folder, path)
+        if wanted["write"]:
+            given.write(place)
+        elif given.data_type is DataType.BLOB and given.info.size <= COPY_SIZE_MAX:
+            given.write(place)
+            make_read_only(place)
+            earlier = time.time() - 1  # so that a change shows: file clocks tick slowly
+            os.utime(place, (earlier, earlier))
+            copies[path] = place.lstat()
+        else:
+            _link(given, place)
+    return copies
+
+
+def _is_written(place: Path, before: os.stat_result) -> bool:
+    try:
+        now = place.lstat()
+    except OSError:
+        return False
+    is_same = (now.st_ino, now.st_mode) == (before.st_ino, before.st_mode)
+    return is_same and now.st_mtime_ns != before.st_mtime_ns
+
+
+def _link(given: DataInstance, place: Path) -> None:
     if given.data_type is DataType.BLOB and given._path is not None and not given._path.is_symlink():
         try:
-            place.hardlink_to(given._path)  # programs such as gzip and tar treat a symbolic link differently
+            place.hardlink_to(given._path)  # programs such as tar treat a symbolic link differently
         except OSError:  # Android allows no hard links
             given.link(place)
     else:
