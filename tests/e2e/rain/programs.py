@@ -468,6 +468,16 @@ def small_inputs_are_ordinary_files(client, _folder):
 
 
 @program
+def any_label_can_be_an_argument(client, _folder):
+    labels = ["input data", "/data/in.txt", "../up", "-n", "a;b", "+out", "", None]
+    with client.new_session() as session:
+        given = [blob(str(number), label=label) for number, label in enumerate(labels)]
+        plain = tasks.Execute(["echo", blob("", label="sub/in.txt")], stdout=True)
+        shown = tasks.Execute(["cat", *given], stdout=True, shell=True)
+        assert fetched(session, shown, plain) == [b"01234567", b"sub/in.txt\n"]
+
+
+@program
 def drawing(client, _folder):
     with client.new_session() as session:
         first = tasks.Concat([blob("a", label='say "hi"')])

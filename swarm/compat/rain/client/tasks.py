@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import os
+import re
 import shlex
 from collections.abc import Iterable, Mapping
-from typing import Any
+from typing import Any, Final
 
 from swarm.compat.rain.client.active import SessionLike
 from swarm.compat.rain.client.data import DataObject, Producer, to_dataobj
@@ -16,6 +17,9 @@ from swarm.compat.rain.model.data_type import DataType
 
 _Data = DataObject | Producer
 _Path = str | os.PathLike[str]
+
+_PLAIN_PATH: Final = re.compile(r"(\./)?(\.?\w[\w.+,=@:%-]*(/|$))+|\./?")
+"""A label that works as a relative path on a command line, also in a shell."""
 
 
 class Concat(Task):
@@ -232,8 +236,11 @@ class _Files:
         """Return what an argument is on the command line."""
         if isinstance(obj, (str, os.PathLike)):
             return str(os.fspath(obj))
-        if isinstance(obj, (InputBase, DataObject, Producer)):
+        if isinstance(obj, InputBase):
             return self.add_input(obj, f"arg{number}").path
+        if isinstance(obj, (DataObject, Producer)):
+            is_plain = _PLAIN_PATH.fullmatch(to_dataobj(obj).spec.label or "")
+            return self.add_input(obj, f"arg{number}", "" if is_plain else f"input_arg{number}").path
         if not isinstance(obj, OutputBase):
             raise TypeError(
                 f"{number}. argument is invalid, it has to be string, Input, or Output, not {obj!r}"
