@@ -384,7 +384,7 @@ def results_of_functions(client, _folder):
     def give(ctx, value):
         return value
 
-    @remote()
+    @remote
     def annotated(ctx) -> Output("answer", encode="json"):
         return {"a": 1}
 
@@ -415,6 +415,9 @@ def results_of_functions(client, _folder):
             tasks.SliceDirectory(staged.outputs["folder"], "inner"),
         ) == [b"l", b"r", b"passed on", b"", b"1", b"2", b'{"a": 1}', b"inner"]
         assert staged.outputs["file"].fetch().load() == [1]
+        only = remote(outputs=["a"])(give.fn)
+        by_label, encoded = only({"a": "x"}), only({"a": "x"}, output=Output(encode="json"))
+        assert fetched(session, by_label, encoded) == [b"x", b'{"a": "x"}']
         session.wait_all()
     for value, message in [
         ([b"1", b"2", b"3"], "should return 2 outputs, got 3"),

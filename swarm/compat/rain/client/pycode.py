@@ -7,7 +7,7 @@ import inspect
 import sys
 import time
 from collections.abc import Callable, Mapping, Sequence
-from typing import Any, Final
+from typing import Any, Final, overload
 
 from swarm.compat.rain.client.active import SessionLike, get_active_session
 from swarm.compat.rain.client.data import DataObject, to_dataobj
@@ -23,15 +23,19 @@ PICKLE_ARG_TIME_LIMIT: Final = 1.0
 """Seconds of CPU time."""
 
 
-def remote(**options: Any) -> Callable[[Callable[..., Any]], Remote]:
-    """Return a decorator that makes a `Remote` of a function, with these options."""
+@overload
+def remote(fn: Callable[..., Any], /, **options: Any) -> Remote: ...
+@overload
+def remote(**options: Any) -> Callable[[Callable[..., Any]], Remote]: ...
+def remote(fn: Callable[..., Any] | None = None, /, **options: Any) -> Any:
+    """Make a `Remote` of a function, as ``@remote`` or as ``@remote(options)``."""
 
     def decorate(fn: Callable[..., Any]) -> Remote:
         if not inspect.isfunction(fn):
             raise RainException(f"remote() arg {fn!r} is not a function")
         return Remote(fn, **options)
 
-    return decorate
+    return decorate if fn is None else decorate(fn)
 
 
 class Remote:

@@ -65,7 +65,10 @@ def _argument(packed: dict[str, Any], inputs: list[DataInstance]) -> Any:
 def _values(ctx: Context, result: Any) -> Sequence[Any]:
     """Return one value for each output."""
     count = len(ctx.output_specs)
-    if count == 1:
+    is_encoded = any(ctx.spec.config["encode_outputs"])  # then a mapping may be the value of the only output
+    if count == 1 and (
+        is_encoded or not isinstance(result, Mapping) or ctx.output_specs[0].label not in result
+    ):
         return [result]
     if count == 0:
         if result is not None and result != ():
