@@ -5,6 +5,7 @@ from __future__ import annotations
 import gc
 import os
 import threading
+import warnings
 from pathlib import Path
 
 import pytest
@@ -142,6 +143,20 @@ def test_a_task_that_fits_no_governor_is_reported(one):
         tasks.Execute("true", resources={"memory": "plenty"})
         with pytest.raises(RainException, match="'plenty' is not a size"):
             session.submit()
+
+
+@pytest.mark.timeout(120)
+def test_each_wait_reports_a_task_that_needs_too_many_cpus(one):
+    with one.client().new_session() as session:
+        task = tasks.Execute("true", stdout=True, cpus=2)
+        task.output.keep()
+        session.submit()
+        with warnings.catch_warnings():
+            warnings.simplefilter("ignore", RainWarning)
+            warnings.filterwarnings("error", category=RainWarning, module=__name__)  # it names this file
+            for wait in (session.wait_all, task.output.fetch):
+                with pytest.raises(RainWarning, match="needs 2 cores"):
+                    wait()
 
 
 def test_objects_are_dropped_when_nothing_needs_them(three):

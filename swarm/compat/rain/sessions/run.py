@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import contextlib
 import datetime
+import inspect
 import json
+import re
 import threading
 import time
 import warnings
@@ -29,6 +31,7 @@ POLL_S: Final = 0.25
 DISCARD_TIMEOUT_S: Final = 5.0
 UNFIT_S: Final = 1.0
 """How long no governor fits a task before the user is warned."""
+_UNFIT: Final = re.compile(r"^waiting: no node can run|cores; no node has more than")
 
 
 class End(NamedTuple):
@@ -63,7 +66,6 @@ class Run(ABC):
         self._changed: Final = threading.Condition()
         self._error: tuple[type[RainException], str] | None = None
         self._addresses: dict[str, str] = {}
-        self._warned = ""
 
     @abstractmethod
     def submit(self, tasks: list[Task], dataobjs: list[DataObject]) -> None:
@@ -101,17 +103,17 @@ class Run(ABC):
 
     def wait_until(self, is_done: Callable[[], bool]) -> None:
         """Wait for a condition on the finished tasks; raises as `check`."""
-        unfit_since = time.monotonic()
+        unfit_since, warned = time.monotonic(), ""
         while True:
             reason = self.refresh()
             with self._changed:
                 if self._changed.wait_for(lambda: self._error is not None or is_done(), POLL_S):
                     break
-            if not reason.startswith("waiting: no node can run"):
+            if not _UNFIT.search(reason):
                 unfit_since = time.monotonic()
-            elif reason != self._warned and time.monotonic() - unfit_since >= UNFIT_S:
-                self._warned = reason  # no error: a governor that fits may still join
-                warnings.warn(reason, RainWarning, stacklevel=3)
+            elif reason != warned and time.monotonic() - unfit_since >= UNFIT_S:
+                warned = reason  # no error: a governor that fits may still join
+                warnings.warn(reason, RainWarning, stacklevel=_level_of_program())
         self.check()
 
     def fetch(self, dataobj: DataObject) -> bytes:
@@ -171,6 +173,14 @@ class Run(ABC):
                 self._log.add("SessionClosed", self._session_id, reason="Error", message=message)
                 self._error = SessionException if task is None else TaskException, "\n".join(lines)
                 self._changed.notify_all()
+
+
+def _level_of_program() -> int:
+    """Return the `stacklevel` at which the caller's warning points to the user's own line."""
+    level, frame = 0, inspect.currentframe()
+    while frame is not None and frame.f_globals.get("__name__", "").startswith("swarm.compat.rain."):
+        level, frame = level + 1, frame.f_back
+    return level
 
 
 def object_info(dataobj: DataObject) -> ObjectInfo:
