@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from swarm.scheduler.jobs.ranking import ANCESTOR_STEPS_MAX, NAMES_MAX, WEIGHT, Estimates
+from swarm.scheduler.jobs.ranking import ANCESTOR_STEPS_MAX, NAMES_MAX, WEIGHT, Estimates, rank_new_tasks
 from tests.unit.scheduler.scheduler_builder import JobBuilder, call, chain, data, part, task
 
 
@@ -80,6 +80,21 @@ def test_finished_ancestors_keep_their_ranks() -> None:
     before = build.task(0).rank
     build.job.add_part(1, part(task(1), first=2), build.estimates)
     assert build.task(0).rank == before
+
+
+def test_the_users_of_shared_data_are_not_scanned_for_each_new_task() -> None:
+    class Counted(dict):  # compiled code cannot be patched, but it calls the methods of a subclass
+        lookups = 0
+
+        def __getitem__(self, index):
+            self.lookups += 1
+            return super().__getitem__(index)
+
+    build = JobBuilder(part(data(), *[task(0) for _ in range(1000)]))
+    tasks = Counted(build.job.tasks)
+    new = list(tasks.values())[-300:]
+    rank_new_tasks(tasks, new, build.estimates)
+    assert 0 < tasks.lookups <= len(new)
 
 
 def test_functions_are_ranked_like_data() -> None:
