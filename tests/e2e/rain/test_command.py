@@ -127,3 +127,9 @@ def test_a_start_that_fails_says_why(one, machine):
 def test_a_governor_of_another_user_needs_the_secret(one, machine):
     done = machine.run("governor", f"127.0.0.1:{one.port}")
     assert (done.returncode, "rain invite" in done.stderr) == (2, True)
+
+
+def test_a_second_server_on_a_port_is_told_of_the_first(one):
+    done = one.run("server", f"--listen=127.0.0.1:{one.port}", f"--http-listen={one.http_port}")
+    assert done.returncode
+    assert f"already runs on port {one.port}; use `rain stop`" in done.stderr

@@ -41,7 +41,13 @@ _written: Final[list[Path]] = []
 
 
 def run_server(listen: Address, http_port: int, logdir: Path, ready_file: Path | None) -> int:
-    """Be a server until stopped, and return the exit code."""
+    """Be a server until stopped, and return the exit code.
+
+    Raises:
+        ConfigError: the user has a node on that port, or the HTTP port is taken.
+    """
+    if registry.has_node(listen[1]):
+        raise ConfigError(f"Rain already runs on port {listen[1]}; use `rain stop`, or change --listen")
     home = _new_home(logdir, logdir / "server.log")
     events = logdir / "events.jsonl"
     log, known, noting = EventLog(events), set[str](), threading.Lock()

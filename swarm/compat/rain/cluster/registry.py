@@ -91,6 +91,11 @@ def running_nodes(server_port: int | None = None) -> list[dict[str, Any]]:
     return [entry for entry in entries if entry and server_port in (None, entry["server"])]
 
 
+def has_node(port: int) -> bool:
+    """Return whether a server or a governor of this user listens on a port of this machine."""
+    return _running(_path("node", port)) is not None
+
+
 def invitation_of(entry: dict[str, Any]) -> str:
     """Return the invitation to the mesh of a running node."""
     try:
