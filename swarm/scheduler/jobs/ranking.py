@@ -79,5 +79,6 @@ def _longest(tasks: dict[int, Task], task: Task) -> float:
 def _note_old_producers(task: Task, first: int, raised: list[int]) -> None:
     inputs = task.spec.inputs
     for position in range(0, len(inputs), 2):
-        if inputs[position] < first and len(raised) < ANCESTOR_STEPS_MAX:
-            raised.append(inputs[position])
+        producer = inputs[position]
+        if producer < first and len(raised) < ANCESTOR_STEPS_MAX and producer not in raised:
+            raised.append(producer)

@@ -82,7 +82,8 @@ def test_finished_ancestors_keep_their_ranks() -> None:
     assert build.task(0).rank == before
 
 
-def test_the_users_of_shared_data_are_not_scanned_for_each_new_task() -> None:
+@pytest.mark.parametrize(("producer", "scans"), [(data(), 0), (task(), 1)])
+def test_the_users_of_a_shared_input_are_not_scanned_for_each_new_task(producer, scans) -> None:
     class Counted(dict):  # compiled code cannot be patched, but it calls the methods of a subclass
         lookups = 0
 
@@ -90,11 +91,11 @@ def test_the_users_of_shared_data_are_not_scanned_for_each_new_task() -> None:
             self.lookups += 1
             return super().__getitem__(index)
 
-    build = JobBuilder(part(data(), *[task(0) for _ in range(1000)]))
+    build = JobBuilder(part(producer, *[task(0) for _ in range(1000)]))
     tasks = Counted(build.job.tasks)
     new = list(tasks.values())[-300:]
     rank_new_tasks(tasks, new, build.estimates)
-    assert 0 < tasks.lookups <= len(new)
+    assert 0 < tasks.lookups <= len(new) + scans * 1000
 
 
 def test_functions_are_ranked_like_data() -> None:
