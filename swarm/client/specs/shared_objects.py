@@ -68,7 +68,8 @@ class _Search(pickle.Pickler):
         hashing: object = kind.__hash__
         if hashing is object.__hash__ or not isinstance(hashing, WrapperDescriptorType):
             self._found[id(item)] = item  # else it is a built-in value, such as a tuple, a date or a dtype
-        return None
+        # Tables share their indexes and dtypes with every column and slice, and never change them.
+        return 0 if str(kind.__module__).startswith("pandas") else None
 
 
 @final

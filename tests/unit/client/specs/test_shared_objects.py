@@ -33,5 +33,10 @@ def test_arrays_of_one_dtype_stay_apart():
     assert positions(first, second, {"x": first}) == [[0, 2], [1]]
 
 
+def test_a_table_stays_apart_from_its_columns_and_slices():
+    table = pytest.importorskip("pandas").DataFrame({"a": ["x", "y"], "b": [1, 2]}, index=["p", "q"])
+    assert positions(table, table["a"], table[:1], table.columns, [table]) == [[0, 4], [1], [2], [3]]
+
+
 def test_what_cannot_be_pickled_is_left_to_the_caller():
     assert positions([threading.Lock()], []) == [[0], [1]]
