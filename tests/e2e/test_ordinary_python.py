@@ -361,6 +361,11 @@ def test_a_missing_file_or_module_names_the_cure(mesh):
     assert "py_modules" in str(mesh.submit(importlib.import_module, "own_absent").exception(WAIT_S))
 
 
+def test_plain_pickle_of_a_class_of_the_project_names_the_cure(script):
+    source = "import pickle, own_rows\nfound = str(mesh.submit(pickle.dumps, own_rows.Row()).exception())"
+    assert "py_modules" in script(source, own_rows="class Row: pass")
+
+
 @pytest.mark.parametrize("with_working_dir", [False, True])
 def test_files_left_behind_cause_one_warning_per_function(connect, capsys, tmp_path, with_working_dir):
     def save(n):

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import operator
 import pickle
+import re
 import traceback
 from pathlib import Path
 from types import TracebackType
@@ -20,6 +21,7 @@ TRACEBACK_SIZE_MAX: Final = 32_768
 PICKLED_ERROR_SIZE_MAX: Final = 32_768
 _PART_SIZE_MAX: Final = 8192
 _CAUSES_MAX: Final = 8
+_NOT_IMPORTED: Final = re.compile(r"import of module .* failed|No module named")
 _OWN_FOLDERS: Final = tuple([str(Path(__file__).parents[2] / name) for name in ("exec", "serialization")])
 
 
@@ -75,6 +77,8 @@ def _cure_of(error: BaseException) -> str:
                 "name a module of yours in the environment's py_modules, a package in its requirements, or "
                 "install it on the nodes"
             )
+        if isinstance(cause, pickle.PicklingError) and _NOT_IMPORTED.search(_text_of(cause)):
+            return "plain pickle imports modules by name: list yours in the environment's py_modules"
         if isinstance(cause, FileNotFoundError):
             return (
                 "a task runs in a folder of its own on a node: send files with environment={'working_dir': "
@@ -156,7 +160,7 @@ class _Abridged:
 
         error = self._error
         lost = [name for name, value in vars(error).items() if not _loadable(value, _PART_SIZE_MAX)]
-        state = {
+        state: dict[str, Any] = {
             name: _part(value)
             for name, value in vars(error).items()
             if name not in lost or isinstance(value, (str, bytes))
