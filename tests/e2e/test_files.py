@@ -107,6 +107,15 @@ def test_files_of_a_script_come_back_in_a_new_folder(laptop):
     assert laptop.files(err.split()[-1]) == {"write.py/a.txt": b"42"}
 
 
+def test_changes_to_a_working_directory_come_back(laptop):
+    (laptop.folder / "project" / "out").mkdir(parents=True)
+    for name in ("out/old.txt", "report.txt"):
+        (laptop.folder / "project" / name).write_text("old")
+    command = ("--command", "--", "sh", "-c", "echo new > out/new.txt; echo new > report.txt")
+    laptop.run("submit", "--working-dir", "project", "--save", "changed", *command)
+    assert laptop.files("changed") == {"sh/out/new.txt": b"new\n", "sh/report.txt": b"new\n"}
+
+
 def test_a_command_gets_files_and_piped_input(laptop):
     (laptop.folder / "data").mkdir()
     (laptop.folder / "data" / "head.txt").write_text("head\n")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shutil
 import stat
 from collections.abc import Callable, Iterator
 from contextlib import suppress
@@ -21,11 +22,14 @@ class CreatedFiles:
 
     Args:
         folder: the task's scratch folder.
+        working_dir: where its links to uploaded files lead; what is written through them counts too.
     """
 
-    def __init__(self, folder: Path) -> None:
+    def __init__(self, folder: Path, working_dir: Path | None = None) -> None:
         self._folder = folder
-        self._before = {path: _version(status) for path, status in _walk(folder)}
+        self._working_dir = working_dir
+        roots = [folder] if working_dir is None else [folder, working_dir]
+        self._before = {path: _version(status) for root in roots for path, status in _walk(root)}
 
     def keep(
         self, index: int, label: str, writer: OutputWriter, stream: Callable[[int, bytes], None]
@@ -49,9 +53,22 @@ class CreatedFiles:
                     path.unlink()
                     name = str(path.relative_to(self._folder))
                     stream(2, f"swarm: {name!r} is not returned: it is not a readable file\n".encode())
+        if self._working_dir is not None:
+            self._copy_changes(self._working_dir, stream)
         if not self._folder.is_dir() or not any(self._folder.iterdir()):
             return writer.keep(index, ENCODING_RAW, b"")
         return keep_place(self._folder, index, label, ".", writer)
+
+    def _copy_changes(self, root: Path, stream: Callable[[int, bytes], None]) -> None:
+        for path, status in _walk(root):
+            name = path.relative_to(root)
+            is_changed = stat.S_ISREG(status.st_mode) and self._before.get(path) != _version(status)
+            if is_changed and "__pycache__" not in name.parts and not os.path.lexists(self._folder / name):
+                try:
+                    (self._folder / name).parent.mkdir(parents=True, exist_ok=True)
+                    shutil.copy(path, self._folder / name)
+                except OSError as error:
+                    stream(2, f"swarm: {str(name)!r} is not returned: {error.strerror}\n".encode())
 
     def _can_travel(self, path: Path, status: os.stat_result) -> bool:
         if stat.S_ISLNK(status.st_mode):

@@ -95,7 +95,7 @@ def run_program(
         raise wrong(f"the stdin of {label} is a directory; give it one file")
     # Copying the variables costs a third of what it takes to start a short program.
     environment = {**os.environ, **order.environment} if order.environment else None
-    created = None if order.created is None else CreatedFiles(folder)
+    created = None if order.created is None else CreatedFiles(folder, *_beside)
     try:
         _Run(label, argv, folder, environment, order.is_shell, stdin, stdout, stream).finish(settle)
         written = files.written()
@@ -166,7 +166,7 @@ def run_script(
     environment.update({"SWARM_JOB": job, "SWARM_SCRIPT_PARENT": str(os.getpid())})
     argv = [sys.executable, "-u", name, *args]
     label = f"script {name!r}"
-    created = None if order.get("created") is None else CreatedFiles(folder)
+    created = None if order.get("created") is None else CreatedFiles(folder, *_beside)
     _Run(label, argv, folder, environment, False, None, None, stream).finish(settle)
     return [writer.keep(0, ENCODING_RAW, b"") if created is None else created.keep(0, label, writer, stream)]
 
