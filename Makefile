@@ -11,6 +11,9 @@ SHELL := /bin/bash
 .NOTPARALLEL:
 MAKEFLAGS += --no-builtin-rules --no-print-directory
 
+# Packages are installed without bytecode, which is quicker; if it is never cached, every node compiles trio again.
+unexport PYTHONDONTWRITEBYTECODE
+
 PYTHON ?= python3
 VENV ?= .venv
 PURE ?= $(VENV)-pure
