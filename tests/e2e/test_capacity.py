@@ -86,8 +86,8 @@ def test_a_changed_sensor_is_seen_by_another_node(host: Host) -> None:
         assert [mine[name] for name in names[:4]] == [81, True, None, None]
         assert (mine["slots_free"], mine["reason"], mine["preset"]) == (1, "idle", "lan")
         text = finished_well(host.swarm("status", "--home", str(home.root)))
-        assert "battery 81 %, power from outside; heat -; network -" in text
-        table = finished_well(host.swarm("nodes", "--home", str(first.home.root)))
+        assert "battery 81 %, on external power; heat -; network -" in text
+        table = finished_well(host.swarm("nodes", "--wide", "--home", str(first.home.root)))
         line = next(line for line in table.splitlines() if line.startswith("laptop"))
         assert "81%+" in line.split()
 

@@ -124,6 +124,7 @@ def test_start_status_and_stop(homes: Callable[[str], Path]) -> None:
         stop_daemon(home)
 
 
+@pytest.mark.bench
 def test_idle_weight(homes: Callable[[str], Path]) -> None:
     """Bounds above what docs/reference/benchmarks.md says, and below what it was when nobody looked."""
     pid = start(homes("a")).ready["pid"]
@@ -134,6 +135,11 @@ def test_idle_weight(homes: Callable[[str], Path]) -> None:
     print(f"daemon {sizes[0]:.1f} MiB, fork server {sizes[1]:.1f} MiB")
     assert sizes[0] < DAEMON_MAX_MIB
     assert sizes[1] < FORK_SERVER_MAX_MIB
+
+
+@pytest.mark.skipif(not Path("/proc/self/maps").exists(), reason="reads /proc")
+def test_a_daemon_maps_no_numpy(homes: Callable[[str], Path]) -> None:
+    pid = start(homes("a")).ready["pid"]
     assert "numpy" not in Path(f"/proc/{pid}/maps").read_text()
 
 
