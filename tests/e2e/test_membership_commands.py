@@ -100,7 +100,7 @@ def test_founding_prints_what_the_others_type(host: Host) -> None:
     said = finished_well(host.swarm("join", "--new", "--name", "one", *ALONE, "--home", "one"))
     first = host.node("one")
     assert "node one is ready in mesh mesh-" in said
-    assert "pass it on like a password" in said
+    assert "treat it like a password" in said
     line = next(row.strip() for row in said.splitlines() if row.strip().startswith("swarm join "))
     invitation = line.removeprefix("swarm join ")
     said = finished_well(host.swarm("join", invitation.upper(), "--name", "two", *ALONE, "--home", "two"))

@@ -44,7 +44,7 @@ def check_that_wrong_words_are_named(host: Host, node: Node) -> None:
         (("policy", "set", "cpu=0"), "cpu in `swarm policy set` is '0'; it lies between 1 and 100"),
         (("policy", "set", "battery"), "'battery' is not a rule; write KEY=VALUE"),
         (("pause", "soon"), "a duration such as 90s, 1h30m, 2 days or 1:30:00, not 'soon'"),
-        (("resume", "1h"), "give --always as well"),
+        (("resume", "1h"), "add --always"),
     ):
         code, _, err = finished(host.swarm(*words, "--home", str(node.home.root)))
         assert (code, complaint in err, len(err.strip().splitlines())) == (2, True, 1), err

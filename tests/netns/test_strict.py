@@ -110,7 +110,7 @@ def test_one_side_of_a_split_goes_on_and_the_other_waits_and_says_why(strict: St
         code, out, err = finished(node.host.swarm("status", "--home", str(node.home.root)))
         assert code == 0, err
         assert f"waiting  {reason}" in out
-        assert "leader   none at present" in out
+        assert "leader   none elected" in out
     assert [word for word in jobs if strict.runs_of(word)] == ["many0", "many1", "many2"]
     strict.lab.reunite()
     wait_for(lambda: agreed_leader(strict.nodes), 60.0, "one mesh again")
