@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import math
 import os
 import signal
@@ -48,6 +49,11 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption(
         "--part", default="1/1", help="k/n: of all files with tests, every n-th one, from the k-th one on"
     )
+
+
+def pytest_collection_finish() -> None:
+    """Spare the collector what thousands of tests have imported: simulations collect after each test."""
+    gc.freeze()
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
