@@ -12,6 +12,7 @@ from swarm.core.errors import DecodeError, RemoteProtocolError
 from swarm.core.ids import NO_BALLOT
 from swarm.core.resources import resources_untrusted
 from swarm.core.rng import Rng
+from swarm.core.spans import spans_untrusted
 from swarm.daemon.api.server import to_json_value
 from swarm.daemon.assembly import _stored_incarnation
 from swarm.election.ballots import pack_ballot, unpack_ballot_untrusted
@@ -21,7 +22,8 @@ from swarm.home.json_text import to_json
 from swarm.net.streams.websocket import split_batch_untrusted
 from swarm.node import Node
 from swarm.node.config import NodeConfig
-from swarm.wire.codec import Stamp, pack, pack_frame, unpack_frame_untrusted, unpack_untrusted
+from swarm.wire.checkpoint import checkpoint_untrusted, scope_untrusted
+from swarm.wire.codec import Body, Stamp, pack, pack_frame, unpack_frame_untrusted, unpack_untrusted
 from swarm.wire.executor_frames import DONE, FAILED, OUTPUT, READY, ExecutorFrameReader, pack_executor_frame
 from swarm.wire.facts import completion_untrusted, failure_untrusted, outputs_untrusted
 from swarm.wire.job_part import data_output_untrusted, data_payload, job_part_untrusted
@@ -44,6 +46,7 @@ GOSSIP = GossipConfig()
 SOURCE = ("10.0.0.2", 7117)
 WAYS = (PACKET, MESSAGE, CLIENT, "executor")
 STEPS_MAX = 12
+SCOPE = [3, 20, [1, 2], [15, 20], [0, 10]]
 
 
 def _listed(decoder: Callable[[list[object]], object]) -> Callable[[], Act]:
@@ -78,6 +81,12 @@ def _job_parts(traffic: Traffic) -> list[bytes]:
         data(), data("more", True), task(0, kept=True), task(1, 2, outputs=3), session=True, name="n"
     )
     return [bag(2).to_wire(), chain(3).to_wire(), built.to_wire()]
+
+
+def _checkpoints(traffic: Traffic) -> list[bytes]:
+    packed = pack([SCOPE, {"name": "n"}, [5, 0, 5], [["f", False, True, 0, SUCCESS]], 20, [1]])
+    assert len(checkpoint_untrusted(packed).settled) == 1
+    return [packed]
 
 
 def _executor_frames(traffic: Traffic) -> list[bytes]:
@@ -306,6 +315,21 @@ WIRE_TARGETS = [
         MSGPACK,
         (DecodeError,),
     ),
+    Target(
+        "spans",
+        _listed(lambda bounds: spans_untrusted(bounds, 20)),
+        lambda _: [pack([0, 2, 5, 20])],
+        MSGPACK,
+        (DecodeError,),
+    ),
+    Target(
+        "scope",
+        _listed(lambda fields: scope_untrusted(Body(fields))),
+        lambda _: [pack(SCOPE)],
+        MSGPACK,
+        (DecodeError,),
+    ),
+    Target("checkpoint", plain(checkpoint_untrusted), _checkpoints, MSGPACK, (DecodeError,)),
     Target("job-part", plain(_job_part_act), _job_parts, MSGPACK, (DecodeError,)),
     Target(
         "data-task",
