@@ -65,6 +65,8 @@ class Mesh(MeshBase[Future[Any]]):
         self._ready = threading.Event()
         self._error: BaseException | None = None
         self._rerun: Rerun | None = None
+        if script_job():  # before anything is pickled: a map pickles its function before it has a job
+            leave_out_folder(script_folder())
         self._closer = 0
         self._open_jobs: dict[ClientJob, bool] = {}
         self.is_private = False
@@ -509,7 +511,6 @@ class Mesh(MeshBase[Future[Any]]):
         if not parent:
             return super()._next_session_job(before)
         if self._rerun is None:
-            leave_out_folder(script_folder())
             self._rerun = Rerun(parent)
             self._rerun.take_answer(submitted_before(self, self._rerun.question()))
         rerun = self._rerun
