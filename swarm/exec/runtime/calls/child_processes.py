@@ -10,8 +10,9 @@ from __future__ import annotations
 import contextlib
 import os
 import pickle
-from multiprocessing.reduction import ForkingPickler
-from types import FunctionType
+import sys
+from importlib.machinery import ModuleSpec, PathFinder
+from types import FunctionType, ModuleType
 from typing import Any, Final, final
 
 from swarm.core.errors import SerializationError
@@ -20,6 +21,7 @@ from swarm.serialization.namespaces import Namespaces
 from swarm.serialization.serialize import dump_function
 
 _CACHED_NAME: Final = "_lru_cache_wrapper"
+_PICKLER_HOME: Final = "multiprocessing.reduction"
 
 
 @final
@@ -35,9 +37,31 @@ class _Call:
 _call: Final = _Call()
 
 
+@final
+class _ImportHook:
+    """Waits for a task to import `multiprocessing`, which most executors never need to load."""
+
+    def find_spec(self, name: str, path: Any = None, target: object = None) -> ModuleSpec | None:
+        spec = PathFinder.find_spec(name, path) if name == _PICKLER_HOME else None
+        if spec is not None:
+            loader: Any = spec.loader
+            execute = loader.exec_module
+
+            def execute_and_install(module: ModuleType) -> None:
+                execute(module)
+                install()
+
+            loader.exec_module = execute_and_install
+        return spec
+
+
 def install() -> None:
-    """Have the pickler of `multiprocessing` ask this module about functions and classes."""
-    ForkingPickler.reducer_override = _reduce  # type: ignore[method-assign]  # its one hook for them
+    """Have the pickler of `multiprocessing` ask this module about functions and classes when it loads."""
+    loaded = sys.modules.get(_PICKLER_HOME)
+    if loaded is None:
+        sys.meta_path.insert(0, _ImportHook())
+    else:
+        loaded.ForkingPickler.reducer_override = _reduce
 
 
 def enter_call(namespaces: Namespaces) -> None:
