@@ -142,7 +142,7 @@ def test_a_host_without_a_node_finds_services_too(pair: Pair) -> None:
 @pytest.mark.parametrize(
     ("words", "said"),
     [
-        (("nodes", "--param", "a=b"), "give --service"),
+        (("nodes", "--param", "a=b"), "need --service"),
         (("nodes", "--service", "a b"), "'a b'"),
         (("nodes", "--service", "web", "--param", "a"), "key=value"),
         (("nodes", "--service", "web", "--group", "10.0.0.1"), "'10.0.0.1' is not within"),

@@ -273,7 +273,7 @@ def refused(text: str, tmp_path: Path) -> str:
     with pytest.raises(ScenarioError) as error:
         parse_scenario(text, "f.toml", tmp_path)
     assert "\n" not in str(error.value)
-    assert sorted(tmp_path.iterdir()) == before
+    assert sorted(set(tmp_path.iterdir()) - {tmp_path / "__pycache__"}) == before  # Python caches a policy
     return str(error.value)
 
 
