@@ -138,7 +138,7 @@ def test_idle_weight(homes: Callable[[str], Path]) -> None:
 
 
 @pytest.mark.skipif(not Path("/proc/self/maps").exists(), reason="reads /proc")
-def test_a_daemon_maps_no_numpy(homes: Callable[[str], Path]) -> None:
+def test_a_daemon_maps_no_array_library(homes: Callable[[str], Path]) -> None:
     pid = start(homes("a")).ready["pid"]
     assert "numpy" not in Path(f"/proc/{pid}/maps").read_text()
 
