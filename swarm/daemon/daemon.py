@@ -144,7 +144,7 @@ class Daemon:
             parts.inputs.on_object_put,
             parts.settings.store_bytes_max,
             self._health,
-            self.services.answers(),
+            {**self.services.answers(), "watch": self._answer_watcher},
             parts.owner.why_no_transfers,
             self.object_client.drafts,
             parts.room.make_room,
@@ -456,6 +456,11 @@ class Daemon:
             "journal_error": parts.driver.statistics()["journal_error"],
             "notices": self.view.notices(self.seeker),
         }
+
+    async def _answer_watcher(self, subject: str) -> object:
+        from swarm.daemon.api.watchers import answer_watcher  # most nodes are never watched
+
+        return await answer_watcher(self._assembly, subject)
 
     def _health(self) -> dict[str, object]:
         return {

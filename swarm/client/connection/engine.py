@@ -20,7 +20,7 @@ from swarm.client.connection.backlog import Backlog
 from swarm.client.connection.cancels import Cancels
 from swarm.client.connection.checkpoints import LOOK_S, Checkpoints
 from swarm.client.connection.large_results import LargeResults
-from swarm.client.connection.session import Session, is_welcome
+from swarm.client.connection.session import Peer, Session, is_welcome
 from swarm.client.connection.transport import Link, Transport
 from swarm.client.jobs.job import ClientJob
 from swarm.client.specs.parts import PART_TASKS_MAX, UNBOUNDED, Part, Upload
@@ -226,6 +226,11 @@ class Engine:
         if isinstance(answers[0], SwarmError):
             raise answers[0]
         return answers[0]
+
+    async def get_json(self, peer: Peer, target: str, size_max: int) -> object:
+        """Return the JSON that any node answers a GET with; TransportError when it does not."""
+        address = self._address if peer.node == self.session.node else peer.address
+        return await self._transport.get_json(peer.node, address, target, size_max)
 
     def _is_going_on(self, job: JobId) -> bool:
         """Return whether a job is followed here and has not ended."""

@@ -74,6 +74,10 @@ class Transport(Protocol):
         """Return some of the objects with these digests from one node; TransportError when it is silent."""
         ...
 
+    async def get_json(self, node: NodeId, address: Address, target: str, size_max: int) -> object:
+        """Return the JSON that a node answers a GET with; TransportError when it does not."""
+        ...
+
     def node_addresses(self) -> list[Address]:
         """Return where the node of this client's own home listens now, none when there is none."""
         ...
@@ -98,6 +102,7 @@ class NetTransport:
         self._reach = reach
         self._ring = TlsRing(reach.credentials)
         self._objects = ObjectClient(self._ring)
+        self._asked: dict[NodeId, ObjectClient] = {}
 
     async def dial(self, address: Address) -> tuple[Link, NodeId]:
         """See :class:`Transport`."""
@@ -134,6 +139,12 @@ class NetTransport:
         except RemoteProtocolError:
             return {}
 
+    async def get_json(self, node: NodeId, address: Address, target: str, size_max: int) -> object:
+        """See :class:`Transport`."""
+        if node not in self._asked:  # one client keeps too few connections to poll a large mesh
+            self._asked[node] = ObjectClient(self._ring)
+        return await self._asked[node].get_json(node, [address], target, size_max)
+
     def node_addresses(self) -> list[Address]:
         """See :class:`Transport`."""
         return self._reach.node_addresses()
@@ -154,7 +165,8 @@ class NetTransport:
 
     async def aclose(self) -> None:
         """See :class:`Transport`."""
-        await self._objects.aclose()
+        for client in [self._objects, *self._asked.values()]:
+            await client.aclose()
 
 
 async def _discover(keys: MeshKeys, identity: NodeId, remembered: list[Address]) -> list[Address]:

@@ -207,6 +207,10 @@ class CapacityKeeper:
             "command_failures": self._commands.failure_count,
         }
 
+    def readings(self) -> Readings:
+        """Return what the sensors said last."""
+        return self._known
+
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
         """Read and tell until cancelled."""
         async with trio.open_nursery() as nursery:
