@@ -77,7 +77,8 @@ def stream_of(task: Call) -> TaskStream:
         raise ConfigError(f"{task!r} has an environment, which a stream does not take along")
     if _has_file([task.args, task.kwargs]):
         raise ConfigError(f"{task!r} takes a file, which a stream does not take along; pass the value itself")
-    return TaskStream(task.function, task.args, task.kwargs, task.options.fields(), task.name)
+    options = task.options.fields()[:10]  # those that a node of 0.1.0 can unpickle
+    return TaskStream(task.function, task.args, task.kwargs, options, task.name)
 
 
 def _has_file(value: object) -> bool:

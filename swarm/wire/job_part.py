@@ -9,7 +9,8 @@ is one part; a session that submits task by task adds one part for each bunch.
   on_error ("fail" or "continue"), priority (int, higher first); a later part of a session may have
   checkpoint (bytes, see `swarm.wire.checkpoint`) and no tasks;
 * ``options``: list of ``[cpus, memory_bytes, retries, timeout_s, tags, python, disk_bytes, replicas,
-  environment, resources]``; the last four may be missing; resources are words such as ``gpu=1``;
+  environment, resources, is_speculative]``; those from disk_bytes on may be missing; resources are words such
+  as ``gpu=1``;
 * ``names``: list of text;
 * ``tasks``: list of ``[kind, name, function, payload, inputs, output_count, option, is_kept]`` where name
   and option are indexes, function is 0 or 1 + the index of the DATA task that holds the callable, and
@@ -52,12 +53,14 @@ class TaskOptions(Record):
         environment: what its executor has besides the node's Python, packed; b"" for nothing. Equal bytes
             mean equal environments.
         resources: what it holds alone while it runs.
+        is_speculative: whether a second copy may run beside an attempt that is slow.
     """
 
     __slots__ = (
         "cpus",
         "disk_bytes",
         "environment",
+        "is_speculative",
         "memory_bytes",
         "python",
         "replicas",
@@ -79,6 +82,7 @@ class TaskOptions(Record):
         replicas: int = 1,
         environment: bytes = b"",
         resources: Resources = (),
+        is_speculative: bool = False,
     ) -> None:
         self.cpus: Final = cpus
         self.memory_bytes: Final = memory_bytes
@@ -90,6 +94,7 @@ class TaskOptions(Record):
         self.replicas: Final = replicas
         self.environment: Final = environment
         self.resources: Final = resources
+        self.is_speculative: Final = is_speculative
 
     def fields(self) -> tuple[object, ...]:
         return (
@@ -103,12 +108,16 @@ class TaskOptions(Record):
             self.replicas,
             self.environment,
             self.resources,
+            self.is_speculative,
         )
 
     def to_wire(self) -> list[object]:
         """Return the layout described at the top of this module."""
-        fields = list(self.fields()[:-1])
-        return [*fields, resource_words(self.resources)] if self.resources else fields
+        fields = list(self.fields())
+        fields[9] = resource_words(self.resources)
+        while len(fields) > 9 and not fields[-1]:  # what later releases added is left out unless it is used
+            fields.pop()
+        return fields
 
 
 @final
@@ -319,11 +328,22 @@ def _options_untrusted(item: object) -> TaskOptions:
     replicas = body.take_int() if body.has_more() else 1
     environment = body.take_bytes() if body.has_more() else b""
     resources = resources_untrusted(body.take_list()) if body.has_more() else ()
+    is_speculative = body.take_bool() if body.has_more() else False
     if replicas < 1:
         raise DecodeError(f"outputs are kept on at least one node, not {replicas}")
     words = tuple(tags)
     return TaskOptions(
-        cpus, memory_bytes, retries, timeout_s, words, python, disk_bytes, replicas, environment, resources
+        cpus,
+        memory_bytes,
+        retries,
+        timeout_s,
+        words,
+        python,
+        disk_bytes,
+        replicas,
+        environment,
+        resources,
+        is_speculative,
     )
 
 

@@ -58,6 +58,7 @@ WORKFLOW_KEYS: Final = (
     "replicas",
     "environment",
     "resources",
+    "speculative",
 )
 """The attributes of a workflow's task; anything else is a mistake and is said."""
 

@@ -27,6 +27,7 @@ WISHES: Final = (
     "replicas",
     "environment",
     "resources",
+    "speculative",
 )
 """What :func:`make_options` takes."""
 OPTION_NAMES: Final = frozenset({*WISHES, "name", "outputs"})
@@ -100,6 +101,7 @@ def make_options(
     replicas: int = 1,
     environment: Mapping[str, Any] | None = None,
     resources: object = (),
+    speculative: bool = False,
 ) -> TaskOptions:
     """Return checked options; equal arguments give the same object.
 
@@ -114,6 +116,7 @@ def make_options(
         replicas: nodes that are to have each large output while the job runs, 1 to 16.
         environment: what it needs besides the node's Python; see `swarm.client.specs.environments`.
         resources: units that it holds alone while it runs: ``{"gpu": 1}`` or ``["gpu=1"]``.
+        speculative: whether an idle node may run a second copy of it when it is slow; the first result wins.
 
     Raises:
         ConfigError: names the faulty value.
@@ -121,8 +124,12 @@ def make_options(
     words = () if tags == () else tags_of(tags)
     packed = environment_bytes(environment)
     held = () if resources == () else resources_of(resources, "resources")
+    if not isinstance(speculative, bool):
+        raise ConfigError(f"speculative is True or False, not {shown(speculative)}")
     try:
-        return _options(cpus, memory, retries, timeout_s, words, python, disk, replicas, packed, held)
+        return _options(
+            cpus, memory, retries, timeout_s, words, python, disk, replicas, packed, held, speculative
+        )
     except TypeError:
         raise ConfigError(
             f"options of a task are plain values, not {(cpus, memory, retries, timeout_s, replicas)}"
@@ -141,6 +148,7 @@ def _options(
     replicas: object,
     environment: bytes,
     resources: Resources,
+    speculative: bool,
 ) -> TaskOptions:
     if isinstance(retries, bool) or not isinstance(retries, int) or not 0 <= retries <= RETRIES_MAX:
         raise ConfigError(f"retries is a whole number from 0 to {RETRIES_MAX}, not {retries!r}")
@@ -159,6 +167,7 @@ def _options(
         replicas,
         environment,
         resources,
+        speculative,
     )
 
 
@@ -216,4 +225,5 @@ def _changed(
         options.replicas,
         environment,
         options.resources,
+        options.is_speculative,
     )

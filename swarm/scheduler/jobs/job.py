@@ -17,7 +17,7 @@ import heapq
 from typing import Final, final
 
 from swarm.core.ids import AttemptKey, JobId, NodeId
-from swarm.scheduler.jobs.parentage import NO_LIFE, caller_of, life_of
+from swarm.scheduler.jobs.parentage import NO_LIFE, account_of, caller_of, life_of, parent_of
 from swarm.scheduler.jobs.ranking import Estimates, rank_new_tasks
 from swarm.scheduler.jobs.task_graph import (
     dependency_failure,
@@ -63,6 +63,9 @@ class Job:
         ready: per class, a heap of (-rank, index); stale entries are skipped when popped.
         is_in_order: whether ready tasks start in the order of their submission: all ranks stay 0.
         caller: the run of a function that submits it, None for others; it ends with that.
+        account: whose share of the mesh it uses: its submitter's, or that of the job whose task submitted it.
+        parent: that job, until `inherit` has taken all from it; b"" for none.
+        parent_priority: of that job; it is added to its own.
         retry_of, shift: the job that this one retries, b"" for none; task i of that is task i + shift here.
         offered: nodes that said that they have parts of the job, on disk or not.
         is_withheld: whether its keepers do not have its end on their disks yet, so that nobody is told of it.
@@ -85,7 +88,8 @@ class Job:
     def __init__(self, job: JobId, order: int, now: float) -> None:
         self.job: Final = job
         self.order: Final = order
-        self.name, self.submitter = "", ""
+        self.name, self.submitter, self.account = "", "", ""
+        self.parent, self.parent_priority = b"", 0
         self.is_session, self.fails_whole, self.is_in_order = False, True, False
         self.life = NO_LIFE
         self.retry_of, self.shift = b"", 0
@@ -253,6 +257,7 @@ class Job:
         name, submitter = meta.get("name"), meta.get("submitter")
         self.name = name[:200] if isinstance(name, str) else ""
         self.submitter = submitter[:200] if isinstance(submitter, str) else ""
+        self.account, self.parent = account_of(self.submitter), parent_of(meta)
         self.is_session = meta.get("session") is True
         self.is_in_order = meta.get("in_order") is True
         self.life, self.caller = life_of(meta), caller_of(meta)
@@ -262,6 +267,14 @@ class Job:
             self.retry_of, self.shift = retry_of, shift
         priority = meta.get("priority", 0)
         self.priority = priority if isinstance(priority, int) else 0
+
+    def inherit(self, jobs: dict[JobId, Job]) -> None:
+        """Take the account and the priority of the job whose task submitted this one, once that is known."""
+        parent = jobs.get(self.parent)
+        if parent is not None and parent.meta:
+            self.account, self.parent_priority = parent.account, parent.priority + parent.parent_priority
+            if not parent.parent:
+                self.parent = b""
 
     def _activate(self, task: Task) -> None:
         if task.spec.kind == KIND_DATA:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final, TypeAlias
 
-from swarm.core.ids import JOB_ID_SIZE, AttemptKey, parse_short
+from swarm.core.ids import JOB_ID_SIZE, AttemptKey, JobId, parse_short
 
 Life: TypeAlias = tuple[str, int, int]
 """The short id of the script's job, which of its sessions, and which job of that session."""
@@ -21,13 +21,24 @@ def life_of(meta: dict[str, object]) -> Life:
 
 def caller_of(meta: dict[str, object]) -> AttemptKey | None:
     """Return the run of a function that opened a job's session, from the metadata of its first part."""
-    parent, caller = meta.get("parent"), meta.get("caller")
-    if not isinstance(parent, str) or not isinstance(caller, list) or len(caller) != 2:
+    parent, caller = parent_of(meta), meta.get("caller")
+    if not parent or not isinstance(caller, list) or len(caller) != 2:
         return None
     task, attempt = caller
     if not isinstance(task, int) or not isinstance(attempt, int) or task < 0:
         return None
+    return (parent, task, attempt)
+
+
+def parent_of(meta: dict[str, object]) -> JobId:
+    """Return the job whose script or function submitted a job, b"" for none."""
+    parent = meta.get("parent")
     try:
-        return (parse_short(parent, JOB_ID_SIZE), task, attempt)
+        return parse_short(parent, JOB_ID_SIZE) if isinstance(parent, str) else b""
     except ValueError:
-        return None
+        return b""
+
+
+def account_of(submitter: str) -> str:
+    """Return whose share a job uses. Jobs with an idempotency key name no submitter, so all share one."""
+    return "--id" if submitter.startswith("--id ") else submitter

@@ -69,6 +69,8 @@ class Task:
         is_released: whether the outputs were given up because nobody needed them.
         not_before: earliest time of the next attempt (back-off), monotonic seconds.
         retractions: how often it was taken back from a queue; a bound on moving it to and fro.
+        placed: why it was given to its node (`swarm.scheduler.placement.reasons`), "" when not known.
+        deferred_for: the busy node for which it is held back while READY, b"" for none.
         avoided: nodes from which others could not get the outputs; it runs elsewhere while it fits elsewhere.
         failed_on: nodes on which it failed; it is tried on others first.
         failed_builds: nodes that could not build its environment.
@@ -113,6 +115,7 @@ class Task:
         self.is_replaced = False
         self.is_outdated = False
         self.retractions = 0
+        self.placed, self.deferred_for = "", b""
         self.avoided: dict[NodeId, bool] | None = None
         self.failed_on: dict[NodeId, bool] | None = None
         self.failed_builds: list[NodeId] | None = None

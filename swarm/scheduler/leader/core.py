@@ -524,6 +524,8 @@ class Scheduler:
 
     def _take_orders(self, job: Job, now: float) -> None:
         """Take that a job was cancelled or suspended, or ended under an earlier leader."""
+        if job.parent:
+            job.inherit(self.jobs)
         heed_task_intents(job, self._records, self.dispatcher)
         if take_end(job, self._records):
             self.custody.withhold(job, now)

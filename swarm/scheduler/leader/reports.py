@@ -54,8 +54,9 @@ def take_retracted(
             continue
         if worker is not None:
             worker.take_back((job.job, index, attempt))
-        _pause_if_often_back(job.tasks[index], now)
-        job.tasks[index].retractions += 1
+        if not dispatcher.shares.was_recalled(sender, (job_id, index, attempt)):
+            _pause_if_often_back(job.tasks[index], now)
+            job.tasks[index].retractions += 1
         job.give_back(job.tasks[index], attempt)
         dispatcher.recall_ahead(job, job.tasks[index])
         touched.append(job.job)

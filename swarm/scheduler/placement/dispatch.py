@@ -1,7 +1,7 @@
 """Giving tasks to nodes: one pass per batch of events, orders in batches, and taking work back.
 
-A pass fills the windows of all nodes (`workers`), job by job: higher priority first, then the job that
-occupies the fewest cores, so that a newcomer starts at once on a full mesh. A task may be followed on the
+A pass fills the windows of all nodes (`workers`), job by job in the order of `shares`.
+A task may be followed on the
 same node by the dependent that waits for it alone (run-ahead): a chain then runs at the speed of one
 node's pipes. When a node stands idle and nothing is ready, the longest queue gives back what it has
 not started.
@@ -29,14 +29,14 @@ from swarm.scheduler.placement.node_choice import (
     without_failed_builds,
 )
 from swarm.scheduler.placement.node_deaths import why_spared
-from swarm.scheduler.placement.reservations import Reservations
+from swarm.scheduler.placement.reasons import EARLIEST, FOLLOWS, ONLY_FIT
+from swarm.scheduler.placement.shares import Shares
 from swarm.scheduler.placement.workers import RUNS_NOTHING, Worker
 from swarm.wire.batches import BYTES_MAX, cut_rows, weight_of
 from swarm.wire.job_part import TaskOptions
 from swarm.wire.messages import ASSIGN, CANCEL_ATTEMPTS, OBJECT_GIVE, RELEASE_OBJECTS, RETRACT
 from swarm.wire.orders import brought_rows
 
-TURN: Final = 32
 ORDER_BATCH: Final = 1000
 RETRACTIONS_MAX: Final = 2
 RETRACT_PAUSE_S: Final = 0.1
@@ -65,7 +65,7 @@ class Dispatcher:
         self._cancel: dict[NodeId, list[object]] = {}
         self._release: dict[NodeId, list[object]] = {}
         self._spared: dict[JobId, Task] = {}
-        self._reservations: Final = Reservations()
+        self.shares: Final = Shares(config, self.estimates)
         self._effects: list[Effect] = []
 
     # Nodes
@@ -119,22 +119,17 @@ class Dispatcher:
 
     def place(self, jobs: list[Job], now: float) -> None:
         """Give out what can be given out now."""
-        active = [job for job in jobs if job.ready_count > 0 and not (job.verdict or job.is_suspended)]
         for job in jobs:
             if job.stall and not job.ready_count and not job.is_suspended:
                 self._note_stall(job, "")
-        priority = max([job.priority for job in active if job.ready_count > _count_held(job)], default=0)
-        self._reservations.set_aside(self.workers, self._config.reserve_s, now)
-        while active:
-            active.sort(key=_turn_order)
-            still: list[Job] = []
-            for job in active:
-                if self._place_some(job, now):
-                    still.append(job)
-            active = still
-        self._reservations.settle(priority, now)
+        shares = self.shares
+        shares.begin(jobs, self.workers, now)
+        while (served := shares.next_job()) is not None:
+            shares.end_turn(self._place_some(served, shares.most, now))
+        for node, attempts in shares.finish(now).items():
+            self.retract(node, attempts)
 
-    def _place_some(self, job: Job, now: float) -> bool:
+    def _place_some(self, job: Job, most: int, now: float) -> int:
         placed = 0
         stall = ""
         for options, klass in job.classes.items():
@@ -145,14 +140,14 @@ class Dispatcher:
                 workers = [worker for worker in self.workers.values() if worker.is_open_to(options)]
                 self._fitting[options] = workers
             if workers:
-                placed += self._place_class(job, klass, workers, TURN - placed, now)
+                placed += self._place_class(job, klass, workers, most - placed, now)
                 continue
             task = job.pop_ready(klass)  # what the heap has may have ended
             if task is not None:
                 job.push_back(task)
                 stall = self._why_nothing_fits(task)
         self._note_stall(job, stall or why_lacking(job) or self._why_spared(job, now) or _why_suspended(job))
-        return placed >= TURN
+        return placed
 
     def _place_class(self, job: Job, klass: int, workers: list[Worker], most: int, now: float) -> int:
         """Give out READY tasks of one kind to nodes that fit; return how many, `most` at most."""
@@ -176,8 +171,9 @@ class Dispatcher:
             able = without_failed_builds(task, workers, now) if task.spec.options.environment else workers
             worker = choose_worker(job, task, able, self.estimates, self._config, now)
             if worker is not None:
-                self._reservations.note_given(task.spec.options)
-                self._give(job, task, worker, False)
+                self.shares.note_given(task.spec.options)
+                task.placed = EARLIEST if len(able) > 1 else ONLY_FIT
+                self.give(job, task, worker, False)
                 self._run_ahead(job, task, worker)
                 placed += 1
             elif confined < CONFINED_MAX and self._has_room(task, able):
@@ -185,7 +181,7 @@ class Dispatcher:
                 self.delayed.append((now + CONFINED_RETRY_S, job, task))
                 confined += 1
             else:
-                self._reservations.note_full(task.spec.options, job.priority)
+                self.shares.note_full(job, task.spec.options)
                 job.push_back(task)
                 break
         return placed
@@ -247,7 +243,8 @@ class Dispatcher:
             if stall:
                 self._effects.append(Notify("job_stalled", {"job": short(job.job), "reason": stall}))
 
-    def _give(self, job: Job, task: Task, worker: Worker, is_ahead: bool) -> None:
+    def give(self, job: Job, task: Task, worker: Worker, is_ahead: bool) -> None:
+        """Order a node to run a new attempt of a task; other attempts of it go on."""
         attempt = job.start(task, worker.node, is_ahead)
         spec = task.spec
         is_fixed = is_ahead or task.retractions >= RETRACTIONS_MAX
@@ -274,7 +271,8 @@ class Dispatcher:
                 follower.spec.options, estimate_s, True, self._config
             ):
                 return
-            self._give(job, follower, worker, True)
+            follower.placed = FOLLOWS
+            self.give(job, follower, worker, True)
             task = follower
 
     def forget_job(self, job: Job) -> None:
@@ -449,21 +447,9 @@ def _is_freed(job: Job, task: Task, workers: list[Worker], now: float) -> bool:
     return task.state != READY
 
 
-def _count_held(job: Job) -> int:
-    """Return how many tasks could run and are suspended."""
-    if not job.suspended_tasks:
-        return 0
-    return len([index for index in job.suspended_tasks if job.tasks[index].state == READY])
-
-
 def _why_suspended(job: Job) -> str:
     """Return that a task could run and is suspended, "" when none is."""
     for index in job.suspended_tasks:
         if job.tasks[index].state == READY:
             return f"task {index} is suspended: `swarm continue {short(job.job)[:8]} {index}` lets it go on"
     return ""
-
-
-def _turn_order(job: Job) -> tuple[int, float, int]:
-    """Return what goes first; of what functions wait for the newest, so that few of them wait at once."""
-    return (-job.priority, job.cpus_running, job.order if job.caller is None else -job.order)

@@ -49,13 +49,11 @@ class Reservations:
     def __init__(self) -> None:
         self._since: dict[TaskOptions, float] = {}
         self._kept: dict[TaskOptions, _Kept] = {}
-        self._wanted: dict[TaskOptions, int] = {}
         self._slow: dict[NodeId, float] = {}
 
-    def note_full(self, options: TaskOptions, priority: int) -> None:
-        """Take that no node has room for a task at present, although some fit."""
-        if options.cpus > 1 or options.memory_bytes or sum([count for _, count in options.resources]) > 1:
-            self._wanted[options] = max(priority, self._wanted.get(options, priority))
+    def is_kept(self, options: TaskOptions) -> bool:
+        """Return whether a node is set aside for such a task."""
+        return options in self._kept
 
     def note_given(self, options: TaskOptions) -> None:
         """Take that such a task was given to a node: the next one waits as long again."""
@@ -88,20 +86,12 @@ class Reservations:
             best.lets_in_s = _share(kept, options, now)
             self._kept[options] = kept
 
-    def settle(self, priority: int, now: float) -> None:
-        """After a pass, note what still waits; what only a job of a higher priority holds up does not count.
-
-        Args:
-            priority: the highest of the jobs that had something to give out in this pass.
-            now: seconds.
-        """
-        wanted, self._wanted = self._wanted, {}
-        for options in list(self._since):
-            if wanted.get(options, priority - 1) < priority:
-                self._drop(options)
-        for options, its_priority in wanted.items():
-            if its_priority >= priority:
-                self._since.setdefault(options, now)
+    def settle(self, wanted: list[TaskOptions], now: float) -> None:
+        """After a pass, note the kinds of tasks that found no room and whose jobs may have a node kept."""
+        for options in [options for options in self._since if options not in wanted]:
+            self._drop(options)
+        for options in wanted:
+            self._since.setdefault(options, now)
 
     def _drop(self, options: TaskOptions) -> None:
         del self._since[options]
@@ -123,6 +113,11 @@ class Reservations:
         slow_until = self._slow.get(worker.node, now)
         missing = max(worker.cpus + options.cpus - worker.cores, 0.0)
         return (max(slow_until, now), missing, worker.backlog_s)
+
+
+def needs_much(options: TaskOptions) -> bool:
+    """Return whether smaller tasks could keep such a task waiting for ever."""
+    return options.cpus > 1 or options.memory_bytes > 0 or sum([count for _, count in options.resources]) > 1
 
 
 def _share(kept: _Kept, options: TaskOptions, now: float) -> float:

@@ -71,6 +71,7 @@ class Worker:
         ended_count: attempts that ended on it.
         moved_at: when the last of them did, or when more was given to it than it can run at once.
         is_stuck: whether nothing has ended since, for long: nothing more is to wait there.
+        is_claimed: whether nothing is to be queued there in this pass: its next slot is due to some job.
         cut_from: nodes with which it could not exchange objects -> until when that is believed.
         failing: different tasks that failed on it since one succeeded.
         failed_builds: environment that it could not build -> until when tasks that need it go elsewhere.
@@ -122,7 +123,7 @@ class Worker:
         self.retract_at = 0.0
         self.ended_count = 0
         self.moved_at = 0.0
-        self.is_stuck = False
+        self.is_stuck, self.is_claimed = False, False
         self._seen_count = -1
         self.cut_from: dict[NodeId, float] = {}
         self.failing = 0
@@ -263,7 +264,7 @@ class Worker:
             return self.scripts < SCRIPTS_MAX
         if self.cpus + whole_cores(options.cpus) <= self.slots:
             return True
-        if self.is_stuck:
+        if self.is_stuck or self.is_claimed:
             return False
         waiting = len(self.given) - self.scripts - len(self.beside)
         if not is_known:

@@ -1,0 +1,346 @@
+"""Fair shares: whose task is given out next.
+
+Max-min fairness over the cores that are in use now, on two levels. Between submitters, one that holds no core
+goes first, then the one whose next job has the higher priority, then the one that holds fewer cores. Between
+the jobs of a submitter: the higher priority, then fewer cores. Ties go to whoever has been without a core for
+longest. Nothing that runs is stopped, and no history is kept, so a new leader has nothing to rebuild.
+
+A node starts its tasks in the order in which it got them, so a queue would decide who gets its next slot. A
+job therefore *claims* the nodes on which it comes before a job that has tasks there. Nothing more is queued
+on a claimed node. If its tasks are short the queue drains within `window_s`; otherwise it is taken back.
+
+A pass looks at each job and each slot, never at a job's tasks. A job that is alone skips all this.
+"""
+
+from __future__ import annotations
+
+import heapq
+from typing import Final, final
+
+from swarm.core.ids import AttemptKey, JobId, NodeId
+from swarm.core.resources import whole_cores
+from swarm.scheduler.config import SchedulerConfig
+from swarm.scheduler.jobs.job import Job
+from swarm.scheduler.jobs.ranking import Estimates
+from swarm.scheduler.jobs.task_states import READY
+from swarm.scheduler.placement.reservations import Reservations, needs_much
+from swarm.scheduler.placement.workers import Worker
+from swarm.wire.job_part import TaskOptions
+
+TURN: Final = 32
+"""Tasks that a job may queue before the next job has its turn. Free slots are given out one by one."""
+
+
+@final
+class Account:
+    """A submitter that has tasks ready or running.
+
+    Attributes:
+        name: see `Job.account`.
+        held: cores that its jobs use.
+        turn: when it last used one, or arrived; counts passes.
+        waiting: heap of its jobs that may give out more in this pass, by `_job_order`, then by position.
+    """
+
+    def __init__(self, name: str, turn: int) -> None:
+        self.name: Final = name
+        self.held = 0.0
+        self.turn = turn
+        self.waiting: list[tuple[tuple[int, float, int], int]] = []
+
+
+@final
+class Share:
+    """A job that has tasks ready or running; `held` and `turn` are as for its account."""
+
+    def __init__(self, job: Job, account: Account, turn: int) -> None:
+        self.job: Final = job
+        self.account = account
+        self.priority = 0
+        self.held = 0.0
+        self.turn = turn
+
+
+@final
+class _Site:
+    """A node in one pass: whose tasks run there, whose are next, and whether those that run are all short."""
+
+    def __init__(self, worker: Worker) -> None:
+        self.worker: Final = worker
+        self.running: Final[dict[JobId, Share]] = {}
+        self.queued: Final[dict[JobId, Share]] = {}
+        self.is_brisk = not worker.is_stuck
+
+
+@final
+class Shares:
+    """The order of jobs in a pass: `begin`, then `next_job` and `end_turn` until no job is left, `finish`.
+
+    Attributes:
+        most: how many tasks the job that `next_job` returned may give out in its turn.
+        shares: the jobs that had tasks ready or running in the last pass.
+        reservations: the nodes that are kept free for tasks that need much at once.
+    """
+
+    def __init__(self, config: SchedulerConfig, estimates: Estimates) -> None:
+        self._config: Final = config
+        self._estimates: Final = estimates
+        self.most = TURN
+        self.shares: dict[JobId, Share] = {}
+        self.reservations: Final = Reservations()
+        self._accounts: dict[str, Account] = {}
+        self._turn = 0
+        self._active: list[Share] = []
+        self._position = 0
+        self._cpus_before = 0.0
+        self._free = 0.0
+        self._sites: list[_Site] = []
+        self._claims: dict[tuple[str, TaskOptions, bool], bool] = {}
+        self._wanted: dict[TaskOptions, Share] = {}
+        self._recalls: dict[NodeId, list[AttemptKey]] = {}
+        self._recalled: dict[NodeId, dict[AttemptKey, bool]] = {}
+
+    # A pass
+
+    def begin(self, jobs: list[Job], workers: dict[NodeId, Worker], now: float) -> None:
+        """Begin a pass over these jobs, oldest first."""
+        self._enrol(jobs)
+        self._free = 0.0
+        if len(self.shares) > 1:
+            self._sites = [self._survey(worker, now) for worker in workers.values()]
+        if self._recalled:
+            self._recalled = {node: keys for node, keys in self._recalled.items() if node in workers}
+        for position, share in enumerate(self._active):
+            heapq.heappush(share.account.waiting, (_job_order(share, 0.0), position))
+        self.reservations.set_aside(workers, self._config.reserve_s, now)
+
+    def next_job(self) -> Job | None:
+        """Return the job whose turn it is, None when the pass is over."""
+        best: Share | None = None
+        for account in self._accounts.values():
+            if account.waiting:
+                share = self._active[account.waiting[0][1]]
+                if best is None or precedes(share, best, 0.0):
+                    best = share
+        if best is None:
+            return None
+        self._position = heapq.heappop(best.account.waiting)[1]
+        self._cpus_before = best.job.cpus_running
+        self.most = 1 if self._free > 0 else TURN
+        if self._sites:
+            self._claim(best, False)
+        return best.job
+
+    def end_turn(self, placed: int) -> None:
+        """Take how many tasks the job gave out; with fewer than `most` it has no further turn."""
+        share = self._active[self._position]
+        if placed:
+            cores = share.job.cpus_running - self._cpus_before
+            self._hold(share, cores)
+            self._free -= cores
+        if placed >= self.most:
+            heapq.heappush(share.account.waiting, (_job_order(share, 0.0), self._position))
+        elif self._sites:
+            self._claim(share, True)
+
+    def note_full(self, job: Job, options: TaskOptions) -> None:
+        """Take that no node has room for a task of a job at present, although some fit."""
+        if needs_much(options):
+            self._wanted.setdefault(options, self.shares[job.job])
+
+    def note_given(self, options: TaskOptions) -> None:
+        """Take that a task was given to a node."""
+        self.reservations.note_given(options)
+
+    def finish(self, now: float) -> dict[NodeId, list[AttemptKey]]:
+        """End the pass; return what nodes are to give back unless they have started it."""
+        wanted = [options for options, share in self._wanted.items() if self._may_reserve(share, options)]
+        self.reservations.settle(wanted, now)
+        for site in self._sites:
+            site.worker.is_claimed = False
+            if site.worker.is_stuck and any([job not in site.running for job in site.queued]):
+                self._recall(site.worker, list(site.running))  # they wait behind long tasks of other jobs
+        recalls = self._recalls
+        self._sites, self._claims, self._wanted, self._recalls = [], {}, {}, {}
+        return recalls
+
+    def was_recalled(self, node: NodeId, attempt: AttemptKey) -> bool:
+        """Return whether a node was asked to give an attempt back for the sake of fairness."""
+        return node in self._recalled and attempt in self._recalled[node]
+
+    # Who holds what
+
+    def _enrol(self, jobs: list[Job]) -> None:
+        """Find the jobs and submitters that want cores or have some; forget the others."""
+        arrival = self._turn  # before all that held a core in the last pass
+        self._turn += 2
+        shares: dict[JobId, Share] = {}
+        accounts: dict[str, Account] = {}
+        self._active = []
+        for job in jobs:
+            is_active = job.ready_count > 0 and not (job.verdict or job.is_suspended)
+            if not is_active and not (job.running and job.cpus_running > 0):
+                continue
+            name = job.account
+            account = accounts.get(name) or self._accounts.get(name) or Account(name, arrival)
+            share = self.shares.get(job.job)
+            if share is None or share.job is not job:
+                share = Share(job, account, arrival)
+            share.account, share.priority = account, job.priority + job.parent_priority
+            share.held = account.held = 0.0
+            shares[job.job], accounts[name] = share, account
+            if is_active:
+                self._active.append(share)
+        self.shares, self._accounts = shares, accounts
+        if len(shares) == 1:
+            for share in shares.values():
+                self._hold(share, 0.0)
+
+    def _hold(self, share: Share, cores: float) -> None:
+        share.held += cores
+        share.account.held += cores
+        share.turn = share.account.turn = self._turn + 1
+
+    def _survey(self, worker: Worker, now: float) -> _Site:
+        """Count the cores in use on a node for their jobs; of its queue only the beginning matters."""
+        worker.look(now)
+        site = _Site(worker)
+        self._free += max(worker.slots - worker.cpus, 0.0)
+        used = 0.0
+        for key, options in worker.demands.items():
+            share = self.shares.get(key[0])
+            if share is None or not options.cpus or key in worker.beside:
+                continue
+            if used >= 2 * worker.slots:
+                break
+            cores = whole_cores(options.cpus)
+            used += cores
+            if used > worker.slots:
+                site.queued[key[0]] = share
+                continue
+            site.running[key[0]] = share
+            self._hold(share, cores)
+            site.is_brisk = site.is_brisk and self._is_short(share.job.tasks[key[1]].spec.name, worker)
+        return site
+
+    def _is_short(self, name: str, worker: Worker) -> bool:
+        estimates = self._estimates
+        return estimates.is_known(name) and estimates.duration_s(name) <= self._config.window_s * worker.speed
+
+    # Claims
+
+    def _claim(self, share: Share, is_blocked: bool) -> None:
+        """Close the queues of the nodes whose next slot is due to a job.
+
+        Before its turn those of nodes with long tasks, so that it waits for the first slot of the whole mesh.
+        Once it `is_blocked` all of them, unless it has turned down a free slot there.
+        """
+        if not is_blocked and len(self._sites) == 1 and not self._sites[0].queued:
+            return  # the head of the only queue is the next slot
+        for options in _ready_kinds(share.job):
+            claim = (share.account.name, options, is_blocked)
+            if claim in self._claims:
+                continue  # an earlier job of the submitter has claimed at least as much
+            self._claims[claim] = True
+            for site in self._sites:
+                worker = site.worker
+                is_full = worker.cpus + whole_cores(options.cpus) > worker.slots
+                is_wanted = is_full if is_blocked else not site.is_brisk
+                if is_wanted and _is_due(share, site) and _could_start(worker, options):
+                    worker.is_claimed = True
+                    if is_blocked and not site.is_brisk:
+                        self._recall(worker, [share.job.job])
+
+    def _recall(self, worker: Worker, staying: list[JobId]) -> None:
+        """Have the queue of a node given back, except the tasks of some jobs; each is asked for once."""
+        before = self._recalled.get(worker.node, {})
+        recalled: dict[AttemptKey, bool] = {}
+        for key in queue_of(worker):
+            if key in before:
+                recalled[key] = True
+            elif key[0] not in staying:
+                recalled[key] = True
+                self._recalls.setdefault(worker.node, []).append(key)
+        self._recalled[worker.node] = recalled
+
+    # Reservations
+
+    def _may_reserve(self, share: Share, options: TaskOptions) -> bool:
+        """Return whether a node may be kept free for a job's task: that must not starve others in turn."""
+        lead = 0.0 if self.reservations.is_kept(options) else whole_cores(options.cpus)
+        for other in self._active:
+            if other is share or other.job.ready_count <= _count_suspended(other.job):
+                continue
+            if other.priority > share.priority and precedes(other, share, 0.0):
+                return False
+            if share.held > 0:
+                is_first = not precedes(share, other, lead)
+            else:
+                is_first = other.turn < share.turn and precedes(other, share, 0.0)
+            if is_first and self._competes(other.job, options):
+                return False
+        return True
+
+    def _competes(self, job: Job, options: TaskOptions) -> bool:
+        """Return whether a job waits for single cores on nodes that could be kept free for another task."""
+        for own in _ready_kinds(job):
+            for site in [] if needs_much(own) else self._sites:
+                if site.worker.could_run(options) and _could_start(site.worker, own):
+                    return True
+        return False
+
+
+def precedes(one: Share, other: Share, lead: float) -> bool:
+    """Return whether a job comes before another one, if that held `lead` cores fewer than it does."""
+    if one.account is other.account:
+        return _job_order(one, 0.0) < _job_order(other, lead)
+    return _account_order(one, 0.0) < _account_order(other, lead)
+
+
+def queue_of(worker: Worker) -> list[AttemptKey]:
+    """Return the attempts that wait on a node for its cores, as far as the leader can tell."""
+    queue: list[AttemptKey] = []
+    used = 0.0
+    for key, options in worker.demands.items():
+        if options.cpus and key not in worker.beside:
+            used += whole_cores(options.cpus)
+            if used > worker.slots:
+                queue.append(key)
+    return queue
+
+
+def _account_order(share: Share, less: float) -> tuple[int, int, float, int]:
+    account = share.account
+    held = account.held - less
+    return (1, -share.priority, held, account.turn) if held > 0 else (0, 0, 0.0, account.turn)
+
+
+def _job_order(share: Share, less: float) -> tuple[int, float, int]:
+    """Return what goes first; of what functions wait for the newest, so that few of them wait at once."""
+    job = share.job
+    return (-share.priority, max(share.held - less, 0.0), share.turn if job.caller is None else -job.order)
+
+
+def _is_due(share: Share, site: _Site) -> bool:
+    """Return whether a job comes before another one that has a slot of a node, or would get the next."""
+    for other in site.running.values():
+        if other is not share and precedes(share, other, 1.0):
+            return True
+    return any([other is not share and precedes(share, other, 0.0) for other in site.queued.values()])
+
+
+def _could_start(worker: Worker, options: TaskOptions) -> bool:
+    """Return whether cores are all that a task lacks on a node."""
+    return not worker.quarantine and worker.could_run(options) and worker.has_free(options.resources)
+
+
+def _ready_kinds(job: Job) -> list[TaskOptions]:
+    """Return the options of a job's tasks that wait for cores."""
+    if not job.ready_count:
+        return []
+    return [options for options, klass in job.classes.items() if options.cpus and job.ready[klass]]
+
+
+def _count_suspended(job: Job) -> int:
+    """Return how many tasks could run and are suspended."""
+    return len([index for index in job.suspended_tasks if job.tasks[index].state == READY])
