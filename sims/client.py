@@ -263,7 +263,7 @@ class SimulatedClient:
     def _submit(self, number: int) -> None:
         is_last = number == len(self._blobs) - 1 and not self._rest.is_session
         total = len(self._blobs) if is_last else 0
-        self._send(CLIENT_SUBMIT, [1, self.job, number, self._blobs[number], total])
+        self._send(CLIENT_SUBMIT, [1, self.job, number, self._blobs[number], total, self._rest.is_session])
 
     def _is_attached(self) -> bool:
         own = self._cluster.hosts[self.attached]

@@ -37,6 +37,8 @@ def pass_on(gateway: Gateway, records: JobRecords, core: ExecCore, scheduler: Sc
             now,
         )
         gateway.on_taken(submission, refusal)
+    for submission in gateway.take_previews():
+        records.preview(submission.job, submission.number, submission.blob, submission.part)
     for job, parts in gateway.take_closes():
         records.intend(job, INTENT_CLOSE, parts, now)
     for name, ref in gateway.take_fetches():

@@ -18,6 +18,11 @@ from swarm.core.records import Record
 
 COUNTER_MAX: Final = 2**62
 
+_idle_packers: Final[list[Any]] = []
+"""Making a packer costs more than packing a task. Whoever takes one out has it alone, in any thread."""
+_REUSED_BYTES_MAX: Final = 128 * 1024
+"""A packer keeps a buffer as large as its largest value."""
+
 
 @final
 class Stamp(Record):
@@ -57,8 +62,7 @@ class Frame(Record):
 
 def pack_frame(kind: int, stamp: Stamp, body: list[object]) -> bytes:
     """Return the bytes of a frame."""
-    packed: bytes = msgpack.packb([kind, stamp.sender, stamp.ballot[0], stamp.ballot[1], stamp.beat, body])
-    return packed
+    return pack([kind, stamp.sender, stamp.ballot[0], stamp.ballot[1], stamp.beat, body])
 
 
 @final
@@ -97,7 +101,13 @@ def unpack_frame_untrusted(payload: bytes) -> Frame:
 
 def pack(value: object) -> bytes:
     """Return `value` (None, bool, int, float, str, bytes, list, tuple, dict of those) as msgpack."""
-    packed: bytes = msgpack.packb(value)
+    try:
+        packer = _idle_packers.pop()
+    except IndexError:
+        packer = msgpack.Packer().pack
+    packed: bytes = packer(value)
+    if len(packed) <= _REUSED_BYTES_MAX:
+        _idle_packers.append(packer)
     return packed
 
 

@@ -233,7 +233,7 @@ ORDERS: Final = (
 # Sessions of clients
 
 CLIENT_SUBMIT: Final = 80
-"""[request, job, part, blob, parts_total: int (0 while more may follow)]"""
+"""[request, job, part, blob, parts_total: int (0 while more may follow), may_run_first: bool (optional)]"""
 CLIENT_ACCEPTED: Final = 81
 """[request, job, part, holders: list[str]]: kept by these nodes; nothing acknowledged is lost"""
 CLIENT_REFUSED: Final = 82

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import contextlib
 import itertools
+import math
 import random
 import threading
 from collections.abc import Iterator, Sequence
@@ -40,7 +41,8 @@ GIVE_UP_S: Final = 120.0
 """How long an attached client looks for any node of its mesh before its futures fail."""
 STAGGER_S: Final = 0.2
 RETRY_MAX_S: Final = 2.0
-PARTS_IN_FLIGHT_MAX: Final = 8
+RELEASE_PAUSE_S: Final = 0.025
+"""Between releases: else each awaited task costs a message for the one before it."""
 UPLOAD_LANES: Final = 2
 TICK_S: Final = 1.0
 ASK_AFTER_S: Final = 10.0
@@ -94,6 +96,7 @@ class Engine:
         self._address: Address = ("", 0)
         self._changed = trio.Event()
         self._heard_at = 0.0
+        self._release_at = -math.inf
         self._asked_at: float | None = None
         self._is_uploading = False
         self._error: SwarmError | None = None
@@ -506,16 +509,17 @@ class Engine:
     def _collect(self) -> None:
         """Turn what was added to the jobs into parts, and what was dropped into releases."""
         is_held, self._is_urgent = bool(self._bunching) and not self._is_urgent, False
+        may_release = trio.current_time() >= self._release_at
         for job in list(self._jobs.values()):
             if is_held and job.builder.pending_count() < PART_TASKS_MAX:
                 continue
-            open_parts = self.session.unacknowledged_count(job.job)
-            while open_parts < PARTS_IN_FLIGHT_MAX and (part := self._take_part(job)) is not None:
+            while self.session.has_room_for_part(job.job) and (part := self._take_part(job)) is not None:
                 self.session.submit(job.job, part)
-                open_parts += 1
                 if job.job in self._unwatched:
                     self.session.watch(job.job, self._unwatched.pop(job.job), job)
-            self.session.release(job.job, job.builder.take_released(), job.builder.parts_taken)
+            if may_release and (released := job.builder.take_released()):
+                self.session.release(job.job, released, job.builder.parts_taken)
+                self._release_at = trio.current_time() + RELEASE_PAUSE_S
             if job.table.cancelled and not job.is_finished():
                 self._cancels.setdefault(job.job, Cancels(job, self.session)).send()
             if job.is_finished():
@@ -527,6 +531,8 @@ class Engine:
 
     def _take_part(self, job: ClientJob) -> Part | None:
         """Return the next part of a job, None for none; a job whose part cannot be written ends alone."""
+        if not job.builder.has_pending():
+            return None
         backlog, now = self._backlogs.get(job.job), trio.current_time()
         room = UNBOUNDED
         if backlog is not None and not job.table.unsent:  # cancels go behind all tasks, and make room

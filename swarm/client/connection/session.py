@@ -42,6 +42,10 @@ from swarm.wire.messages import (
 
 CALLS_MAX: Final = 10_000
 PEERS_MAX: Final = 1_000
+PARTS_IN_FLIGHT_MAX: Final = 8
+SMALL_PART_BYTES: Final = 1024
+SMALL_PARTS_PER_PART: Final = 8
+"""Nodes acknowledge small parts in groups, and a task that is awaited must not wait for that."""
 KEEPERS_MIN: Final = 2
 """Nodes that keep a part with all it refers to; from then on its bytes are not kept here as well."""
 CLOSE: Final = "close"
@@ -243,6 +247,14 @@ class Session:
         """Return how many parts of a job are not acknowledged."""
         return sum([1 for key in self._submissions if key[0] == job])
 
+    def has_room_for_part(self, job: JobId) -> bool:
+        """Return whether another part of a job may be sent before those under way are acknowledged."""
+        if len(self._submissions) < PARTS_IN_FLIGHT_MAX:
+            return True
+        parts = [submission.part for key, submission in self._submissions.items() if key[0] == job]
+        small_count = sum([len(part.blob) <= SMALL_PART_BYTES and not part.uploads for part in parts])
+        return len(parts) - small_count + small_count / SMALL_PARTS_PER_PART < PARTS_IN_FLIGHT_MAX
+
     def is_unacknowledged_before(self, job: JobId, number: int) -> bool:
         """Return whether one of the first `number` parts of a job is not acknowledged."""
         return any([key[0] == job and key[1] < number for key in self._submissions])
@@ -438,7 +450,8 @@ class Session:
         part = submission.part
         if not is_uploaded:
             self._outgoing.extend((submission.job, upload) for upload in part.uploads)
-        self._send(CLIENT_SUBMIT, [submission.request, submission.job, part.number, part.blob, part.total])
+        body: list[object] = [submission.request, submission.job, part.number, part.blob, part.total]
+        self._send(CLIENT_SUBMIT, [*body, True] if part.may_run_first else body)
 
     def _send(self, kind: int, body: list[object]) -> None:
         self._outgoing.append(pack_frame(kind, _STAMP, body))

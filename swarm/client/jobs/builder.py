@@ -388,7 +388,9 @@ class JobBuilder:
         blob = JobPart(first, self._meta if number == 0 else {}, specs).to_wire()
         weight, run_count = size + TASK_WEIGHT * count, sum([spec.kind != KIND_DATA for spec in specs])
         self.weight += weight
-        return Part(number, blob, uploads, total, weight, run_count)
+        part = Part(number, blob, uploads, total, weight, run_count)
+        part.may_run_first = self.is_checkpointed
+        return part
 
     def take_released(self) -> list[int]:
         """Return the tasks whose results neither a future needs nor a task that has not been taken."""

@@ -37,9 +37,10 @@ class Part:
         total: how many parts the job has, 0 while more may follow.
         weight: bytes that its tasks take in the mesh until they have ended, about.
         run_count: how many of its tasks are not mere data.
+        may_run_first: whether its tasks may run before it is durable; the client sends the same again.
     """
 
-    __slots__ = ("blob", "number", "run_count", "total", "uploads", "weight")
+    __slots__ = ("blob", "may_run_first", "number", "run_count", "total", "uploads", "weight")
 
     def __init__(
         self, number: int, blob: bytes, uploads: list[Upload], total: int, weight: int = 0, run_count: int = 0
@@ -50,6 +51,7 @@ class Part:
         self.total: Final = total
         self.weight: Final = weight
         self.run_count: Final = run_count
+        self.may_run_first = False
 
 
 class Data(Reference):

@@ -16,8 +16,8 @@ class ExecConfig:
         executor_idle_s: how long an executor without work stays warm, seconds > 0. A warm one costs about
             8 MB; starting one costs some 10 ms. 300 keeps a session that is used by hand warm.
         script_count_max: executors for tasks that ask for no cpu (scripts that only steer others), >= 1.
-        pipeline_max: tasks that an executor may hold at once, >= 1; only tiny ones are given ahead. 16 tasks
-            of 0.1 ms hide a round trip between node and executor of 1 ms.
+        pipeline_max: tasks that an executor may hold at once, >= 1; only tiny ones are given ahead. It
+            gets 20 ms of work, and at least 16 tasks: each refill costs the node as much as a dozen of them.
         pipeline_task_max_s: a task is tiny when tasks of its name took less on average, seconds >= 0.
         pipeline_stall_s: when the first of an executor's tasks takes longer than this, the ones given ahead
             are recalled and run elsewhere, seconds > 0. It may even wait for one of them.
@@ -38,7 +38,7 @@ class ExecConfig:
 
     executor_idle_s: float = 300.0
     script_count_max: int = 8
-    pipeline_max: int = 16
+    pipeline_max: int = 256
     pipeline_task_max_s: float = 0.005
     pipeline_stall_s: float = 0.25
     respawn_min_s: float = 0.1

@@ -120,7 +120,7 @@ class Dispatcher:
     def advance(self, executor: Executor, now: float) -> None:
         """The first run of a busy executor has ended: the next one runs now, or none."""
         self._go_on(executor, now)
-        if executor.state is ExecutorState.BUSY and len(executor.queue) <= self._config.pipeline_max // 2:
+        if executor.state is ExecutorState.BUSY and len(executor.queue) <= executor.depth // 2:
             self._mark_thirsty(executor)
 
     def _go_on(self, executor: Executor, now: float) -> None:
@@ -368,7 +368,7 @@ class Dispatcher:
             executor.is_thirsty = False
             is_open = executor.state is ExecutorState.BUSY and executor.is_tiny and executor.lane == WORK_LANE
             if is_open and not executor.has_ghosts and executor.recall_count == 0:
-                self._fill_one(executor, lane, min(share, self._config.pipeline_max - len(executor.queue)))
+                self._fill_one(executor, lane, share)
                 if len(executor.queue) > 1 and not self._timers.is_set(TIMER_STALL, b""):
                     self._timers.set(TIMER_STALL, b"", now + self._config.pipeline_stall_s)
         self._thirsty.clear()
@@ -380,6 +380,9 @@ class Dispatcher:
             if not self._is_tiny(run) or run.assignment.memory_bytes != executor.memory_bytes:
                 return
             if run.environment != executor.environment:
+                return
+            executor.depth = self.durations.depth(run.assignment.name, self._config.pipeline_max)
+            if len(executor.queue) >= executor.depth:
                 return
             lane.pop()
             run.state = RunState.SENT

@@ -9,6 +9,8 @@ from __future__ import annotations
 from typing import Final, final
 
 _WEIGHT: Final = 0.2
+_AHEAD_S: Final = 0.02
+_DEPTH_MIN: Final = 16
 
 
 @final
@@ -41,6 +43,13 @@ class Durations:
         """Return whether tasks of this name are known to be tiny."""
         mean = self._means.get(name)
         return mean is not None and mean < self._tiny_max_s
+
+    def depth(self, name: str, most: int) -> int:
+        """Return how many tiny tasks of this name an executor is to hold, 1 to `most`."""
+        mean = self._means.get(name, self._tiny_max_s)
+        if mean * most <= _AHEAD_S:
+            return most
+        return min(most, max(_DEPTH_MIN, int(_AHEAD_S / mean)))
 
 
 def fair_share(ready_count: int, executor_count: int) -> int:

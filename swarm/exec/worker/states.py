@@ -137,6 +137,7 @@ class Executor:
         outbox: tasks given in the present pass.
         subject: its name among the timers.
         is_tiny: all it holds are tiny tasks: more may be added.
+        depth: how many of those it is to hold.
         has_ghosts: nothing more may be added.
         recall_count: recalls that were ordered and not answered.
         is_fresh: it has run nothing, and may serve any environment.
@@ -147,6 +148,7 @@ class Executor:
     __slots__ = (
         "begun",
         "beside",
+        "depth",
         "due",
         "environment",
         "has_ghosts",
@@ -187,6 +189,7 @@ class Executor:
         self.known: dict[bytes, None] = {}
         self.outbox: list[ExecutorTask] = []
         self.is_tiny = False
+        self.depth = 1
         self.is_thirsty = False
         self.has_ghosts = False
         self.recall_count = 0

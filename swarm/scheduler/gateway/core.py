@@ -4,12 +4,17 @@ A client may ask any node anything. Submissions are kept by this node and its ke
 and questions go to the leader and come back, again by themselves when the leader changes or the link to it
 breaks; results too large for a message are brought to this node first. A session's end undoes its watches.
 
-Outputs besides effects: submissions for the records (:meth:`take_submissions`), requests that only the
-node itself can answer (:meth:`take_own_questions`) and objects to bring here (:meth:`take_fetches`).
+*Group commit.* Small parts of a session that follow each other closely are scheduled at once, and written,
+copied and acknowledged together within `GROUP_S`. Until then it is the client that keeps them.
+
+Outputs besides effects: submissions for the records (:meth:`take_previews`, :meth:`take_submissions`),
+requests that only the node itself can answer (:meth:`take_own_questions`) and objects to bring here
+(:meth:`take_fetches`).
 """
 
 from __future__ import annotations
 
+import math
 from typing import Final, final
 
 from swarm.core.effects import Effect, Message, SendToClient
@@ -18,7 +23,7 @@ from swarm.core.ids import JOB_ID_SIZE, NO_BALLOT, NODE_ID_SIZE, Ballot, JobId, 
 from swarm.core.released import Released
 from swarm.core.timers import Timers
 from swarm.scheduler.config import SchedulerConfig
-from swarm.scheduler.gateway.event_order import LatestNews
+from swarm.scheduler.gateway.event_order import LatestNews, has_completions, is_mere_progress
 from swarm.scheduler.leader.queries import CODE_NO_MESH, CODE_USAGE
 from swarm.wire.checkpoint import Scope
 from swarm.wire.codec import Body, Stamp, pack_frame, unpack_frame_untrusted
@@ -67,9 +72,15 @@ LEADER_OPS: Final = (
 )
 OWN_OPS: Final = ("status", "nodes")
 AGAIN_S: Final = 0.3
+GROUP_S: Final = 0.025
+"""How long a part, or news without completions, wait for company when others came just before."""
+GROUPED_BYTES_MAX: Final = 64 * 1024
+GROUP_COUNT_MAX: Final = 32
 
 _TIMER_ASK: Final = 1
 _TIMER_AGAIN: Final = 2
+_TIMER_GROUP: Final = 3
+_TIMER_PROGRESS: Final = 4
 
 
 @final
@@ -85,6 +96,13 @@ class Submission:
         self.parts_total: Final = parts_total
         self.blob: Final = blob
         self.part: Final = part
+
+
+def _is_light(submission: Submission) -> bool:
+    """Return whether a part is small, and nothing but more tasks of a job that has begun."""
+    part = submission.part
+    is_between = submission.number > 0 and not submission.parts_total and part.checkpoint is None
+    return is_between and len(submission.blob) <= GROUPED_BYTES_MAX and not part.stored_objects()
 
 
 @final
@@ -123,6 +141,10 @@ class Gateway:
         self._timers = Timers()
         self._effects: list[Effect] = []
         self._submissions: list[Submission] = []
+        self._group: list[Submission] = []
+        self._previews: list[Submission] = []
+        self._group_ends_at = -math.inf
+        self._progress_waits_until = -math.inf
         self._own_questions: list[OpenQuestion] = []
         self._closes: list[tuple[JobId, int]] = []
         self._fetches: list[tuple[ObjectName, InputRef]] = []
@@ -218,7 +240,7 @@ class Gateway:
 
     def _receive(self, session: int, kind: int, body: Body, now: float) -> None:
         if kind == CLIENT_SUBMIT:
-            self._take_submission(session, body)
+            self._take_submission(session, body, now)
         elif kind == CLIENT_WATCH:
             request, job = body.take_int(), body.take_id(JOB_ID_SIZE)
             self._sessions[session][job] = body.take_bool()
@@ -241,9 +263,10 @@ class Gateway:
         self._released.setdefault(job, Released()).add_untrusted(tasks, parts)
         self._tell_leader(JOB_RELEASE, [job, tasks, parts])
 
-    def _take_submission(self, session: int, body: Body) -> None:
+    def _take_submission(self, session: int, body: Body, now: float) -> None:
         request, job, number = body.take_int(), body.take_id(JOB_ID_SIZE), body.take_index()
         blob, parts_total = body.take_bytes(), body.take_index()
+        may_run_first = body.has_more() and body.take_bool()
         try:
             part = job_part_untrusted(blob)
         except DecodeError as error:
@@ -256,7 +279,21 @@ class Gateway:
         token = self._next_token
         self._next_token += 1
         self._tokens[token] = (session, request)
-        self._submissions.append(Submission(token, job, number, parts_total, blob, part))
+        submission = Submission(token, job, number, parts_total, blob, part)
+        self._group.append(submission)
+        has_room = now < self._group_ends_at and len(self._group) < GROUP_COUNT_MAX
+        if may_run_first and has_room and _is_light(submission):
+            self._previews.append(submission)
+            if len(self._group) == 1:
+                self._timers.set(_TIMER_GROUP, b"", self._group_ends_at)
+        else:
+            self._end_group(now)
+
+    def _end_group(self, now: float) -> None:
+        self._submissions.extend(self._group)
+        self._group = []
+        self._group_ends_at = now + GROUP_S
+        self._timers.cancel(_TIMER_GROUP, b"")
 
     def _missing_object(self, job: JobId, part: JobPart) -> str:
         names = [(job, task, output) for task, output, _ in part.stored_objects()]
@@ -270,6 +307,7 @@ class Gateway:
         if question.op in OWN_OPS:
             self._own_questions.append(question)
         elif question.op == "close":
+            self._end_group(now)
             self._take_close(question)
         elif question.op in LEADER_OPS:
             number = self._next_token
@@ -343,8 +381,7 @@ class Gateway:
             watchers = self._watchers(job)
             told = self._latest.put_in_order(job, fields, ballot) if watchers else []
             if told:
-                for session in watchers:
-                    self._send(session, CLIENT_UPDATE, told)
+                self._update(job, told, now)
         elif kind == WATCHED_OUTPUT:
             job = body.take_id(JOB_ID_SIZE)
             warnings = warning_rows(body.take_list())
@@ -363,6 +400,21 @@ class Gateway:
                 self._bring(question, body.take_map())
             else:
                 self._reply(question, ok, body.take_any())
+
+    def _update(self, job: JobId, fields: list[object], now: float) -> None:
+        """Tell the watchers; between the results of tiny tasks, that another one runs is hardly worth it."""
+        if now < self._progress_waits_until and is_mere_progress(fields):
+            if not self._timers.is_set(_TIMER_PROGRESS, job):
+                self._timers.set(_TIMER_PROGRESS, job, self._progress_waits_until)
+            return
+        self._timers.cancel(_TIMER_PROGRESS, job)
+        if has_completions(fields):
+            self._progress_waits_until = now + GROUP_S
+        self._send_update(job, fields)
+
+    def _send_update(self, job: JobId, fields: list[object]) -> None:
+        for session in self._watchers(job) if fields else []:
+            self._send(session, CLIENT_UPDATE, fields)
 
     # Large results
 
@@ -424,20 +476,26 @@ class Gateway:
     # Time and outputs
 
     def handle_deadline(self, now: float) -> None:
-        """Say things again after a broken link; give up questions that nobody answers."""
+        """Pass on what waited; say things again after a broken link; give up unanswered questions."""
         while True:
             due = self._timers.pop_due(now)
             if due is None:
                 return
             if due[0] == _TIMER_AGAIN:
                 self._say_again()
-                continue
-            question = self._questions.pop(int.from_bytes(due[1], "big"), None)
-            if question is not None:
-                seconds = self._config.ask_timeout_s
-                why = self.why_no_leader or "the mesh may be electing one: try again"
-                message = f"no leader answered within {seconds:g} s; {why}"
-                self._reply(question, False, {"code": CODE_NO_MESH, "message": message})
+            elif due[0] == _TIMER_GROUP:
+                self._end_group(now)
+            elif due[0] == _TIMER_PROGRESS:
+                self._send_update(due[1], self._latest.without_completions(due[1]))
+            else:
+                self._give_up(self._questions.pop(int.from_bytes(due[1], "big"), None))
+
+    def _give_up(self, question: OpenQuestion | None) -> None:
+        if question is not None:
+            seconds = self._config.ask_timeout_s
+            why = self.why_no_leader or "the mesh may be electing one: try again"
+            message = f"no leader answered within {seconds:g} s; {why}"
+            self._reply(question, False, {"code": CODE_NO_MESH, "message": message})
 
     def next_deadline(self) -> float:
         """Return when `handle_deadline` is wanted next."""
@@ -450,13 +508,19 @@ class Gateway:
     def has_requests(self) -> bool:
         """Return whether clients want something of the other parts of the node."""
         requests = len(self._submissions) + len(self._closes) + len(self._fetches)
-        return requests + len(self._own_questions) > 0
+        return requests + len(self._own_questions) + len(self._previews) > 0
 
     def take_effects(self) -> list[Effect]:
         """Return and clear the effects, oldest first."""
         effects = self._effects
         self._effects = []
         return effects
+
+    def take_previews(self) -> list[Submission]:
+        """Return and clear the parts that may run now, and are among the submissions soon."""
+        previews = self._previews
+        self._previews = []
+        return previews
 
     def take_submissions(self) -> list[Submission]:
         """Return and clear the parts that clients brought."""

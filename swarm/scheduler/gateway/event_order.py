@@ -15,9 +15,20 @@ When: TypeAlias = tuple[Ballot, int, int]
 """Under which ballot news were told, their number, and that of this piece of them."""
 NEVER: Final[When] = (NO_BALLOT, 0, 0)
 
+_STATE: Final = 1
 _COMPLETIONS: Final = 4
 _IS_WHOLE: Final = 6
 _PLACE: Final = 8
+
+
+def has_completions(fields: list[object]) -> bool:
+    """Return whether a CLIENT_UPDATE tells of tasks that have ended."""
+    return fields[_COMPLETIONS] != []
+
+
+def is_mere_progress(fields: list[object]) -> bool:
+    """Return whether a CLIENT_UPDATE tells nothing that the next one will not."""
+    return fields[_STATE] == "running" and not has_completions(fields) and fields[_IS_WHOLE] is False
 
 
 @final
@@ -57,6 +68,11 @@ class LatestNews:
             told[_COMPLETIONS], told[_IS_WHOLE] = fields[_COMPLETIONS], False
         self._latest[job] = (latest_at, whole_at, later)
         return told
+
+    def without_completions(self, job: JobId) -> list[object]:
+        """Return the fields of a CLIENT_UPDATE that tells how a job stands, none when nobody watches it."""
+        latest = self._latest.get(job)
+        return [] if latest is None else latest[2]
 
     def forget(self, job: JobId) -> None:
         """Take that nobody here watches a job any more."""

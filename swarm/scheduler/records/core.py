@@ -88,10 +88,10 @@ SUSPENSIONS_MAX: Final = 1_000_000
 TASK_INTENTS_MAX: Final = 10_000
 """Of so many tasks of a job a record has intents; leaders take a tenth of that, so several can be merged."""
 
-OFFERED_AT_ONCE_MAX: Final = 1000
+OFFERED_AT_ONCE_MAX: Final = 32
 OFFER_PAUSE_S: Final = 1.0
 """An offer names all parts of a job. While there are no more than so many it follows each new one at once,
-and then at this pace: a script may submit a hundred thousand, one by one."""
+and then after a millisecond for each, up to this pause: a script may submit thousands, one by one."""
 
 MANY_FACTS: Final = 100
 """So many completions of a job are not told to a leader that has the same ones: a mesh that has done much in
@@ -223,6 +223,15 @@ class JobRecords:
         self._effects.extend(self.acceptances.take_effects())
         self._tell_leader(job, number, asked, now)
         return ""
+
+    def preview(self, job: JobId, number: int, blob: bytes, part: JobPart) -> None:
+        """Let the leader know a part before :meth:`accept` keeps it; what that would refuse is left out."""
+        held = self._records.get(job)
+        if held is None or number in held.parts or not held.needs_part(number):
+            return
+        self._keep(job, number, 0, blob, part, False)
+        if self._leader and self._leader != self._me:
+            self._effects.append(Message(self._leader, RECORD_GIVE, [job, number, 0, blob]))
 
     def intend(self, job: JobId, what: int, value: int, now: float) -> None:
         """Record that a job is closed after `value` parts, cancelled or suspended, and pass it on."""
@@ -926,10 +935,11 @@ class JobRecords:
 
     def _offer_part(self, job: JobId, now: float) -> None:
         """Tell the leader of a new part: at once, or soon with others when there are very many."""
-        if len(self._records[job].parts) <= OFFERED_AT_ONCE_MAX:
+        count = len(self._records[job].parts)
+        if count <= OFFERED_AT_ONCE_MAX:
             self._offer(job)
         elif not self._timers.is_set(TIMER_OFFER, job):
-            self._timers.set(TIMER_OFFER, job, now + OFFER_PAUSE_S)
+            self._timers.set(TIMER_OFFER, job, now + min(count / 1000, OFFER_PAUSE_S))
 
     def _confirmed_parts(self, job: JobId) -> list[int]:
         """Return the parts on this disk, sorted, without those whose objects are still being fetched."""

@@ -46,7 +46,7 @@ def test_unknown_tasks_go_one_at_a_time() -> None:
 
 
 def test_tiny_tasks_are_given_ahead_in_one_batch() -> None:
-    node = bag(40)
+    node = bag(40, config=ExecConfig(pipeline_max=16))
     assert node.running() == {0: list(range(1, 17))}
     assert isinstance(node.log[-1], RunTasks)
     assert len(node.log[-1].tasks) == 16
@@ -57,6 +57,17 @@ def test_tiny_tasks_are_given_ahead_in_one_batch() -> None:
     assert node.running() == {0: list(range(9, 25))}
     node.run_all()
     assert [completion.task for completion in node.completions] == list(range(1, 41))
+
+
+def test_the_shorter_the_tasks_the_more_are_given_ahead() -> None:
+    node = bag(1000)
+    assert len(node.queues[0]) == 20  # of a millisecond each
+    for _ in range(30):
+        node.finish(0, duration_s=0.00001)
+    assert 128 < len(node.queues[0]) <= 256
+    for _ in range(300):
+        node.finish(0, duration_s=0.004)
+    assert 8 < len(node.queues[0]) <= 16
 
 
 def test_few_tiny_tasks_are_shared_out() -> None:
@@ -267,11 +278,11 @@ def test_many_tiny_tasks_leave_nothing_behind() -> None:
 
 def test_many_retracted_tasks_do_not_fill_the_heap() -> None:
     node = bag(300)
-    keys = [(JOB, task, 1) for task in range(20, 301)]
+    keys = [(JOB, task, 1) for task in range(30, 301)]
     assert node.core.retract(keys, node.now) == keys
     node.assign(assignment(1001))
     node.run_all()
-    assert [completion.task for completion in node.completions] == [*range(1, 20), 1001]
+    assert [completion.task for completion in node.completions] == [*range(1, 30), 1001]
 
 
 def test_an_executor_serves_one_environment_and_idle_ones_make_room() -> None:

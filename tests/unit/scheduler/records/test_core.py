@@ -430,7 +430,7 @@ def test_a_job_of_very_many_parts_is_offered_from_time_to_time() -> None:
     for number in range(3):
         env.accept(number=OFFERED_AT_ONCE_MAX + number, total=0)
     assert env.take_messages(RECORD_OFFER) == []
-    assert env.core.next_deadline() == OFFER_PAUSE_S
+    assert 0 < env.core.next_deadline() <= OFFER_PAUSE_S
     env.core.handle_deadline(OFFER_PAUSE_S)
     ((leader, _),) = env.take_messages(RECORD_OFFER)
     assert leader == ONE
