@@ -26,7 +26,9 @@ Row: TypeAlias = dict[str, Any]
 
 WAIT_S: Final = 0.5
 """How long a look waits for answers; later ones show in the next look."""
-FIRST_WAIT_S: Final = 5.0
+FIRST_WAIT_S: Final = 3.0
+ROWS_PER_S: Final = 200
+"""Long lists of jobs are asked for less often, so that they cost the leader no more than short ones."""
 ANSWER_TIMEOUT_S: Final = 15.0
 RETRY_S: Final = 10.0
 """A node that gave no sample is left alone for so long."""
@@ -81,9 +83,10 @@ class Monitor:
         self._errors: dict[str, SwarmError] = {}
         self._samples: dict[str, Row] = {}
         self._retry_at: dict[str, float] = {}
+        self._looked_at = -math.inf
 
     def look(self) -> MeshView:
-        """Return the mesh as it is now, within `WAIT_S` (`FIRST_WAIT_S` until the mesh has answered once).
+        """Return the mesh as it is now, within `WAIT_S` (`FIRST_WAIT_S` at first, and after a pause).
 
         Rates, such as ``cpu``, are averages since the previous look, so the first look has none.
 
@@ -104,21 +107,20 @@ class Monitor:
     async def _look(self) -> MeshView:
         peers = [short(peer.node) for peer in self._mesh.engine.session.peers]
         self._samples = {node: self._samples[node] for node in peers if node in self._samples}
-        self._retry_at = {node: at for node, at in self._retry_at.items() if at > time.monotonic()}
+        self._retry_at = {node: at for node, at in self._retry_at.items() if at > time.monotonic() + WAIT_S}
         started = [self._start(op, partial(self._call, op)) for op in ("nodes", "jobs")]
-        started += [
-            self._start(node, partial(self._sample, node)) for node in peers if node not in self._retry_at
-        ]
-        with trio.move_on_after(WAIT_S if self._answers else FIRST_WAIT_S):
+        started += [self._start(node, partial(self._sample, node)) for node in peers]
+        with trio.move_on_after(WAIT_S if time.monotonic() - self._looked_at < STALE_S else FIRST_WAIT_S):
             for ended in [event for event in started if event is not None]:
                 await ended.wait()
+        self._looked_at = time.monotonic()
         if isinstance(self._errors.get("nodes"), ConnectionLost):
             raise self._errors["nodes"]
         return self._view()
 
     def _start(self, key: str, ask: Callable[[], Awaitable[None]]) -> trio.Event | None:
         """Ask in the background, unless that question is still open: a slow node delays nobody else."""
-        if key in self._open:
+        if key in self._open or key in self._retry_at:
             return None
 
         async def run() -> None:
@@ -139,6 +141,7 @@ class Monitor:
             self._errors[op] = error
         else:
             self._errors.pop(op, None)
+            self._retry_at[op] = time.monotonic() + len(self._answers[op]) / ROWS_PER_S
 
     async def _sample(self, node: str) -> None:
         answer = None

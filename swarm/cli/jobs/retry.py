@@ -44,7 +44,7 @@ def retry_command(
 
     delivery = Delivery(save, output, as_json, is_quiet=output is not None)
     with connect(home, mesh, "swarm retry") as opened:
-        job, total = _retry_job(opened, identity)
+        job, total = retry_job(opened, identity)
         if not as_json:
             complain(f"job {short(job.job)} runs {job.builder.run_count} of {counted(total, 'task')} again")
         if not is_attached:
@@ -63,7 +63,7 @@ def retry_command(
         return show_end(opened, job, delivery)
 
 
-def _retry_job(opened: Mesh, identity: str) -> tuple[ClientJob, int]:
+def retry_job(opened: Mesh, identity: str) -> tuple[ClientJob, int]:
     """Return a job that does what an ended one has not done, and how many tasks the ended one has.
 
     Raises:

@@ -123,6 +123,9 @@ def _tell_tasks(
         return (False, {"code": CODE_FAILED, "message": why_no_task(job, task)})
     if op == "logs":
         rows = _logs(records.with_log(job.job, watches.output_rows(job.job)), task)
+        last = args.get("last")
+        if isinstance(last, int) and last > 0:
+            rows = rows[-last:]
         if args.get("stdout") is True:
             rows.extend(captured_stdout(job, task))
         return (True, rows)

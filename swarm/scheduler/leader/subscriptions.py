@@ -326,6 +326,8 @@ def details_of(
             row["progress"], row["doing"] = _progress_of(told)
         if only is not None and watches is not None:
             row["notes"] = watches.notes(job.job, task.index)
+        if only is not None and task.failure is not None:
+            row["traceback"] = task.failure.traceback
         rows.append(row)
     details["tasks_detail"] = rows
     details["records"] = [names.get(node, short(node)) for node in job.records]
