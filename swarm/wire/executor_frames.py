@@ -8,11 +8,11 @@ nil]`` and `stem` is ``<job>.<task>``: output i larger than INLINE_SIZE_MAX is w
 
 From an executor: ``[READY, pid]``, ``[DONE, handle, outputs, duration_s]`` (outputs as in
 `swarm.wire.facts`), ``[FAILED, handle, failure, duration_s]``, ``[OUTPUT, handle, stream, data]``, ``[BESIDE,
-handle]``: the task waits for others of the mesh and gives its cores back (`swarm.exec.worker.blocked_tasks`),
-``[LEFT, count]``: it has nothing to do, and its tasks left so many processes (0: only files or memory)
-behind. The node's end of the channel adds ``[RECALLED, handles]``: tasks that the executor will not run
-(`swarm.exec.ipc.permits`), and ``[STOPPED, handle, failure, duration_s]``: the executor is killed because
-this task broke a limit.
+handle, is memory short?]``: the task waits for others of the mesh and gives its cores back
+(`swarm.exec.worker.blocked_tasks`), ``[LEFT, count]``: it has nothing to do, and its tasks left so many
+processes (0: only files or memory) behind. The node's end of the channel adds ``[RECALLED, handles]``: tasks
+that the executor will not run (`swarm.exec.ipc.permits`), and ``[STOPPED, handle, failure, duration_s]``: the
+executor is killed because this task broke a limit.
 """
 
 from __future__ import annotations

@@ -16,6 +16,9 @@ from swarm.core.ids import DIGEST_SIZE, NODE_ID_SIZE, NodeId
 from swarm.core.records import Record
 from swarm.wire.codec import Body
 
+NO_ROOM_TO_WAIT: Final = "NoRoomToWait"
+"""The type name of a failure that `Failure.is_refused_wait` recognises."""
+
 
 @final
 class Output(Record):
@@ -65,6 +68,10 @@ class Failure(Record):
 
     def fields(self) -> tuple[object, ...]:
         return (self.kind, self.type_name, self.message, self.traceback, self.pickled, self.status)
+
+    def is_refused_wait(self) -> bool:
+        """Return whether the task was stopped because its node had no room for one more that waits."""
+        return self.type_name == NO_ROOM_TO_WAIT and not self.traceback
 
     def is_failed_build(self) -> bool:
         """Return whether the task never started because its node could not build its environment."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import signal
+import sys
 import time
 from pathlib import Path
 
@@ -67,3 +68,33 @@ def test_a_recursion_without_end_says_what_to_do(monkeypatch: pytest.MonkeyPatch
     monkeypatch.setenv("SWARM_MEMORY", "256M")  # the fewest places for tasks that wait
     with swarm.local(nodes=1, cores=1) as mesh, pytest.raises(swarm.TaskFailed, match="end the recursion"):
         mesh.submit(forever, 0).result(timeout=240)
+
+
+def nest(depth: int, memory: str | int = 0) -> int:
+    if depth == 0:
+        return 0
+    with swarm.connect() as mesh:
+        return 1 + mesh.options(memory=memory).submit(nest, depth - 1, memory).result()
+
+
+def wait_for_slow_child(_number: int) -> None:
+    with swarm.connect() as mesh:
+        mesh.options(cpus=4).submit(time.sleep, 0.05).result()  # it leaves its parents time to pile up
+
+
+def own_idna() -> tuple[bool, str]:
+    import idna
+
+    return "trio" in sys.modules, idna.OWNER
+
+
+def test_a_board_runs_wide_deep_and_large_recursions(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    monkeypatch.setenv("SWARM_MEMORY", "512M")
+    with swarm.local(nodes=1, cores=4) as mesh:
+        slow = mesh.map(wait_for_slow_child, range(40))
+        assert mesh.gather(slow, timeout=240) == [None] * 40
+        assert mesh.submit(nest, 25).result(timeout=240) == 25
+        assert mesh.options(memory="300M").submit(nest, 3, "300M").result(timeout=240) == 3
+        (tmp_path / "idna.py").write_text("OWNER = 'the task'")  # the preloaded client has its own
+        own = mesh.options(environment={"py_modules": [str(tmp_path / "idna.py")]}).submit(own_idna)
+        assert own.result(timeout=60) == (True, "the task")

@@ -12,6 +12,7 @@ from typing import Final, final
 
 from swarm.core.errors import ConfigError, ConnectFailed, SwarmError
 from swarm.core.ids import Address
+from swarm.exec.runtime.preload import want_client
 from swarm.exec.runtime.this_task import guest_home
 from swarm.home.api_client import call_local
 from swarm.home.directory import Home, default_home, read_json_file, write_private
@@ -102,6 +103,7 @@ def find_reach(address: str = "", mesh: str = "", home: Path | None = None) -> R
         ConfigError: a faulty invitation or address.
         ConnectFailed: no mesh is known here.
     """
+    want_client()
     first = [parse_address(address)] if address else []
     text = mesh or os.environ.get(MESH_VARIABLE, "")
     if text:

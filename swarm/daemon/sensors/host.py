@@ -16,6 +16,7 @@ from hashlib import blake2b
 from pathlib import Path
 from typing import Final
 
+from swarm.core.resources import waiting_places
 from swarm.exec.isolation.android import CORES_DEFAULT, SCRIPT_COUNT_MAX, is_android
 from swarm.exec.runtime.start_errors import own_architecture
 
@@ -23,7 +24,6 @@ DESCRIPTOR_COUNT: Final = 8192
 """More than all connections of a node take; the system gives 256 (macOS) or 1024 to who does not ask."""
 HOST_DIGEST_SIZE: Final = 8
 _GIB: Final = 1024**3
-_SCRIPT_BYTES: Final = 32 * 1024**2
 
 
 def host_name() -> str:
@@ -56,12 +56,12 @@ def cores_default() -> float:
 
 
 def script_count(memory_bytes: int) -> int:
-    """Return how many tasks that ask for no core, or wait for others, a node may run at once: 8 to 64.
+    """Return how many tasks that ask for no core, or wait for others, a node may run at once.
 
     Args:
-        memory_bytes: what tasks may use together. One that waits takes some 30 MB.
+        memory_bytes: what tasks may use together.
     """
-    return SCRIPT_COUNT_MAX if is_android() else min(max(memory_bytes // _SCRIPT_BYTES, 8), 64)
+    return SCRIPT_COUNT_MAX if is_android() else waiting_places(memory_bytes)
 
 
 def memory_bytes() -> int:

@@ -39,6 +39,7 @@ from swarm.wire.executor_frames import (
 )
 from swarm.wire.live import STREAM_ITEMS, STREAM_PROGRESS
 
+_FRAME_SIZES: Final = {LEFT: 2, BESIDE: 3, DONE: 4, FAILED: 4, OUTPUT: 4}
 RECEIVE_SIZE: Final = 256 * 1024
 RAW_SIZE: Final = 65536
 TAIL_SIZE_MAX: Final = 4096
@@ -325,8 +326,7 @@ class ExecutorLink:
                 is_known = size == 2 and self.pid == 0 and frame is frames[0]
                 lowest = 2  # process 1 is everybody's parent, and signals to 0 reach the node itself
             else:
-                is_short = kind in (BESIDE, LEFT)
-                is_known = size == 2 if is_short else size == 4 and kind in (DONE, FAILED, OUTPUT)
+                is_known = size == _FRAME_SIZES.get(kind)
                 lowest = 0
             if not is_known or not isinstance(frame[1], int) or frame[1] < lowest:
                 raise DecodeError(f"kind {kind} with {size} fields")

@@ -35,6 +35,7 @@ from swarm.exec.isolation.sandbox import ENVIRONMENTS
 from swarm.exec.runtime import programs
 from swarm.exec.runtime.env_cache import MadeFolders
 from swarm.exec.runtime.failures import AttemptFailed, node_failure
+from swarm.exec.runtime.preload import unload_shadowed
 from swarm.exec.runtime.task_data import TaskInput
 from swarm.serialization import serialize
 from swarm.serialization.archives import packed_files, unpack_files
@@ -129,6 +130,7 @@ class ExecutorEnvironment:
             _put_first("PYTHONPATH", importable)
             sys.path[:0] = [str(path) for path in importable]
             importlib.invalidate_caches()
+            unload_shadowed(importable)
             for path in importable:
                 serialize.take_as_installed(path)
         if description.requirements:

@@ -35,6 +35,7 @@ from swarm.exec.isolation.killing import kill_children
 from swarm.exec.isolation.limits import VARIABLE, Fence, Limits
 from swarm.exec.isolation.usage import is_ending
 from swarm.exec.runtime.external_executors import keep_commands
+from swarm.exec.runtime.preload import preload_if_wanted
 from swarm.exec.runtime.programs import keep_node_home
 from swarm.exec.runtime.runner import run_executor
 from swarm.exec.runtime.this_task import keep_guest_home
@@ -138,6 +139,7 @@ class ForkServer:
     def _spawn(self, executor: int, generation: int, store: str, home: str, group: str) -> None:
         descriptors = [self._descriptors.popleft() for _ in range(DESCRIPTOR_COUNT)]
         self._prepare()
+        preload_if_wanted()
         server = os.getpid()
         try:
             pid = os.fork()

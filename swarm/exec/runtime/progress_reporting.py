@@ -11,6 +11,7 @@ import time
 from typing import Final
 
 from swarm.exec.ipc.outbox import OUTPUT_DELAY_S, Outbox
+from swarm.exec.isolation.usage import available_memory_bytes
 from swarm.wire.executor_frames import BESIDE, OUTPUT, pack_executor_frame
 from swarm.wire.live import (
     NOTES_SIZE_MAX,
@@ -30,6 +31,9 @@ ITEM_DELAY_S: Final = 0.005
 
 ITEMS_ROW_MAX: Final = PIECE_SIZE_MAX + 1000
 """Bytes of items that leave as one row."""
+
+WAITING_REST_BYTES: Final = 64 * 1024 * 1024
+"""A machine with less memory available takes no further waiting task."""
 
 _teller: list[Teller] = []
 
@@ -117,7 +121,8 @@ class Teller:
         handle = self._outbox.handle
         if handle != self._beside and os.getpid() == self._pid:
             self._beside = handle
-            self._outbox.put(pack_executor_frame([BESIDE, handle]))
+            is_short = 0 <= available_memory_bytes() < WAITING_REST_BYTES
+            self._outbox.put(pack_executor_frame([BESIDE, handle, is_short]))
             self._outbox.flush()
 
     def tell_progress(self, fraction: float, text: str) -> None:

@@ -5,7 +5,9 @@ it first waits (BESIDE). The cores are free from that moment until the task ends
 start: the two lanes of `swarm.exec.worker.slots` change places with each other. Its memory stays reserved.
 
 Tasks beside others are processes, and a recursion without an end makes ever more of them. The places of the
-lane of tasks that ask for no core bound them. Where the last one would be taken, the task fails and says why.
+lane of tasks that ask for no core bound them, and so does the memory that the machine has left. The leader
+keeps places free for depth (`swarm.scheduler.placement.nesting`). A task for which there is no room all the
+same is stopped as by a fault of the node: it runs again, elsewhere if it can, without using a retry.
 """
 
 from __future__ import annotations
@@ -15,8 +17,8 @@ from typing import Final, final
 from swarm.core.ids import AttemptKey
 from swarm.exec.worker.dispatch import Dispatcher
 from swarm.exec.worker.states import Run, RunState
-from swarm.wire.facts import Failure
-from swarm.wire.messages import ERROR_TASK
+from swarm.wire.facts import NO_ROOM_TO_WAIT, Failure
+from swarm.wire.messages import ERROR_NODE
 
 BESIDE_S: Final = 1.0
 """How long a task is taken to run that waits for others: nothing is given ahead behind one of its name."""
@@ -30,20 +32,21 @@ class Beside:
         self._dispatcher: Final = dispatcher
         self._fresh: list[AttemptKey] = []
 
-    def take(self, number: int, handle: int) -> Failure | None:
+    def take(self, number: int, handle: int, is_short: bool) -> Failure | None:
         """Take that a task waits for others; return why it cannot, None when it can.
 
         Args:
             number: of its executor.
             handle: its name there; one that does not run there, or is beside others already, is ignored.
+            is_short: whether the memory of the machine is nearly used up.
         """
         run = self._dispatcher.sent.get(handle)
         if run is None or run.executor != number or run.state is not RunState.RUNNING or self.has(run):
             return None
         slots = self._dispatcher.slots
         executor = slots.executors[number]
-        if not slots.step_aside(executor):
-            return _refusal(run.assignment.name, slots.script_count)
+        if (is_short and self.attempts()) or not slots.step_aside(executor):
+            return _refusal(run.assignment.name, len(self.attempts()))
         executor.beside = handle
         self._dispatcher.durations.observe(run.assignment.name, BESIDE_S)
         self._dispatcher.recall_followers(executor)
@@ -71,8 +74,7 @@ class Beside:
 
 def _refusal(name: str, count: int) -> Failure:
     message = (
-        f"{name!r} waits for other tasks, and this node has no room for one more that does (it has {count} "
-        "places for them): end the recursion earlier, submit less at once, or pass futures on as arguments "
-        "in place of waiting for them"
+        f"{name!r} waits for other tasks, and this node has no memory for more than the {count} that wait "
+        "already: end the recursion earlier, or pass futures on as arguments instead of waiting for them"
     )
-    return Failure(ERROR_TASK, "", message, "", b"")
+    return Failure(ERROR_NODE, NO_ROOM_TO_WAIT, message, "", b"")

@@ -32,7 +32,7 @@ def take_executor_frame(core: ExecCore, executor: int, fields: list[object], now
         stops = kind == STOPPED or failure.kind == ERROR_NODE
         core.on_task_failed(executor, handle, failure, body.take_number(), now, stops)
     elif kind == BESIDE:
-        refusal = core.beside.take(executor, handle)
+        refusal = core.beside.take(executor, handle, body.has_more() and body.take_bool())
         if refusal is not None:
             core.on_task_failed(executor, handle, refusal, 0.0, now, True)
         core.is_dirty = core.may_report = True

@@ -66,6 +66,7 @@ class Job:
         account: whose share of the mesh it uses: its submitter's, or that of the job whose task submitted it.
         parent: that job, until `inherit` has taken all from it; b"" for none.
         parent_priority: of that job; it is added to its own.
+        depth: how deeply it is nested in such runs, 0 until `placement.nesting` has needed to know.
         retry_of, shift: the job that this one retries, b"" for none; task i of that is task i + shift here.
         offered: nodes that said that they have parts of the job, on disk or not.
         is_withheld: whether its keepers do not have its end on their disks yet, so that nobody is told of it.
@@ -95,7 +96,7 @@ class Job:
         self.retry_of, self.shift = b"", 0
         self.caller: AttemptKey | None = None
         self.tasks: dict[int, Task] = {}
-        self.task_count, self.work_count = 0, 0
+        self.task_count, self.work_count, self.depth = 0, 0, 0
         self.meta: dict[str, object] = {}
         self.scope: Scope | None = None
         self.next_checkpoint: Checkpoint | None = None

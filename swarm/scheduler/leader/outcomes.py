@@ -88,6 +88,8 @@ def take_failure(
     if failure.is_failed_build() and completion.node in dispatcher.workers:
         worker = dispatcher.workers[completion.node]
         worker.avoid_environment(task.spec.options.environment, now, now + REBUILD_PAUSE_S)
+    if failure.is_refused_wait() and completion.node in dispatcher.workers:
+        dispatcher.nesting.note_refusal(dispatcher.workers[completion.node], now)
     if failure.kind == ERROR_CANCELLED:
         is_over = True
     elif failure.is_failed_build() and _may_build_elsewhere(task, completion.node, config):
@@ -101,7 +103,8 @@ def take_failure(
     elif failure.kind == ERROR_NODE:
         task.node_faults += 1
         is_over = task.node_faults >= config.node_faults_max
-        task.not_before = now + _pause_s(task.node_faults, config)
+        # After a refused wait, placement holds the task back until there is room.
+        task.not_before = now + _pause_s(1 if failure.is_refused_wait() else task.node_faults, config)
         if is_over:
             failure = _given_up(f"{task.node_faults} attempts failed because of their nodes", failure)
     else:

@@ -19,6 +19,7 @@ from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.ranking import Estimates
 from swarm.scheduler.jobs.task_graph import give_up_outputs
 from swarm.scheduler.jobs.task_states import ASSIGNED, READY, Task
+from swarm.scheduler.placement.nesting import Nesting
 from swarm.scheduler.placement.node_choice import (
     choose_ahead,
     choose_worker,
@@ -66,6 +67,7 @@ class Dispatcher:
         self._release: dict[NodeId, list[object]] = {}
         self._spared: dict[JobId, Task] = {}
         self.shares: Final = Shares(config, self.estimates)
+        self.nesting: Final = Nesting()
         self._effects: list[Effect] = []
 
     # Nodes
@@ -119,6 +121,7 @@ class Dispatcher:
 
     def place(self, jobs: list[Job], now: float) -> None:
         """Give out what can be given out now."""
+        self.nesting.begin(jobs, self.workers, now)
         for job in jobs:
             if job.stall and not job.ready_count and not job.is_suspended:
                 self._note_stall(job, "")
@@ -169,7 +172,9 @@ class Dispatcher:
             if task.avoided is not None and _is_freed(job, task, workers, now):
                 continue
             able = without_failed_builds(task, workers, now) if task.spec.options.environment else workers
-            worker = choose_worker(job, task, able, self.estimates, self._config, now)
+            admitting = self.nesting.admitting(job, task, able)
+            worker = choose_worker(job, task, admitting, self.estimates, self._config, now)
+            worker = worker or self.nesting.lender(job, task, able)
             if worker is not None:
                 self.shares.note_given(task.spec.options)
                 task.placed = EARLIEST if len(able) > 1 else ONLY_FIT
@@ -250,11 +255,12 @@ class Dispatcher:
         is_fixed = is_ahead or task.retractions >= RETRACTIONS_MAX
         estimate_s = self.estimates.duration_s(spec.name)
         worker.give((job.job, task.index, attempt), spec.options, estimate_s, is_fixed, self.now)
-        order = make_assignment(job, task, attempt, worker.node)
+        is_lent = worker.memory > worker.memory_bytes  # see `nesting`
+        order = make_assignment(job, task, attempt, worker.node, is_lent)
         if weight_of(order.to_wire()) > BYTES_MAX:
             # Its inputs would not fit into a message: they go ahead by themselves, and it finds them there.
             self._bring.setdefault(worker.node, []).extend(brought_rows(order))
-            order = make_assignment(job, task, attempt, worker.node)
+            order = make_assignment(job, task, attempt, worker.node, is_lent)
         self._assign.setdefault(worker.node, []).append(order.to_wire())
         self.given += 1
 

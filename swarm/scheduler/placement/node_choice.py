@@ -313,10 +313,10 @@ def _is_coming(source: Task, worker: Worker) -> bool:
     return True
 
 
-def make_assignment(job: Job, task: Task, attempt: int, node: NodeId) -> Assignment:
+def make_assignment(job: Job, task: Task, attempt: int, node: NodeId, is_lent: bool = False) -> Assignment:
     """Return the order to run an attempt on a node; small inputs the node lacks ride along.
 
-    The node is noted as a holder of those.
+    The node is noted as a holder of those. A task whose memory `is_lent` reserves none.
     """
     spec = task.spec
     function = None
@@ -341,7 +341,7 @@ def make_assignment(job: Job, task: Task, attempt: int, node: NodeId) -> Assignm
         inputs,
         spec.output_count,
         options.cpus,
-        options.memory_bytes,
+        0 if is_lent else options.memory_bytes,
         options.timeout_s,
         options.disk_bytes,
         options.environment,

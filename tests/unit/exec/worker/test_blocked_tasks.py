@@ -9,7 +9,7 @@ from swarm.exec.worker.config import ExecConfig
 from swarm.exec.worker.frames import take_executor_frame
 from swarm.node.reports import inventory_body, report_rows
 from swarm.wire.executor_frames import BESIDE
-from swarm.wire.messages import TASKS_BESIDE
+from swarm.wire.messages import ERROR_NODE, TASKS_BESIDE
 from tests.unit.exec.exec_harness import JOB, FakeNode, assignment
 
 
@@ -77,10 +77,21 @@ def test_a_recursion_without_end_fails_and_says_why() -> None:
         node.wait_for_others(executor)
     failure = node.completions[-1].failure
     assert failure is not None
-    assert "waits for other tasks, and this node has no room for one more" in failure.message
+    assert failure.is_refused_wait()
+    assert "this node has no memory for more than the 2 that wait already" in failure.message
     node.bury()
     node.start_executors()
     assert sorted(node.running().values()) == [[0], [1], [3]]
+
+
+def test_a_machine_short_of_memory_lets_only_one_task_wait() -> None:
+    node = FakeNode(cpus=2.0)
+    node.assign(assignment(1), assignment(2))
+    node.start_executors()
+    for executor in (0, 1):
+        take_executor_frame(node.core, executor, [BESIDE, node.queues[executor][0].handle, True], node.now)
+        node.pump()
+    assert [(one.task, one.failure.kind) for one in node.completions] == [(2, ERROR_NODE)]
 
 
 def test_a_phone_lets_one_task_wait() -> None:

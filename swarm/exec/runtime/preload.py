@@ -1,0 +1,58 @@
+"""Lets the executors that connect to the mesh share one copy of the client.
+
+Importing the client costs an executor a third of a second and 8 MB more than sharing it. Once one executor
+has needed it, the fork server imports it, and those forked later share its pages. Nodes whose tasks never
+connect do not pay.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import gc
+import importlib
+import mmap
+import sys
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Final
+
+from swarm.serialization import serialize
+
+MODULES: Final = ("swarm.client.mesh",)
+
+_is_wanted: Final[list[mmap.mmap]] = []
+"""One byte that the fork server shares with its executors."""
+_packages: Final[set[str]] = set()
+"""The top-level modules that preloading brought in."""
+
+
+def want_client() -> None:
+    """Ask the fork server to preload the client for later executors; does nothing outside an executor."""
+    if _is_wanted:
+        _is_wanted[0][0] = 1
+
+
+def preload_if_wanted() -> None:
+    """Import the client if an executor has asked for it; the fork server calls this before each fork."""
+    if not _is_wanted:
+        _is_wanted.append(mmap.mmap(-1, 1))
+    if not _is_wanted[0][0] or MODULES[-1] in sys.modules:
+        return
+    before = set(sys.modules)
+    with contextlib.suppress(Exception):  # the executor that imports it reports the error to its task
+        for name in MODULES:
+            importlib.import_module(name)
+    _packages.update([name for name in sys.modules if name not in before and "." not in name])
+    serialize.prepare()
+    gc.collect()
+    gc.freeze()
+
+
+def unload_shadowed(folders: Sequence[Path]) -> None:
+    """Forget the preloaded packages that these folders also provide, so that tasks import their own."""
+    if _packages:
+        import pkgutil  # few executors get here
+
+        shadowed = _packages.intersection([found.name for found in pkgutil.iter_modules(map(str, folders))])
+        for name in [name for name in sys.modules if name.partition(".")[0] in shadowed]:
+            del sys.modules[name]
