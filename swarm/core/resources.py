@@ -25,6 +25,11 @@ RESOURCES_FREE: Final = "resources_free"
 GPU: Final = "gpu"
 """The name by which tasks learn of their units in the way of CUDA, too; ``GPU`` means the same."""
 
+PROCESS_TAG: Final = "swarm:process"
+"""Among the tags of a task: it is a long-lived process, which takes exactly its share of a core."""
+PROCESSES_MAX: Final = 250
+"""Processes on one node; each has a channel link and perhaps a session there."""
+
 UNITS_MAX: Final = 1000
 COUNT_MAX: Final = 16
 NAME_SIZE_MAX: Final = 32

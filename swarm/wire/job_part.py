@@ -26,7 +26,7 @@ from typing import Final, final
 from swarm.core.errors import DecodeError
 from swarm.core.ids import DIGEST_SIZE, INDEX_MAX
 from swarm.core.records import Record
-from swarm.core.resources import Resources, resource_words, resources_untrusted
+from swarm.core.resources import PROCESS_TAG, Resources, resource_words, resources_untrusted
 from swarm.wire.checkpoint import Checkpoint, checkpoint_untrusted
 from swarm.wire.codec import Body, pack, unpack_untrusted
 from swarm.wire.facts import Output, digest_of
@@ -53,6 +53,7 @@ class TaskOptions(Record):
         environment: what its executor has besides the node's Python, packed; b"" for nothing. Equal bytes
             mean equal environments.
         resources: what it holds alone while it runs.
+        is_process: whether `PROCESS_TAG` is among its tags.
         is_speculative: whether a second copy may run beside an attempt that is slow.
     """
 
@@ -60,6 +61,7 @@ class TaskOptions(Record):
         "cpus",
         "disk_bytes",
         "environment",
+        "is_process",
         "is_speculative",
         "memory_bytes",
         "python",
@@ -89,6 +91,7 @@ class TaskOptions(Record):
         self.retries: Final = retries
         self.timeout_s: Final = timeout_s
         self.tags: Final = tags
+        self.is_process: Final = PROCESS_TAG in tags
         self.python: Final = python
         self.disk_bytes: Final = disk_bytes
         self.replicas: Final = replicas

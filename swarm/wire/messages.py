@@ -282,6 +282,9 @@ KIND_SCRIPT: Final = 3
 KIND_FOREIGN: Final = 4
 """a call to an own executor; payload: map executor, method, args (see docs/guide/external-executors.md)"""
 
+KIND_PROCESS: Final = 5
+"""in assignments only: a KIND_PYTHON task that is a long-lived process, with an executor of its own"""
+
 # Encodings of objects
 
 ENCODING_RAW: Final = 0

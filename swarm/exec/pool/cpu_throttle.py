@@ -20,6 +20,8 @@ CPUS_MIN: Final = 0.05
 """The smallest part of a core to which a task is kept."""
 SAVED_S: Final = 1.0
 """A task begins with what it earns in so many seconds, and saves no more."""
+START_S: Final = 1.0
+"""Processor time that a process may use first without earning it: else a small one would start for long."""
 CPU_TOLERANCE: Final = 0.25
 """Cores above what it asked for that a task may use, on average, without being confined to some."""
 _SPAN_S: Final = 1.0
@@ -51,13 +53,15 @@ class CoreShare:
         cpus: what it asked for.
         number: of its executor.
         is_confined: whether the task before it was; this one goes free.
+        is_process: whether it is given `START_S`.
 
     Attributes:
         is_confined: whether it may run on some cores only.
         is_in_debt: whether it has to stand still until the next look.
     """
 
-    def __init__(self, cpus: float, number: int, is_confined: bool) -> None:
+    def __init__(self, cpus: float, number: int, is_confined: bool, is_process: bool = False) -> None:
+        self._free_s = START_S if is_process else 0.0
         self._cpus = cpus
         self._number = number
         self.is_confined = is_confined
@@ -80,7 +84,8 @@ class CoreShare:
         if is_fraction(self._cpus):
             (then, before_s), used_s = self._last, usage.cpu_seconds(pids)
             self._last = (now, used_s)
-            self._credit_s = credit_after(self._credit_s, self._cpus, now - then, used_s - before_s)
+            spent_s = used_s - max(before_s, self._free_s)
+            self._credit_s = credit_after(self._credit_s, self._cpus, now - then, spent_s)
             self.is_in_debt = self._credit_s < 0
         if now - self._span[0] >= _SPAN_S:
             self._keep_to_cores(executor, pids, now)

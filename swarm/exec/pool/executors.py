@@ -30,6 +30,7 @@ import trio
 
 from swarm.core.effects import ExecutorTask
 from swarm.core.errors import DecodeError
+from swarm.core.resources import whole_cores
 from swarm.exec.ipc.server_frames import ENDED, FREEZE, HOLD, KILL, SPAWN, THROTTLE
 from swarm.exec.isolation.killing import kill_marked, reason_of_end
 from swarm.exec.isolation.limits import NONE, Limits, output_offence
@@ -42,7 +43,7 @@ from swarm.exec.pool.server_process import MARK_VARIABLE, mark_of, start_server,
 from swarm.exec.pool.watchdog import Watchdog
 from swarm.wire.executor_frames import LEFT, READY, STOPPED, ExecutorFrameReader, pack_executor_frame
 from swarm.wire.facts import Failure
-from swarm.wire.messages import ERROR_NODE, ERROR_TASK
+from swarm.wire.messages import ERROR_NODE, ERROR_TASK, KIND_PROCESS
 
 RESTART_DELAY_S: Final = 0.5
 """Between the death of a fork server and the start of the next."""
@@ -144,7 +145,9 @@ class ExecutorPool:
             return
         if link.group is not None:
             is_made = link.environment == tasks[0].environment  # what makes it may need more than the task
-            link.group.bound(tasks[0].memory_bytes if is_made else 0, tasks[0].cpus)
+            cpus = tasks[0].cpus  # the watchdog alone keeps a process to a fraction, after its start
+            cpus = whole_cores(cpus) if tasks[0].kind == KIND_PROCESS else cpus
+            link.group.bound(tasks[0].memory_bytes if is_made else 0, cpus)
             link.environment = tasks[0].environment
         if not link.send_nowait(tasks):
             self._counts["queue_full"] += 1

@@ -38,6 +38,7 @@ from swarm.wire.executor_frames import (
     pack_executor_frame,
 )
 from swarm.wire.live import STREAM_ITEMS, STREAM_PROGRESS
+from swarm.wire.messages import KIND_PROCESS, KIND_PYTHON
 
 _FRAME_SIZES: Final = {LEFT: 2, BESIDE: 3, DONE: 4, FAILED: 4, OUTPUT: 4}
 RECEIVE_SIZE: Final = 256 * 1024
@@ -194,13 +195,14 @@ class ExecutorLink:
                 self._functions.put(digest, True)
         inputs = [_wire_input(value) for value in task.inputs]
         stem = f"{self._job[1]}.{task.task}"
-        asked = (task.memory_bytes, task.cpus, task.disk_bytes)
+        is_process = task.kind == KIND_PROCESS
+        asked = (task.memory_bytes, task.cpus, task.disk_bytes, is_process)
         if asked != self._asked[-1][1]:
             self._asked.append((task.handle, Asked(*asked)))
         frame: list[object] = [
             RUN,
             task.handle,
-            task.kind,
+            KIND_PYTHON if is_process else task.kind,
             task.name,
             function,
             task.payload,

@@ -55,6 +55,7 @@ class Asked(NamedTuple):
     memory_bytes: int
     cpus: float
     disk_bytes: int
+    is_process: bool = False
 
     def is_own(self) -> bool:
         """Return whether the task has bounds of its own that need frequent looks."""
@@ -365,7 +366,8 @@ class Watchdog:
             run = self._runs.get(place.executor)
             if run is None or run.handle != handle:
                 is_confined = run is not None and run.cores.is_confined
-                run = _Run(handle, now, CoreShare(asked.cpus, place.executor, is_confined), _Files())
+                cores = CoreShare(asked.cpus, place.executor, is_confined, asked.is_process)
+                run = _Run(handle, now, cores, _Files())
             runs[place.executor] = run
             found.append(_Target(place.executor, place.pid, place.home, handle, asked, before_bytes, since))
         self._runs = runs

@@ -43,6 +43,8 @@ class Beside:
         run = self._dispatcher.sent.get(handle)
         if run is None or run.executor != number or run.state is not RunState.RUNNING or self.has(run):
             return None
+        if run.is_process:
+            return None  # it holds no slot
         slots = self._dispatcher.slots
         executor = slots.executors[number]
         if (is_short and self.attempts()) or not slots.step_aside(executor):

@@ -63,6 +63,7 @@ from swarm.exec.worker.slots import Slots
 from swarm.exec.worker.states import ExecutorState, Run, RunState
 from swarm.objects.table import NODE_USER, ObjectTable
 from swarm.wire.facts import Completion, Failure, Output
+from swarm.wire.messages import KIND_PROCESS
 from swarm.wire.orders import Assignment, InputRef
 
 
@@ -184,7 +185,7 @@ class ExecCore:
             self._counts.repeated += 1
             self._completions.append((job, completion))
             return
-        width = self._slots.width_of(assignment.cpus)
+        width = 0 if assignment.kind == KIND_PROCESS else self._slots.width_of(assignment.cpus)
         is_full = len(self._runs) >= self._config.attempts_max
         if self.holding.is_on() or is_full or not self._slots.could_run(width, assignment.resources):
             self._give_back(key)

@@ -34,7 +34,7 @@ from swarm.core.timers import Timers
 from swarm.exec.worker.config import ExecConfig
 from swarm.exec.worker.pipeline import Durations, fair_share
 from swarm.exec.worker.runs import Runs
-from swarm.exec.worker.slots import WORK_LANE, Lane, Slots
+from swarm.exec.worker.slots import PROCESS_LANE, WORK_LANE, Lane, Slots
 from swarm.exec.worker.states import Executor, ExecutorState, Run, RunState
 from swarm.objects.table import ObjectTable
 from swarm.wire.orders import Assignment, InputRef
@@ -127,8 +127,8 @@ class Dispatcher:
         if not executor.queue:
             executor.begun = None
             self._timers.cancel(TIMER_TIMEOUT, executor.subject)
-            if executor.units:
-                self.kill(executor, "its task held resources")
+            if executor.units or executor.lane == PROCESS_LANE:
+                self.kill(executor, "its task held resources" if executor.units else "its process has ended")
                 return
             self.slots.to_idle(executor, now)
             if not self._timers.is_set(TIMER_IDLE, b""):

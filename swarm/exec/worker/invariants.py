@@ -14,7 +14,7 @@ from swarm.objects.table import ObjectTable
 
 def check_runs(runs: list[Run], table: ObjectTable, dispatcher: Dispatcher) -> None:
     """Audit I2, I3 and I4."""
-    ready_counts = [0, 0]
+    ready_counts = [0, 0, 0]
     heaps = [set(lane.ready) for lane in dispatcher.slots.lanes]
     sent_count = 0
     for run in runs:
@@ -62,7 +62,7 @@ def check_executors(
     slots = dispatcher.slots
     width = 0
     memory_bytes = 0
-    starting = [0, 0]
+    starting = [0, 0, 0]
     for executor in slots.all():
         width += executor.width
         memory_bytes += executor.memory_bytes

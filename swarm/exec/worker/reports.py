@@ -141,7 +141,7 @@ def statistics_of(
         "slots_used_now": slots.slots_used,
         "executors_now": slots.executor_count(),
         "attempts_now": len(runs),
-        "ready_now": slots.lanes[0].ready_count + slots.lanes[1].ready_count,
+        "ready_now": sum([lane.ready_count for lane in slots.lanes]),
         "sent_now": len(dispatcher.sent),
         "objects_memory_bytes_now": table.bytes_in_memory,
         "done": counts.done,

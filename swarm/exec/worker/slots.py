@@ -9,6 +9,9 @@ waits for others goes over to that lane, and a free one comes back for it (`swar
 An executor serves one environment, that of its first task: modules cannot be unloaded. One that holds units
 of resources (`swarm.exec.worker.units`) serves one task and ends with it: what the task has opened, be it a
 device or the memory of a GPU, is free only then.
+
+Long-lived processes have a third lane, and an executor each that ends with them. The leader admits them, so
+they start at once. Tasks lose a slot for each whole core that the shares of processes add up to.
 """
 
 from __future__ import annotations
@@ -16,13 +19,14 @@ from __future__ import annotations
 import heapq
 from typing import Final, final
 
-from swarm.core.resources import Resources, whole_cores
+from swarm.core.resources import PROCESSES_MAX, Resources, whole_cores
 from swarm.exec.worker.runs import Runs
 from swarm.exec.worker.states import Executor, ExecutorState, Run, RunState
 from swarm.exec.worker.units import Units
 
 WORK_LANE: Final = 0
 SCRIPT_LANE: Final = 1
+PROCESS_LANE: Final = 2
 _COMPACT_FROM: Final = 64
 
 
@@ -110,6 +114,8 @@ class Slots:
         self.slots_used = 0
         self.memory_used_bytes = 0
         self.lanes: Final = [Lane(WORK_LANE, 0, slot_count), Lane(SCRIPT_LANE, slot_count, script_count)]
+        self.lanes.append(Lane(PROCESS_LANE, slot_count + script_count, PROCESSES_MAX))
+        self.process_cpus = 0.0
         self.executors: Final[dict[int, Executor]] = {}
 
     def find(self, number: int) -> Executor | None:
@@ -126,6 +132,8 @@ class Slots:
 
     def lane_of(self, run: Run) -> Lane:
         """Return the lane that runs it."""
+        if run.is_process:
+            return self.lanes[PROCESS_LANE]
         return self.lanes[SCRIPT_LANE if run.width == 0 else WORK_LANE]
 
     def width_of(self, cpus: float) -> int:
@@ -144,7 +152,7 @@ class Slots:
         A task that wants more memory than the node has may start when nothing else reserved any.
         """
         memory_bytes = run.assignment.memory_bytes
-        if self.slots_used + run.width > self.slot_count:
+        if run.width and self.slots_used + int(self.process_cpus) + run.width > self.slot_count:
             return False
         if run.assignment.resources and not self.units.has_free(run.assignment.resources):
             return False
@@ -206,6 +214,8 @@ class Slots:
         executor.memory_bytes = run.assignment.memory_bytes
         executor.environment = run.environment
         executor.is_fresh = False
+        executor.cpus = run.assignment.cpus if run.is_process else 0.0
+        self.process_cpus += executor.cpus
         self.slots_used += executor.width
         self.memory_used_bytes += executor.memory_bytes
         if run.assignment.resources:
@@ -300,6 +310,8 @@ class Slots:
 
     def _free(self, executor: Executor) -> None:
         self.slots_used -= executor.width
+        self.process_cpus -= executor.cpus
+        executor.cpus = 0.0
         self.memory_used_bytes -= executor.memory_bytes
         if executor.units:
             self.units.give_back(executor.units)

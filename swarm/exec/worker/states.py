@@ -33,6 +33,7 @@ from swarm.core.effects import ExecutorTask
 from swarm.core.ids import AttemptKey, ObjectName
 from swarm.core.resources import HeldUnits
 from swarm.exec.worker.output_quota import TextRoom
+from swarm.wire.messages import KIND_PROCESS
 from swarm.wire.orders import Assignment
 
 
@@ -65,7 +66,8 @@ class Run:
         names: the objects it needs: the function first when there is one, then the inputs.
         width: slots it occupies, 0 for a task that asks for no cpu.
         environment: which executors can run it: those with the environment of its assignment; for a task that
-            asks for resources a fresh one, which nobody else uses.
+            asks for resources, or is a process, a fresh one, which nobody else uses.
+        is_process: it is long-lived, and takes a share of a core in place of slots.
         missing_count: objects it waits for.
         handle: its name at the executor, fresh for each time it is given to one; 0 when at none.
         executor: number of the executor that holds it, -1 for none.
@@ -83,6 +85,7 @@ class Run:
         "executor",
         "handle",
         "is_alone",
+        "is_process",
         "missing_count",
         "names",
         "order",
@@ -96,7 +99,8 @@ class Run:
         self.order: Final = order
         self.assignment: Final = assignment
         self.width: Final = width
-        alone = f"run {order}".encode() if assignment.resources else b""
+        self.is_process: Final = assignment.kind == KIND_PROCESS
+        alone = f"run {order}".encode() if assignment.resources or self.is_process else b""
         self.environment: Final = alone or assignment.environment
         names: list[ObjectName] = []
         job = assignment.job
@@ -125,7 +129,9 @@ class Executor:
     """A numbered place for an executor process.
 
     Attributes:
-        lane: 0 for tasks that take slots, 1 for tasks that ask for no cpu, or wait for others.
+        lane: 0 for tasks that take slots, 1 for tasks that ask for no cpu, or wait for others, 2 for
+            processes.
+        cpus: the share of its process, like `width`.
         beside: handle of the last task that waited for others here, 0 for none.
         queue: handles of the tasks it holds, oldest first; the first is running. A handle that is not in
             the core's table any more is a *ghost*: its run was cancelled, and unless the executor gives
@@ -148,6 +154,7 @@ class Executor:
     __slots__ = (
         "begun",
         "beside",
+        "cpus",
         "depth",
         "due",
         "environment",
@@ -175,6 +182,7 @@ class Executor:
         self.number: Final = number
         self.lane = lane
         self.beside = 0
+        self.cpus = 0.0
         self.begun: Assignment | None = None
         self.subject: Final = number.to_bytes(4, "big")
         self.state = ExecutorState.ABSENT

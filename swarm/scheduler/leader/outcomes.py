@@ -95,7 +95,7 @@ def take_failure(
     elif failure.is_failed_build() and _may_build_elsewhere(task, completion.node, config):
         task.failed_builds = [*(task.failed_builds or []), completion.node]
         is_over = False
-    elif failure.kind == ERROR_EXECUTOR_DIED:
+    elif failure.kind == ERROR_EXECUTOR_DIED and not task.spec.options.is_process:
         task.deaths += 1
         is_over = task.deaths >= config.executor_deaths_max
         if is_over:

@@ -16,7 +16,7 @@ from swarm.scheduler.jobs.task_graph import is_available, producers_of
 from swarm.scheduler.jobs.task_states import ASSIGNED, DONE, READY, WAITING, Task
 from swarm.scheduler.placement.workers import Worker
 from swarm.wire.job_part import TaskOptions
-from swarm.wire.messages import KIND_DATA
+from swarm.wire.messages import KIND_DATA, KIND_PROCESS
 from swarm.wire.orders import Assignment, InputRef
 
 NODE_FAULT_PAUSE_S: Final = 10.0
@@ -334,7 +334,7 @@ def make_assignment(job: Job, task: Task, attempt: int, node: NodeId, is_lent: b
         job.job,
         task.index,
         attempt,
-        spec.kind,
+        KIND_PROCESS if options.is_process else spec.kind,
         spec.name,
         function,
         spec.payload,

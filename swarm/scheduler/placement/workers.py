@@ -6,7 +6,7 @@ from typing import Final, final
 
 from swarm.core.ids import AttemptKey, NodeId
 from swarm.core.machines import TRANSFERS_TAG, machine_tags
-from swarm.core.resources import RESOURCES, Resources, counts_in, whole_cores
+from swarm.core.resources import PROCESS_TAG, PROCESSES_MAX, RESOURCES, Resources, counts_in, whole_cores
 from swarm.scheduler.config import SchedulerConfig
 from swarm.wire.job_part import TaskOptions
 
@@ -24,6 +24,7 @@ UNKNOWN_S: Final = 1.0
 """What a task of which nothing is known is taken for where a node is kept free for another one."""
 RUNS_NOTHING: Final = "it runs no tasks"
 """Why a node without cores fits no task, not even one that asks for none."""
+_OF_ALL_NODES: Final = (TRANSFERS_TAG, PROCESS_TAG)
 CUT_S: Final = 120.0
 """How long a way that an object did not take is avoided, where a task can run elsewhere."""
 
@@ -46,7 +47,8 @@ class Worker:
         loose: those of them that may be taken back, oldest first.
         backlog_s: sum of the estimates, scaled by speed.
         cpus: cores that the given tasks occupy together; each takes whole ones.
-        slots: how many whole ones it has for them.
+        slots: how many whole ones it has for them, without those that the shares of processes add up to.
+        processes, process_cpus: how many long-lived processes it was given, and the sum of their shares.
         scripts: given tasks that ask for no core and are not beside others.
         beside: given tasks that wait for others, and count for nothing but their memory and resources.
         memory: bytes that the given tasks ask for.
@@ -88,8 +90,8 @@ class Worker:
     def __init__(self, node: NodeId, facts: dict[str, object]) -> None:
         self.node: Final = node
         self.instance = facts.get("instance")
-        self.cores = 1.0
-        self.slots = 1.0
+        self.cores, self.slots = 1.0, 1.0
+        self.processes, self.process_cpus = 0, 0.0
         self.memory_bytes = 0
         self.python = ""
         self.tags: list[str] = []
@@ -142,7 +144,7 @@ class Worker:
         cores, memory, speed = facts.get("cores"), facts.get("memory"), facts.get("speed")
         if isinstance(cores, (int, float)) and cores >= 0:
             self.cores = float(cores)
-            self.slots = whole_cores(self.cores)
+            self._count_processes(0, 0.0)
         if isinstance(memory, int) and memory >= 0:
             self.memory_bytes = memory
         if isinstance(speed, (int, float)) and speed > 0:
@@ -221,7 +223,7 @@ class Worker:
         for tag in options.tags:
             if tag == TRANSFERS_TAG and self.copies_nothing:
                 return "its owner lets it copy and download nothing now"
-            if tag not in self.tags and tag not in self.machine_tags and tag != TRANSFERS_TAG:
+            if tag not in self.tags and tag not in self.machine_tags and tag not in _OF_ALL_NODES:
                 return f"it has no tag {tag}"
         for name, count in options.resources:
             if self.resources.get(name, 0) < count:
@@ -257,6 +259,8 @@ class Worker:
             return False
         if options.resources and not self.has_free(options.resources):
             return False
+        if options.is_process or (self.processes and whole_cores(options.cpus) > self.slots):
+            return options.is_process and self._fits_process(options.cpus)  # nothing queues behind a process
         if self.reserved is not None and self._is_in_the_way(self.reserved, options):
             expected_s = (estimate_s if is_known else max(estimate_s, UNKNOWN_S)) / self.speed
             return expected_s <= self.lets_in_s and self.cpus + whole_cores(options.cpus) <= self.slots
@@ -272,6 +276,17 @@ class Worker:
         if waiting >= config.window_tasks_max * self.cores:
             return False
         return self.backlog_s + estimate_s / self.speed <= config.window_s * self.cores
+
+    def _fits_process(self, cpus: float) -> bool:
+        """Return whether its processes leave room for one more; tasks end, and do not count."""
+        if self.is_legacy or self.processes >= PROCESSES_MAX:
+            return False
+        return self.process_cpus + cpus <= self.cores
+
+    def _count_processes(self, count: int, cpus: float) -> None:
+        self.processes += count
+        self.process_cpus += cpus  # exact: shares are multiples of 2 ** -16
+        self.slots = max(0.0, whole_cores(self.cores) - int(self.process_cpus))
 
     def look(self, now: float) -> None:
         """See in a pass whether what waits there gets on."""
@@ -342,6 +357,9 @@ class Worker:
             self.taken[name] = self.taken.get(name, 0) + count
         if options.cpus == 0:
             self.scripts += 1
+        if options.is_process:
+            self.set_beside(attempt)
+            self._count_processes(1, options.cpus)
 
     def take_back(self, attempt: AttemptKey) -> None:
         """Count an attempt as over; unknown ones are ignored."""
@@ -350,6 +368,8 @@ class Worker:
             return
         options = self.demands.pop(attempt)
         del self.since[attempt]
+        if options.is_process:
+            self._count_processes(-1, -options.cpus)
         self.memory -= options.memory_bytes
         for name, count in options.resources:
             self.taken[name] -= count
