@@ -155,6 +155,7 @@ class Node:
         self.handover = Handover()
         self.handover.take(config.facts.get(STRAIN))
         self.exec = ExecCore(config.exec, config.node_id, config.cores, config.memory_bytes, config.resources)
+        self.exec.wall_offset_s = config.wall_offset_s
         self._reported: tuple[Ballot, int] = (NO_BALLOT, 0)
         self._now = 0.0
         self._timers = Timers()

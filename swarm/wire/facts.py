@@ -2,8 +2,9 @@
 
 ``[task, attempt, node, inputs_digest, duration_s, outputs | nil, error | nil]`` with outputs a list of
 ``[digest, size, encoding, data | nil]`` and error ``[kind, type, message, traceback, pickled, status]``, of
-which `status` is left out where it is empty. A fact is never changed and never fenced: anybody may report it
-at any time (docs/internals/protocol.md).
+which `status` is left out where it is empty. ``ended_at, slot`` may follow, and then ``fetch_began_s,
+fetch_ended_s``. A fact is never changed and never fenced: anybody may report it at any time
+(docs/internals/protocol.md).
 """
 
 from __future__ import annotations
@@ -97,9 +98,25 @@ class Completion(Record):
         duration_s: run time in the executor, seconds >= 0.
         outputs: None for a failure.
         failure: None for a success.
+        ended_at: Unix time of its node, 0 where that was not told. This and the following serve timelines
+            only, and do not count when completions are compared.
+        slot: number of the executor that ran it.
+        fetch_began_s, fetch_ended_s: how long before its end its inputs were downloaded; 0 if none was.
     """
 
-    __slots__ = ("attempt", "duration_s", "failure", "inputs_digest", "node", "outputs", "task")
+    __slots__ = (
+        "attempt",
+        "duration_s",
+        "ended_at",
+        "failure",
+        "fetch_began_s",
+        "fetch_ended_s",
+        "inputs_digest",
+        "node",
+        "outputs",
+        "slot",
+        "task",
+    )
 
     def __init__(
         self,
@@ -119,6 +136,16 @@ class Completion(Record):
         self.duration_s: Final = duration_s
         self.outputs: Final = outputs
         self.failure: Final = failure
+        self.ended_at = 0.0
+        self.slot = 0
+        self.fetch_began_s = 0.0
+        self.fetch_ended_s = 0.0
+
+    def timed_like(self, other: Completion) -> Completion:
+        """Take the times and the slot of another one, and return this."""
+        self.ended_at, self.slot = other.ended_at, other.slot
+        self.fetch_began_s, self.fetch_ended_s = other.fetch_began_s, other.fetch_ended_s
+        return self
 
     def fields(self) -> tuple[object, ...]:
         return (
@@ -137,7 +164,16 @@ class Completion(Record):
         if self.outputs is not None:
             outputs = [output.to_wire() for output in self.outputs]
         failure = None if self.failure is None else self.failure.to_wire()
-        return [self.task, self.attempt, self.node, self.inputs_digest, self.duration_s, outputs, failure]
+        row: list[object] = [self.task, self.attempt, self.node, self.inputs_digest, self.duration_s]
+        row.append(outputs)
+        row.append(failure)
+        if self.ended_at:
+            row.append(self.ended_at)
+            row.append(self.slot)
+            if self.fetch_began_s:
+                row.append(self.fetch_began_s)
+                row.append(self.fetch_ended_s)
+        return row
 
 
 def data_bytes(completion: Completion) -> int:
@@ -162,7 +198,7 @@ def without_data(completion: Completion) -> Completion:
         completion.duration_s,
         bare,
         None,
-    )
+    ).timed_like(completion)
 
 
 def digest_of(data: bytes) -> bytes:
@@ -193,11 +229,21 @@ def completion_untrusted(fields: list[object]) -> Completion:
         raise DecodeError("a completion has an attempt >= 1, a duration >= 0, and outputs or a failure")
     if isinstance(outputs_field, list):
         outputs = [_output_untrusted(item) for item in outputs_field]
-        return Completion(task, attempt, node, inputs_digest, duration_s, outputs, None)
+        return _timed(Completion(task, attempt, node, inputs_digest, duration_s, outputs, None), body)
     if not isinstance(failure_field, list):
         raise DecodeError("a completion's outputs or failure is an array")
     failure = failure_untrusted(failure_field)
-    return Completion(task, attempt, node, inputs_digest, duration_s, None, failure)
+    return _timed(Completion(task, attempt, node, inputs_digest, duration_s, None, failure), body)
+
+
+def _timed(completion: Completion, rest: Body) -> Completion:
+    if rest.has_more():
+        completion.ended_at = rest.take_number()
+        completion.slot = rest.take_index()
+    if rest.has_more():
+        completion.fetch_began_s = max(0.0, rest.take_number())
+        completion.fetch_ended_s = max(0.0, rest.take_number())
+    return completion
 
 
 def outputs_untrusted(fields: list[object]) -> list[Output]:

@@ -9,6 +9,7 @@ from typing import Any
 
 import click
 
+from swarm.cli.jobs.plots import plot_options, write_plots
 from swarm.cli.jobs.task_names import TaskNames, job_details, one_task
 from swarm.cli.shared import ask, json_option, mesh_options, print_json
 from swarm.cli.tables import print_table, wide_option
@@ -48,16 +49,29 @@ def jobs_command(wide: bool, home: Path | None, mesh: str, as_json: bool) -> Non
 @click.command("job")
 @click.argument("identity", metavar="ID")
 @click.argument("task", required=False)
+@plot_options
 @wide_option
 @mesh_options
 @json_option
 def job_command(
-    identity: str, task: str | None, wide: bool, home: Path | None, mesh: str, as_json: bool
+    identity: str,
+    task: str | None,
+    plot: Path | None,
+    graph: Path | None,
+    wide: bool,
+    home: Path | None,
+    mesh: str,
+    as_json: bool,
 ) -> None:
     """Show a job and its tasks, or one TASK with its notes.
 
     In every command, ID can be a prefix of the job ID, and TASK is a name from this list.
     """
+    if plot is not None or graph is not None:
+        if task is not None or as_json:
+            raise click.UsageError("--plot and --graph draw a whole job: leave out TASK and --json")
+        write_plots(identity, plot, graph, home, mesh)
+        return
     asker = partial(ask, home=home, mesh=mesh)
     if task is None:
         value = job_details(asker, identity)

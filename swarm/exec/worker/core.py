@@ -50,6 +50,7 @@ from swarm.exec.worker.pause import TIMER_FROZEN, Holding
 from swarm.exec.worker.reports import (
     ExecCounts,
     Reports,
+    add_times,
     completion_of,
     failure_of_count,
     failure_of_death,
@@ -103,6 +104,7 @@ class ExecCore:
         )
         self.retire: Final = self._dispatcher.retire  # an executor, by its number: to be called
         self._now, self._order = 0.0, 0
+        self.wall_offset_s = 0.0  # Unix time less the node's; without it completions tell no times
         self.is_dirty = False  # something came since the effects were taken
         self.may_report = False  # and since the reports were taken
         self.holding: Final = Holding(self._dispatcher, self._timers, self._effects)
@@ -198,6 +200,8 @@ class ExecCore:
                 run.missing_count += 1
         if run.missing_count == 0:
             self._dispatcher.make_ready(run)
+        else:
+            run.fetch_began = self._now
 
     def _want(self, run: Run, index: int) -> bool:
         """Let the run need one of its objects; return False when it now waits for it."""
@@ -295,6 +299,8 @@ class ExecCore:
         """Report the end of a run that no executor holds any more, and keep its outputs."""
         assignment = run.assignment
         completion = completion_of(run, self.node_id, duration_s, outputs, failure)
+        if self.wall_offset_s:
+            add_times(completion, run, self._now, self.wall_offset_s)
         self._completions.append((assignment.job, completion))
         self._ended.remember(run.key(), completion)
         self._remove(run)
@@ -330,6 +336,8 @@ class ExecCore:
         """A FetchObject ended well: the object is in the store with the digest asked for."""
         self._advance_clock(now)
         self._table.on_fetched(name)
+        for order in self._table.settled:
+            self._runs.live(order).fetch_ended = now
         self._settle()
 
     def on_object_missing(self, name: ObjectName, holders_failed: list[NodeId], now: float) -> None:

@@ -437,7 +437,7 @@ class Dispatcher:
         self.start_count += 1
         assignment = run.assignment
         run.handle = self._handle
-        run.executor = executor.number
+        run.executor = run.slot = executor.number
         self.sent[run.handle] = run
         executor.queue.append(run.handle)
         function: InputValue | None = None

@@ -66,6 +66,13 @@ def completion_of(
     return Completion(task, attempt, node, digest_of_inputs(run.digests), duration_s, outputs, failure)
 
 
+def add_times(completion: Completion, run: Run, now: float, wall_offset_s: float) -> None:
+    """Let the completion of a run that ends now tell when and where that was."""
+    completion.ended_at, completion.slot = now + wall_offset_s, run.slot
+    if run.fetch_began and run.fetch_ended:
+        completion.fetch_began_s, completion.fetch_ended_s = now - run.fetch_began, now - run.fetch_ended
+
+
 def failure_of_timeout(timeout_s: float) -> Failure:
     """Return the failure of an attempt that ran longer than it may."""
     return Failure(ERROR_TIMEOUT, "", f"the task ran longer than its timeout of {timeout_s:g} s", "", b"")

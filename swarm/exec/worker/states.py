@@ -71,6 +71,8 @@ class Run:
         missing_count: objects it waits for.
         handle: its name at the executor, fresh for each time it is given to one; 0 when at none.
         executor: number of the executor that holds it, -1 for none.
+        slot: likewise, of the last one that did.
+        fetch_began, fetch_ended: when it began to wait for objects, and when the last download came, or 0.
         digests: of the inputs as they were when it was given to an executor.
         is_alone: it was in the queue of an executor that died and shares none again, so that the next
             death finds the right one.
@@ -83,6 +85,8 @@ class Run:
         "digests",
         "environment",
         "executor",
+        "fetch_began",
+        "fetch_ended",
         "handle",
         "is_alone",
         "is_process",
@@ -90,6 +94,7 @@ class Run:
         "names",
         "order",
         "printed_bytes",
+        "slot",
         "state",
         "text_room",
         "width",
@@ -114,6 +119,9 @@ class Run:
         self.missing_count = 0
         self.handle = 0
         self.executor = -1
+        self.slot = 0
+        self.fetch_began = 0.0
+        self.fetch_ended = 0.0
         self.digests: list[bytes] = []
         self.is_alone = False
         self.printed_bytes: list[int] = []

@@ -32,6 +32,7 @@ def apply_checkpoint(job: Job, estimates: Estimates) -> bool:
         if not scope.may_run(task.index):
             job.take_back(task)
         if not scope.needs_task(task.index):
+            job.history.note_forgotten(task)
             task.state = CANCELLED  # for whoever still refers to it
     job.tasks = {index: task for index, task in job.tasks.items() if scope.needs_task(index)}
     replaced: list[Task] = []

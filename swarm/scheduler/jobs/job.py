@@ -17,6 +17,7 @@ import heapq
 from typing import Final, final
 
 from swarm.core.ids import AttemptKey, JobId, NodeId
+from swarm.scheduler.jobs.history import History
 from swarm.scheduler.jobs.parentage import NO_LIFE, account_of, caller_of, life_of, parent_of
 from swarm.scheduler.jobs.ranking import Estimates, rank_new_tasks
 from swarm.scheduler.jobs.task_graph import (
@@ -72,6 +73,7 @@ class Job:
         is_withheld: whether its keepers do not have its end on their disks yet, so that nobody is told of it.
         records: nodes that keep the job's record -> what they keep.
         updates: completions that watchers have not been told yet.
+        history: when and where its tasks ran.
         released: tasks whose outputs nobody needs any more; the scheduler tells their holders.
         stopped: (task, attempt, node) of attempts that are of no use any more; the scheduler cancels them.
         early: per task, successes that wait for the winners of their inputs.
@@ -124,7 +126,7 @@ class Job:
         self.offered: dict[NodeId, bool] = {}
         self.records: dict[NodeId, Holding] = {}
         self.updates: list[Completion] = []
-        self.details = FailureDetails()
+        self.details, self.history = FailureDetails(), History()
         self.released: list[int] = []
         self.stopped: list[tuple[int, int, NodeId]] = []
         self.early: dict[int, list[Completion]] = {}

@@ -59,6 +59,7 @@ from swarm.scheduler.leader.task_intents import (
     is_needed,
     is_overruled,
 )
+from swarm.scheduler.leader.timeline import running_of
 from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.placement.node_deaths import note_death
 from swarm.scheduler.placement.quarantine import Quarantine
@@ -316,6 +317,7 @@ class Scheduler:
         else:  # an earlier leader gave that node the same number: what it has now is of no use
             self.dispatcher.cancel(job, task.index, completion.attempt, completion.node)
         job.note_attempt(task, completion.attempt)
+        job.history.note_completion(task, completion, now)
         if is_overruled(job, task, self._records):
             job.stop(task, completion.attempt, completion.node)
             job.take_back(task)
@@ -436,6 +438,10 @@ class Scheduler:
         )
         if op == "jobs" and isinstance(value, list):
             value = self.archivist.summaries() + value
+        elif ok and isinstance(value, dict) and "history" in value:
+            job = find_job(self.jobs, args.get("job"))
+            assert isinstance(job, Job), "there was an answer about it"
+            value["running"] = running_of(job, self.dispatcher.workers, self.names)
         self._effects.append(Message(sender, ANSWER, [request, ok, value]))
 
     def _propose(self, args: dict[str, object]) -> dict[str, object]:

@@ -10,6 +10,7 @@ from swarm.scheduler.leader.resubmit import again
 from swarm.scheduler.leader.results import captured_stdout, results_of
 from swarm.scheduler.leader.subscriptions import Watches, details_of, summary_of
 from swarm.scheduler.leader.suspension import SUSPENDING_OPS
+from swarm.scheduler.leader.timeline import history_of
 from swarm.scheduler.records.core import JobRecords
 from swarm.wire.live import NO_TASK
 
@@ -117,6 +118,9 @@ def _tell_tasks(
     now: float,
 ) -> tuple[bool, object]:
     """Answer "job" and "logs", of one task when it is given."""
+    if op == "job" and "history" in args:
+        page = history_of(job, args["history"], names, records.archived.wall_offset_s, now)
+        return (True, {**summary_of(job, now), "id": job.job, "history": page})
     task = args.get("task")
     has_log = op == "logs" and isinstance(task, int) and 0 <= task < job.task_count
     if task is not None and not has_log and why_no_task(job, task):

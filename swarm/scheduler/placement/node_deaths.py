@@ -29,11 +29,12 @@ def note_death(jobs: dict[JobId, Job], worker: Worker, leader: NodeId, now: floa
     """Take that a node was lost with all that it was given, which is still counted as given to it."""
     if worker.has_left:
         return
-    for job_id, index, attempt in _begun(worker):
+    for job_id, index, attempt in begun_on(worker):
         job = jobs.get(job_id)
         if job is None or job.tasks[index].running.get(attempt) != worker.node:
             continue
         task = job.tasks[index]
+        job.history.note_lost(task, attempt, worker.node, worker.since[(job_id, index, attempt)], now)
         task.node_deaths += 1
         if task.node_deaths > 1:
             task.note_failed_on(worker.node)
@@ -51,7 +52,7 @@ def why_spared(task: Task) -> str:
     return f"waiting: {ran}; it is tried again after a pause, `swarm cancel` ends it"
 
 
-def _begun(worker: Worker) -> list[AttemptKey]:
+def begun_on(worker: Worker) -> list[AttemptKey]:
     """Return what a node may have begun: the first that fill its cores. What is behind them waits there."""
     begun: list[AttemptKey] = []
     cpus = 0.0

@@ -110,7 +110,7 @@ class JobRecord:
             failure = self._details.fitted(completion.failure)
             if failure is not completion.failure:
                 about = (completion.task, completion.attempt, completion.node, completion.inputs_digest)
-                completion = Completion(*about, completion.duration_s, None, failure)
+                completion = Completion(*about, completion.duration_s, None, failure).timed_like(completion)
         self.facts[(completion.task, completion.attempt, completion.node)] = completion
         return completion
 

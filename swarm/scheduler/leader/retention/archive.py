@@ -1,8 +1,8 @@
 """The archive of an ended job: the leader's view of it, packed into one object.
 
-``[FORMAT, parts, parts_total, verdict, reason, counters, tasks, log]``. It holds the winners and not the
-facts, so that whoever reads it gives the answers that were given before. Large results stay objects of their
-own.
+``[FORMAT, parts, parts_total, verdict, reason, counters, tasks, log, history]``; the last may be missing. It
+holds the winners and not the facts, so that whoever reads it gives the answers that were given before. Large
+results stay objects of their own.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ from __future__ import annotations
 from typing import Final
 
 from swarm.core.errors import DecodeError
-from swarm.core.ids import NODE_ID_SIZE, JobId
+from swarm.core.ids import NODE_ID_SIZE, JobId, NodeId
 from swarm.scheduler.jobs.compaction import apply_checkpoint
 from swarm.scheduler.jobs.job import VERDICT_DONE, Job
 from swarm.scheduler.jobs.ranking import Estimates
@@ -26,8 +26,8 @@ from swarm.wire.orders import InputRef
 FORMAT: Final = 1
 
 
-def pack_archive(job: Job, record: JobRecord) -> bytes:
-    """Return the archive of an ended job."""
+def pack_archive(job: Job, record: JobRecord, names: dict[NodeId, str], wall_offset_s: float) -> bytes:
+    """Return the archive of an ended job; the names of nodes and the clock are for its history."""
     small = small_results(job, list(record.facts.values())) if _may_be_retried(job) else {}
     tasks: list[object] = []
     for task in job.tasks.values():
@@ -39,7 +39,8 @@ def pack_archive(job: Job, record: JobRecord) -> bytes:
         tasks.append([*about, task.is_kept, task.is_released, outputs, failure])
     parts: list[object] = [[number, record.parts[number]] for number in sorted(record.parts)]
     counters = [job.done, job.failed, job.cancelled, job.attempts, job.duplicates, job.unsure]
-    return pack([FORMAT, parts, job.parts_total, job.verdict, job.reason, counters, tasks, record.log])
+    fields: list[object] = [FORMAT, parts, job.parts_total, job.verdict, job.reason, counters, tasks]
+    return pack([*fields, record.log, job.history.to_wire(names, wall_offset_s)])
 
 
 def unpack_archive(job_id: JobId, data: bytes) -> tuple[Job, list[object]]:
@@ -61,7 +62,10 @@ def unpack_archive(job_id: JobId, data: bytes) -> tuple[Job, list[object]]:
         task = job.tasks.get(fields.take_index())
         if task is not None:
             _restore(task, fields)
-    return job, log_rows(body.take_bytes())
+    log = log_rows(body.take_bytes())
+    if body.has_more():
+        job.history.restore(body.take_body())
+    return job, log
 
 
 def _restore(task: Task, body: Body) -> None:

@@ -72,6 +72,7 @@ class Archivist:
         self._dispatcher: Final = dispatcher
         self.effects: Final[list[Effect]] = []
         self._replicas: Final = ObjectReplicas(config, self.effects)
+        self._names: Final = names
         self.reader: Final = ArchiveReader(node_id, records, self._replicas, watches, names, self.effects)
         self._drafts: Final[dict[JobId, InputRef]] = {}
         self._begun: Final[dict[JobId, float]] = {}  # when the first draft was written
@@ -112,7 +113,8 @@ class Archivist:
             self._records.forget(job.job, job.verdict, now, note)
             return math.inf
         if may_archive and (draft is None or not self._replicas.holders(job.job, draft)):
-            self._write(job.job, pack_archive(job, record), now)
+            archive = pack_archive(job, record, self._names, self._records.archived.wall_offset_s)
+            self._write(job.job, archive, now)
         return now + max(self._config.session_ttl_s, ttl_of(job, self._config))
 
     def _write(self, job_id: JobId, data: bytes, now: float) -> None:

@@ -1,0 +1,87 @@
+"""The answer to "job" with ``history``: what `swarm.views.job_model` has not been told yet, in pages.
+
+The question is ``[view, tasks, runs]``: the ``view`` of the last answer, and the first task and run that the
+client lacks. Another leader, or the same job read from its archive, is another view and starts from zero.
+The leader only copies here; clients group and draw.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from swarm.core.ids import NodeId
+from swarm.scheduler.jobs.history import RUN
+from swarm.scheduler.jobs.job import Job
+from swarm.scheduler.placement.node_deaths import begun_on
+from swarm.scheduler.placement.workers import Worker
+
+TASKS_PAGE: Final = 5000
+"""Tasks and inputs in one answer, about; an answer holds up the leader."""
+RUNS_PAGE: Final = 50_000
+DATA: Final = 255
+"""In place of the state of a task that is mere data."""
+
+
+def history_of(
+    job: Job, asked: object, names: dict[NodeId, str], wall_offset_s: float, now: float
+) -> dict[str, object]:
+    """Return the next page; only the last one has ``states``."""
+    history = job.history
+    view = f"{wall_offset_s} {job.order}"  # no two processes have the same offset
+    first_task, first_run = 0, 0
+    if isinstance(asked, list) and len(asked) == 3 and asked[0] == view:
+        first_task = asked[1] if isinstance(asked[1], int) else 0
+        first_run = asked[2] if isinstance(asked[2], int) else 0
+    first_run = min(max(first_run, history.dropped), history.count())
+    start = (first_run - history.dropped) * RUN.size
+    runs = bytes(history.runs[start : start + RUNS_PAGE * RUN.size])
+    next_run = first_run + len(runs) // RUN.size
+    tasks, next_task = _tasks_from(job, first_task)
+    page: dict[str, object] = {"view": view, "now": now, "next": [next_task, next_run], "tasks": tasks}
+    page["runs"], page["dropped"] = runs, history.dropped
+    page["names"] = list(history.names) if runs else []
+    page["nodes"] = history.node_rows(names, wall_offset_s)
+    if next_task >= job.task_count and next_run == history.count():
+        page["states"], page["forgotten"] = _states(job), dict(history.forgotten)
+    return page
+
+
+def running_of(job: Job, workers: dict[NodeId, Worker], names: dict[NodeId, str]) -> list[object]:
+    """Return [task, attempt, node, its name, since when] of the attempts that nodes have probably begun."""
+    rows: list[object] = []
+    for worker in workers.values():
+        for key in begun_on(worker):
+            task = job.tasks.get(key[1]) if key[0] == job.job else None
+            if task is not None and not task.waiting_count:
+                rows.append([key[1], key[2], worker.node, names.get(worker.node, ""), worker.since[key]])
+    return rows
+
+
+def _tasks_from(job: Job, first: int) -> tuple[list[object], int]:
+    """Return [index, name, number, producers] of tasks from one on, and where the next page begins."""
+    rows: list[object] = []
+    room = TASKS_PAGE
+    if first < job.task_count:
+        for index, task in job.tasks.items():
+            if index < first or task.is_data:
+                continue
+            if room <= 0:
+                return (rows, index)
+            producers = task.spec.inputs[::2]
+            rows.append([index, task.spec.name, task.number, producers])
+            room -= 1 + len(producers) // 16
+    return (rows, job.task_count)
+
+
+def _states(job: Job) -> list[object]:
+    """Return [first index, a byte for each task] for each stretch of tasks that are not forgotten."""
+    stretches: list[object] = []
+    states: list[int] = []
+    first = 0
+    for index, task in job.tasks.items():
+        if index != first + len(states):
+            stretches.append([first, bytes(states)])
+            first, states = index, []
+        states.append(DATA if task.is_data else task.state)
+    stretches.append([first, bytes(states)])
+    return stretches
