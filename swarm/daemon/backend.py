@@ -22,6 +22,7 @@ from swarm.daemon.storage.result_keeper import ResultKeeper
 from swarm.daemon.storage.store_quota import StoreRoom
 from swarm.exec.pool.executors import ExecutorPool
 from swarm.home.logs import Log
+from swarm.net.channel_links import ChannelLinks
 from swarm.net.object_files import open_in_store, sync_file
 from swarm.net.peers import PeerLinks
 from swarm.net.security.seal import Sealer
@@ -52,7 +53,7 @@ class MeshWorld:
         node_id: the own one.
         store: directory of the objects.
         kept: drops objects, and notes about them.
-        sealer, udp, links, sessions, objects, pool, api: what effects are performed on.
+        sealer, udp, links, sessions, channels, objects, pool, api: what effects are performed on.
         driver: gets the answers.
         room: makes room for copies.
         results: brings objects onto the disk, copies that have come among them.
@@ -78,6 +79,7 @@ class MeshWorld:
         room: StoreRoom,
         results: ResultKeeper,
         log: Log,
+        channels: ChannelLinks | None = None,
         owner: Transfers | None = None,
         is_wanted: Callable[[ObjectName], bool] = lambda _name: True,
     ) -> None:
@@ -88,6 +90,7 @@ class MeshWorld:
         self._udp = udp
         self._links = links
         self._sessions = sessions
+        self._channels = channels
         self._objects = objects
         self._pool = pool
         self._api = api
@@ -129,6 +132,8 @@ class MeshWorld:
         """Queue a frame for a session of the network or of the local API."""
         if self._api.owns(session):
             self._api.deliver(session, payload)
+        elif self._channels is not None and self._channels.owns(session):
+            self._channels.send_nowait(session, payload)
         else:
             self._sessions.send_nowait(session, payload)
 

@@ -54,6 +54,7 @@ from swarm.home.logs import Log
 from swarm.home.mesh_file import MeshIsNear, keep_mesh
 from swarm.home.options import DaemonOptions, parse_arguments
 from swarm.home.start_report import StartReport, begin_again, first_error, read_invitation
+from swarm.net.channel_links import ChannelLinks
 from swarm.net.peers import PeerLinks
 from swarm.net.security.invitation import Invitation
 from swarm.net.server import Server
@@ -136,7 +137,9 @@ class Daemon:
         self.pool = parts.make_pool()
         self.links = PeerLinks(credentials, driver.receive_message, driver.on_peer_lost)
         opened = parts.inputs.on_session_opened
-        self.sessions = Sessions(opened, driver.receive_client, driver.on_client_closed)
+        on_session = (opened, driver.receive_client, driver.on_client_closed)
+        self.sessions = Sessions(*on_session)
+        self.channels = ChannelLinks(parts.key.node_id, *on_session)
         self.object_client = ObjectClient(credentials, parts.node.gossip.addresses_of)
         self.services = ServiceParts(parts, self.object_client)
         self.object_server = ObjectServer(
@@ -151,9 +154,8 @@ class Daemon:
             self.object_client.rates,
             parts.settings.limits.free_bytes_min,
         )
-        self.server = Server(
-            parts.sockets, credentials, self.links, self.sessions, self.object_server, parts.keys.serve
-        )
+        served = (self.links, self.sessions, self.object_server, parts.keys.serve, self.channels)
+        self.server = Server(parts.sockets, credentials, *served)
         self.seeker = Seeker(
             NodeGround(parts),
             parts.hearing,
@@ -189,6 +191,7 @@ class Daemon:
             udp=parts.udp,
             links=self.links,
             sessions=self.sessions,
+            channels=self.channels,
             objects=self.object_client,
             pool=self.pool,
             api=self.api,
@@ -253,6 +256,7 @@ class Daemon:
             "pairing": self.admission.statistics(),
             "peers": self.links.statistics(),
             "sessions": self.sessions.statistics(),
+            "channels": self.channels.statistics(),
             "server": self.server.statistics(),
             "objects": self.object_server.statistics(),
             "fetches": self.object_client.statistics(),

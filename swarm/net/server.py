@@ -1,7 +1,8 @@
 """The one TCP port of a node: mutual TLS for everybody, then by ALPN.
 
 ``swarm/1`` is a WebSocket, at /peer for nodes and at /client for clients and nodes; ``http/1.1`` is the
-object server. Whoever shows no certificate of this mesh is cut off in the handshake; whatever else goes
+object server, and ``swarm-channel/1`` a link of channels (`swarm.net.channel_links`).
+Whoever shows no certificate of this mesh is cut off in the handshake; whatever else goes
 wrong on a connection ends that connection and is counted. Who has not shown a certificate yet waits in a
 bounded room (`swarm.net.handshakes`), from which strangers cannot keep newcomers out.
 """
@@ -18,10 +19,11 @@ import trio
 
 from swarm.core.errors import RemoteProtocolError
 from swarm.core.ids import NodeId
+from swarm.net.channel_links import ChannelLinks
 from swarm.net.dial import keep_alive
 from swarm.net.handshakes import Handshake, Handshakes
 from swarm.net.peers import PeerLinks
-from swarm.net.security.keys import ALPN_SWARM, ROLE_NODE, Credentials, key_of, peer_identity
+from swarm.net.security.keys import ALPN_CHANNEL, ALPN_SWARM, ROLE_NODE, Credentials, key_of, peer_identity
 from swarm.net.security.tls_ring import TlsRing, ring_of
 from swarm.net.session import Sessions
 from swarm.net.sockets import NodeSockets
@@ -68,6 +70,7 @@ class Server:
         sessions: Sessions,
         objects: ObjectServer,
         keys: Callable[[WebSocket, NodeId], Awaitable[None]] | None = None,
+        channels: ChannelLinks | None = None,
     ) -> None:
         """Prepare to serve on the TCP sockets of `sockets`, which stay the caller's to close.
 
@@ -78,12 +81,14 @@ class Server:
             sessions: gets those of clients.
             objects: gets HTTP.
             keys: gets the WebSockets of nodes that exchange keys, None when there is nothing to exchange.
+            channels: gets the links of channels, None when there are to be none.
         """
         self._sockets: Final = sockets
         self._ring: Final = ring_of(credentials)
         self._ring.listen(self._close_under)
         self._scopes: Final[dict[trio.CancelScope, bytes]] = {}
         self._keys: Final = keys
+        self._channels: Final = channels
         self._links: Final = links
         self._sessions: Final = sessions
         self._objects: Final = objects
@@ -147,6 +152,9 @@ class Server:
                 await self._serve_websocket(stream, role, identity)
             elif not key_of(stream).is_open:
                 self._counts["old_key"] += 1
+            elif stream.selected_alpn_protocol() == ALPN_CHANNEL and self._channels is not None:
+                with self._closable(stream):
+                    await self._channels.serve(stream, role, identity)
             else:
                 with self._closable(stream):
                     await self._objects.serve(stream)

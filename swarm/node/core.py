@@ -33,6 +33,7 @@ from swarm.core.effects import (
     Packet,
     SendHello,
     SendPacket,
+    SendToClient,
     SpillObject,
 )
 from swarm.core.errors import DecodeError
@@ -62,9 +63,11 @@ from swarm.scheduler.leader.core import Scheduler
 from swarm.scheduler.leader.invariants import check_scheduler
 from swarm.scheduler.records.archived_jobs import ARCHIVE_TASK
 from swarm.scheduler.records.core import JobRecords
+from swarm.wire.channel_frames import SOURCE_AT, SWITCH_SESSION, TARGET_NODE_AT, is_channel_frame
 from swarm.wire.codec import Body
 from swarm.wire.facts import Output, digest_of
 from swarm.wire.messages import (
+    CHANNEL_FRAME,
     CLIENT_HELLO,
     ENCODING_RAW,
     HELLO,
@@ -300,9 +303,12 @@ class Node:
         self.gateway.on_opened(session, now)
 
     def receive_client(self, session: int, payload: bytes, now: float) -> None:
-        """Take a frame of a client."""
+        """Take a frame of a client, or one of a channel that the switch has for another node."""
         self._advance(now)
-        self.gateway.receive(session, payload, now)
+        if not is_channel_frame(payload):
+            self.gateway.receive(session, payload, now)
+        elif self._router.is_listed(payload[TARGET_NODE_AT:SOURCE_AT]):
+            self._own.append(Message(payload[TARGET_NODE_AT:SOURCE_AT], CHANNEL_FRAME, [payload]))
 
     def on_client_closed(self, session: int, now: float) -> None:
         """A client went away."""
@@ -527,6 +533,8 @@ class Node:
             self.scheduler.receive_message(sender, kind, body, now)
         elif kind in NEWS_FROM_LEADER:
             self.gateway.receive_message(sender, kind, body, ballot, now)
+        elif kind == CHANNEL_FRAME and body and isinstance(body[0], bytes) and is_channel_frame(body[0]):
+            self._out.append(SendToClient(SWITCH_SESSION, body[0]))
         elif kind in ORDERS or kind == REFUSED:
             try:
                 self._obey(sender, kind, Body(body))

@@ -122,7 +122,7 @@ class Router:
         """Take that the stream to a peer broke or could not be opened."""
         self.leader_stream.on_lost(peer, now)
         self.gossip.on_peer_lost(peer, was_refused, now)
-        is_gone = was_refused or not self._is_listed(peer)
+        is_gone = was_refused or not self.is_listed(peer)
         lost = self.relays.on_lost(peer, is_gone, self._relays_for(peer), now)
         self._note_instance(peer)
         for origin in self.relays.take_origins(peer):
@@ -145,7 +145,8 @@ class Router:
             if entry is not None:
                 self.relays.on_instance(peer, entry.description.facts.get("instance"))
 
-    def _is_listed(self, peer: NodeId) -> bool:
+    def is_listed(self, peer: NodeId) -> bool:
+        """Return whether a node is a member that is not believed dead."""
         entry = self.gossip.entry(peer)
         return entry is not None and entry.is_listed()
 
@@ -208,7 +209,7 @@ class Router:
             self.counts["wrong_sender"] += 1
             return None
         # What is kept of a detour is forgotten when gossip declares its end dead: nobody else gets one.
-        if self._is_listed(origin):
+        if self.is_listed(origin):
             self.relays.on_relayed(origin, relay, now)
             self._note_instance(origin)
         self.election.on_stamp(frame.stamp, now)

@@ -282,7 +282,7 @@ def job_part_untrusted(blob: bytes) -> JobPart:
         raise DecodeError(f"a job part of another format than {FORMAT}")
     first_task = body.take_int()
     meta = body.take_map()
-    options = [_options_untrusted(item) for item in body.take_list()]
+    options = [options_untrusted(item) for item in body.take_list()]
     names: list[str] = []
     for name in body.take_list():
         if not isinstance(name, str):
@@ -312,7 +312,8 @@ def _check_inputs(task: TaskSpec, tasks: list[TaskSpec], first_task: int) -> Non
             )
 
 
-def _options_untrusted(item: object) -> TaskOptions:
+def options_untrusted(item: object) -> TaskOptions:
+    """Return the options that `TaskOptions.to_wire` wrote; raises DecodeError."""
     if not isinstance(item, list):
         raise DecodeError("options are an array")
     body = Body(item)

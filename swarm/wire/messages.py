@@ -202,6 +202,11 @@ JOB_LOG: Final = 111
 """[job, log: bytes] between the leader and keepers: what the job printed, to be merged and kept with its
 record"""
 
+# Streams between nodes: channels (never fenced)
+
+CHANNEL_FRAME: Final = 120
+"""[frame: bytes]: for the switch of the receiver; see `swarm.wire.channel_frames`"""
+
 # Streams between nodes: more orders
 
 OBJECT_WANTED: Final = 103

@@ -90,7 +90,9 @@ def failure_of_death(reason: str, last_output: str) -> Failure:
     lines = last_output.strip().splitlines()
     if lines:
         message = f"{message}; its last output: {lines[-1].strip()[:_LAST_LINE_MAX]}"
-    return Failure(ERROR_EXECUTOR_DIED, "", message, last_output, b"")
+    words = reason.replace(",", " ").split()
+    has_status = len(words) > 2 and reason.startswith(("exited with ", "killed by "))
+    return Failure(ERROR_EXECUTOR_DIED, "", message, last_output, b"", words[2] if has_status else "")
 
 
 def failure_of_count(output_count: int, wanted_count: int) -> Failure:

@@ -29,6 +29,7 @@ from swarm.net.security.certificates import ROLE_CLIENT, ROLE_NODE
 from swarm.net.security.identity import NodeKey, public_bytes
 
 __all__ = [
+    "ALPN_CHANNEL",
     "ALPN_HTTP",
     "ALPN_SWARM",
     "ROLE_CLIENT",
@@ -44,6 +45,7 @@ __all__ = [
 SECRET_SIZE: Final = 32
 FINGERPRINT_SIZE: Final = 8
 ALPN_SWARM: Final = "swarm/1"
+ALPN_CHANNEL: Final = "swarm-channel/1"
 ALPN_HTTP: Final = "http/1.1"
 
 LABELS: Final[dict[str, tuple[bytes, int]]] = {
@@ -103,9 +105,9 @@ class Credentials(Record):
         return _fingerprint(public_bytes(certificates.public_key_of(self.authority)))
 
     def server_context(self) -> KeyContext:
-        """Return a context that accepts both protocols, from holders of a certificate of this mesh only."""
+        """Return a context that accepts all protocols, from holders of a certificate of this mesh only."""
         context = self._context(ssl.PROTOCOL_TLS_SERVER)
-        context.set_alpn_protocols([ALPN_SWARM, ALPN_HTTP])
+        context.set_alpn_protocols([ALPN_SWARM, ALPN_CHANNEL, ALPN_HTTP])
         context.num_tickets = 0  # nobody resumes: tickets would only be bytes that a short client never reads
         return context
 

@@ -49,6 +49,7 @@ from swarm.wire.messages import (
     WATCHED_OUTPUT,
 )
 from swarm.wire.orders import InputRef
+from swarm.wire.processes import PROCESS_OPS
 
 SESSIONS_MAX: Final = 1000
 UNWATCHED_MAX: Final = 10_000
@@ -309,7 +310,7 @@ class Gateway:
         elif question.op == "close":
             self._end_group(now)
             self._take_close(question)
-        elif question.op in LEADER_OPS:
+        elif question.op in LEADER_OPS or question.op in PROCESS_OPS:
             number = self._next_token
             self._next_token += 1
             self._questions[number] = question

@@ -33,6 +33,7 @@ from swarm.scheduler.jobs.task_states import DONE, READY, Task
 from swarm.scheduler.leader.intake import is_coming_back, take_end, take_intent, take_part
 from swarm.scheduler.leader.job_cleanup import ask_for_ends, crowded_out, finish_job, tell_end
 from swarm.scheduler.leader.outcomes import take_failure, take_success
+from swarm.scheduler.leader.processes import Directory
 from swarm.scheduler.leader.queries import CODE_FAILED, CODE_NO_MESH, answer_question, find_job, why_no_task
 from swarm.scheduler.leader.reports import (
     completions_untrusted,
@@ -103,6 +104,7 @@ from swarm.wire.messages import (
     TASKS_BESIDE,
     WATCH,
 )
+from swarm.wire.processes import PROCESS_OPS
 
 TIMER_COLLECT: Final = 1
 TIMER_REPORT: Final = 2
@@ -148,6 +150,7 @@ class Scheduler:
         self._surplus = SurplusCopies(config)
         self.quarantine = Quarantine(config)
         self.lost_clients = LostClients()
+        self._directory = Directory(config, records, self.names)
         self._logs = LogReplicas(config, records)
         self.archivist = self._new_archivist()
         self._doubtful: dict[JobId, list[Task]] = {}
@@ -412,6 +415,11 @@ class Scheduler:
             if len(self._questions) < QUESTIONS_MAX:
                 self._questions.append((sender, [request, op, args]))
             return
+        if op in PROCESS_OPS:
+            workers = list(self.dispatcher.workers.values())
+            ok, value = self._directory.answer(sender, op, args, self.jobs, workers, now)
+            self._effects.append(Message(sender, ANSWER, [request, ok, value]))
+            return
         if self.archivist.take_question(Request(sender, request, op, args, now), now):
             return
         tasks = args.get("task")
@@ -533,6 +541,7 @@ class Scheduler:
         if job.parent:
             job.inherit(self.jobs)
         heed_task_intents(job, self._records, self.dispatcher)
+        self._directory.hold(job, self.lost_clients.is_any_lost() or not self.dispatcher.has_all_reports())
         if take_end(job, self._records):
             self.custody.withhold(job, now)
         take_suspension(job, self._records, self.lost_clients.has_stopped(job.job))
@@ -553,7 +562,7 @@ class Scheduler:
                 worker = self.dispatcher.workers[subject]
                 if now - worker.silent_since >= SILENT_MAX_S:
                     note_death(self.jobs, worker, self._me, now)
-                    self._touch(give_back_all(self.jobs, worker))
+                    self._touch(give_back_all(self.jobs, worker, is_member=True))
                 self._ask_report(subject, now)
             elif kind == TIMER_EXPIRE and subject in self.jobs:
                 self._let_go(self.jobs[subject], now)
@@ -698,6 +707,7 @@ class Scheduler:
         self._surplus = SurplusCopies(self._config)
         self.quarantine = Quarantine(self._config)
         self.lost_clients = LostClients()
+        self._directory = Directory(self._config, self._records, self.names)
         self._logs = LogReplicas(self._config, self._records)
         self.archivist = self._new_archivist()
         self._doubtful = {}

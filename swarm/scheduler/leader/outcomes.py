@@ -13,7 +13,7 @@ from swarm.scheduler.jobs.task_graph import is_available
 from swarm.scheduler.jobs.task_states import DONE, Task
 from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.wire.facts import Completion, Failure
-from swarm.wire.messages import ERROR_CANCELLED, ERROR_EXECUTOR_DIED, ERROR_NODE
+from swarm.wire.messages import ERROR_CANCELLED, ERROR_EXECUTOR_DIED, ERROR_FUNCTION, ERROR_NODE
 
 BACKOFF_MAX_S: Final = 10.0
 REBUILD_PAUSE_S: Final = 600.0
@@ -90,7 +90,7 @@ def take_failure(
         worker.avoid_environment(task.spec.options.environment, now, now + REBUILD_PAUSE_S)
     if failure.is_refused_wait() and completion.node in dispatcher.workers:
         dispatcher.nesting.note_refusal(dispatcher.workers[completion.node], now)
-    if failure.kind == ERROR_CANCELLED:
+    if failure.kind == ERROR_CANCELLED or (failure.kind == ERROR_FUNCTION and task.spec.options.is_process):
         is_over = True
     elif failure.is_failed_build() and _may_build_elsewhere(task, completion.node, config):
         task.failed_builds = [*(task.failed_builds or []), completion.node]

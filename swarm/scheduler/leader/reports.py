@@ -70,10 +70,15 @@ def _pause_if_often_back(task: Task, now: float) -> None:
         task.not_before = max(task.not_before, now + pause_s)
 
 
-def give_back_all(jobs: dict[JobId, Job], worker: Worker) -> list[JobId]:
-    """Give back all that a node was given, which is gone or silent for long; return the jobs concerned."""
+def give_back_all(jobs: dict[JobId, Job], worker: Worker, is_member: bool = False) -> list[JobId]:
+    """Give back all that a node was given, which is gone or silent for long; return the jobs concerned.
+
+    One that is still a member keeps its processes: they would lose their state.
+    """
     touched: list[JobId] = []
     for key in list(worker.given):
+        if is_member and worker.demands[key].is_process:
+            continue
         worker.take_back(key)
         job = jobs.get(key[0])
         if job is not None and job.tasks[key[1]].running.get(key[2]) == worker.node:

@@ -33,6 +33,10 @@ class LostClients:
         """Take that a lost member has reported, has left or is forgotten: it has said all it had to."""
         self._lost.pop(node, None)
 
+    def is_any_lost(self) -> bool:
+        """Return whether a member is believed dead that may come back."""
+        return len(self._lost) > 0
+
     def miss(self, job: JobId, node: NodeId) -> None:
         """Take that a node which watched a session went."""
         self._places.setdefault(job, {})[node] = True

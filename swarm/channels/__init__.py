@@ -1,0 +1,1 @@
+"""Channels between processes: the pure book-keeping of their ends, and the switch of a node."""

@@ -1,0 +1,265 @@
+"""What the leader knows and answers about long-lived processes; see `swarm.wire.processes`.
+
+A process is placed, restarted, cancelled and logged like any job with one task. Three things are added:
+
+* *Starts are facts.* A process asks before it runs its function, and each start is kept among the job's task
+  intents, under a number that no task has. So a later leader knows of it even if its node never reports.
+* *A process without restarts left is never given out again.* While a node is lost it is not failed either:
+  that would be a fact, and would kill it when a partition heals behind which it still runs.
+* *Soft state*, which clients tell a new leader again: where programs are, and names about to be used.
+"""
+
+from __future__ import annotations
+
+import math
+from typing import Final, final
+
+from swarm.core.errors import DecodeError
+from swarm.core.ids import JOB_ID_SIZE, NO_NODE, JobId, NodeId, short
+from swarm.scheduler.config import SchedulerConfig
+from swarm.scheduler.jobs.job import VERDICT_CANCELLED, VERDICT_DONE, Job
+from swarm.scheduler.jobs.task_states import DONE, FAILED, READY, Task
+from swarm.scheduler.leader.queries import CODE_NO_MESH, CODE_USAGE, find_job
+from swarm.scheduler.placement.workers import RUNS_NOTHING, Worker
+from swarm.scheduler.records.core import JobRecords
+from swarm.wire import processes as words
+from swarm.wire.codec import Body
+from swarm.wire.facts import Failure
+from swarm.wire.job_part import TaskOptions, options_untrusted
+from swarm.wire.messages import ERROR_NODE
+
+FIRST_START_KEY: Final = 2**30
+"""Starts are task intents from this number on; the value is which start it was, from 1."""
+CLAIM_S: Final = 30.0
+"""How long a name is kept for a process whose job has not arrived."""
+SOFT_MAX: Final = 100_000
+"""Programs, and claims, that are kept; more are refused until some expire."""
+NODE_LOST: Final = "its node was lost, and it has no restarts left"
+
+
+@final
+class Directory:
+    """The answers of one leader.
+
+    Args:
+        config: settings.
+        records: the facts that this node holds.
+        names: of the nodes; the scheduler's own table.
+    """
+
+    def __init__(self, config: SchedulerConfig, records: JobRecords, names: dict[NodeId, str]) -> None:
+        self._config: Final = config
+        self._records: Final = records
+        self._names: Final = names
+        self._programs: dict[bytes, tuple[NodeId, float]] = {}
+        self._claims: dict[tuple[object, object], tuple[bytes, float]] = {}
+        self._swept_at = 0.0
+
+    def answer(
+        self,
+        sender: NodeId,
+        op: str,
+        args: dict[str, object],
+        jobs: dict[JobId, Job],
+        workers: list[Worker],
+        now: float,
+    ) -> tuple[bool, object]:
+        """Return (ok, value) for one of `PROCESS_OPS`; when not ok the value is a map of code and message."""
+        self._sweep(now)
+        is_sure = all([worker.has_reported for worker in workers])
+        if op == words.LIST:
+            return True, [self._row(job, now) for job in jobs.values() if task_of(job) is not None]
+        if not is_sure and args.get("name"):
+            return False, {"code": CODE_NO_MESH, "message": "a new leader does not know all names yet"}
+        try:
+            if op == words.FIND:
+                return True, self._find(args, jobs, workers, now)
+            pid = Body([args.get("pid")]).take_id(JOB_ID_SIZE)
+            if op == words.ADMIT:
+                return True, self._admit(pid, args, jobs, workers, now)
+            if op == words.BEGIN:
+                return True, self._begin(jobs.get(pid), sender, Body([args.get("token")]).take_index())
+        except DecodeError as error:
+            return False, {"code": CODE_USAGE, "message": f"the question {op!r} is malformed: {error}"}
+        if pid in self._programs or len(self._programs) < SOFT_MAX:
+            self._programs[pid] = (sender, now + 2 * words.ANNOUNCE_S)
+        return True, None
+
+    def hold(self, job: Job, may_return: bool) -> None:
+        """Keep a process that has no restarts left from being given out, and fail it unless it may return."""
+        task = task_of(job)
+        if task is None or task.state != READY or not self._is_spent(job):
+            return
+        task.not_before = math.inf
+        if not may_return:
+            job.fail(task, Failure(ERROR_NODE, "", NODE_LOST, "", b""))
+
+    def _sweep(self, now: float) -> None:
+        if now >= self._swept_at + words.ANNOUNCE_S:
+            self._swept_at = now
+            self._programs = {pid: known for pid, known in self._programs.items() if known[1] > now}
+            self._claims = {name: known for name, known in self._claims.items() if known[1] > now}
+
+    def _admit(
+        self, pid: bytes, args: dict[str, object], jobs: dict[JobId, Job], workers: list[Worker], now: float
+    ) -> dict[str, object]:
+        """Return why no node could ever run a process, and who has its name: itself, if that was free."""
+        holder = self._holder(args, jobs) or pid
+        unfit = _why_none_fits(options_untrusted(args.get("options")), workers) if holder == pid else ""
+        if args.get("name") and holder == pid and not unfit and len(self._claims) < SOFT_MAX:
+            self._claims[_name_in(args)] = (pid, now + CLAIM_S)
+        return {"unfit": unfit, "holder": holder}
+
+    def _holder(self, args: dict[str, object], jobs: dict[JobId, Job]) -> bytes:
+        """Return the living process of a name, b"" for none; the oldest where partitions have made two."""
+        if not args.get("name"):
+            return b""
+        name = _name_in(args)
+        found: list[tuple[float, bytes]] = []
+        for job in jobs.values():
+            about = _about(job)
+            if (about.get("namespace"), about.get("name")) == name and self._state(job) in words.LIVING:
+                created = about.get("created")
+                found.append((created if isinstance(created, float) else 0.0, job.job))
+        if found:
+            return min(found)[1]
+        claimed = self._claims.get(name, (b"", 0.0))[0]
+        is_known = (claimed in jobs and jobs[claimed].parts_added > 0) or bool(self._records.verdict(claimed))
+        return b"" if is_known else claimed
+
+    def _begin(self, job: Job | None, node: NodeId, token: int) -> int:
+        """Return which start of a process this is; -1 when it may not start, 0 when that is not known yet."""
+        task = None if job is None else task_of(job)
+        if job is None or task is None or node not in task.running.values():
+            return 0
+        starts = self._starts(job)
+        key = FIRST_START_KEY + (0 if _max_restarts(job) < 0 else 1 + token % (FIRST_START_KEY - 1))
+        if key > FIRST_START_KEY and key in starts:
+            return starts[key]  # the answer was lost
+        if self._is_spent(job):
+            return -1
+        number = max(starts.values(), default=0) + 1
+        self._records.intend_for_tasks(job.job, {key: number})
+        return number
+
+    def _find(
+        self, args: dict[str, object], jobs: dict[JobId, Job], workers: list[Worker], now: float
+    ) -> dict[str, object]:
+        """Return the row of a process, by pid, its beginning or name, with what only its peers need."""
+        wanted = self._holder(args, jobs) or args.get("pid")
+        job = find_job(jobs, wanted)
+        task = None if isinstance(job, str) else task_of(job)
+        if isinstance(job, str) or task is None:
+            return self._find_other(wanted if isinstance(wanted, bytes) else b"")
+        row = self._row(job, now)
+        options = task.spec.options
+        able = [worker for worker in workers if worker.could_run(options)]
+        row["has_room"] = any([worker.has_room(options, 0.0, False, self._config) for worker in able])
+        row["id"], row["node_id"] = job.job, _node_of(task)
+        row["failure"] = task.failure.to_wire() if task.failure is not None else None
+        row["calls"] = _about(job).get("calls")
+        return row
+
+    def _find_other(self, pid: bytes) -> dict[str, object]:
+        """Return the state of a program, of a process that was forgotten, or of one that is about to come."""
+        state, node, verdict = words.UNKNOWN, NO_NODE, self._records.verdict(pid)
+        if verdict:
+            ends = {VERDICT_DONE: words.EXITED, VERDICT_CANCELLED: words.KILLED}
+            state = ends.get(verdict, words.FAILED)
+        elif pid in self._programs:
+            state, node = words.RUNNING, self._programs[pid][0]
+        elif any([claim[0] == pid for claim in self._claims.values()]):
+            state = words.WAITING
+        return {"id": pid, "state": state, "node_id": node}
+
+    def _row(self, job: Job, now: float) -> dict[str, object]:
+        task, about, state = task_of(job), _about(job), self._state(job)
+        assert task is not None, "only processes have rows"
+        parent, node = about.get("parent"), _node_of(task)
+        row: dict[str, object] = {"pid": short(job.job), "state": state}
+        for key in ("name", "namespace", "kind", "class", "meta"):
+            row[key] = about.get(key)
+        row["node"] = self._names.get(node, short(node)) if node else None
+        row["parent"] = short(parent) if isinstance(parent, bytes) else None
+        row["cpus"], row["memory_bytes"] = task.spec.options.cpus, task.spec.options.memory_bytes
+        row["restarts"] = max(self._starts(job).values(), default=1) - 1
+        row["max_restarts"], row["detached"] = _max_restarts(job), not job.is_session
+        row["age_s"] = round(now - job.started_at, 3) if job.started_at >= 0 else None
+        row["exit"] = _status_of(task)
+        reason = task.failure.message if task.failure is not None and state == words.FAILED else job.stall
+        row["reason"] = NODE_LOST if state == words.LOST else reason
+        return row
+
+    def _state(self, job: Job) -> str:
+        task = task_of(job)
+        if task is None:
+            return words.UNKNOWN
+        if task.state == DONE or job.verdict == VERDICT_DONE:
+            return words.EXITED
+        if task.state == FAILED:
+            is_lost = task.failure is not None and task.failure.message == NODE_LOST
+            return words.LOST if is_lost else words.FAILED
+        record = self._records.record(job.job)
+        if job.verdict or job.is_cancelled or (record is not None and record.is_cancelled):
+            return words.KILLED
+        if task.running:
+            return words.RUNNING
+        if self._is_spent(job):
+            return words.LOST
+        return words.RESTARTING if self._starts(job) else words.WAITING
+
+    def _starts(self, job: Job) -> dict[int, int]:
+        record = self._records.record(job.job)
+        intents = {} if record is None else record.task_intents
+        return {key: value for key, value in intents.items() if key >= FIRST_START_KEY}
+
+    def _is_spent(self, job: Job) -> bool:
+        return 0 <= _max_restarts(job) < max(self._starts(job).values(), default=0)
+
+
+def task_of(job: Job) -> Task | None:
+    """Return the task that is the process of a job, None for any other job."""
+    task = job.tasks.get(job.task_count - 1) if words.META_KEY in job.meta else None
+    return task if task is not None and task.spec.options.is_process else None
+
+
+def _about(job: Job) -> dict[object, object]:
+    about = job.meta.get(words.META_KEY)
+    return about if isinstance(about, dict) else {}
+
+
+def _name_in(args: dict[str, object]) -> tuple[object, object]:
+    body = Body([args.get("namespace", ""), args.get("name")])
+    return body.take_text(), body.take_text()
+
+
+def _max_restarts(job: Job) -> int:
+    most = _about(job).get("max_restarts")
+    return min(most, words.RESTARTS_MAX) if isinstance(most, int) else 0
+
+
+def _node_of(task: Task) -> NodeId:
+    """Return where a process runs, or where it has ended."""
+    for node in task.running.values():
+        return node
+    return task.ran_on if task.is_final() and any(task.ran_on) else NO_NODE
+
+
+def _status_of(task: Task) -> str | None:
+    """Return the exit code in digits or the name of the signal, None where there is neither."""
+    if task.state == DONE:
+        return "0"
+    if task.state != FAILED or task.failure is None:
+        return None
+    return task.failure.status or None
+
+
+def _why_none_fits(options: TaskOptions, workers: list[Worker]) -> str:
+    reasons: dict[str, bool] = {}
+    for worker in workers:
+        reason = worker.why_unfit(options) or ("it runs release 0.1.0" if worker.is_legacy else "")
+        if not reason:
+            return ""
+        reasons[reason] = True
+    telling = [reason for reason in reasons if reason != RUNS_NOTHING]
+    return "; ".join(telling[:3]) or "no node runs tasks"

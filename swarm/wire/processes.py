@@ -1,0 +1,36 @@
+"""The words in which clients and the leader speak about long-lived processes.
+
+A process is a job with one task, and its pid is the id of that job. The job's metadata has `META_KEY`: a map
+with kind ("process" or "actor"), class, name, namespace, parent (a pid), max_restarts (-1 for no bound) and
+meta (the user's own). docs/internals/processes.md describes the questions.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+META_KEY: Final = "process"
+
+ADMIT: Final = "admit"
+BEGIN: Final = "begin"
+ANNOUNCE: Final = "announce"
+FIND: Final = "process"
+LIST: Final = "processes"
+PROCESS_OPS: Final = (ADMIT, BEGIN, ANNOUNCE, FIND, LIST)
+
+WAITING: Final = "waiting"
+RUNNING: Final = "running"
+RESTARTING: Final = "restarting"
+EXITED: Final = "exited"
+"""Its function returned, or it exited with code 0."""
+FAILED: Final = "failed"
+"""It raised an error, exited with another code, or a signal ended it."""
+KILLED: Final = "killed"
+LOST: Final = "lost"
+"""Its node is gone and it may not restart; if that node was only cut off, it may be running again later."""
+UNKNOWN: Final = "unknown"
+LIVING: Final = (WAITING, RUNNING, RESTARTING)
+
+ANNOUNCE_S: Final = 3.0
+"""How often a program whose pid others may know tells the leader where it is."""
+RESTARTS_MAX: Final = 1000
