@@ -25,6 +25,7 @@ from swarm.client.mesh import Mesh
 from swarm.client.task_output import is_shown
 from swarm.core.errors import ConfigError, ConnectionLost, SwarmError
 from swarm.core.ids import Address, short
+from swarm.core.resources import resource_words, resources_of
 from swarm.home.api_client import call_local
 from swarm.home.directory import Home, running_pid
 from swarm.home.launch import check_can_run_nodes, cut_lifeline, start_daemon, stop_daemon
@@ -51,13 +52,16 @@ class LocalNodes:
         homes: their home directories, in the same order.
     """
 
-    def __init__(self, count: int, cores: float | None = None, arguments: Sequence[str] = ()) -> None:
+    def __init__(
+        self, count: int, cores: float | None = None, arguments: Sequence[str] = (), resources: object = ()
+    ) -> None:
         """Start nothing yet.
 
         Args:
             count: how many nodes, 1 to 64.
             cores: of each; None shares this host's among them.
             arguments: tags ``key=value`` for every node.
+            resources: of every node, as the task option of that name.
 
         Raises:
             ConfigError: `count` is out of range, or this is Windows.
@@ -69,6 +73,7 @@ class LocalNodes:
         self._process = os.getpid()
         self._cores = cores if cores is not None else max(1, (os.cpu_count() or 1) // count)
         self._tags = tuple(arguments)
+        self._resources = tuple(resource_words(resources_of(resources, "resources")))
         self._secret = new_secret()
         self._mesh = f"local-{short(self._secret[:3])}"
         self.invitation = Invitation(self._secret, None, self._mesh, [])
@@ -140,6 +145,7 @@ class LocalNodes:
             no_multicast=True,
             cores=f"{self._cores:g}",
             tag=self._tags,
+            resource=self._resources,
             temporary=True,
         )
         return start_daemon(options, dies_with_us=True).ready
@@ -170,6 +176,7 @@ def local(
     *,
     cores: float | None = None,
     tags: Sequence[str] = (),
+    resources: Mapping[str, int] | None = None,
     environment: Mapping[str, Any] | None = None,
     output: bool | None = None,
 ) -> LocalMesh:
@@ -179,6 +186,7 @@ def local(
         nodes: how many nodes, 1 to 64.
         cores: of each node; None shares this host's among them.
         tags: ``key=value`` words that every node gets.
+        resources: units that every node has, such as ``{"gpu": 1}``.
         environment, output: as for :func:`swarm.connect`.
 
     Returns:
@@ -189,7 +197,7 @@ def local(
         StartFailed: a node did not start; the message says why.
         ConnectionLost: the nodes do not see each other.
     """
-    started = LocalNodes(nodes, cores, tags)
+    started = LocalNodes(nodes, cores, tags, resources or ())
     started.start()
     try:
         mesh = LocalMesh(started, Path(sys.argv[0]).name or "local")

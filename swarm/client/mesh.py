@@ -5,10 +5,12 @@ The session runs in a thread of its own with a trio loop; methods that only add 
 
 from __future__ import annotations
 
+import concurrent.futures
 import contextlib
 import functools
 import os
 import threading
+import time
 import types
 from collections.abc import Awaitable, Callable, Collection, Generator, Hashable, Iterable, Iterator, Mapping
 from pathlib import Path
@@ -31,6 +33,7 @@ from swarm.client.jobs.graphs import add_graph, new_job
 from swarm.client.jobs.job import ClientJob
 from swarm.client.jobs.open_job import OpenJob
 from swarm.client.jobs.reruns import Rerun, caller, script_folder, script_job
+from swarm.client.jobs.shared_futures import Loans, SharedFuture, is_task, share
 from swarm.client.mesh_base import CLOSED, MeshBase, in_flight_for, info_in, session_name, slots_in
 from swarm.client.progress import Progress
 from swarm.client.submitter import Start
@@ -38,7 +41,7 @@ from swarm.client.task_output import is_shown, show_output
 from swarm.client.waiting import futures_in, wait_for_some
 from swarm.client.window import Window
 from swarm.core.errors import ConnectionLost, LocalProtocolError, SwarmError, TaskCancelled
-from swarm.core.ids import Address
+from swarm.core.ids import JOB_ID_SIZE, Address, parse_short
 from swarm.exec.runtime.progress_reporting import step_aside
 from swarm.serialization.serialize import leave_out_folder
 
@@ -46,6 +49,7 @@ T = TypeVar("T")
 
 CLOSE_TIMEOUT_S: Final = 5.0
 _FOLLOW_STEP_S: Final = 1.0
+_CANCEL_TRIES: Final = 200
 
 open_meshes: Final[list[Mesh]] = []
 """The meshes that are open in this process, the newest last."""
@@ -69,6 +73,7 @@ class Mesh(MeshBase[Future[Any]]):
             leave_out_folder(script_folder())
         self._closer = 0
         self._open_jobs: dict[ClientJob, bool] = {}
+        self._loans = Loans(self)
         self.is_private = False
         self._callbacks = CallbackThread()
         self.on_close: list[Callable[[bool], object]] = []
@@ -137,7 +142,13 @@ class Mesh(MeshBase[Future[Any]]):
         return GraphJob(self, job, kept)
 
     def open_job(
-        self, name: str, *, in_order: bool = False, fail_fast: bool = False, detached: bool = False
+        self,
+        name: str,
+        *,
+        in_order: bool = False,
+        fail_fast: bool = False,
+        detached: bool = False,
+        owner: str = "",
     ) -> OpenJob:
         """Return a new job for tasks and values that are cancelled and freed together.
 
@@ -150,16 +161,61 @@ class Mesh(MeshBase[Future[Any]]):
             fail_fast: the first task that fails cancels all others.
             detached: it goes on without this client, as a graph does. Closing it, or the mesh, waits only
                 until the mesh has all its tasks; only its own ``close(cancel=True)`` cancels it.
+            owner: the id of another job. This one then goes on without this client, and after the function
+                that opens it has ended, until the owner ends. It is still cancelled with that function.
 
         Raises:
             LocalProtocolError: the mesh is closed.
         """
         more = {**({} if detached else caller()), "in_order": in_order}
+        if owner:
+            more["owner"] = parse_short(owner, JOB_ID_SIZE)
         on_error = "fail" if fail_fast else "continue"
         job = new_job(self, name, is_session=not detached, on_error=on_error, more=more)
         self.start_job(job)
         self._open_jobs[job] = True
-        return OpenJob(job, self.engine.bunch, self._end_open_job)
+        return OpenJob(job, self.engine.bunch, self._end_open_job, self.wait_accepted)
+
+    def share(self, future: concurrent.futures.Future[Any]) -> SharedFuture:
+        """Return a future in a form that can be pickled, without waiting for it; see :meth:`borrow`.
+
+        Its result is kept until its job ends, unless it is known already and has at most 4 KiB.
+
+        Args:
+            future: of a task, of an actor's method, or any other `concurrent.futures.Future`.
+        """
+        return share(future, self._interactive_job())
+
+    def borrow(self, shared: SharedFuture) -> Future[Any]:
+        """Return the future that this or another client has shared.
+
+        Its `result` raises `Refused` if the job that it belongs to has ended without the result, or has
+        expired. Its `cancel` leaves the task alone; :meth:`cancel` does not.
+        """
+        return self._loans.borrow(shared)
+
+    def cancel(self, future: Future[Any]) -> None:
+        """Cancel a task together with the tasks that need it; nothing happens if it has ended.
+
+        Raises:
+            ConnectionLost: no node of the mesh answers any more.
+        """
+        job = future.job
+        if future.done() or not isinstance(job, ClientJob) or not is_task(future):
+            future.cancel()
+            return
+        if job.meta:  # else it is borrowed
+            self.wait_accepted(job)
+        future.cancel()
+        for _ in range(_CANCEL_TRIES):
+            with contextlib.suppress(
+                Refused
+            ):  # this cancels nothing, and is refused until the parts are there
+                self.call("cancel", {"job": job.job, "task": [], "parts": job.builder.parts_taken})
+                break
+            time.sleep(CLOSE_TIMEOUT_S / _CANCEL_TRIES)
+        with contextlib.suppress(Refused):  # it has ended meanwhile
+            self.call("cancel", {"job": job.job, "task": future.task})
 
     def get_executor(self, max_workers: int | None = None) -> Executor:
         """Return a `concurrent.futures.Executor` that runs calls on this mesh and reserves no keywords.
@@ -360,7 +416,7 @@ class Mesh(MeshBase[Future[Any]]):
             return
         try:
             for opened in list(self._open_jobs):
-                self._end_open_job(opened, cancel and bool(opened.meta["session"]))
+                self._end_open_job(opened, cancel and not _goes_on(opened))
             older = [] if self._rerun is None else self._rerun.older
             for job in [*older, self._session_job]:
                 if not was_closing and job is not None and self._thread.is_alive():
@@ -531,7 +587,7 @@ class Mesh(MeshBase[Future[Any]]):
         return job
 
     def _end_open_job(self, job: ClientJob, cancel: bool) -> None:
-        may_be_running = cancel and not job.meta["session"]
+        may_be_running = cancel and _goes_on(job)
         if not (self._open_jobs.pop(job, False) or may_be_running) or not self._thread.is_alive():
             return
         closed = LocalProtocolError("this job is closed; open another with open_job()")
@@ -540,7 +596,7 @@ class Mesh(MeshBase[Future[Any]]):
             with contextlib.suppress(SwarmError, TimeoutError):
                 self.run_trio(lambda: self.engine.wait_accepted(job), CLOSE_TIMEOUT_S)
         self._end_session_job(job, cancel)
-        goes_on = not job.meta["session"] and job.builder.parts_taken
+        goes_on = _goes_on(job) and job.builder.parts_taken
         if not job.is_finished() and not goes_on:  # the mesh has never heard of a job without tasks
             job.end(closed)
 
@@ -559,7 +615,7 @@ class Mesh(MeshBase[Future[Any]]):
             self._thread.join(0.005)
         if job.builder.parts_taken and not job.is_finished():
             self.call("close", {"job": job.job, "parts": job.builder.parts_taken})
-            if job.meta.get("session") is False:
+            if _goes_on(job):
                 self.wait_accepted(job)
             else:
                 self.follow(job, self._give_up)
@@ -602,6 +658,11 @@ class Mesh(MeshBase[Future[Any]]):
             async with trio.open_nursery() as nursery:
                 await nursery.start(self.engine.run)
                 self._ready.set()
+
+
+def _goes_on(job: ClientJob) -> bool:
+    """Return whether a job does without this client once the mesh has its tasks."""
+    return job.meta.get("session") is False or "owner" in job.meta
 
 
 def connect(

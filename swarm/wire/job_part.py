@@ -9,8 +9,8 @@ is one part; a session that submits task by task adds one part for each bunch.
   on_error ("fail" or "continue"), priority (int, higher first); a later part of a session may have
   checkpoint (bytes, see `swarm.wire.checkpoint`) and no tasks;
 * ``options``: list of ``[cpus, memory_bytes, retries, timeout_s, tags, python, disk_bytes, replicas,
-  environment, resources, is_speculative]``; those from disk_bytes on may be missing; resources are words such
-  as ``gpu=1``;
+  environment, resources, is_speculative, crashes_max]``; those from disk_bytes on may be missing; resources
+  are words such as ``gpu=1``;
 * ``names``: list of text;
 * ``tasks``: list of ``[kind, name, function, payload, inputs, output_count, option, is_kept]`` where name
   and option are indexes, function is 0 or 1 + the index of the DATA task that holds the callable, and
@@ -55,10 +55,12 @@ class TaskOptions(Record):
         resources: what it holds alone while it runs.
         is_process: whether `PROCESS_TAG` is among its tags.
         is_speculative: whether a second copy may run beside an attempt that is slow.
+        crashes_max: how many executors may die of it before it fails, 0 for the mesh's default.
     """
 
     __slots__ = (
         "cpus",
+        "crashes_max",
         "disk_bytes",
         "environment",
         "is_process",
@@ -85,6 +87,7 @@ class TaskOptions(Record):
         environment: bytes = b"",
         resources: Resources = (),
         is_speculative: bool = False,
+        crashes_max: int = 0,
     ) -> None:
         self.cpus: Final = cpus
         self.memory_bytes: Final = memory_bytes
@@ -98,6 +101,7 @@ class TaskOptions(Record):
         self.environment: Final = environment
         self.resources: Final = resources
         self.is_speculative: Final = is_speculative
+        self.crashes_max: Final = crashes_max
 
     def fields(self) -> tuple[object, ...]:
         return (
@@ -112,6 +116,7 @@ class TaskOptions(Record):
             self.environment,
             self.resources,
             self.is_speculative,
+            self.crashes_max,
         )
 
     def to_wire(self) -> list[object]:
@@ -333,6 +338,7 @@ def options_untrusted(item: object) -> TaskOptions:
     environment = body.take_bytes() if body.has_more() else b""
     resources = resources_untrusted(body.take_list()) if body.has_more() else ()
     is_speculative = body.take_bool() if body.has_more() else False
+    crashes_max = body.take_index() if body.has_more() else 0
     if replicas < 1:
         raise DecodeError(f"outputs are kept on at least one node, not {replicas}")
     words = tuple(tags)
@@ -348,6 +354,7 @@ def options_untrusted(item: object) -> TaskOptions:
         environment,
         resources,
         is_speculative,
+        crashes_max,
     )
 
 

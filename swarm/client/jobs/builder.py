@@ -222,14 +222,14 @@ class JobBuilder:
             KIND_SCRIPT, checked_text(name, "the name"), None, content, Inputs(self), options, ()
         )
 
-    def add_value(self, value: object) -> BaseFuture[Any]:
+    def add_value(self, value: object, name: str = "data") -> BaseFuture[Any]:
         """Add a value for many tasks to use and return its future, which is done.
 
         Raises:
             SerializationError: it cannot be pickled.
         """
         content, encoding, _ = dump_value(value)
-        data = Data(content, encoding)
+        data = Data(content, encoding, name)
         with self._lock:
             index = self._append_data(data, None)
             future = self._make_future(self._owner, index, 0)

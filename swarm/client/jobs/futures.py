@@ -268,6 +268,10 @@ class BaseFuture(Reference, Generic[T]):
         """Return the error of a task that has ended badly, None of any other; does not wait."""
         return self._outcome if isinstance(self._outcome, SwarmError) else None
 
+    def outcome(self) -> Output | SwarmError | None:
+        """Return the description of the result, or the error; None before the task has ended."""
+        return self._outcome
+
     def unfetched(self) -> Output | None:
         """Return the output whose bytes are still in the mesh, None when there is nothing to fetch."""
         if self._value is _NOT_LOADED and isinstance(self._outcome, Output) and self._outcome.data is None:

@@ -105,6 +105,7 @@ class ClientJob:
         job: its id.
         builder: adds tasks and cuts parts.
         table: who holds which future.
+        shared: futures that other clients may borrow, by task and output; their results stay to the end.
         state: as the mesh told last, "waiting" before.
         counts: (total, done, failed, running), as the mesh told last.
         reason: why it is in this state, for people.
@@ -127,6 +128,7 @@ class ClientJob:
         self.builder: Final = JobBuilder(self, self.meta, self.table, owner.make_future, owner.wake)
         self.builder.environment = owner.environment
         self.builder.snapshots.with_log_levels = owner.shows_output
+        self.shared: Final[dict[tuple[int, int], BaseFuture[Any]]] = {}
         self.state = "waiting"
         self.counts = (0, 0, 0, 0)
         self.reason = ""

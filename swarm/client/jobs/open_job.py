@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import concurrent.futures
 import types
 from collections.abc import Callable, Iterable
 from contextlib import AbstractContextManager
@@ -9,6 +10,7 @@ from typing import Any, Self, TypeVar, cast, final
 
 from swarm.client.jobs.futures import Future, gather
 from swarm.client.jobs.job import ClientJob
+from swarm.client.jobs.shared_futures import SharedFuture, share
 from swarm.client.jobs.task_errors import fresh
 from swarm.client.progress import Progress
 from swarm.client.specs.tasks import Call, Program
@@ -31,10 +33,12 @@ class OpenJob:
         job: ClientJob,
         bunch: Callable[[], AbstractContextManager[None]],
         close: Callable[[ClientJob, bool], None],
+        flush: Callable[[ClientJob], None],
     ) -> None:
         self._job = job
         self._bunch = bunch
         self._close = close
+        self._flush = flush
 
     @property
     def id(self) -> str:
@@ -53,6 +57,18 @@ class OpenJob:
     def put(self, value: object) -> Future[Any]:
         """Store a value once, for many tasks to use; as :meth:`swarm.Mesh.put`."""
         return cast("Future[Any]", self._job.builder.add_value(value))
+
+    def share(self, future: concurrent.futures.Future[Any]) -> SharedFuture:
+        """As :meth:`swarm.Mesh.share`; this job stores the outcome of a future that is no task."""
+        return share(future, self._job)
+
+    def owns(self, future: object) -> bool:
+        """Return whether something is a future of this job, and so can be an argument of its tasks."""
+        return isinstance(future, Future) and future.job is self._job
+
+    def flush(self) -> None:
+        """Wait until the mesh has everything that was submitted so far; the job stays open."""
+        self._flush(self._job)
 
     def bunch(self) -> AbstractContextManager[None]:
         """Return a block whose tasks are sent together at its end, which costs less; do not wait in it."""

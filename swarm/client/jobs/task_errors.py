@@ -102,7 +102,7 @@ def with_cause(plain: TaskFailed, cause: BaseException) -> TaskFailed:
     error = copy.copy(plain)
     if isinstance(own, Exception) and not isinstance(own, _ONLY_CAUSES):
         with contextlib.suppress(Exception):  # a final class, or whatever the user's hooks raise
-            both = _blank(_class_for(cast(Any, type(own))), own)
+            both = blank_error(_class_for(cast(Any, type(own))), own)
             vars(both).update({**vars(plain), **vars(own), "_parts": (plain, own)})
             error = cast(TaskFailed, both)
     error.__cause__ = cause
@@ -131,7 +131,7 @@ def _class_for(own: type) -> type[Exception]:
     return type("TaskFailed", (_OwnClass,) if issubclass(TaskFailed, own) else (_OwnClass, own), names)
 
 
-def _blank(kind: type[Exception], like: Exception) -> Exception:
+def blank_error(kind: type[Exception], like: Exception) -> Exception:
     """Return an instance with the arguments and slots of another error; no code of its class runs."""
     builtin = next(base for base in kind.__mro__ if base.__module__ == "builtins")
     args = (like.message, like.exceptions) if isinstance(like, ExceptionGroup) else like.args
@@ -156,5 +156,5 @@ def _named_error(type_name: str, message: str) -> Exception | None:
             found = getattr(found, "__dict__", {}).get(word)
         if isinstance(found, type) and issubclass(found, Exception):
             with contextlib.suppress(TypeError):  # it cannot be made of a text
-                return _blank(found, Exception(message))
+                return blank_error(found, Exception(message))
     return None

@@ -6,6 +6,7 @@ An environment is a mapping with some of these keys::
     py_modules      modules and packages: paths, or modules that are imported here
     working_dir     a folder; functions run in a copy of it, and can import what is in it
     env_vars        variables
+    inherit         True inside a task: its own environment fills in the other keys and further variables
 
 Folders are packed when the environment is first named, at most once for each session or program. Left out are
 ``.git`` and the like, caches, virtual environments, and what the patterns in a file ``.swarmignore`` name.
@@ -26,14 +27,20 @@ from swarm.client.specs.parts import Data, PendingTask
 from swarm.client.specs.sendable import checked_text
 from swarm.core.errors import ConfigError
 from swarm.core.machines import TRANSFERS_TAG
-from swarm.exec.ipc.environment import COLLECT_WHEELS, INHERITED_VARIABLE, Description, described
+from swarm.exec.ipc.environment import (
+    COLLECT_WHEELS,
+    INHERITED_VARIABLE,
+    Description,
+    described,
+    entered_folder,
+)
 from swarm.formats.text import read_text
 from swarm.serialization.archives import packed_files
 from swarm.serialization.serialize import dump_plain_call
 from swarm.wire.job_part import TaskOptions
 from swarm.wire.messages import ENCODING_PICKLE, ENCODING_RAW, KIND_PYTHON
 
-KEYS: Final = ("requirements", "py_modules", "working_dir", "env_vars")
+KEYS: Final = ("requirements", "py_modules", "working_dir", "env_vars", "inherit")
 SIZE_MAX: Final = 256 * 1024 * 1024
 """Bytes of the files of a working directory, or of one module; data belongs into `mesh.put` and inputs."""
 IGNORE_FILE: Final = ".swarmignore"
@@ -72,7 +79,8 @@ def packed_environment(environment: Mapping[str, Any] | None) -> bytes:
         raise ConfigError(f"an environment has no {unknown[0]!r}; it has {', '.join(KEYS)}")
     text = f"{Path.cwd()}\0{json.dumps(dict(environment), sort_keys=True, default=repr)}"
     if text not in _known:
-        _known[text] = _pack(environment)
+        own = _pack(environment)
+        _known[text] = _on_top_of(_read_entered(entered_folder()), own) if environment.get("inherit") else own
     return _known[text]
 
 
@@ -94,7 +102,28 @@ def forget_environments() -> None:
 
 def inherited_environment() -> bytes:
     """Return the environment that this script inside the mesh was submitted with, b"" for none."""
-    folder = os.environ.get(INHERITED_VARIABLE, "")
+    return _read_entered(os.environ.get(INHERITED_VARIABLE, ""))
+
+
+def _on_top_of(lower: bytes, upper: bytes) -> bytes:
+    """Return an environment that has what `upper` names, and the rest of `lower`; b"" if that is nothing."""
+    base, own = described(lower or upper), described(upper)
+    archives: list[Data] = []
+    for field in range(1, 4):  # working_dir, modules, requirements: in the order of their archives
+        source = upper if own[field] or not lower else lower
+        counts = [0, bool(described(source).working_dir), len(described(source).modules), 1]
+        archives += _archives[source][sum(counts[:field]) : sum(counts[: field + 1])]
+    merged = Description(
+        {**base.variables, **own.variables},
+        own.working_dir or base.working_dir,
+        own.modules or base.modules,
+        own.requirements or base.requirements,
+    )
+    _archives[merged.packed()] = archives
+    return merged.packed() if any(merged) else b""
+
+
+def _read_entered(folder: str) -> bytes:
     if not folder:
         return b""
     packed = Path(folder, "description").read_bytes()

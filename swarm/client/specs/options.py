@@ -28,6 +28,7 @@ WISHES: Final = (
     "environment",
     "resources",
     "speculative",
+    "crash_retries",
 )
 """What :func:`make_options` takes."""
 OPTION_NAMES: Final = frozenset({*WISHES, "name", "outputs"})
@@ -102,6 +103,7 @@ def make_options(
     environment: Mapping[str, Any] | None = None,
     resources: object = (),
     speculative: bool = False,
+    crash_retries: int | None = None,
 ) -> TaskOptions:
     """Return checked options; equal arguments give the same object.
 
@@ -117,6 +119,7 @@ def make_options(
         environment: what it needs besides the node's Python; see `swarm.client.specs.environments`.
         resources: units that it holds alone while it runs: ``{"gpu": 1}`` or ``["gpu=1"]``.
         speculative: whether an idle node may run a second copy of it when it is slow; the first result wins.
+        crash_retries: further attempts after it has crashed its executor, 0 to 1000; None for two.
 
     Raises:
         ConfigError: names the faulty value.
@@ -126,9 +129,27 @@ def make_options(
     held = () if resources == () else resources_of(resources, "resources")
     if not isinstance(speculative, bool):
         raise ConfigError(f"speculative is True or False, not {shown(speculative)}")
+    if crash_retries is not None and (
+        type(crash_retries) is not int or not 0 <= crash_retries <= RETRIES_MAX
+    ):
+        raise ConfigError(
+            f"crash_retries is a whole number from 0 to {RETRIES_MAX}, not {shown(crash_retries)}"
+        )
+    crashes = 0 if crash_retries is None else crash_retries + 1
     try:
         return _options(
-            cpus, memory, retries, timeout_s, words, python, disk, replicas, packed, held, speculative
+            cpus,
+            memory,
+            retries,
+            timeout_s,
+            words,
+            python,
+            disk,
+            replicas,
+            packed,
+            held,
+            speculative,
+            crashes,
         )
     except TypeError:
         raise ConfigError(
@@ -149,6 +170,7 @@ def _options(
     environment: bytes,
     resources: Resources,
     speculative: bool,
+    crashes_max: int,
 ) -> TaskOptions:
     if isinstance(retries, bool) or not isinstance(retries, int) or not 0 <= retries <= RETRIES_MAX:
         raise ConfigError(f"retries is a whole number from 0 to {RETRIES_MAX}, not {retries!r}")
@@ -168,6 +190,7 @@ def _options(
         environment,
         resources,
         speculative,
+        crashes_max,
     )
 
 
@@ -226,4 +249,5 @@ def _changed(
         environment,
         options.resources,
         options.is_speculative,
+        options.crashes_max,
     )

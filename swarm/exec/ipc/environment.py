@@ -12,6 +12,18 @@ INHERITED_VARIABLE: Final = "SWARM_ENVIRONMENT"
 COLLECT_WHEELS: Final = b"cswarm.exec.environments\ncollect_wheels\n."
 """A pickle of `collect_wheels` under the name that all releases know; Windows cannot import its module."""
 
+_entered: Final[list[str]] = []
+
+
+def note_entered(folder: str) -> None:
+    """Remember the folder with the description and the archives of this executor's environment."""
+    _entered[:] = [folder]
+
+
+def entered_folder() -> str:
+    """Return that folder, "" outside an executor and in one without an environment."""
+    return _entered[0] if _entered else ""
+
 
 class Description(NamedTuple):
     """What `TaskOptions.environment` says.

@@ -30,7 +30,7 @@ from typing import IO, Final
 
 from swarm.core.errors import SwarmError
 from swarm.exec.ipc.downloads import why_none
-from swarm.exec.ipc.environment import INHERITED_VARIABLE, Description, described
+from swarm.exec.ipc.environment import INHERITED_VARIABLE, Description, described, note_entered
 from swarm.exec.isolation.sandbox import ENVIRONMENTS
 from swarm.exec.runtime import programs
 from swarm.exec.runtime.env_cache import MadeFolders
@@ -107,6 +107,7 @@ class ExecutorEnvironment:
             else:
                 place.symlink_to(archive.path)
         programs.tell_scripts(INHERITED_VARIABLE, str(folder))
+        note_entered(str(folder))
         self._kept = [archive.path for archive in archives]
 
     def _enter(self, description: Description, archives: list[TaskInput]) -> None:

@@ -64,6 +64,7 @@ LEADER_OPS: Final = (
     "continue",
     "again",
     "locate",
+    "outcomes",
     "fetch",
     "submitted",
     "only_on",

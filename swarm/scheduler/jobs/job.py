@@ -67,6 +67,7 @@ class Job:
         account: whose share of the mesh it uses: its submitter's, or that of the job whose task submitted it.
         parent: that job, until `inherit` has taken all from it; b"" for none.
         parent_priority: of that job; it is added to its own.
+        owner: the job that it ends with, instead of with its client or its caller's return; b"" for none.
         depth: how deeply it is nested in such runs, 0 until `placement.nesting` has needed to know.
         retry_of, shift: the job that this one retries, b"" for none; task i of that is task i + shift here.
         offered: nodes that said that they have parts of the job, on disk or not.
@@ -95,7 +96,7 @@ class Job:
         self.parent, self.parent_priority = b"", 0
         self.is_session, self.fails_whole, self.is_in_order = False, True, False
         self.life = NO_LIFE
-        self.retry_of, self.shift = b"", 0
+        self.retry_of, self.shift, self.owner = b"", 0, b""
         self.caller: AttemptKey | None = None
         self.tasks: dict[int, Task] = {}
         self.task_count, self.work_count, self.depth = 0, 0, 0
@@ -265,6 +266,8 @@ class Job:
         self.is_in_order = meta.get("in_order") is True
         self.life, self.caller = life_of(meta), caller_of(meta)
         self.fails_whole = meta.get("on_error", "continue" if self.is_session else "fail") == "fail"
+        owner = meta.get("owner")
+        self.owner = owner if isinstance(owner, bytes) and owner != self.job else b""
         retry_of, shift = meta.get("retry_of"), meta.get("shift")
         if isinstance(retry_of, bytes) and isinstance(shift, int):
             self.retry_of, self.shift = retry_of, shift

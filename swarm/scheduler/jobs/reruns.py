@@ -15,8 +15,9 @@ from typing import Final
 
 from swarm.core.ids import JOB_ID_SIZE, AttemptKey, JobId, parse_short, short
 from swarm.scheduler.jobs.job import Job
+from swarm.scheduler.jobs.task_states import DONE
 from swarm.wire.job_part import digest_of_task
-from swarm.wire.messages import ERROR_CANCELLED
+from swarm.wire.messages import ERROR_CANCELLED, ERROR_TASK
 
 DIGESTS_MAX: Final = 50_000
 """Tasks of a job that a script is told of: what is behind them it submits again."""
@@ -29,6 +30,14 @@ def is_caller_gone(jobs: dict[JobId, Job], caller: AttemptKey) -> bool:
         return False  # not known yet, or no more: the session ends as others do that nobody watches
     task = job.tasks.get(caller[1])
     return task is None or caller[2] not in task.running
+
+
+def has_caller_finished(jobs: dict[JobId, Job], caller: AttemptKey) -> bool:
+    """Return whether a function whose run is over has returned or raised, and was not cut off."""
+    task = jobs[caller[0]].tasks.get(caller[1])
+    return (
+        task is None or task.state == DONE or (task.failure is not None and task.failure.kind == ERROR_TASK)
+    )
 
 
 def is_script_cancelled(jobs: dict[JobId, Job], job: Job) -> bool:
@@ -70,7 +79,12 @@ def submitted(jobs: dict[JobId, Job], args: dict[str, object]) -> list[object]:
 
 
 def may_run_again(jobs: dict[JobId, Job], job: Job) -> bool:
-    """Return whether the script whose session this is has not ended: it may run again and want it."""
+    """Return whether the script whose session this is has not ended: it may run again and want it.
+
+    The same goes for a job's owner.
+    """
+    if job.owner in jobs:
+        return not jobs[job.owner].verdict
     parent = job.life[0]
     if not parent:
         return False

@@ -28,7 +28,12 @@ from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.jobs.checkpoints import propose
 from swarm.scheduler.jobs.compaction import apply_checkpoint, note_brought
 from swarm.scheduler.jobs.job import Job
-from swarm.scheduler.jobs.reruns import is_caller_gone, is_script_cancelled, may_run_again
+from swarm.scheduler.jobs.reruns import (
+    has_caller_finished,
+    is_caller_gone,
+    is_script_cancelled,
+    may_run_again,
+)
 from swarm.scheduler.jobs.task_states import DONE, READY, Task
 from swarm.scheduler.leader.intake import is_coming_back, take_end, take_intent, take_part
 from swarm.scheduler.leader.job_cleanup import ask_for_ends, crowded_out, finish_job, tell_end
@@ -870,12 +875,16 @@ class Scheduler:
         """Cancel a job that a function submitted whose run is over, or a script that was cancelled."""
         if job.verdict or job.is_cancelled:
             return
-        if job.life[0] and is_script_cancelled(self.jobs, job):
+        owner = self.jobs.get(job.owner)
+        is_disowned = (self._records.verdict(job.owner) if owner is None else owner.verdict) != ""
+        if is_disowned or (job.life[0] and is_script_cancelled(self.jobs, job)):
             self._end_unwanted(job.job, now, True)
             return
         if job.caller is None or not self.dispatcher.has_all_reports():
             return
         if is_caller_gone(self.jobs, job.caller) and not self.pending.has(job.caller[0]):
+            if job.owner and has_caller_finished(self.jobs, job.caller):
+                return
             caller = self.jobs[job.caller[0]].tasks.get(job.caller[1])
             self._end_unwanted(job.job, now, caller is None or caller.state == DONE)
 

@@ -97,7 +97,7 @@ def take_failure(
         is_over = False
     elif failure.kind == ERROR_EXECUTOR_DIED and not task.spec.options.is_process:
         task.deaths += 1
-        is_over = task.deaths >= config.executor_deaths_max
+        is_over = task.deaths >= (task.spec.options.crashes_max or config.executor_deaths_max)
         if is_over:
             failure = _given_up(f"{task.deaths} executors that ran it died", failure)
     elif failure.kind == ERROR_NODE:

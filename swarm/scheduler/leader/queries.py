@@ -7,7 +7,7 @@ from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.reruns import submitted
 from swarm.scheduler.jobs.task_states import DONE
 from swarm.scheduler.leader.resubmit import again
-from swarm.scheduler.leader.results import captured_stdout, results_of
+from swarm.scheduler.leader.results import captured_stdout, outcomes_of, results_of
 from swarm.scheduler.leader.subscriptions import Watches, details_of, summary_of
 from swarm.scheduler.leader.suspension import SUSPENDING_OPS
 from swarm.scheduler.leader.timeline import history_of
@@ -43,6 +43,7 @@ def answer_question(
     if isinstance(found, str):
         forgotten = _forgotten(jobs, records, args.get("job"))
         is_missed = op == "locate" and not is_sure and not forgotten  # who knows it may not have said so yet
+        is_missed = is_missed or (op == "outcomes" and not forgotten)  # it may be on its way
         code = CODE_NO_MESH if is_missed else CODE_FAILED
         return (False, {"code": code, "message": forgotten or found})
     if op in SUSPENDING_OPS and found.verdict:
@@ -57,6 +58,8 @@ def answer_question(
         return _tell_tasks(found, records, watches, names, op, args, now)
     if op == "results":
         return (True, results_of(found, args.get("first")))
+    if op == "outcomes":
+        return (True, outcomes_of(found, args))
     if op == "locate":
         return _locate(found, args, is_sure)
     if op == "again":

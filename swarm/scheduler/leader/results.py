@@ -6,8 +6,10 @@ from typing import Final
 
 from swarm.core.errors import DecodeError
 from swarm.scheduler.jobs.job import Job
-from swarm.scheduler.jobs.task_states import DONE
+from swarm.scheduler.jobs.task_states import DONE, Task
+from swarm.scheduler.leader.subscriptions import completion_of
 from swarm.wire.codec import unpack_untrusted
+from swarm.wire.facts import data_bytes, without_data
 from swarm.wire.job_part import TaskSpec
 from swarm.wire.messages import KIND_PROGRAM, KIND_SCRIPT
 
@@ -65,6 +67,35 @@ def results_of(job: Job, first: object = None, bytes_max: int = ANSWER_BYTES_MAX
                 }
             )
     return answer
+
+
+def outcomes_of(job: Job, args: dict[str, object]) -> dict[str, object]:
+    """Return the answer to "outcomes": [number or name, completion] of the tasks asked for that have ended.
+
+    Args:
+        job: which.
+        args: ``tasks`` by number, and ``names`` of tasks that have at least the number ``first``.
+    """
+    numbers, names, first = args.get("tasks"), args.get("names"), args.get("first")
+    asked: list[tuple[object, Task]] = []
+    for number in numbers if isinstance(numbers, list) else []:
+        if isinstance(number, int) and number in job.tasks:
+            asked.append((number, job.tasks[number]))
+    if isinstance(names, list) and names and isinstance(first, int):
+        wanted = {name: True for name in names if isinstance(name, str)}
+        for task in reversed(list(job.tasks.values())) if first < job.task_count else []:
+            if task.index < first:
+                break
+            if task.spec.name in wanted:
+                asked.append((task.spec.name, task))
+    rows: list[object] = []
+    room = ANSWER_BYTES_MAX
+    for which, task in asked:
+        completion = completion_of(task)
+        if completion is not None:
+            rows.append([which, completion.to_wire() if room > 0 else without_data(completion).to_wire()])
+            room -= data_bytes(completion)
+    return {"outcomes": rows, "count": job.task_count, "has_ended": job.verdict != ""}
 
 
 def captured_stdout(job: Job, only: object) -> list[object]:

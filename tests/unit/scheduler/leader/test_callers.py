@@ -170,3 +170,31 @@ def test_no_node_is_kept_free_of_what_a_task_there_waits_for(cpus: float) -> Non
 )
 def test_a_caller_that_is_none_is_ignored(meta: dict[str, object]) -> None:
     assert caller_of(meta) is None
+
+
+def owned() -> SchedulerEnv:
+    """As `calling`, but the session that the function runs in owns what the function submits."""
+    env = SchedulerEnv(nodes=2)
+    env.submit(bag(1, name="parent", session=True), total=0)
+    env.watch()
+    env.submit(bag(1, session=True, parent=short(JOB), caller=[0, 1], owner=JOB), OTHER_JOB, total=0)
+    return env
+
+
+@pytest.mark.parametrize("end", [SchedulerEnv.done, SchedulerEnv.fail])
+def test_a_job_with_an_owner_outlives_its_function_and_ends_with_the_owner(end) -> None:
+    env = owned()
+    parent, _ = env.take_given(2)
+    end(env, parent)
+    env.wait(3 * CONFIG.orphan_s)
+    assert env.states(OTHER_JOB) == ["running"]
+    env.ask("cancel", job=JOB)
+    env.wait(1.0)
+    assert env.states(OTHER_JOB) == ["cancelled"]
+
+
+def test_a_job_with_an_owner_is_cancelled_with_its_function() -> None:
+    env = owned()
+    env.take_given(2)
+    env.ask("cancel", job=JOB, task=0)
+    assert env.states(OTHER_JOB) == ["cancelled"]

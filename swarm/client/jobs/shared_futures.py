@@ -1,0 +1,251 @@
+"""Futures that travel: one client shares a future, and any other client of the mesh borrows it.
+
+A shared future names a task of a job, whose result is kept from then on until that job ends. A future that is
+no task, such as that of an actor's method, is shared under a random name: its outcome is stored in the job
+under that name when it is known. Small outcomes that are known already travel along and keep nothing.
+
+A borrower asks the leader for the outcome, less often the longer it takes. It does not watch the job, which
+would bring it the results of all other tasks too.
+"""
+
+from __future__ import annotations
+
+import concurrent.futures
+import contextlib
+import os
+import weakref
+from typing import Any, Final, NamedTuple, Protocol, final
+
+import trio
+
+from swarm.client.connection.engine import Engine
+from swarm.client.errors import CODE_NO_MESH, Refused
+from swarm.client.jobs.futures import BaseFuture, Future
+from swarm.client.jobs.job import ClientJob, Owner
+from swarm.client.jobs.task_errors import error_of, with_cause
+from swarm.core.errors import ConnectionLost, SerializationError, SwarmError, TaskCancelled, TaskFailed
+from swarm.core.ids import JobId, short
+from swarm.serialization.serialize import dump_value, load_value
+from swarm.wire.facts import Output, completion_untrusted, digest_of
+
+ALONG_BYTES_MAX: Final = 4096
+"""A result of this size travels in the shared future itself."""
+PAUSE_FIRST_S: Final = 0.002
+PAUSE_MAX_S: Final = 0.25
+UNKNOWN_S: Final = 60.0
+"""How long a borrower waits for a job that the leader does not know: it may be on its way."""
+ASKED_MAX: Final = 1000
+"""Outcomes asked for at once."""
+
+_FAILED: Final = " failed"
+
+
+class SharedFuture(NamedTuple):
+    """A future in a form that can be pickled; made by :meth:`swarm.Mesh.share`.
+
+    Attributes:
+        job, task, output: where the result is; with a `key`, the first task that may have it.
+        name: of the task.
+        key: the name under which the outcome will be stored, "" if the task makes it.
+        known: the error, or the fields of the `Output`, if the future was done.
+    """
+
+    job: JobId
+    task: int
+    output: int
+    name: str
+    key: str = ""
+    known: SwarmError | tuple[Any, ...] | None = None
+
+
+class Borrower(Owner, Protocol):
+    """What borrowing needs of a mesh."""
+
+    @property
+    def engine(self) -> Engine:
+        """Asks the leader."""
+
+
+def share(future: concurrent.futures.Future[Any], job: ClientJob) -> SharedFuture:
+    """Return a future in a form that travels; `job` stores its outcome if it is no task of an open job."""
+    if not isinstance(future, Future) or not isinstance(future.job, ClientJob) or not future.job.meta:
+        if isinstance(future, Future) and isinstance(future.job, _BorrowedJob):
+            return future.job.shared
+        return _share_by_key(future, job)
+    known = future.outcome()
+    if isinstance(known, Output):
+        is_small = known.size <= ALONG_BYTES_MAX and known.data is not None
+        fields = (known.digest, known.size, known.encoding, known.data if is_small else None)
+    else:
+        is_small, fields = known is not None, None
+    if not is_small:
+        if future.job.is_finished():
+            return _share_by_key(future, job)
+        future.job.shared[future.task, future.output] = future
+    name = future.job.task_name(future.task)
+    return SharedFuture(future.job.job, future.task, future.output, name, "", fields or future.failure())
+
+
+def is_task(future: Future[Any]) -> bool:
+    """Return whether a future, borrowed or not, stands for the task of its number."""
+    return not (isinstance(future.job, _BorrowedJob) and future.job.shared.key)
+
+
+def _share_by_key(future: concurrent.futures.Future[Any], job: ClientJob) -> SharedFuture:
+    shared = SharedFuture(job.job, job.builder.task_count(), 0, "result", os.urandom(12).hex())
+    if future.done():
+        error = _error_of(future)
+        if error is not None:
+            return shared._replace(known=error)
+        data, encoding, _ = dump_value(future.result())
+        if len(data) <= ALONG_BYTES_MAX:
+            return shared._replace(known=(digest_of(data), len(data), encoding, data))
+
+    def store(_future: object) -> None:
+        error = _error_of(future)
+        with contextlib.suppress(SwarmError):  # the job has ended, which the borrowers are told
+            try:
+                keep(error or future.result(), shared.key + (_FAILED if error else ""))
+            except SerializationError as refusal:
+                keep(TaskFailed(str(error or refusal)), shared.key + _FAILED)
+
+    def keep(value: object, name: str) -> None:
+        stored = job.builder.add_value(value, name)
+        job.shared[stored.task, 0] = stored
+
+    if not job.builder.task_count():
+        keep(None, "data")  # the leader hears of a job only with its first task
+    future.add_done_callback(store)
+    return shared
+
+
+def _error_of(future: concurrent.futures.Future[Any]) -> SwarmError | None:
+    try:
+        future.result()
+    except SwarmError as error:
+        return error
+    except concurrent.futures.CancelledError:
+        return TaskCancelled("the shared future was cancelled")
+    except Exception as error:
+        return with_cause(TaskFailed(f"{type(error).__name__}: {error}"), error)
+    return None
+
+
+@final
+class _BorrowedJob(ClientJob):
+    """Stands for the job of one borrowed future."""
+
+    def __init__(self, shared: SharedFuture, mesh: Borrower) -> None:
+        super().__init__(shared.job, {}, mesh)
+        self.shared: Final = shared
+        self.task = shared.task
+        self._mesh = mesh
+
+    def task_name(self, task: int) -> str:
+        return self.shared.name
+
+    def reason_text(self) -> str:
+        return f"borrowed from job {short(self.job)}"
+
+    def cancel_task(self, task: int) -> None:
+        """Leave the task alone: others may hold it."""
+
+    def fetch_blocking(self, task: int, output: int, timeout: float | None) -> bytes:
+        return super().fetch_blocking(self.task, output, timeout)
+
+
+@final
+class Loans:
+    """The borrowed futures of one mesh that are not done."""
+
+    def __init__(self, mesh: Borrower) -> None:
+        self._mesh = mesh
+        self._pending: dict[JobId, weakref.WeakKeyDictionary[BaseFuture[Any], _BorrowedJob]] = {}
+        self._pauses: dict[JobId, trio.CancelScope] = {}
+
+    def borrow(self, shared: SharedFuture) -> Future[Any]:
+        """Return a future that is settled when the shared one is; from any thread."""
+        job = _BorrowedJob(shared, self._mesh)
+        future: Future[Any] = Future(job, shared.task, shared.output)
+        if shared.known is None:
+            self._mesh.in_session(lambda: self._add(future, job))
+        else:
+            future.settle(Output(*shared.known) if isinstance(shared.known, tuple) else shared.known)
+        return future
+
+    def _add(self, future: Future[Any], job: _BorrowedJob) -> None:
+        if job.job not in self._pending:
+            self._pending[job.job] = weakref.WeakKeyDictionary()
+            trio.lowlevel.spawn_system_task(self._follow, job.job)
+        elif job.job in self._pauses:
+            self._pauses[job.job].cancel()
+        self._pending[job.job][future] = job
+
+    async def _follow(self, job: JobId) -> None:
+        pending, pause_s = self._pending[job], PAUSE_FIRST_S
+        error: SwarmError = ConnectionLost("this session is closed")
+        give_up_at = trio.current_time() + UNKNOWN_S
+        try:
+            while pending:
+                try:
+                    await self._ask(job)
+                    give_up_at = trio.current_time() + UNKNOWN_S
+                except Refused as refusal:
+                    if refusal.code != CODE_NO_MESH or trio.current_time() > give_up_at:
+                        raise Refused(f"a shared result is gone: {refusal}") from None
+                count = len(pending)
+                with trio.move_on_after(pause_s if count else 0) as self._pauses[job]:
+                    await trio.sleep_forever()
+                pause_s = PAUSE_FIRST_S if len(pending) > count else min(1.5 * pause_s, PAUSE_MAX_S)
+        except SwarmError as failure:
+            error = failure
+        finally:
+            self._pauses.pop(job, None)
+            for future in list(self._pending.pop(job)):
+                future.settle(error)
+
+    async def _ask(self, job_id: JobId) -> None:
+        pending = self._pending[job_id]
+        everything = list(pending.items())
+        for start in range(0, len(everything), ASKED_MAX):
+            asked = everything[start : start + ASKED_MAX]
+            keyed = [job for _, job in asked if job.shared.key]
+            question: dict[str, object] = {
+                "job": job_id,
+                "tasks": [job.task for _, job in asked if not job.shared.key],
+                "names": [job.shared.key + ending for job in keyed for ending in ("", _FAILED)],
+                "first": min([job.task for job in keyed], default=0),
+            }
+            answer = await self._mesh.engine.call("outcomes", question)
+            rows = dict(answer["outcomes"])
+            for future, job in asked:
+                outcome = await self._outcome(job, rows, answer)
+                if outcome is not None:
+                    future.settle(outcome)
+                if future.done():
+                    del pending[future]
+
+    async def _outcome(
+        self, job: _BorrowedJob, rows: dict[object, Any], answer: dict[str, Any]
+    ) -> Output | SwarmError | None:
+        shared = job.shared
+        failed = rows.get(shared.key + _FAILED)
+        row = failed or rows.get(shared.key or shared.task)
+        if row is None:
+            if answer["has_ended"]:
+                return Refused(f"job {short(job.job)} has ended without the shared result of {shared.name!r}")
+            if shared.key:
+                job.task = max(job.task, answer["count"])
+            return None
+        completion = completion_untrusted(row)
+        if completion.failure is not None:
+            return error_of(completion.failure, shared.name, self._mesh.node_name(completion.node))
+        assert completion.outputs is not None, "a completion without a failure has outputs"
+        output, job.task = completion.outputs[shared.output], completion.task
+        if failed is None:
+            return output
+        try:
+            data = output.data or await job.fetch(job.task, 0)
+            return load_value(data, output.encoding)  # type: ignore[no-any-return]
+        except Exception as error:  # unpickling runs the user's code
+            return TaskFailed(f"{shared.name!r} has failed, and its error cannot be loaded here: {error}")
