@@ -354,6 +354,8 @@ class Node:
         self._advance(now)
         self.exec.on_object_missing(name, failed, now)
         self.records.on_object_missing(name, now)
+        if self.records.keeping.take_spared(name) and self.exec.find_object(name) is None:
+            self._out.append(DropObject(name))
 
     def on_object_put(self, name: ObjectName, digest: bytes, size: int, encoding: int, now: float) -> None:
         """A client put an object into the own store, or one was found there at start."""

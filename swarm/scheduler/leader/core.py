@@ -271,6 +271,7 @@ class Scheduler:
         if item.holding is not None and item.node not in job.records and not self.is_collecting:
             self._logs.send(item.job, [item.node], self.dispatcher.workers)
         self.custody.take_holder(job, item.node, item.holding, now)
+        self._trimming.take_holding(job, item.node, item.holding)
         note_brought(job, item.node)
         if self.is_collecting and item.holding is not None:
             numbers = [number for number in item.holding.parts if record.needs_part(number)]

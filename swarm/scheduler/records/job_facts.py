@@ -95,8 +95,8 @@ class JobRecord:
         # Keys of 256 tasks in a row begin alike, and mostly go together.
         staying = {key[0] >> 8: True for key in self.facts}
         prefixes = {task.to_bytes(4, "big")[: 4 if task >> 8 in staying else 3]: True for task in dropped}
-        if self.is_kept:
-            effects.extend([Erase(TABLE_FACTS, job + prefix) for prefix in prefixes])
+        # Also without parts: a power cut may have undone the end of the erasure of a whole copy.
+        effects.extend([Erase(TABLE_FACTS, job + prefix) for prefix in prefixes])
         return effects
 
     def note_submission(self, now: float) -> None:

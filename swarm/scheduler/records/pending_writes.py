@@ -36,6 +36,7 @@ class Keeping:
     def __init__(self) -> None:
         self._open: dict[tuple[JobId, int], Promise] = {}
         self._outputs: dict[ObjectName, Output] = {}
+        self._spared: dict[ObjectName, bool] = {}  # deletions that were put off for a fetch
 
     def is_open(self, job: JobId, number: int) -> bool:
         """Return whether a part waits for objects."""
@@ -72,6 +73,7 @@ class Keeping:
     def on_fetched(self, name: ObjectName) -> list[Promise]:
         """Take that an object is here; return the parts that lack nothing any more."""
         self._outputs.pop(name, None)
+        self._spared.pop(name, None)
         complete: list[Promise] = []
         for key in list(self._open):
             promise = self._open[key]
@@ -100,7 +102,13 @@ class Keeping:
         for effect in effects:
             if not isinstance(effect, DropObject) or effect.name not in self._outputs:
                 kept.append(effect)
+            else:
+                self._spared[effect.name] = True
         return kept
+
+    def take_spared(self, name: ObjectName) -> bool:
+        """Return, once, whether the deletion of an object was put off for a fetch."""
+        return self._spared.pop(name, False)
 
     def forget_job(self, job: JobId) -> None:
         """Forget the parts and objects of a job."""
@@ -110,6 +118,7 @@ class Keeping:
         for name in list(self._outputs):
             if name[0] == job:
                 del self._outputs[name]
+                self._spared.pop(name, None)
 
 
 def fetch_time_s(brought: list[Output]) -> float:

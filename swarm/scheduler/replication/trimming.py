@@ -2,7 +2,8 @@
 
 A keeper gives up parts only for a checkpoint that is on its own disk with all its objects, or on the disks
 of `replicas` others. Nodes that keep no part lose nothing that counts, and are told once all keepers have it.
-A node that has reported anew is told again: it does not remember the word across a restart.
+A node that has reported anew is told again: it does not remember the word across a restart. So is one that
+still offers replaced parts: it ignores the word while it fetches the objects of the checkpoint once more.
 """
 
 from __future__ import annotations
@@ -13,6 +14,7 @@ from swarm.core.effects import Effect, Message
 from swarm.core.ids import JobId, NodeId
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.placement.workers import Worker
+from swarm.scheduler.records.job_facts import Holding
 from swarm.wire.messages import JOB_TRIM
 
 
@@ -40,6 +42,16 @@ class Trimming:
                 told[node] = number
                 effects.append(Message(node, JOB_TRIM, [job.job, number, scope.to_wire(), is_replicated]))
         return effects
+
+    def take_holding(self, job: Job, node: NodeId, holding: Holding | None) -> None:
+        """Take what a node keeps of a job, and tell it again if that includes replaced parts."""
+        scope = job.scope
+        if (
+            scope is not None
+            and holding is not None
+            and not all([scope.needs_part(n) for n in holding.parts])
+        ):
+            self._told.get(job.job, {}).pop(node, None)
 
     def distrust(self, node: NodeId) -> None:
         """Take that what a node was told may be lost."""

@@ -4,15 +4,20 @@ from __future__ import annotations
 
 import pytest
 
-from swarm.core.effects import DropObject, Effect, FetchObject, Message, Persist
+from swarm.core.effects import DropObject, Effect, Erase, FetchObject, Message, Persist
+from swarm.core.ids import DIGEST_SIZE
+from swarm.core.spans import Spans
 from swarm.scheduler.records.job_facts import (
     TABLE_FACTS,
     TABLE_INTENTS,
     TABLE_PARTS,
     TABLE_TOMBS,
+    JobRecord,
 )
 from swarm.scheduler.records.replica_eviction import digest_of_record
+from swarm.wire.checkpoint import Scope
 from swarm.wire.codec import pack
+from swarm.wire.facts import Completion, Output
 from swarm.wire.job_part import JobPart
 from swarm.wire.messages import (
     ENCODING_RAW,
@@ -110,6 +115,25 @@ def test_a_tasks_copy_is_not_deleted_while_a_part_takes_it_over() -> None:
     assert env.core.keeping.without_drops(drops) == drops
     env.core.on_object_fetched((JOB, 1, 0), 0.0)
     assert env.core.keeping.without_drops(drops) == drops
+
+
+def test_a_deletion_that_waited_for_a_fetch_is_due_when_that_fails():
+    env = RecordsEnv()
+    env.receive(RECORD_STORE, [7, JOB, 0, 1, brought().to_wire()])
+    keeping, fetched, missing = env.core.keeping, (JOB, 0, 0), (JOB, 1, 0)
+    assert keeping.without_drops([DropObject(fetched), DropObject(missing)]) == []
+    env.core.on_object_fetched(fetched, 0.0)
+    env.core.on_object_missing(missing, 0.0)
+    assert [keeping.take_spared(name) for name in (fetched, missing, missing)] == [False, True, False]
+
+
+def test_a_trim_erases_completions_that_are_on_disk_without_any_part():
+    record = JobRecord()
+    completion = Completion(
+        7, 1, ONE, bytes(DIGEST_SIZE), 0.1, [Output(bytes(DIGEST_SIZE), 1, 0, b"x")], None
+    )
+    record.restore(TABLE_FACTS, b"", pack(completion.to_wire()))
+    assert record.trim(JOB, Scope(1, 8, Spans(), Spans(), Spans())) == [Erase(TABLE_FACTS, JOB + bytes(3))]
 
 
 def test_a_keeper_that_cannot_get_an_object_says_so() -> None:
