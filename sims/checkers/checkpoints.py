@@ -37,12 +37,26 @@ def is_closed(host: Host, job: bytes, task: int) -> bool:
     return False
 
 
-@lru_cache(maxsize=1024)
+def settled_digests(hosts: list[Host], job: bytes, task: int) -> list[bytes] | None:
+    """Return the digests of the outputs with which a checkpoint on some disk has settled a task."""
+    for host in hosts:
+        for key in host.disk.tables.get("parts", {}):
+            blob = host.disk.row("parts", key) if key.startswith(job) else None
+            for row in _checkpoint_in(blob or b"")[3]:
+                if row[4][0] == task:
+                    return [output[0] for output in row[4][5] or []]
+    return None
+
+
 def _scope_in(blob: bytes) -> tuple[int, int, list[int], list[int]]:
+    scope = _checkpoint_in(blob)[0]
+    return (scope[0], scope[1], scope[2], scope[3])
+
+
+@lru_cache(maxsize=1024)
+def _checkpoint_in(blob: bytes) -> list[Any]:
     try:
         part: Any = msgpack.unpackb(blob, raw=False)
-        checkpoint: Any = msgpack.unpackb(part[2]["checkpoint"], raw=False)
-        scope = checkpoint[0]
+        return list(msgpack.unpackb(part[2]["checkpoint"], raw=False))
     except (KeyError, ValueError, TypeError, IndexError):  # no checkpoint, or a row that a fault has damaged
-        return (0, 0, [], [])
-    return (scope[0], scope[1], scope[2], scope[3])
+        return [[0, 0, [], []], {}, [], []]

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any, Final
 
 from sims.checkers.base import Checker, Truth
-from sims.checkers.checkpoints import JOB_SIZE, has_replacement, replaces
+from sims.checkers.checkpoints import JOB_SIZE, has_replacement, settled_digests
 from sims.checkers.frames import (
     CLIENT_ACCEPTED,
     CLIENT_UPDATE,
@@ -99,6 +99,9 @@ class RecordChecker(Checker):
     def on_performed(self, host: Host, effect: Effect, now: float) -> None:
         if isinstance(effect, SendToClient) and kind_of(effect.payload) == CLIENT_ACCEPTED:
             self._take_acknowledgement(host, read(effect.payload).body)
+        # Not when it is handed out: the write of the checkpoint may still be waiting before it then.
+        elif isinstance(effect, Erase) and effect.table == "parts" and len(effect.prefix) > JOB_SIZE:
+            self._judge_trim(host, effect.prefix, now)
 
     def on_effects(self, host: Host, effects: list[Effect], now: float) -> None:
         trimmed: dict[bytes, bool] = {}
@@ -113,15 +116,11 @@ class RecordChecker(Checker):
                         has_tomb = True
                 if len(effect.prefix) > JOB_SIZE:
                     trimmed[job] = True
-                    self._judge_trim(host, effect.prefix, effects, now)
                 elif not has_tomb and job not in trimmed and not self._is_spare(host, job, now):
                     self.fail("S7", f"{self.name(host)} gives up its copy of job {job.hex()[:6]}")
 
-    def _judge_trim(self, host: Host, key: bytes, effects: list[Effect], now: float) -> None:
+    def _judge_trim(self, host: Host, key: bytes, now: float) -> None:
         number = int.from_bytes(key[JOB_SIZE:], "big")
-        written = [one for one in effects if isinstance(one, Persist) and one.table == "parts"]
-        if any([one.key[:JOB_SIZE] == key[:JOB_SIZE] and replaces(one.value, number) for one in written]):
-            return
         if has_replacement(host, key) or host.disk.is_lying or host.node_id in self.truth.forgot:
             return
         having = 0
@@ -254,7 +253,8 @@ class StatusChecker(Checker):
     Where since the first word about a job only single processes ended and came back, no end is taken back:
     no other one follows, and it does not run again. Sides that were apart may have come to different ends;
     then success beats failure (design: facts merge). A leader never replaces a result that it told by another
-    one, unless it may have lost it and had it computed anew.
+    one, unless it may have lost it and had it computed anew, or the client's checkpoint has settled the task
+    with the result that another leader told.
     """
 
     def __init__(self, truth: Truth, records: RecordChecker) -> None:
@@ -364,7 +364,11 @@ class StatusChecker(Checker):
         if [output for output in outputs if output[1] > INLINE_BYTES]:
             return
         digests = [output[0] for output in outputs]
-        if self._told.setdefault((ballot, job, task), digests) != digests:
+        if digests == self._told.setdefault((ballot, job, task), digests):
+            return
+        if digests == settled_digests(self.cluster.hosts, job, task):
+            self._told[(ballot, job, task)] = digests
+        else:
             self.fail("S9", f"{self.name(host)} replaces the result of task {task} of job {job.hex()[:6]}")
 
     def _take_result(self, host: Host, job: bytes, row: list[object]) -> None:

@@ -42,6 +42,9 @@ def judge_copies(trial: Trial, core: list[Host], since_s: float) -> None:
         ]
         if not [host for host in having if host in sound]:
             continue
+        replacing = [host for host in trial.cluster.hosts if has_replacement(host, key)]
+        if replacing and not [host for host in replacing if host in sound]:
+            continue  # the checkpoint stands for the part, and it is elsewhere
         wanted = COPIES - trial.records.misled_count(key)
         machines = {_machine_of(host) for host in having}
         if len(having) < min(wanted, len(sound)) or len(machines) < min(
