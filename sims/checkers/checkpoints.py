@@ -57,6 +57,7 @@ def _scope_in(blob: bytes) -> tuple[int, int, list[int], list[int]]:
 def _checkpoint_in(blob: bytes) -> list[Any]:
     try:
         part: Any = msgpack.unpackb(blob, raw=False)
-        return list(msgpack.unpackb(part[2]["checkpoint"], raw=False))
+        checkpoint: Any = msgpack.unpackb(part[2]["checkpoint"], raw=False)
+        return list(checkpoint)
     except (KeyError, ValueError, TypeError, IndexError):  # no checkpoint, or a row that a fault has damaged
         return [[0, 0, [], []], {}, [], []]
