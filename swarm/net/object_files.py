@@ -42,13 +42,15 @@ class IncomingObject:
         """Begin a file that will become `path`; `number` tells it from other beginnings."""
         self._path: Final = path
         self._draft: Final = path.with_name(f".put-{os.getpid()}-{number}-{path.name}")
-        self._file: Final[BinaryIO] = self._draft.open("xb")
+        self._file: Final[BinaryIO] = self._draft.open("xb", buffering=0)
         self._hash: Final = blake2b(digest_size=DIGEST_SIZE)
 
     def write(self, data: bytes | memoryview) -> None:
         """Append; OSError when the disk is full."""
-        self._file.write(data)
         self._hash.update(data)
+        left = memoryview(data)
+        while left:
+            left = left[self._file.write(left) :]
 
     def digest(self) -> bytes:
         """Return the digest of what was written so far."""
@@ -60,29 +62,42 @@ class IncomingObject:
         Raises:
             ObjectConflict: another object has this name.
         """
+        self.sync()
         self.place()
         sync_folder(self._path.parent)
 
-    def place(self) -> None:
-        """Do what :meth:`finish` does, but leave it to the caller to sync the folder."""
-        self._file.flush()
+    def sync(self) -> None:
+        """Bring the bytes onto the disk: the first step of :meth:`finish`."""
         seal_file(self._file.fileno())
         full_fsync(self._file.fileno())  # its client will be told that the job is safe
-        self._file.close()
+
+    def place(self) -> None:
+        """Give the synced file its name, and leave it to the caller to sync the folder."""
         try:
-            name_new_file(self._draft, self._path)
-        except FileExistsError:
-            if digest_file(self._path) != self.digest():
-                raise ObjectConflict(f"the object {self._path.name} exists with other content") from None
+            place_draft(self._draft, self._path, self.digest())
         finally:
             self.abandon()
 
     def abandon(self) -> None:
         """Remove what was written, unless it is in place already."""
-        try:
-            self._file.close()  # writes what is gathered, for which there may be no room
-        finally:
-            self._draft.unlink(missing_ok=True)
+        if not self._file.closed:
+            try:
+                self._file.close()
+            finally:
+                self._draft.unlink(missing_ok=True)
+
+
+def place_draft(draft: Path, path: Path, digest: bytes) -> None:
+    """Give a finished file its name, unless the same object has it; the draft may still be there then.
+
+    Raises:
+        ObjectConflict: another object has this name.
+    """
+    try:
+        name_new_file(draft, path)
+    except FileExistsError:
+        if digest_file(path) != digest:
+            raise ObjectConflict(f"the object {path.name} exists with other content") from None
 
 
 def open_in_store(path: Path, mode: str = "rb") -> BinaryIO:

@@ -8,7 +8,7 @@ work calls :meth:`Engine.wake`, from any thread: everything added by then leaves
 from __future__ import annotations
 
 import contextlib
-import itertools
+import functools
 import math
 import random
 import threading
@@ -21,8 +21,9 @@ from swarm.client.connection.backlog import Backlog
 from swarm.client.connection.cancels import Cancels
 from swarm.client.connection.checkpoints import LOOK_S, Checkpoints
 from swarm.client.connection.large_results import LargeResults
-from swarm.client.connection.session import Peer, Session, is_welcome
+from swarm.client.connection.session import Outgoing, Peer, Session, is_welcome
 from swarm.client.connection.transport import Link, Transport
+from swarm.client.connection.uploads import object_of, send_with_uploads
 from swarm.client.jobs.job import ClientJob
 from swarm.client.specs.parts import PART_TASKS_MAX, UNBOUNDED, Part, Upload
 from swarm.core.errors import (
@@ -34,7 +35,6 @@ from swarm.core.errors import (
     TransportError,
 )
 from swarm.core.ids import Address, JobId
-from swarm.net.transfer.batches import BATCH_BYTES_MAX, BATCH_COUNT_MAX, MEDIUM_BYTES_MAX, Outgoing
 
 WELCOME_TIMEOUT_S: Final = 5.0
 GIVE_UP_S: Final = 120.0
@@ -43,7 +43,6 @@ STAGGER_S: Final = 0.2
 RETRY_MAX_S: Final = 2.0
 RELEASE_PAUSE_S: Final = 0.025
 """Between releases: else each awaited task costs a message for the one before it."""
-UPLOAD_LANES: Final = 2
 TICK_S: Final = 1.0
 ASK_AFTER_S: Final = 10.0
 """A node that something is awaited of, and that has said nothing for so long, is asked for its status."""
@@ -407,50 +406,23 @@ class Engine:
             while True:
                 self._collect()
                 outgoing = self.session.take_outgoing()
-                for is_frame, items in itertools.groupby(outgoing, lambda item: isinstance(item, bytes)):
-                    if is_frame:
-                        await link.send_messages(cast(list[bytes], list(items)))
-                    else:
-                        await self._upload_all(cast(Iterator[tuple[JobId, Upload]], items))
-                if not outgoing:
+                if not all([isinstance(item, bytes) for item in outgoing]):
+                    await self._upload_all(link, outgoing)
+                elif outgoing:
+                    await link.send_messages(cast(list[bytes], outgoing))
+                else:
                     await self._work.wait()
                     self._work = trio.Event()
         except SwarmError:
             scope.cancel()
 
-    async def _upload_all(self, uploads: Iterator[tuple[JobId, Upload]]) -> None:
-        """Upload in batches, the next one travelling while the node writes the last.
-
-        Raises:
-            ConnectionLost: the node does not take them any more.
-        """
-        batches = _batches_of(uploads)
-        errors: list[SwarmError] = []
-
-        async def lane() -> None:
-            try:
-                for batch in batches:
-                    objects = [
-                        Outgoing((job, one.task, one.output), one.data, one.encoding, one.digest)
-                        for job, one in batch
-                    ]
-                    if len(batch) == 1 or not await self._transport.put_batch(self._address, objects):
-                        async with alone:  # else large ones share the network, and the room in the store
-                            for job, upload in batch:
-                                await self._upload(job, upload)
-            except SwarmError as error:
-                errors.append(error)
-                nursery.cancel_scope.cancel()
-
-        alone, self._is_uploading = trio.Lock(), True
+    async def _upload_all(self, link: Link, outgoing: list[Outgoing]) -> None:
+        self._is_uploading = True
         try:
-            async with trio.open_nursery() as nursery:
-                for _ in range(UPLOAD_LANES):
-                    nursery.start_soon(lane)
+            put_batch = functools.partial(self._transport.put_batch, self._address)
+            await send_with_uploads(link, outgoing, put_batch, self._upload)
         finally:
             self._is_uploading = False
-        if errors:
-            raise errors[0]
 
     async def _upload(self, job: JobId, upload: Upload) -> None:
         try:
@@ -465,9 +437,7 @@ class Engine:
             self._notify()
 
     async def _put(self, job: JobId, upload: Upload) -> None:
-        await self._transport.put(
-            self._address, (job, upload.task, upload.output), upload.data, upload.encoding
-        )
+        await self._transport.put(self._address, object_of(job, upload))
 
     async def _wait_for_news(self) -> None:
         with trio.move_on_after(TICK_S):
@@ -555,24 +525,6 @@ class Engine:
     def _notify(self) -> None:
         changed, self._changed = self._changed, trio.Event()
         changed.set()
-
-
-def _batches_of(uploads: Iterator[tuple[JobId, Upload]]) -> Iterator[list[tuple[JobId, Upload]]]:
-    """Yield the uploads in batches; one that is more than medium makes a batch of its own."""
-    batch: list[tuple[JobId, Upload]] = []
-    size = 0
-    for item in uploads:
-        length = len(item[1].data)
-        if length > MEDIUM_BYTES_MAX:
-            yield [item]
-            continue
-        if size + length > BATCH_BYTES_MAX or len(batch) == BATCH_COUNT_MAX:
-            yield batch
-            batch, size = [], 0
-        batch.append(item)
-        size += length
-    if batch:
-        yield batch
 
 
 def single_error(error: BaseException) -> BaseException:

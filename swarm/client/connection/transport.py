@@ -57,7 +57,7 @@ class Transport(Protocol):
         """Return a connection to the node at an address; ConnectFailed with the reason."""
         ...
 
-    async def put(self, address: Address, name: ObjectName, data: bytes, encoding: int) -> None:
+    async def put(self, address: Address, item: Outgoing) -> None:
         """Put bytes into a node's store."""
 
     async def fetch(self, name: ObjectName, digest: bytes, size: int, sources: Sources) -> bytes:
@@ -116,9 +116,9 @@ class NetTransport:
             self._reach = reach
             self._ring.replace([reach.credentials], [])
 
-    async def put(self, address: Address, name: ObjectName, data: bytes, encoding: int) -> None:
+    async def put(self, address: Address, item: Outgoing) -> None:
         """See :class:`Transport`."""
-        await self._objects.put_object(address, name, data, encoding)
+        await self._objects.put_object(address, *item)
 
     async def fetch(self, name: ObjectName, digest: bytes, size: int, sources: Sources) -> bytes:
         """See :class:`Transport`."""

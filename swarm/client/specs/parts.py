@@ -155,8 +155,11 @@ class PendingTask:
 
 def bounded_count(pending: list[PendingTask], room: int = UNBOUNDED) -> int:
     """Return how many of the pending tasks fit into one part, and into a weight of `room`."""
-    size, has_work = 0, False
+    size, uploaded, has_work = 0, 0, False
     for count, task in enumerate(pending):
+        if uploaded > PART_BYTES_MAX and pending[count - 1].kind != KIND_DATA:
+            return count  # no task begins before all uploads of its part have arrived
+        uploaded += task.size - len(task.payload)
         size += len(task.payload) + 8 * len(task.inputs)
         room -= task.size + TASK_WEIGHT
         if (count and (count >= PART_TASKS_MAX or size > PART_BYTES_MAX)) or (room < 0 and has_work):

@@ -22,6 +22,7 @@ from swarm.core.effects import Erase, Persist
 from swarm.core.errors import DecodeError
 from swarm.core.ids import JobId, ObjectName, object_path, parse_object_path
 from swarm.daemon.storage.journal import Row, Write
+from swarm.daemon.storage.trash import Trash
 from swarm.net.transfer.partial_downloads import is_stale
 from swarm.wire.codec import Body, pack, unpack_untrusted
 
@@ -48,6 +49,7 @@ class KeptObjects:
     def __init__(self, store: Path, persist: Callable[[Write], None]) -> None:
         self._store = store
         self._persist = persist
+        self._trash = Trash()
         self._noted: dict[str, int] = {}  # -> when a result was modified, in ns; 0 for what was brought
 
     def note(self, name: ObjectName, digest: bytes, size: int, encoding: int) -> None:
@@ -72,9 +74,10 @@ class KeptObjects:
     def drop(self, name: ObjectName) -> None:
         """Delete an object, noted or not, there or not."""
         path = object_path(name)
+        is_synced = self._noted.pop(path, None) is not None
         with contextlib.suppress(OSError):
-            (self._store / path).unlink(missing_ok=True)
-        if self._noted.pop(path, None) is not None:
+            (self._trash.put if is_synced else Path.unlink)(self._store / path)
+        if is_synced:
             self._persist(Erase(STORE_TABLE, path.encode() + _KEY_END))
 
     def restore(self, rows: list[Row], is_recorded: Callable[[JobId], bool]) -> list[KeptObject]:

@@ -262,20 +262,29 @@ def _is_of_the_dead(name: str) -> bool:
 
 def _sync_gently(path: Path) -> int:
     """Bring a file onto the disk in steps; return when it was modified, in ns."""
-    with _OPENING:
-        descriptor = _open_writable(path)
+    descriptor = open_no_link(path, os.O_RDONLY)
     try:
         status = os.fstat(descriptor)
-        for start in range(0, status.st_size if status.st_size > STEP_SIZE else 0, STEP_SIZE):
-            began_s = time.monotonic()
-            size = min(STEP_SIZE, status.st_size - start)
-            with contextlib.suppress(OSError), mmap.mmap(descriptor, size, offset=start) as view:
-                view.flush()  # syncs this range; where files cannot be mapped, the sync below does it all
-            time.sleep(REST_SHARE * (time.monotonic() - began_s))  # in a thread of its own
+        if status.st_size > STEP_SIZE:
+            _sync_steps(path, status.st_size)
         full_fsync(descriptor)
     finally:
         os.close(descriptor)
     return status.st_mtime_ns
+
+
+def _sync_steps(path: Path, file_size: int) -> None:
+    with _OPENING:
+        descriptor = _open_writable(path)
+    try:
+        for start in range(0, file_size, STEP_SIZE):
+            began_s = time.monotonic()
+            size = min(STEP_SIZE, file_size - start)
+            with contextlib.suppress(OSError), mmap.mmap(descriptor, size, offset=start) as view:
+                view.flush()  # syncs this range; where files cannot be mapped, the last sync does it all
+            time.sleep(REST_SHARE * (time.monotonic() - began_s))  # in a thread of its own
+    finally:
+        os.close(descriptor)
 
 
 def _open_writable(path: Path) -> int:

@@ -18,6 +18,8 @@ from swarm.exec.ipc.variables import FREE_MIN_VARIABLE, STORE_MAX_VARIABLE
 
 HALF: Final = 0
 """The setting `disk` of who set none: half of what is free without the store, at any time."""
+TRASH_PREFIX: Final = ".trash-"
+"""Of files that are being deleted."""
 _FRESH_S: Final = 1.0
 
 _seen: dict[Path, tuple[float, int]] = {}
@@ -69,5 +71,6 @@ def store_size(store: Path) -> int:
     with contextlib.suppress(FileNotFoundError), os.scandir(store) as entries:
         for entry in entries:
             with contextlib.suppress(OSError):
-                size += entry.stat(follow_symlinks=False).st_size
+                if not entry.name.startswith(TRASH_PREFIX):
+                    size += entry.stat(follow_symlinks=False).st_size
     return size

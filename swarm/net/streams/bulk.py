@@ -23,7 +23,7 @@ import select
 import ssl
 import sys
 from collections.abc import Callable
-from typing import Final, cast, final
+from typing import Final, TypeAlias, cast, final
 
 import trio
 
@@ -41,6 +41,11 @@ GATHER_S: Final = 0.01
 THREAD_COUNT_MAX: Final = 32
 PATIENCE_S: Final = 1.0
 """How long a thread waits for the other side before trio does."""
+
+Sink: TypeAlias = Callable[[memoryview], None]
+"""Takes the next bytes, in any thread; they are overwritten when it has returned."""
+Source: TypeAlias = int | list[bytes]
+"""The descriptor of a file, or pieces in memory: joining megabytes costs more than encrypting them."""
 
 _SO_NWRITE: Final = 0x1024
 _RECORD_SIZE: Final = 16 * 1024
@@ -74,34 +79,30 @@ async def receive_file(
         ConnectionLost: the stream ended, broke or stalled.
         OSError: the file cannot be written.
     """
-    await _receive(stream, first, size, _FileSink(descriptor, start, note_written), stall_s, limit)
+    await receive(stream, first, size, _FileSink(descriptor, start, note_written).write, stall_s, limit)
 
 
 async def receive_bytes(
     stream: TlsStream, first: bytes, size: int, stall_s: float, limit: RateLimit
 ) -> bytes:
     """Return the next `size` bytes of a stream; as :func:`receive_file`."""
-    sink = _MemorySink()
-    await _receive(stream, first, size, sink, stall_s, limit)
-    return b"".join(sink.pieces)
+    pieces: list[bytes] = []
+    await receive(stream, first, size, lambda piece: pieces.append(bytes(piece)), stall_s, limit)
+    return b"".join(pieces)
 
 
-async def _receive(
-    stream: TlsStream,
-    first: bytes,
-    size: int,
-    sink: _FileSink | _MemorySink,
-    stall_s: float,
-    limit: RateLimit,
+async def receive(
+    stream: TlsStream, first: bytes, size: int, write: Sink, stall_s: float, limit: RateLimit
 ) -> None:
+    """Hand the next `size` bytes of a stream to `write`; as :func:`receive_file`."""
     pace = Pace(limit)
     if _has_parts(stream):
-        await _run(_Taker(stream, first, size, sink, stall_s, pace))
+        await _run(_Taker(stream, first, size, write, stall_s, pace))
         await pace.wait(0)
         return
     left, data = size, first
     while True:
-        sink.write(memoryview(data))
+        write(memoryview(data))
         left -= len(data)
         pace.note(len(data))
         await pace.wait(left)
@@ -139,7 +140,7 @@ class FilePiece:
     """Bytes that are to be sent: stands for them in an `h11.Data`, which asks for the length only.
 
     Args:
-        source: descriptor of a file, open until they are sent, or memory.
+        source: where they are; a file stays open until they are sent.
         start, size: which bytes.
         stall_s: how long none may leave.
         limit: how fast they may leave.
@@ -148,7 +149,7 @@ class FilePiece:
 
     def __init__(
         self,
-        source: int | bytes,
+        source: Source,
         start: int,
         size: int,
         stall_s: float,
@@ -194,13 +195,18 @@ class FilePiece:
             at += count
 
 
-def _read(source: int | bytes, space: memoryview, start: int) -> int:
+def _read(source: Source, space: memoryview, start: int) -> int:
     """Fill the beginning of `space` with bytes from `start` on; return how many, 0 at the end."""
     if isinstance(source, int):
         return read_at(source, space, start)
-    piece = memoryview(source)[start : start + len(space)]
-    space[: len(piece)] = piece
-    return len(piece)
+    filled = 0
+    for piece in source:
+        if start < len(piece) and filled < len(space):
+            taken = memoryview(piece)[start : start + len(space) - filled]
+            space[filled : filled + len(taken)] = taken
+            filled += len(taken)
+        start = max(start - len(piece), 0)
+    return filled
 
 
 async def _run(
@@ -264,14 +270,6 @@ class _FileSink:
         self._note_written(self._at)
 
 
-class _MemorySink:
-    def __init__(self) -> None:
-        self.pieces: list[bytes] = []
-
-    def write(self, piece: memoryview) -> None:
-        self.pieces.append(bytes(piece))
-
-
 class _Mover:
     """What runs in the thread, with the parts of which trio's stream consists.
 
@@ -306,7 +304,7 @@ class _Sender(_Mover):
     """Sends bytes of a file, or of memory."""
 
     def __init__(
-        self, stream: TlsStream, source: int | bytes, start: int, size: int, stall_s: float, pace: Pace
+        self, stream: TlsStream, source: Source, start: int, size: int, stall_s: float, pace: Pace
     ) -> None:
         super().__init__(stream, select.POLLOUT, stall_s, pace)
         self._outgoing: ssl.MemoryBIO = stream._outgoing  # noqa: SLF001 - as above
@@ -369,14 +367,14 @@ class _Taker(_Mover):
         stream: TlsStream,
         first: bytes,
         size: int,
-        sink: _FileSink | _MemorySink,
+        write: Sink,
         stall_s: float,
         pace: Pace,
     ) -> None:
         assert len(first) <= size, "what is behind the body belongs to the stream"
         super().__init__(stream, select.POLLIN, stall_s, pace)
         self._incoming: ssl.MemoryBIO = stream._incoming  # noqa: SLF001 - as above
-        self._sink = sink
+        self._write = write
         self._left = size
         self._raw = memoryview(bytearray(RAW_SIZE))
         self._piece = memoryview(bytearray(max(min(PIECE_SIZE, size), len(first))))
@@ -408,7 +406,7 @@ class _Taker(_Mover):
             if self._filled < wanted:
                 self.is_held = True
                 return False
-            self._sink.write(self._piece[:wanted])
+            self._write(self._piece[:wanted])
             self._left -= wanted
             self._filled = 0
         return True

@@ -9,7 +9,7 @@ from typing import Any, Final, TypeAlias, cast
 import h11
 import trio
 
-from swarm.net.streams.bulk import FilePiece, receive_bytes
+from swarm.net.streams.bulk import FilePiece, Sink, receive
 from swarm.net.streams.rates import Pace, RateLimit
 from swarm.net.streams.websocket import TlsStream
 
@@ -68,8 +68,8 @@ class HttpStream:
                 await self.send(h11.InformationalResponse(status_code=100, headers=[]))
             self.connection.receive_data(bytes(await self.stream.receive_some(RECEIVE_SIZE)))
 
-    async def receive_body(self, size: int, stall_s: float, limit: RateLimit) -> bytes:
-        """Return the whole body of a message whose head has just come with this Content-Length.
+    async def receive_body(self, size: int, write: Sink, stall_s: float, limit: RateLimit) -> None:
+        """Hand to `write` the whole body of a message whose head has just come with this Content-Length.
 
         Raises:
             ConnectionLost: the connection ended, or no byte came for `stall_s`.
@@ -78,18 +78,16 @@ class HttpStream:
         if self.connection.they_are_waiting_for_100_continue:
             await self.send(h11.InformationalResponse(status_code=100, headers=[]))
         first = self.connection.trailing_data[0][:size]
-        rest = (
-            await receive_bytes(self.stream, b"", size - len(first), stall_s, limit)
-            if len(first) < size
-            else b""
-        )
-        for start in range(0, len(rest) + 1, RECEIVE_SIZE):  # h11 only counts; it copies small pieces fastest
-            if start < len(rest):
-                self.connection.receive_data(rest[start : start + RECEIVE_SIZE])
+        if size:
+            await receive(self.stream, first, size, write, stall_s, limit)
+        filler = bytes(RECEIVE_SIZE)  # h11 only counts; it copies small pieces fastest
+        for start in range(len(first), size + 1, RECEIVE_SIZE):
+            if start < size:
+                self.connection.receive_data(filler[: size - start])
             while isinstance(event := self.connection.next_event(), h11.Data):
                 continue
             if isinstance(event, h11.EndOfMessage):
-                return first + rest
+                return
         raise h11.RemoteProtocolError(f"the body does not have {size} bytes")
 
     async def send(self, event: h11.Event) -> None:

@@ -10,24 +10,30 @@ from __future__ import annotations
 
 import contextlib
 import os
-from collections.abc import Sequence
+from collections import deque
+from collections.abc import Callable, Sequence
 from pathlib import Path
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, TypeVar, final
+
+import trio
 
 from swarm.core.ids import ObjectName, object_path, parse_object_path
 from swarm.net.fsync import sync_folder
 from swarm.net.object_files import IncomingObject, open_in_store
 from swarm.wire.messages import ENCODINGS
 
+T = TypeVar("T")
+
 BATCH_PATH: Final = "/batch"
 HEADER_OBJECTS: Final = b"x-swarm-objects"
 HEADER_SIZES: Final = b"x-swarm-sizes"
 BATCH_BYTES_MAX: Final = 4 * 1024 * 1024
-"""Both sides have a whole batch in memory."""
+"""The sender has a whole batch in memory."""
 BATCH_COUNT_MAX: Final = 200
 """So many names fit into the header."""
 MEDIUM_BYTES_MAX: Final = 1024 * 1024
 """A larger object travels alone."""
+SYNC_THREADS: Final = 8
 
 
 class Outgoing(NamedTuple):
@@ -85,7 +91,7 @@ def _words(header: bytes) -> list[str]:
     return words
 
 
-def read_batch(store: Path, names: Sequence[ObjectName]) -> tuple[bytes, bytes]:
+def read_batch(store: Path, names: Sequence[ObjectName]) -> tuple[bytes, list[bytes]]:
     """Return the header of sizes and the body for those objects that are here, until the batch is full."""
     pieces: list[bytes] = []
     sizes = [b"-"] * len(names)
@@ -98,27 +104,88 @@ def read_batch(store: Path, names: Sequence[ObjectName]) -> tuple[bytes, bytes]:
             pieces.append(file.read(size))
             sizes[number] = b"%d" % len(pieces[-1])
             room -= size
-    return b",".join(sizes), b"".join(pieces)
+    return b",".join(sizes), pieces
 
 
-def write_batch(store: Path, objects: Sequence[Announced], body: bytes, number: int) -> list[bytes]:
-    """Bring the objects of a PUT onto the disk and return their digests.
-
-    All are written before the first is synced, so that the file system can commit them together.
+async def sync_together(sync: Callable[[T], None], items: Sequence[T]) -> None:
+    """Call `sync` for each item in several threads, so that file system and disk commit them together.
 
     Raises:
-        ObjectConflict: another object has one of the names.
-        OSError: the store cannot be written.
+        OSError: the first that a call has raised.
     """
-    store.mkdir(parents=True, exist_ok=True)
-    rest, files = memoryview(body), []
-    with contextlib.ExitStack() as stack:
-        for item in objects:
-            files.append(IncomingObject(store / object_path(item.name), number))
-            stack.callback(files[-1].abandon)
-            files[-1].write(rest[: item.size])
-            rest = rest[item.size :]
-        for file in files:
+    waiting = deque(items)
+    errors: list[OSError] = []
+
+    def work() -> None:
+        try:
+            while not errors:
+                sync(waiting.popleft())
+        except IndexError:
+            return
+        except OSError as error:
+            errors.append(error)
+
+    async with trio.open_nursery() as nursery:
+        for _ in items[:SYNC_THREADS]:
+            nursery.start_soon(trio.to_thread.run_sync, work)
+    if errors:
+        raise errors[0]
+
+
+def cutter(sizes: Sequence[int], write: Callable[[int, memoryview], object]) -> Callable[[memoryview], None]:
+    """Return a function that takes a body piece by piece, and calls `write(number of the object, bytes)`."""
+    lacking = deque([[number, size] for number, size in enumerate(sizes) if size])
+
+    def cut(piece: memoryview) -> None:
+        while piece:
+            number, size = lacking[0]
+            write(number, piece[:size])
+            lacking[0][1] -= len(piece)
+            if size <= len(piece):
+                lacking.popleft()
+            piece = piece[size:]
+
+    return cut
+
+
+@final
+class IncomingBatch:
+    """The files of a PUT; as `IncomingObject`, whose arguments it takes for each."""
+
+    def __init__(self, store: Path, objects: Sequence[Announced], number: int) -> None:
+        self._store = store
+        self._objects = objects
+        self._number = number
+        self._files: dict[int, IncomingObject] = {}
+
+    def write(self, position: int, data: memoryview) -> None:
+        """Append to one of the objects."""
+        self._file(position).write(data)
+
+    async def finish(self) -> list[bytes]:
+        """Bring the objects onto the disk and return their digests.
+
+        Raises:
+            ObjectConflict: another object has one of the names.
+            OSError: the store cannot be written.
+        """
+        files = [self._file(position) for position in range(len(self._objects))]
+        await sync_together(IncomingObject.sync, files)
+        await trio.to_thread.run_sync(self._place)
+        return [file.digest() for file in files]
+
+    def _place(self) -> None:
+        for file in self._files.values():
             file.place()
-    sync_folder(store)
-    return [file.digest() for file in files]
+        sync_folder(self._store)
+
+    def abandon(self) -> None:
+        """Remove what is not in place."""
+        for file in self._files.values():
+            file.abandon()
+
+    def _file(self, position: int) -> IncomingObject:
+        if position not in self._files:
+            path = self._store / object_path(self._objects[position].name)
+            self._files[position] = IncomingObject(path, self._number)
+        return self._files[position]

@@ -23,10 +23,10 @@ from swarm.net.object_files import open_in_store, seal_file
 from swarm.net.security.keys import ALPN_HTTP, Credentials
 from swarm.net.security.tls_ring import TlsRing, ring_of
 from swarm.net.streams.bulk import FilePiece
-from swarm.net.streams.http_stream import HttpStream, limit_on, note_bytes
+from swarm.net.streams.http_stream import Headers, HttpStream, is_same_host, limit_on, note_bytes
 from swarm.net.streams.rates import Pace, Rates
 from swarm.net.streams.websocket import TlsStream, message_in_untrusted
-from swarm.net.transfer import batches
+from swarm.net.transfer import batches, local_batches
 from swarm.net.transfer.block_fetch import BlockFetch, FindAddresses
 from swarm.net.transfer.hard_links import HEADER_FILE, is_object, link_untrusted
 from swarm.net.transfer.partial_downloads import Drafts
@@ -44,6 +44,7 @@ WRITE_SIZE: Final = 1024 * 1024
 BLOCKS_MIN: Final = 8 * 1024 * 1024
 """Objects of so many bytes are fetched by blocks."""
 _ANSWER_SIZE_MAX: Final = 4096
+_BATCH_ANSWER_SIZE_MAX: Final = _ANSWER_SIZE_MAX + 40 * batches.BATCH_COUNT_MAX
 _COUNTERS: Final = (
     "fetched",
     "put",
@@ -97,6 +98,7 @@ class ObjectClient:
         self._counts: Final[dict[str, int]] = dict.fromkeys(_COUNTERS, 0)
         self._drafts = 0
         self._unbatched: Final[set[Address]] = set()
+        self._stores: Final[dict[Address, Path | None]] = {}
 
     async def __aenter__(self) -> ObjectClient:
         return self
@@ -237,7 +239,7 @@ class ObjectClient:
             await self._keep_idle(key, lent[0])
 
     async def put_object(
-        self, address: Address, name: ObjectName, data: bytes | Path, encoding: int
+        self, address: Address, name: ObjectName, data: bytes | Path, encoding: int, digest: bytes = b""
     ) -> bytes:
         """Give an object to the node at `address`; return its digest.
 
@@ -246,6 +248,7 @@ class ObjectClient:
             name: of the object.
             data: the bytes, or a file that holds them.
             encoding: an ``ENCODING_`` of `swarm.wire.messages`.
+            digest: of `data`, if the caller knows it.
 
         Raises:
             ConnectFailed: the node cannot be reached.
@@ -253,17 +256,18 @@ class ObjectClient:
             StorageError: the node refused it, with the node's reason.
         """
         headers = [(b"x-swarm-encoding", b"%d" % encoding)]
-        response, body = await self._put(address, f"/objects/{object_path(name)}", headers, data)
+        source = [data] if isinstance(data, bytes) else data
+        response, body = await self._put(address, f"/objects/{object_path(name)}", headers, source)
         if response.status_code != 201:
             raise StorageError(f"{address[0]} refused the object: {message_in_untrusted(body)}")
         self._counts["put"] += 1
         try:
-            digest = bytes.fromhex(json.loads(body)["digest"])
+            told = bytes.fromhex(json.loads(body)["digest"])
         except (ValueError, KeyError, TypeError, RecursionError):
             raise ConnectionLost(f"{address[0]} gave no usable answer to an object") from None
-        if isinstance(data, bytes) and digest != digest_of(data):
+        if isinstance(data, bytes) and told != (digest or digest_of(data)):
             raise ConnectionLost(f"{address[0]} received other bytes than were sent")
-        return digest
+        return told
 
     async def put_batch(self, address: Address, objects: Sequence[batches.Outgoing]) -> bool:
         """Give a node several objects in one request; return False when it wants them one by one.
@@ -279,22 +283,51 @@ class ObjectClient:
             return False
         listed = [batches.Announced(item.name, len(item.data), item.encoding).to_header() for item in objects]
         headers = [(batches.HEADER_OBJECTS, b",".join(listed))]
-        response, body = await self._put(
-            address, batches.BATCH_PATH, headers, b"".join([item.data for item in objects])
-        )
+        digests = [(item.digest or digest_of(item.data)).hex() for item in objects]
+        if await self._put_drafts(address, objects, headers, digests):
+            self._counts["put"] += len(objects)
+            return True
+        response, body = await self._put(address, batches.BATCH_PATH, headers, [one.data for one in objects])
         if response.status_code == 404:
             self._unbatched.add(address)
         if response.status_code != 201:
             return False
-        digests = [(item.digest or digest_of(item.data)).hex() for item in objects]
         with contextlib.suppress(ValueError, KeyError, TypeError, RecursionError):
             if json.loads(body)["digests"] == digests:
                 self._counts["put"] += len(objects)
                 return True
         raise ConnectionLost(f"{address[0]} received other bytes than were sent")
 
+    async def _put_drafts(
+        self, address: Address, objects: Sequence[batches.Outgoing], listed: Headers, digests: list[str]
+    ) -> bool:
+        """Write objects into the store of a node of this host; return whether it has taken them so."""
+        store = await self._own_store(b"", address)
+        if store is None:
+            return False
+        headers = [
+            *listed,
+            (b"content-length", b"0"),
+            (local_batches.HEADER_DRAFTS, b"%d" % os.getpid()),
+            (local_batches.HEADER_DIGESTS, ",".join(digests).encode()),
+        ]
+        try:
+            await local_batches.write_drafts(store, objects)
+            async with self._request(b"", [address], b"PUT", batches.BATCH_PATH, headers) as http:
+                await self._send_body(http, [])
+                response = await self._response(http)
+                await self._body(http, _BATCH_ANSWER_SIZE_MAX)
+            if response.status_code == 201:
+                return True
+        except OSError:
+            pass
+        finally:
+            local_batches.remove_drafts(store, objects)
+        self._stores[address] = None  # the node may see another folder under that path
+        return False
+
     async def _put(
-        self, address: Address, target: str, headers: list[tuple[bytes, bytes]], data: bytes | Path
+        self, address: Address, target: str, headers: list[tuple[bytes, bytes]], data: list[bytes] | Path
     ) -> tuple[h11.Response, bytes]:
         """Send a body if the node will have it; return the answer."""
         headers = [(b"content-length", b"%d" % _size_of(data)), *headers, (b"expect", b"100-continue")]
@@ -306,7 +339,17 @@ class ObjectClient:
                 event = await self._response(http)
             if not isinstance(event, h11.Response):
                 raise ConnectionLost("the node gave no answer")
-            return event, await self._body(http, _ANSWER_SIZE_MAX + 40 * batches.BATCH_COUNT_MAX)
+            return event, await self._body(http, _BATCH_ANSWER_SIZE_MAX)
+
+    async def _own_store(self, node: NodeId, address: Address) -> Path | None:
+        """Return the store of a node of this host and user, None for any other; raises as a request."""
+        if address not in self._stores:
+            async with self._request(node, [address], b"HEAD", batches.BATCH_PATH, []) as http:
+                told = dict((await self._response(http)).headers).get(local_batches.HEADER_STORE, b"")
+                await self._body(http)
+                store = local_batches.own_store_untrusted(told) if is_same_host(http.stream) else None
+            self._stores[address] = store
+        return self._stores[address]
 
     async def fetch_batch(
         self, node: NodeId, address: Address, wanted: Mapping[ObjectName, bytes]
@@ -322,6 +365,10 @@ class ObjectClient:
         """
         if address in self._unbatched:
             return {}
+        store = await self._own_store(node, address)
+        if store and (found := await trio.to_thread.run_sync(local_batches.read_objects, store, wanted)):
+            self._counts["fetched"] += len(found)
+            return found
         headers = [(batches.HEADER_OBJECTS, ",".join([object_path(name) for name in wanted]).encode())]
         async with self._request(node, [address], b"GET", batches.BATCH_PATH, headers) as http:
             response = await self._response(http)
@@ -335,15 +382,16 @@ class ObjectClient:
                 )
             except ValueError as error:
                 raise RemoteProtocolError(f"no batch of objects: {error}") from None
-            limit = limit_on(http.stream, self.rates.down)
-            body = await http.receive_body(sum([size or 0 for size in sizes]), STALL_TIMEOUT_S, limit)
-            note_bytes(self._counts, "bytes_in", len(body), http.stream)
-        found, at = {}, 0
-        for (name, digest), size in zip(wanted.items(), sizes, strict=True):
-            if size is not None:
-                data, at = body[at : at + size], at + size
-                if digest_of(data) == digest:
-                    found[name] = data
+            given = [size or 0 for size in sizes]
+            parts: list[list[bytes]] = [[] for _ in sizes]
+            cut = batches.cutter(given, lambda number, piece: parts[number].append(bytes(piece)))
+            await http.receive_body(sum(given), cut, STALL_TIMEOUT_S, limit_on(http.stream, self.rates.down))
+            note_bytes(self._counts, "bytes_in", sum(given), http.stream)
+        found = {
+            name: data
+            for (name, digest), size, data in zip(wanted.items(), sizes, map(b"".join, parts), strict=True)
+            if size is not None and digest_of(data) == digest
+        }
         self._counts["fetched"] += len(found)
         return found
 
@@ -436,10 +484,10 @@ class ObjectClient:
         if received < size:
             raise ConnectionLost(f"the holder gave {received} of {size} bytes")
 
-    async def _send_body(self, http: HttpStream, data: bytes | Path) -> None:
+    async def _send_body(self, http: HttpStream, data: list[bytes] | Path) -> None:
         """Send the body of a PUT; a node that refuses it meanwhile may cut it short."""
         with contextlib.ExitStack() as stack:
-            source = data if isinstance(data, bytes) else stack.enter_context(data.open("rb")).fileno()
+            source = data if isinstance(data, list) else stack.enter_context(data.open("rb")).fileno()
             limit = limit_on(http.stream, self.rates.up)
             piece = FilePiece(source, 0, _size_of(data), STALL_TIMEOUT_S, limit)
             if len(piece):
@@ -546,8 +594,8 @@ def _is_taken(path: Path) -> bool:
     return path.exists()
 
 
-def _size_of(data: bytes | Path) -> int:
-    return len(data) if isinstance(data, bytes) else data.stat().st_size
+def _size_of(data: list[bytes] | Path) -> int:
+    return sum(map(len, data)) if isinstance(data, list) else data.stat().st_size
 
 
 def _is_quiet(stream: TlsStream) -> bool:

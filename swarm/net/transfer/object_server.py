@@ -33,9 +33,9 @@ from swarm.net.object_files import (
 from swarm.net.security.keys import ROLE_NODE, peer_identity
 from swarm.net.streams.bulk import FilePiece
 from swarm.net.streams.http_stream import HttpStream, is_same_host, limit_on, note_bytes
-from swarm.net.streams.rates import Pace, Rates
+from swarm.net.streams.rates import Pace, RateLimit, Rates
 from swarm.net.streams.websocket import TlsStream
-from swarm.net.transfer import batches
+from swarm.net.transfer import batches, local_batches
 from swarm.net.transfer.block_fetch import (
     HEADER_OTHERS,
     HEADER_RATE,
@@ -58,6 +58,9 @@ LINGER_S: Final = 5.0
 """How long the rest of a refused body is taken in and thrown away."""
 WRITE_SIZE: Final = 1024 * 1024
 """Bytes of a PUT gathered before they go to the disk."""
+ROOMY_S: Final = 1.0
+ROOMY_SHARE: Final = 0.01
+"""For so long after a look at the store, this share of its free room is given out without another."""
 _RATE_DIGITS_MAX: Final = 15
 """Of a rate in bytes per second; a taker that claims more is not believed."""
 PACKED_RATE_MAX: Final = 50_000_000
@@ -137,6 +140,7 @@ class ObjectServer:
         self._make_room: Final = make_room
         self._rates: Final = rates or Rates()
         self._incoming_bytes = 0
+        self._roomy_until_s, self._allowance = 0.0, 0
         self._put_count = 0
         self._counts: Final[dict[str, int]] = dict.fromkeys(_COUNTERS, 0)
 
@@ -195,10 +199,9 @@ class ObjectServer:
             self._counts["questions"] += 1
             await http.answer_json(200, await self._answers[first](unquote(rest)), is_head=is_head)
             return
-        if path == batches.BATCH_PATH and request.method in (b"GET", b"PUT"):
-            await (self._get_batch if request.method == b"GET" else self._put_batch)(
-                http, dict(request.headers)
-            )
+        batched = {b"GET": self._get_batch, b"PUT": self._put_batch, b"HEAD": self._tell_store}
+        if path == batches.BATCH_PATH and request.method in batched:
+            await batched[request.method](http, dict(request.headers))
             return
         if not path.startswith(_PREFIX):
             raise _Refused(404, f"there is nothing at {path[:100]}", "not_found")
@@ -243,8 +246,9 @@ class ObjectServer:
         except ValueError as error:
             raise _Refused(400, str(error)[:200], "bad_requests") from None
         sizes, body = await trio.to_thread.run_sync(batches.read_batch, self._store, names)
-        told = [(batches.HEADER_SIZES, sizes), (b"content-length", b"%d" % len(body))]
-        piece = FilePiece(body, 0, len(body), STALL_TIMEOUT_S, limit_on(http.stream, self._rates.up))
+        size = sum(map(len, body))
+        told = [(batches.HEADER_SIZES, sizes), (b"content-length", b"%d" % size)]
+        piece = FilePiece(body, 0, size, STALL_TIMEOUT_S, limit_on(http.stream, self._rates.up))
         await self._send_range(http, h11.Response(status_code=200, headers=told), piece)
 
     async def _put_batch(self, http: HttpStream, headers: dict[bytes, bytes]) -> None:
@@ -256,20 +260,52 @@ class ObjectServer:
             objects = batches.announced_untrusted(headers.get(batches.HEADER_OBJECTS, b""))
         except ValueError as error:
             raise _Refused(400, str(error)[:200], "bad_requests") from None
+        is_local = local_batches.HEADER_DRAFTS in headers
         size = sum([item.size for item in objects])
-        if headers.get(b"content-length") != b"%d" % size:
-            raise _Refused(400, f"the Content-Length of this batch has to be {size}", "bad_requests")
+        length = 0 if is_local else size
+        if headers.get(b"content-length") != b"%d" % length:
+            raise _Refused(400, f"the Content-Length of this batch has to be {length}", "bad_requests")
         await self._check_quota(size)
         with self._taking_in(size):
-            body = await http.receive_body(size, STALL_TIMEOUT_S, limit)
-            note_bytes(self._counts, "bytes_in", size, http.stream)
-            self._put_count += 1
-            digests = await trio.to_thread.run_sync(
-                batches.write_batch, self._store, objects, body, self._put_count
-            )
+            if is_local:
+                digests = await self._adopt_batch(http, objects, headers)
+            else:
+                digests = await self._receive_batch(http, objects, limit)
         for item, digest in zip(objects, digests, strict=True):
             self._on_put(item.name, digest, item.size, item.encoding)
         await http.answer_json(201, {"digests": [digest.hex() for digest in digests]})
+
+    async def _receive_batch(
+        self, http: HttpStream, objects: list[batches.Announced], limit: RateLimit
+    ) -> list[bytes]:
+        self._put_count += 1
+        self._store.mkdir(parents=True, exist_ok=True)
+        incoming = batches.IncomingBatch(self._store, objects, self._put_count)
+        sizes = [item.size for item in objects]
+        try:
+            await http.receive_body(sum(sizes), batches.cutter(sizes, incoming.write), STALL_TIMEOUT_S, limit)
+            note_bytes(self._counts, "bytes_in", sum(sizes), http.stream)
+            return await incoming.finish()
+        finally:
+            incoming.abandon()
+
+    async def _adopt_batch(
+        self, http: HttpStream, objects: list[batches.Announced], headers: dict[bytes, bytes]
+    ) -> list[bytes]:
+        if not is_same_host(http.stream):
+            raise _Refused(400, "only a client of this host can bring drafts", "bad_requests")
+        try:
+            process = int(headers[local_batches.HEADER_DRAFTS])
+            listed = headers.get(local_batches.HEADER_DIGESTS, b"")
+            digests = local_batches.digests_untrusted(listed, len(objects))
+        except ValueError as error:
+            raise _Refused(400, str(error)[:200], "bad_requests") from None
+        await trio.to_thread.run_sync(local_batches.adopt_drafts, self._store, objects, digests, process)
+        return digests
+
+    async def _tell_store(self, http: HttpStream, _headers: dict[bytes, bytes]) -> None:
+        told = [(local_batches.HEADER_STORE, write_place(self._store))] if is_same_host(http.stream) else []
+        await http.answer_json(200, {}, told, is_head=True)
 
     async def _send_file(
         self, http: HttpStream, request: h11.Request, file: BinaryIO, size: int, *, is_head: bool
@@ -397,7 +433,11 @@ class ObjectServer:
 
     async def _check_quota(self, size: int) -> None:
         """Refuse what does not fit; PUTs under way count in full, and what they wrote a second time."""
+        if trio.current_time() < self._roomy_until_s and size <= self._allowance:
+            self._allowance -= size  # a look at every file for each of many PUTs would be quadratic
+            return
         free = await trio.to_thread.run_sync(self._free_bytes) - self._incoming_bytes
+        self._roomy_until_s, self._allowance = trio.current_time() + ROOMY_S, int(ROOMY_SHARE * (free - size))
         if size > free and (
             self._make_room is None or not await self._make_room(size + self._incoming_bytes)
         ):

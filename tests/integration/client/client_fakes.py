@@ -140,7 +140,7 @@ class FakeLink:
     def take(self, kind: int, body: list[Any]) -> None:
         mesh = self.mesh
         if kind == CLIENT_SUBMIT:
-            request, job, part, blob, total = body
+            request, job, part, blob, total = body[:5]
             mesh.submissions.append((self.name, part))
             if mesh.is_acknowledging:
                 mesh.parts[job, part] = blob
@@ -219,11 +219,11 @@ class FakeTransport:
         self.mesh.links.append(link)
         return link, self.mesh.node(name)
 
-    async def put(self, address: Address, name: ObjectName, data: bytes, encoding: int) -> None:
+    async def put(self, address: Address, item) -> None:
         await trio.lowlevel.checkpoint()
         if self.mesh.store_is_full:
             raise StorageError("the store is full")
-        self.mesh.puts.append((address[0], name[1]))
+        self.mesh.puts.append((address[0], item.name[1]))
 
     async def fetch(self, name: ObjectName, digest: bytes, size: int, sources: Sources) -> bytes:
         await trio.lowlevel.checkpoint()

@@ -29,7 +29,7 @@ from swarm.core.errors import (
     StorageError,
     TaskCancelled,
 )
-from swarm.core.ids import Address, NodeId, ObjectName
+from swarm.core.ids import Address, NodeId
 from tests.integration.client.client_fakes import FakeMesh, FakeTransport
 from tests.mesh_processes import wait_for
 
@@ -311,7 +311,7 @@ def test_closing_after_an_argument_was_refused() -> None:
     begun, is_more_there = threading.Event(), threading.Event()
 
     class FullTransport(FakeTransport):
-        async def put(self, address: Address, name: ObjectName, data: bytes, encoding: int) -> None:
+        async def put(self, address: Address, item) -> None:
             begun.set()
             await trio.to_thread.run_sync(is_more_there.wait)
             raise StorageError("the store is full")

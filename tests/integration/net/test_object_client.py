@@ -63,14 +63,12 @@ def test_a_search_may_take_as_long_as_was_wished(tmp_path: Path, monkeypatch: py
 
 def test_nothing_is_left_of_an_object_whose_last_bytes_find_no_room(tmp_path: Path) -> None:
     incoming = IncomingObject(tmp_path / FILE, 1)
-    incoming.write(b"end")  # few bytes are gathered before they are written
     limits = resource.getrlimit(resource.RLIMIT_FSIZE)
-    resource.setrlimit(resource.RLIMIT_FSIZE, (0, limits[1]))
+    resource.setrlimit(resource.RLIMIT_FSIZE, (2, limits[1]))
     try:
         with pytest.raises(OSError, match="too large"):
-            incoming.finish()
-        with pytest.raises(OSError, match="too large"):
-            incoming.abandon()
+            incoming.write(b"end")
+        incoming.abandon()
     finally:
         resource.setrlimit(resource.RLIMIT_FSIZE, limits)
     assert list(tmp_path.iterdir()) == []

@@ -1,0 +1,53 @@
+"""Frames wait for the uploads in front of them, and for no others."""
+
+from __future__ import annotations
+
+import pytest
+import trio
+import trio.testing
+
+from swarm.client.connection.uploads import send_with_uploads
+from swarm.client.specs.parts import Upload
+from swarm.core.errors import ConnectionLost
+
+JOB = b"j" * 10
+
+
+class Node:
+    def __init__(self, lost=-1):
+        self.events, self.lost = [], lost
+
+    async def send_messages(self, frames):
+        self.events += frames
+
+    async def put_batch(self, objects):
+        tasks = [item.name[1] for item in objects]
+        await trio.sleep(10 - tasks[0] % 8)  # the second batch overtakes the first
+        self.events.append(tasks)
+        return True
+
+    async def put(self, _job, upload):
+        await trio.sleep(100)
+        if upload.task == self.lost:
+            raise ConnectionLost("gone")
+        self.events.append(upload.task)
+
+
+def send(node):
+    medium = [(JOB, Upload(task, bytes(1_000_000), 0)) for task in range(6)]
+    outgoing = [b"a", *medium[:2], b"b", *medium[2:], b"c", (JOB, Upload(6, bytes(2_000_000), 0)), b"d"]
+    clock = trio.testing.MockClock(autojump_threshold=0)
+    trio.run(send_with_uploads, node, outgoing, node.put_batch, node.put, clock=clock)
+
+
+def test_a_frame_leaves_when_all_uploads_before_it_have_arrived():
+    node = Node()
+    send(node)
+    assert node.events == [b"a", [4, 5], [0, 1, 2, 3], b"b", b"c", 6, b"d"]
+
+
+def test_no_frame_follows_a_lost_upload():
+    node = Node(lost=6)
+    with pytest.raises(ConnectionLost, match="gone"):
+        send(node)
+    assert node.events[-1] == b"c"
