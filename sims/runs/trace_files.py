@@ -14,6 +14,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import IO, Any, Final, final
 
+from sims.csv_cells import guarded, unguarded
 from sims.recording.rows import NEVER, Event
 from sims.runs.outcome import Outcome
 from sims.scenario.binding import shown
@@ -62,7 +63,7 @@ class TraceFiles:
             if "csv" in self._open:
                 write = csv.writer(self._open["csv"], lineterminator="\n").writerow
                 for row in rows:
-                    write((repr(row.time_s), *row[1:]))
+                    write((repr(row.time_s), row.node, guarded(row.event), *row[3:5], guarded(row.detail)))
             if "jsonl" in self._open:
                 for row in rows:
                     text = json.dumps(row._asdict(), ensure_ascii=False, separators=(",", ":"))
@@ -137,7 +138,10 @@ def read_trace(path: str | Path) -> Iterator[Event]:
                     if tuple(row) != COLUMNS:
                         raise OutputError(f"{path}: line 1: the columns must be {','.join(COLUMNS)}")
                     continue
-                yield _event_of(row if is_csv else _fields_of(row, f"{path}: line {number}"), path, number)
+                fields = (
+                    [unguarded(cell) for cell in row] if is_csv else _fields_of(row, f"{path}: line {number}")
+                )
+                yield _event_of(fields, path, number)
     except (OSError, UnicodeDecodeError, csv.Error) as error:
         raise OutputError(f"{path}: cannot be read: {error}") from error
 

@@ -35,10 +35,11 @@ COMMANDS: Final = {
     "policy": ("swarm.cli.policy", "Show or change when this node computes."),
     "invite": ("swarm.cli.node.join", "Print an invitation to this mesh."),
     "admit": ("swarm.cli.node.pairing", "Admit a device by its pairing code."),
-    "key": ("swarm.cli.node.keys", "List or rotate the mesh keys."),
+    "key": ("swarm.cli.node.keys", "List or rotate the mesh keys, or install an SSH key."),
     "status": ("swarm.cli.status.summary", "Show this node and its mesh."),
     "events": ("swarm.cli.status.events", "Show this node's recent events."),
     "nodes": ("swarm.cli.status.nodes", "List the nodes of the mesh."),
+    "top": ("swarm.cli.status.top", "Watch the nodes and jobs in the terminal."),
     "service": ("swarm.cli.services", "Publish services, or start this node at boot."),
     "jobs": ("swarm.cli.jobs.listing", "List jobs."),
     "job": ("swarm.cli.jobs.listing", "Show a job and its tasks."),
@@ -54,6 +55,7 @@ COMMANDS: Final = {
     "submit": ("swarm.cli.submit.command", "Run a script, workflow or command."),
     "map": ("swarm.cli.submit.map", "Run a command for each of many files, numbers or lines."),
     "run": ("swarm.cli.run", "Run a command on selected nodes now."),
+    "cp": ("swarm.cli.deploy.copy", "Copy files to selected nodes."),
     "rain": ("swarm.compat.rain.cluster.cli", "Start and stop clusters for Rain programs."),
 }
 """Where each command lives, and what `swarm --help` says of it without importing it."""

@@ -12,11 +12,10 @@ import click
 
 from swarm.cli.jobs.follow import Follower
 from swarm.cli.jobs.terminal import write_stream
+from swarm.cli.selection import check_selection, choose_nodes, node_options
 from swarm.cli.shared import Duration, complain, connect, json_option, mesh_options, print_json
 from swarm.cli.text import printable
 from swarm.client.task_output import LineCutter
-from swarm.core.machines import machine_tags, usual_tag
-from swarm.core.tags import tag_of
 
 if TYPE_CHECKING:
     from swarm.client.jobs.job import ClientJob
@@ -27,14 +26,7 @@ ASK_TIMEOUT_S = 2.0
 
 
 @click.command("run")
-@click.option("--all", "everywhere", is_flag=True, help="Run on every live node.")
-@click.option(
-    "--on",
-    "selected",
-    multiple=True,
-    metavar="SEL",
-    help="Run on these nodes: comma-separated names, IDs or tags.",
-)
+@node_options
 @click.option("--timeout", type=Duration(), default=0.0, help="Time limit per node, e.g. 90s or 1h30m.")
 @mesh_options
 @json_option
@@ -58,8 +50,7 @@ def run_command(
     """
     if not command:
         raise click.UsageError("name a command after --, for example: swarm run --all -- uptime")
-    if everywhere == bool(selected):
-        raise click.UsageError("choose nodes: either --all, or --on NAME")
+    check_selection(everywhere, selected)
     from swarm.client.jobs.graphs import new_job
     from swarm.client.specs.tasks import program
     from swarm.core.errors import SwarmError
@@ -99,50 +90,6 @@ def run_command(
             raise
         printer.finish()
         return _report(job, names, {future.task: future.failure() for future in held}, as_json, printer)
-
-
-def choose_nodes(rows: list[dict[str, Any]], selected: tuple[str, ...]) -> list[dict[str, Any]]:
-    """Return the living nodes that are meant, each once; all of them for no selection.
-
-    Args:
-        rows: the answer to "nodes".
-        selected: names, beginnings of ids, or tags; several in one text with commas.
-
-    Raises:
-        ConnectFailed: one that is meant is not alive, or nobody is.
-        UsageError: a word matches no node.
-    """
-    from swarm.core.errors import ConnectFailed
-
-    living = [row for row in rows if row.get("state") in ("alive", "suspect")]
-    if not selected:
-        if not living:
-            raise ConnectFailed("no node of the mesh is alive; see `swarm nodes`")
-        return living
-    chosen: dict[str, dict[str, Any]] = {}
-    for word in [part.strip() for text in selected for part in text.split(",") if part.strip()]:
-        meant = [row for row in rows if _matches(row, word)]
-        meant = meant or [row for row in rows if word in (row.get("tags") or [])]  # a node's name wins
-        if not meant:
-            known = ", ".join([str(row.get("name")) for row in living])
-            raise click.UsageError(f"no node has the name, ID or tag {word!r}; the live nodes are {known}")
-        found = [row for row in meant if row in living]
-        if not found:
-            raise ConnectFailed(f"node {word!r} is {meant[0].get('state')}; see `swarm nodes`")
-        chosen.update({str(row["id"]): row for row in found})
-    return list(chosen.values())
-
-
-def _matches(row: dict[str, Any], word: str) -> bool:
-    if "=" in word:
-        tags = [
-            *(row.get("tags") or []),
-            *machine_tags(row),
-            f"node={row.get('name')}",
-            f"id={row.get('id')}",
-        ]
-        return usual_tag(tag_of(word, "--on")) in tags
-    return word == row.get("name") or (len(word) >= 4 and str(row.get("id", "")).startswith(word.lower()))
 
 
 class PrefixPrinter:

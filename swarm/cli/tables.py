@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import shutil
 import sys
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
 import click
@@ -39,7 +39,19 @@ def print_table(
     prose: str = "",
     wide: bool = False,
 ) -> None:
-    """Print rows under titles. Into a pipe or file all columns are printed, unless COLUMNS is set.
+    """Print the lines of :func:`table_lines`."""
+    for line in table_lines(titles, rows, drop, prose, wide):
+        click.echo(line)
+
+
+def table_lines(
+    titles: Sequence[str],
+    rows: Iterable[Sequence[object]],
+    drop: Sequence[str] = (),
+    prose: str = "",
+    wide: bool = False,
+) -> Iterator[str]:
+    """Yield rows under titles for standard output. A pipe or file gets all columns, unless COLUMNS is set.
 
     Args:
         titles: of the columns.
@@ -63,7 +75,7 @@ def print_table(
             if is_coloured and text and (row is texts[0] or titles[column] == "state"):
                 text = click.style(text, fg=_COLOURS.get(text), bold=row is texts[0])
             cells.append(text + padding)
-        click.echo(GAP.join(cells).rstrip())
+        yield GAP.join(cells).rstrip()
 
 
 def _fitted(

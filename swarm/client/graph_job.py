@@ -25,7 +25,7 @@ class Connected(Protocol):
     def engine(self) -> Engine:
         """Keeps the session connected."""
 
-    def call(self, op: str, args: Mapping[str, object] | None = None) -> Any:
+    def call(self, op: str, args: Mapping[str, object] | None = None, timeout: float | None = None) -> Any:
         """Return the mesh's answer to a question."""
 
     def run_trio(self, function: Callable[[], Awaitable[T]], timeout: float | None = None) -> T:
@@ -88,6 +88,11 @@ class GraphJob:
     def cancel(self) -> None:
         """Cancel the job: running tasks are killed, no others start."""
         self._mesh.call("cancel", {"job": self.job.job})
+
+    def _repr_html_(self) -> str | None:
+        from swarm.client.displays import job_html
+
+        return job_html(self.job.job, self._mesh.call)
 
     def _value(self, future: BaseFuture[Any]) -> Any:
         assert isinstance(future, Future), "a sync job has sync futures"

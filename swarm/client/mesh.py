@@ -435,6 +435,11 @@ class Mesh(MeshBase[Future[Any]]):
                 self._thread.join()
             self._callbacks.drain()
 
+    def _repr_html_(self) -> str:
+        from swarm.client.displays import mesh_html
+
+        return mesh_html(self.name, None if self._is_closing else self.call)
+
     def __enter__(self) -> Self:
         return self
 

@@ -1,4 +1,4 @@
-"""A bar on the terminal while a program waits for futures; nothing when stderr is no terminal.
+"""A bar on the terminal or in a notebook while a program waits for futures; nothing anywhere else.
 
 The bar appears after a moment, so that quick waits stay silent, and rich is imported only then.
 ``SWARM_PROGRESS=0`` turns it off.
@@ -6,9 +6,11 @@ The bar appears after a moment, so that quick waits stay silent, and rich is imp
 
 from __future__ import annotations
 
+import contextvars
 import os
 import sys
 import threading
+import time
 import types
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any, Final, Self, final
@@ -21,9 +23,21 @@ APPEAR_S: Final = 0.7
 REFRESH_S: Final = 0.2
 
 
+_in_notebook: Final = threading.Lock()
+"""Held while a notebook shows a bar: a wait inside another one shows none."""
+
+
+def is_notebook() -> bool:
+    """Return whether this is the thread that runs the cells of a Jupyter kernel."""
+    if "ipykernel" not in sys.modules or threading.current_thread() is not threading.main_thread():
+        return False
+    return hasattr(sys.modules["IPython"].get_ipython(), "kernel")
+
+
 def is_wanted() -> bool:
-    """Return whether there is a terminal to draw on."""
-    return os.environ.get("SWARM_PROGRESS", "1") != "0" and sys.stderr is not None and sys.stderr.isatty()
+    """Return whether there is a terminal or a notebook to draw on."""
+    is_terminal = sys.stderr is not None and sys.stderr.isatty()
+    return os.environ.get("SWARM_PROGRESS", "1") != "0" and (is_terminal or is_notebook())
 
 
 @final
@@ -40,10 +54,16 @@ class Progress:
         self._job = job
         self._ended = threading.Event()
         self._thread: threading.Thread | None = None
+        self._is_in_notebook = False
 
     def __enter__(self) -> Self:
         if is_wanted() and not all([future.done() for future in self._futures]):
-            self._thread = threading.Thread(target=self._draw, name="swarm progress", daemon=True)
+            self._is_in_notebook = is_notebook()
+            draw = self._display if self._is_in_notebook else self._draw
+            context = contextvars.copy_context()  # by which a kernel knows the cell
+            self._thread = threading.Thread(
+                target=context.run, args=(draw,), name="swarm progress", daemon=True
+            )
             self._thread.start()
         return self
 
@@ -53,10 +73,14 @@ class Progress:
         error: BaseException | None,
         traceback: types.TracebackType | None,
     ) -> None:
-        self.pause()
+        self._stop()
 
     def pause(self) -> None:
-        """Stop drawing: the program may print now."""
+        """Stop drawing on a terminal: the program may print now."""
+        if not self._is_in_notebook:
+            self._stop()
+
+    def _stop(self) -> None:
         self._ended.set()
         if self._thread is not None:
             self._thread.join()
@@ -72,6 +96,45 @@ class Progress:
             if total:
                 return total, done, failed
         return len(self._futures), sum([future.done() for future in self._futures]), 0
+
+    def _display(self) -> None:
+        """Show the bar below the cell, where it stays."""
+        began = time.monotonic()
+        # A session lives on from cell to cell: what had ended before does not count.
+        before = self._futures[0].job.counts[1:3] if self._job is None else (0, 0)
+        if self._ended.wait(APPEAR_S) or not _in_notebook.acquire(blocking=False):
+            return
+        from swarm.views.notebook import progress_html
+
+        def bundle() -> dict[str, str]:
+            total, done, failed = counts = self._counts_since(*before)
+            html = progress_html(counts, time.monotonic() - began, self._doing())
+            return {"text/html": html, "text/plain": f"{done} of {total} tasks done, {failed} failed"}
+
+        try:
+            shown = sys.modules["IPython.display"].display(bundle(), raw=True, display_id=True)
+            while not self._ended.wait(2 * REFRESH_S):
+                shown.update(bundle(), raw=True)
+            shown.update(bundle(), raw=True)
+        finally:
+            _in_notebook.release()
+
+    def _counts_since(self, done_before: int, failed_before: int) -> tuple[int, int, int]:
+        if self._job is not None:
+            return self._counts()
+        ended = [future for future in self._futures if future.done()]
+        failed = sum([future.failure() is not None for future in ended])
+        if len(self._futures) > 1:
+            return len(self._futures), len(ended) - failed, failed
+        total, done, all_failed, _ = self._futures[0].job.counts  # one future may stand for a whole graph
+        total = max(1, total - done_before - failed_before)
+        return total, max(done - done_before, len(ended) - failed), max(all_failed - failed_before, failed)
+
+    def _doing(self) -> str:
+        if self._job is not None:
+            return self._job.doing()
+        told = self._futures[0].progress if len(self._futures) == 1 and not self._futures[0].done() else None
+        return "" if told is None else f"{told[0]:.0%} {told[1]}".rstrip()
 
     def _draw(self) -> None:
         if self._ended.wait(APPEAR_S):

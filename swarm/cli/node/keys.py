@@ -8,6 +8,7 @@ from typing import Any, Final
 
 import click
 
+from swarm.cli.deploy.install_key import install_command
 from swarm.cli.shared import home_option, json_option, print_json
 from swarm.cli.tables import print_table
 
@@ -17,11 +18,14 @@ _POLL_S: Final = 0.5
 
 @click.group("key")
 def key_command() -> None:
-    """List or rotate the mesh keys.
+    """List or rotate the mesh keys, or install an SSH key.
 
     The mesh key encrypts all traffic between nodes, and anyone who has it can join. Rotating it revokes all
     earlier invitations.
     """
+
+
+key_command.add_command(install_command)
 
 
 @key_command.command("list")

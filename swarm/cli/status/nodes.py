@@ -2,17 +2,20 @@
 
 from __future__ import annotations
 
+import json
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 import click
 
 from swarm.cli.shared import (
+    Duration,
     ask,
     json_option,
     mesh_options,
-    print_json,
     size_text,
+    to_json,
 )
 from swarm.cli.status.machines import battery_text, heat_text, known_text, resources_text
 from swarm.cli.tables import print_table, wide_option
@@ -28,6 +31,7 @@ for host in $(swarm nodes --sh); do ssh $host uptime; done
 mpirun --hostfile <(swarm nodes --mpi) ./program
 swarm nodes --ansible > inventory.json
 swarm nodes --service ana:web --param port=8080 --sh
+swarm nodes --watch -- sh -c 'cat > ~/.distcc/hosts'
 """,
 )
 @click.option("--sh", "as_sh", is_flag=True, help="Print the addresses of live nodes, separated by spaces.")
@@ -41,9 +45,18 @@ swarm nodes --service ana:web --param port=8080 --sh
     help="With --service: require this parameter. Repeatable.",
 )
 @click.option("--group", metavar="GROUP", default="", help="With --service: search this multicast group.")
+@click.option(
+    "--watch", is_flag=True, help="Run COMMAND now and whenever the live nodes or their services change."
+)
+@click.option(
+    "--delay", type=Duration(), default=0.0, help="With --watch: gather changes for this long first."
+)
+@click.option("--every", type=Duration(), default=0.0, help="With --watch: also run this often, e.g. 1h.")
+@click.option("--at-exit", is_flag=True, help="With --watch: also run when stopped.")
 @wide_option
 @mesh_options
 @json_option
+@click.argument("command", metavar="[-- COMMAND...]", nargs=-1, type=click.UNPROCESSED)
 def nodes_command(
     as_sh: bool,
     as_mpi: bool,
@@ -51,33 +64,67 @@ def nodes_command(
     service: str,
     param: tuple[str, ...],
     group: str,
+    watch: bool,
+    delay: float,
+    every: float,
+    at_exit: bool,
     wide: bool,
     home: Path | None,
     mesh: str,
     as_json: bool,
+    command: tuple[str, ...],
 ) -> None:
-    """List the nodes of the mesh, or export the live ones for other tools."""
-    if as_sh + as_mpi + as_ansible + as_json > 1:
+    """List the nodes of the mesh, or export the live ones for other tools.
+
+    With --watch, COMMAND reads the live nodes on standard input: one address per line, or in the format that
+    you chose. Without a COMMAND they are printed.
+    """
+    given = {"sh": as_sh, "mpi": as_mpi, "ansible": as_ansible, "json": as_json}
+    forms = [form for form, is_given in given.items() if is_given]
+    if len(forms) > 1:
         raise click.UsageError("--json, --sh, --mpi and --ansible exclude each other: give one")
     if (param or group) and not service:
         raise click.UsageError("--param and --group need --service")
-    rows = ask("nodes", {}, home, mesh)
-    if service:
+    if (command or delay or every or at_exit) and not watch:
+        raise click.UsageError(
+            f"{repr(command[0]) if command else '--delay, --every or --at-exit'} needs --watch"
+        )
+
+    def select(rows: list[dict[str, Any]]) -> list[dict[str, Any]]:
+        if not service:
+            return rows
         from swarm.cli.services import with_service
 
-        rows = with_service(rows, service, param, group, home, mesh)
-    if as_json:
-        print_json(rows)
-    elif as_sh or as_mpi or as_ansible:
-        from swarm.cli.status import inventories
+        return with_service(rows, service, param, group, home, mesh)
 
-        made = inventories.hosts_of(rows)
-        if as_ansible:
-            print_json(inventories.ansible(made))
-        else:
-            click.echo(inventories.shell_words(made) if as_sh else inventories.mpi_hostfile(made))
+    if watch:
+        from swarm.cli.status.watch import Watch
+
+        listing = partial(_exported, forms[0] if forms else "lines", may_be_empty=True)
+        Watch(command, select, listing, delay, every, at_exit).run(home, mesh)
+    rows = select(ask("nodes", {}, home, mesh))
+    if forms:
+        click.echo(_exported(forms[0], rows))
     else:
         _print_nodes(rows, wide)
+
+
+def _exported(form: str, rows: list[dict[str, Any]], may_be_empty: bool = False) -> str:
+    if form == "json":
+        return json.dumps(to_json(rows), ensure_ascii=False)
+    from swarm.cli.status import inventories
+
+    hosts = [] if may_be_empty and not rows else inventories.hosts_of(rows)
+    if form == "ansible":
+        return json.dumps(to_json(inventories.ansible(hosts)), ensure_ascii=False)
+    if form == "lines":
+        return "\n".join([host.host for host in hosts])
+    return inventories.shell_words(hosts) if form == "sh" else inventories.mpi_hostfile(hosts)
+
+
+def _services_text(row: dict[str, Any]) -> str:
+    more = [f"+{row['services_more']}"] if row.get("services_more") else []
+    return " ".join([*map(str, row.get("services") or []), *more])
 
 
 def _print_nodes(rows: list[dict[str, Any]], wide: bool) -> None:
@@ -99,6 +146,7 @@ def _print_nodes(rows: list[dict[str, Any]], wide: bool) -> None:
         "arch",
         "tags",
         "resources",
+        "services",
         "reason",
     )
     print_table(
@@ -122,11 +170,23 @@ def _print_nodes(rows: list[dict[str, Any]], wide: bool) -> None:
                 row.get("arch"),
                 " ".join([str(tag) for tag in row.get("tags") or []]),
                 resources_text(row),
+                _services_text(row),
                 row.get("reason"),
             )
             for row in rows
         ],
-        drop=(*_DETAILS, "resources", "battery", "memory", "load", "id", "reason", "free", "slots"),
+        drop=(
+            *_DETAILS,
+            "services",
+            "resources",
+            "battery",
+            "memory",
+            "load",
+            "id",
+            "reason",
+            "free",
+            "slots",
+        ),
         prose="reason",
         wide=wide,
     )

@@ -26,6 +26,7 @@ from swarm.client.jobs.events import ItemFeed
 from swarm.client.jobs.stall_notice import Standstill
 from swarm.client.jobs.standard_state import StandardState
 from swarm.client.jobs.task_errors import fresh
+from swarm.client.progress import Progress, is_notebook
 from swarm.client.stderr import say
 from swarm.core.errors import (
     LocalProtocolError,
@@ -51,6 +52,7 @@ _lock = threading.Lock()
 _held: Final[set[BaseFuture[Any]]] = set()
 """Futures with callbacks that have not run: their results are wanted, whoever else holds them."""
 _NOT_LOADED: Final = object()
+_NO_BAR: Final = contextlib.nullcontext()
 
 
 class FutureJob(Protocol):
@@ -220,12 +222,18 @@ class BaseFuture(Reference, Generic[T]):
         raise TypeError("a future is not iterable; iterate over its result(), or submit with outputs=N")
 
     def __repr__(self) -> str:
-        state = (
-            "pending" if self._outcome is None else "done" if isinstance(self._outcome, Output) else "failed"
-        )
-        if self.cancelled():
-            state = "cancelled"
-        return f"<Future {self.job.task_name(self.task)!r} {state}>"
+        return f"<Future {self.job.task_name(self.task)!r} {self._state_name()}>"
+
+    def _repr_html_(self) -> str:
+        from swarm.views.notebook import future_html
+
+        error = str(self.failure() or "").partition("\n")[0]
+        return future_html(self.job.task_name(self.task), self._state_name(), self.ran, error)
+
+    def _state_name(self) -> str:
+        if self._outcome is None:
+            return "pending"
+        return "done" if isinstance(self._outcome, Output) else "cancelled" if self.cancelled() else "failed"
 
     def settle(self, outcome: Output | SwarmError) -> None:
         """Give the future its outcome and run its callbacks (session thread).
@@ -335,8 +343,9 @@ class Future(BaseFuture[T], concurrent.futures.Future[T]):
         """
         if self._outcome is None:
             deadline = None if timeout is None else time.monotonic() + timeout
-            if not self._wait(timeout):
-                raise TimeoutError(f"{self!r} is not done after {timeout} s ({self.job.reason_text()})")
+            with Progress([self]) if is_notebook() else _NO_BAR:
+                if not self._wait(timeout):
+                    raise TimeoutError(f"{self!r} is not done after {timeout} s ({self.job.reason_text()})")
             timeout = None if deadline is None else max(0.0, deadline - time.monotonic())
         if not self._must_fetch():
             return self._load()

@@ -16,6 +16,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Final
 
+from swarm.exec.ipc.variables import SANDBOX_VARIABLE
 from swarm.exec.isolation import landlock, seccomp
 
 SYSTEM: Final = (
@@ -124,6 +125,7 @@ def isolate(store: Path, home: Path, private: str, shown: str) -> None:
     _enter_temporary(home / TEMPORARY)
     (store.parent / ENVIRONMENTS).mkdir(parents=True, exist_ok=True)
     os.environ["HOME"] = str(home)
+    os.environ[SANDBOX_VARIABLE] = "isolated"
     os.environ.setdefault("PYTHONUSERBASE", site.getuserbase())
     _do_without_unix_sockets()
     landlock.restrict(grants(store, home, private, shown))

@@ -18,7 +18,8 @@ from swarm.cli.jobs.follow import Follower
 from swarm.cli.jobs.job_results import VALUE, Result, shown
 from swarm.cli.main import run
 from swarm.cli.node import join
-from swarm.cli.run import EventPrinter, PrefixPrinter, choose_nodes, exit_code_of
+from swarm.cli.run import EventPrinter, PrefixPrinter, exit_code_of
+from swarm.cli.selection import choose_nodes
 from swarm.cli.status import nodes, summary
 from swarm.cli.status.machines import battery_text
 from swarm.cli.status.summary import limits_text

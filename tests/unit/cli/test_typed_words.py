@@ -6,7 +6,7 @@ from swarm.cli.main import run
 from swarm.cli.node.join import join_command
 from swarm.cli.node.pairing import admit_command
 from swarm.cli.policy import pause_command
-from swarm.cli.run import choose_nodes
+from swarm.cli.selection import choose_nodes
 from swarm.cli.submit.command import submit_command
 from swarm.net.security.invitation import Invitation
 from swarm.net.security.pairing import Code

@@ -154,6 +154,16 @@ def test_details_may_hold_anything(tmp_path: Path) -> None:
     assert list(read_trace(tmp_path / "trace.csv")) == [row]
 
 
+def test_a_spreadsheet_finds_no_formula_in_a_trace_and_it_reads_back_equal(tmp_path: Path) -> None:
+    rows = [Event(1.0, 0, "odd", -1, 0, detail) for detail in ("=1+1", "@a", "'=b", "'c", "-")]
+    files = TraceFiles(tmp_path, ("csv",))
+    files.take(rows)
+    files.finish(None)
+    lines = (tmp_path / "trace.csv").read_text().splitlines()[1:]
+    assert lines == [f"1.0,0,odd,-1,0,{cell}" for cell in ("'=1+1", "'@a", "''=b", "'c", "'-")]
+    assert list(read_trace(tmp_path / "trace.csv")) == rows
+
+
 def test_a_trace_that_is_not_finished_is_not_there(tmp_path: Path) -> None:
     files = TraceFiles(tmp_path, ("csv", "jsonl"))
     files.take(busy().rows[:10])

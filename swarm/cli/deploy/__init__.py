@@ -1,0 +1,1 @@
+"""Commands that change chosen nodes: `swarm cp` and `swarm key install`."""

@@ -1,0 +1,88 @@
+"""Choosing nodes on the command line: ``--all`` and ``--on``."""
+
+from __future__ import annotations
+
+import math
+from typing import Any, Final
+
+import click
+
+from swarm.cli.shared import C
+from swarm.core.machines import machine_tags, usual_tag
+from swarm.core.tags import tag_of
+
+LEAST_LOADED: Final = "least-loaded:"
+
+
+def node_options(command: C) -> C:
+    """Add ``--all`` and ``--on``; see :func:`check_selection`."""
+    text = "Choose nodes: comma-separated names, IDs or tags, or least-loaded:N."
+    command = click.option("--on", "selected", multiple=True, metavar="SEL", help=text)(command)
+    return click.option("--all", "everywhere", is_flag=True, help="Choose every live node.")(command)
+
+
+def check_selection(everywhere: bool, selected: tuple[str, ...]) -> None:
+    """Raise UsageError unless exactly one of ``--all`` and ``--on`` names nodes."""
+    if everywhere == bool(selected) or (selected and not "".join(selected).strip(", \t")):
+        raise click.UsageError("choose nodes: either --all, or --on NAME")
+
+
+def _least_loaded(living: list[dict[str, Any]], word: str) -> list[dict[str, Any]]:
+    """Return the nodes with the largest share of free slots; of equal ones, with the least load for each."""
+    count = word.removeprefix(LEAST_LOADED)
+    if not count.isdecimal() or len(count) > 9 or not int(count):
+        raise click.UsageError(f"{word!r} needs a number of nodes, as in {LEAST_LOADED}3")
+
+    def strain(row: dict[str, Any]) -> tuple[float, float]:
+        load = math.inf if row.get("load") is None else row["load"]
+        return (-(row.get("slots_free") or 0) / row["slots"], load / row["slots"])
+
+    working = [row for row in living if row.get("slots") and row.get("reason") in (None, "", "idle")]
+    if not working:
+        raise click.UsageError(f"{word!r} finds no node that runs tasks at present; see `swarm nodes`")
+    return sorted(working, key=strain)[: int(count)]
+
+
+def choose_nodes(rows: list[dict[str, Any]], selected: tuple[str, ...]) -> list[dict[str, Any]]:
+    """Return the living nodes that are meant, each once; all of them for no selection.
+
+    Args:
+        rows: the answer to "nodes".
+        selected: names, beginnings of ids, tags, or ``least-loaded:N``; several in one text with commas.
+
+    Raises:
+        ConnectFailed: one that is meant is not alive, or nobody is.
+        UsageError: a word matches no node.
+    """
+    from swarm.core.errors import ConnectFailed
+
+    living = [row for row in rows if row.get("state") in ("alive", "suspect")]
+    if not selected:
+        if not living:
+            raise ConnectFailed("no node of the mesh is alive; see `swarm nodes`")
+        return living
+    chosen: dict[str, dict[str, Any]] = {}
+    for word in [part.strip() for text in selected for part in text.split(",") if part.strip()]:
+        is_ranked = word.startswith(LEAST_LOADED)
+        meant = _least_loaded(living, word) if is_ranked else [row for row in rows if _matches(row, word)]
+        meant = meant or [row for row in rows if word in (row.get("tags") or [])]  # a node's name wins
+        if not meant:
+            known = ", ".join([str(row.get("name")) for row in living])
+            raise click.UsageError(f"no node has the name, ID or tag {word!r}; the live nodes are {known}")
+        found = [row for row in meant if row in living]
+        if not found:
+            raise ConnectFailed(f"node {word!r} is {meant[0].get('state')}; see `swarm nodes`")
+        chosen.update({str(row["id"]): row for row in found})
+    return list(chosen.values())
+
+
+def _matches(row: dict[str, Any], word: str) -> bool:
+    if "=" in word:
+        tags = [
+            *(row.get("tags") or []),
+            *machine_tags(row),
+            f"node={row.get('name')}",
+            f"id={row.get('id')}",
+        ]
+        return usual_tag(tag_of(word, "--on")) in tags
+    return word == row.get("name") or (len(word) >= 4 and str(row.get("id", "")).startswith(word.lower()))

@@ -1,0 +1,1 @@
+"""Changing chosen nodes from a client: copying files to them, installing SSH keys."""

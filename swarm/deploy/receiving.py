@@ -1,0 +1,180 @@
+"""The node's side of `swarm cp`. These functions run as tasks, and return (value, error text).
+
+The files come as one stream, cut into compressed pieces. All are written under temporary names and checked
+against their digests before the first one takes its place. Running a function twice does no harm.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import hashlib
+import os
+import stat
+import tempfile
+import zlib
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from swarm.exec.ipc.variables import SANDBOX_VARIABLE
+
+FILE: Final = "file"
+DIRECTORY: Final = "directory"
+LINK: Final = "link"
+ISOLATED: Final = "the node isolates its tasks (--sandbox isolated), so nothing may change its files"
+
+
+class Entry(NamedTuple):
+    """One thing to create; `path` is relative, and `content` is a file's SHA-256 or a link's target."""
+
+    path: str
+    kind: str
+    mode: int
+    size: int
+    content: str
+
+
+class _Refusal(Exception):
+    """Something that the user has to decide."""
+
+
+def is_isolated() -> bool:
+    """Return whether this task is locked into its scratch directory, which it takes for its home."""
+    return os.environ.get(SANDBOX_VARIABLE) == "isolated"
+
+
+def digest_of_file(path: Path) -> str:
+    """Return the SHA-256 of a file, in hexadecimal."""
+    with path.open("rb") as file:
+        return hashlib.file_digest(file, "sha256").hexdigest()
+
+
+def error_text(error: OSError) -> str:
+    """Return an error of the file system as one line."""
+    path = error.filename2 or error.filename
+    return f"{error.strerror or error}" + (f": {os.fsdecode(path)!r}" if path else "")
+
+
+def check(entries: list[Entry], directory: str, force: bool) -> tuple[tuple[str, bool] | None, str]:
+    """Return the absolute directory and whether anything is to be written there; change nothing."""
+    try:
+        root = _root_of(directory)
+        return (str(root), bool(_missing(entries, root, force))), ""
+    except _Refusal as refusal:
+        return None, str(refusal)
+    except OSError as error:
+        return None, error_text(error)
+
+
+def arrive(_piece: Path, _before: object) -> None:
+    """Do nothing: that this has run shows that a piece, and those before it, are on the node."""
+
+
+def install(
+    entries: list[Entry], directory: str, force: bool, pieces: list[Path], _before: object
+) -> tuple[None, str]:
+    """Write the files."""
+    drafts: dict[Path, Path] = {}
+    try:
+        root = _root_of(directory)
+        missing = _missing(entries, root, force)
+        root.mkdir(parents=True, exist_ok=True)
+        stream = _Stream(pieces)
+        for entry in entries:
+            if entry.path in missing:
+                _draft(entry, root / entry.path, stream.take(entry.size), drafts)
+            else:
+                for _ in stream.take(entry.size):
+                    pass
+        for target in list(drafts):
+            drafts[target].replace(target)
+            del drafts[target]
+    except _Refusal as refusal:
+        return None, str(refusal)
+    except OSError as error:
+        return None, error_text(error)
+    finally:
+        for draft in drafts.values():
+            with contextlib.suppress(OSError):
+                draft.unlink()
+    return None, ""
+
+
+def _root_of(directory: str) -> Path:
+    if is_isolated():
+        raise _Refusal(ISOLATED)
+    try:
+        root = Path.home() / Path(directory).expanduser()
+    except RuntimeError:
+        raise _Refusal(f"the node has no home directory for {directory!r}; give an absolute path") from None
+    there = next(place for place in (root, *root.parents) if place.exists())
+    if not there.is_dir():
+        raise _Refusal(f"{str(there)!r} is not a directory")
+    if not os.access(there, os.W_OK | os.X_OK):
+        raise _Refusal(f"the node's user may not write into {str(there)!r}; choose another directory")
+    return root
+
+
+def _missing(entries: list[Entry], root: Path, force: bool) -> set[str]:
+    """Return the paths of the entries that are not there as they should be."""
+    missing: set[str] = set()
+    differing: list[str] = []
+    for entry in entries:
+        target = root / entry.path
+        if not os.path.lexists(target):
+            missing.add(entry.path)
+        elif not _is_equal(entry, target):
+            if entry.kind == DIRECTORY or stat.S_ISDIR(target.lstat().st_mode):
+                raise _Refusal(f"{str(target)!r} is in the way of a {entry.kind}; remove it first")
+            missing.add(entry.path)
+            differing.append(str(target))
+    if differing and not force:
+        more = f" (and {len(differing) - 1} more)" if len(differing) > 1 else ""
+        raise _Refusal(f"{differing[0]!r} exists and differs{more}; --force overwrites it")
+    return missing
+
+
+def _is_equal(entry: Entry, target: Path) -> bool:
+    if entry.kind == DIRECTORY:
+        return target.is_dir()
+    if entry.kind == LINK:
+        return target.is_symlink() and os.readlink(target) == entry.content  # noqa: PTH115 - Path would tidy it
+    found = target.lstat()
+    lacks_execute = entry.mode & ~found.st_mode & stat.S_IXUSR
+    is_alike = stat.S_ISREG(found.st_mode) and found.st_size == entry.size and not lacks_execute
+    return is_alike and digest_of_file(target) == entry.content
+
+
+def _draft(entry: Entry, target: Path, chunks: Iterator[memoryview], drafts: dict[Path, Path]) -> None:
+    """Make a directory, or write a file or link beside its place and enter it in `drafts`."""
+    if entry.kind == DIRECTORY:
+        target.mkdir(entry.mode | stat.S_IRWXU, exist_ok=True)
+        return
+    number, name = tempfile.mkstemp(prefix=".swarm-cp-", dir=target.parent)
+    draft = drafts[target] = Path(name)
+    with os.fdopen(number, "wb") as file:
+        file.writelines(chunks)
+    if entry.kind == LINK:
+        draft.unlink()
+        draft.symlink_to(entry.content)
+    elif digest_of_file(draft) != entry.content:
+        raise _Refusal(f"{entry.path!r} does not match its digest; did it change while it was copied?")
+    else:
+        with contextlib.suppress(PermissionError):  # FAT and Android's shared storage have no modes
+            draft.chmod(entry.mode)
+
+
+class _Stream:
+    """The bytes of the pieces, with one of them in memory at a time."""
+
+    def __init__(self, pieces: list[Path]) -> None:
+        self._pieces = iter(pieces)
+        self._rest = memoryview(b"")
+
+    def take(self, size: int) -> Iterator[memoryview]:
+        while size:
+            if not self._rest:
+                self._rest = memoryview(zlib.decompress(Path(next(self._pieces)).read_bytes()))
+            chunk, self._rest = self._rest[:size], self._rest[size:]
+            size -= len(chunk)
+            yield chunk

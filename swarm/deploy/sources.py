@@ -1,0 +1,89 @@
+"""The client's side of the files of `swarm cp`: listing them, and reading them as compressed pieces."""
+
+from __future__ import annotations
+
+import os
+import stat
+import zlib
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+from typing import Final
+
+from swarm.core.errors import ConfigError
+from swarm.deploy.receiving import DIRECTORY, FILE, LINK, Entry, digest_of_file, error_text
+
+PIECE_BYTES: Final = 4 * 1024 * 1024
+_SAMPLE_STEP: Final = 256 * 1024
+_SAMPLE_BYTES: Final = 4096
+
+
+def list_sources(sources: Sequence[Path], recursive: bool) -> list[tuple[Path, Entry]]:
+    """Return what is to be copied, directories before their contents. Links inside directories stay links.
+
+    Raises:
+        ConfigError: a source is missing, unreadable or no ordinary file, or two have the same name.
+    """
+    named: dict[str, Path] = {}
+    found: list[tuple[Path, Entry]] = []
+    for source in dict.fromkeys(sources):
+        name = os.path.basename(os.path.abspath(source))  # noqa: PTH100, PTH119 - a link keeps its own name
+        if not name:
+            raise ConfigError(f"{str(source)!r} has no name to be copied under; name what is inside it")
+        if named.setdefault(name, source) != source:
+            raise ConfigError(f"{str(named[name])!r} and {str(source)!r} have the same name; copy them apart")
+        try:
+            if source.is_dir() and not recursive:
+                raise ConfigError(f"{str(source)!r} is a directory; add -r to copy it")
+            found.extend(_walk(source, name, source.stat()))
+        except OSError as error:
+            raise ConfigError(f"cannot read a source: {error_text(error)}") from None
+    return found
+
+
+def _walk(path: Path, name: str, about: os.stat_result) -> Iterator[tuple[Path, Entry]]:
+    mode = about.st_mode & 0o755  # neither set-user-ID nor writable for others
+    if stat.S_ISLNK(about.st_mode):
+        yield path, Entry(name, LINK, mode, 0, os.readlink(path))  # noqa: PTH115 - Path would tidy it
+    elif stat.S_ISREG(about.st_mode):
+        yield path, Entry(name, FILE, mode, about.st_size, digest_of_file(path))
+    elif stat.S_ISDIR(about.st_mode):
+        yield path, Entry(name, DIRECTORY, mode, 0, "")
+        for child in sorted(path.iterdir()):
+            yield from _walk(child, f"{name}/{child.name}", child.lstat())
+    else:
+        raise ConfigError(
+            f"{str(path)!r} is a pipe, socket or device; only files, links and directories are copied"
+        )
+
+
+def pieces_of(listed: list[tuple[Path, Entry]]) -> Iterator[bytes]:
+    """Yield the contents of all files, one after the other, in compressed pieces of `PIECE_BYTES`.
+
+    Raises:
+        ConfigError: a file cannot be read, or has shrunk since it was listed.
+    """
+    piece = bytearray()
+    for path, entry in [pair for pair in listed if pair[1].size]:
+        try:
+            with path.open("rb") as file:
+                left = entry.size
+                while left:
+                    chunk = file.read(min(left, PIECE_BYTES - len(piece)))
+                    if not chunk:
+                        raise ConfigError(f"{str(path)!r} changed while it was copied; try again")
+                    piece += chunk
+                    left -= len(chunk)
+                    if len(piece) == PIECE_BYTES:
+                        yield _compressed(piece)
+                        piece.clear()
+        except OSError as error:
+            raise ConfigError(f"cannot read a source: {error_text(error)}") from None
+    if piece:
+        yield _compressed(piece)
+
+
+def _compressed(piece: bytearray) -> bytes:
+    """Return a piece in zlib's format; what a sample shows to be packed already is only wrapped."""
+    sample = b"".join([piece[at : at + _SAMPLE_BYTES] for at in range(0, len(piece), _SAMPLE_STEP)])
+    is_packed = len(zlib.compress(sample, 1)) > 0.95 * len(sample)
+    return zlib.compress(piece, 0 if is_packed else 1)

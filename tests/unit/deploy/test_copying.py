@@ -1,0 +1,102 @@
+"""Both ends of `swarm cp` without a mesh between them, and a node that goes meanwhile."""
+
+from __future__ import annotations
+
+import os
+import random
+from concurrent.futures import Future
+from types import SimpleNamespace
+
+import pytest
+
+from swarm.core.errors import ConfigError
+from swarm.deploy import node_calls
+from swarm.deploy.receiving import ISOLATED, check, install
+from swarm.deploy.sources import list_sources, pieces_of
+from swarm.exec.ipc.variables import SANDBOX_VARIABLE
+
+
+@pytest.fixture
+def tree(tmp_path):
+    root = tmp_path / "tree"
+    root.mkdir()
+    (root / "a").write_text("first")
+    (root / os.fsdecode(b"z\xff")).write_text("second")
+    return root
+
+
+def deliver(listed, directory, force=False):
+    pieces = []
+    for number, data in enumerate(pieces_of(listed)):
+        pieces.append(directory.parent / f"piece{number}")
+        pieces[-1].write_bytes(data)
+    return install([entry for _, entry in listed], str(directory), force, pieces, None)[1]
+
+
+def test_a_file_that_changes_on_the_way_leaves_no_file(tree, tmp_path):
+    listed = list_sources([tree], True)
+    listed[-1][0].write_text("SECOND")
+    assert "does not match its digest" in deliver(listed, tmp_path / "out")
+    assert not list((tmp_path / "out/tree").iterdir())
+    listed[-1][0].write_text("")
+    with pytest.raises(ConfigError, match="changed while it was copied"):
+        deliver(listed, tmp_path / "out")
+
+
+def test_a_conflict_changes_nothing_and_force_replaces_a_link_not_its_target(tree, tmp_path):
+    there, other = tmp_path / "out/tree", tmp_path / "other"
+    there.mkdir(parents=True)
+    other.write_text("mine")
+    (there / "a").symlink_to(other)
+    listed = list_sources([tree], True)
+    assert "--force overwrites it" in deliver(listed, there.parent)
+    assert [path.name for path in there.iterdir()] == ["a"]
+    assert deliver(listed, there.parent, force=True) == ""
+    assert sorted([path.read_text() for path in there.iterdir()]) == ["first", "second"]
+    assert other.read_text() == "mine"
+
+
+def test_force_never_replaces_a_directory(tree, tmp_path):
+    (tmp_path / "out/a").mkdir(parents=True)
+    assert "is in the way of a file" in deliver(list_sources([tree / "a"], False), tmp_path / "out", True)
+    assert "is not a directory" in check([], str(tree / "a/below"), True)[1]
+
+
+def test_an_isolated_node_refuses(monkeypatch):
+    monkeypatch.setenv(SANDBOX_VARIABLE, "isolated")
+    assert check([], ".", False) == (None, ISOLATED)
+
+
+def test_text_is_compressed_and_noise_does_not_grow(tmp_path):
+    for data, most in ((b"words " * 100_000, 10_000), (random.Random(1).randbytes(600_000), 600_200)):
+        (tmp_path / "f").write_bytes(data)
+        assert sum(map(len, pieces_of(list_sources([tmp_path / "f"], False)))) < most
+
+
+def test_faulty_sources_are_named(tree, tmp_path):
+    (tmp_path / "a").touch()
+    os.mkfifo(tree / "pipe")
+    for sources, complaint in (
+        ([tmp_path / "gone"], "No such file or directory: '.*gone'"),
+        ([tmp_path / "a", tree / "a"], "have the same name"),
+        ([tree], "pipe' is a pipe, socket or device"),
+    ):
+        with pytest.raises(ConfigError, match=complaint):
+            list_sources(sources, True)
+
+
+def test_nobody_waits_for_a_node_that_is_gone_or_paused(monkeypatch):
+    monkeypatch.setattr(node_calls, "LOOK_S", 0.0)
+    rows = [
+        {"id": name, "state": state, "slots": 1, "reason": reason}
+        for name, state, reason in (("a", "alive", "idle"), ("b", "dead", ""), ("c", "alive", "on battery"))
+    ]
+    calls = node_calls.NodeCalls(SimpleNamespace(call=lambda *_, **__: rows))
+    futures = {name: Future() for name in "abc"}
+    calls.open.update(futures)
+    assert calls.take_ended() == {
+        "b": (None, "the node is gone"),
+        "c": (None, "the node runs no tasks at present: on battery"),
+    }
+    assert [future.cancelled() for future in futures.values()] == [False, True, True]
+    assert list(calls.open) == ["a"]
