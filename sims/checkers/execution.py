@@ -70,12 +70,15 @@ class RunChecker(Checker):
     Attributes:
         plain: jobs of tasks that need nothing and succeed with small results, and that nobody cancels. What
             needs another task may have to run again because the other's result is lost.
+        speculative: jobs whose tasks may run twice where others may run once; the loser is stopped (E4).
     """
 
     def __init__(self, truth: Truth, records: RecordChecker) -> None:
         super().__init__(truth)
         self._records: Final = records
         self.plain: Final[dict[bytes, bool]] = {}
+        self.speculative: Final[dict[bytes, bool]] = {}
+        self._won: dict[tuple[bytes, int], float] = {}
         self._begun: dict[tuple[bytes, int], list[tuple[int, int, float]]] = {}
         self._givers: dict[tuple[bytes, int], dict[int, bool]] = {}
         self._ways: Final = Ways(truth)
@@ -96,6 +99,12 @@ class RunChecker(Checker):
         key = (task.job, task.task)
         if task.job in self.plain and end_s - begin_s >= WORK_S:
             self._begun.setdefault(key, []).append((host.index, host.epoch, begin_s))
+        if how == "done" and task.job in self.plain and task.job in self.speculative:
+            late_s = end_s - self._won.setdefault(key, end_s)
+            if late_s > STOP_S and self._ended_in_peace(key, host, late_s):
+                self.fail(
+                    "E4", f"{self.name(host)} ends task {task.task} {late_s:.1f} s after its other copy"
+                )
         ended_s = self._records.ended.get(task.job, end_s)
         if how == "done" and end_s - ended_s > STOP_S and self._ended_in_peace(key, host, end_s - ended_s):
             self.fail(
@@ -128,9 +137,12 @@ class RunChecker(Checker):
             self._note_runs(key, before + list(places.items()))
         self._judge_repeats()
         for (job, number), places in running.items():
-            if len(places) > 1 and self._began_in_peace((job, number), places, now):
+            if len(places) > self._runs_max(job) and self._began_in_peace((job, number), places, now):
                 names = ", ".join([self.cluster.hosts[index].spec.name for index in places])
                 self.fail("L6", f"task {number} of job {job.hex()[:6]} runs on {names} at once")
+
+    def _runs_max(self, job: bytes) -> int:
+        return 2 if job in self.speculative else 1
 
     def _note_runs(self, key: tuple[bytes, int], runs: list[tuple[int, float]]) -> None:
         """Note, when one more run of a task is seen, whether its leader could know of those before."""
@@ -161,7 +173,7 @@ class RunChecker(Checker):
             self.plain.clear()
         for (job, task), places in self._begun.items():
             still = [index for index, epoch, begin_s in places if self._is_there(index, epoch, begin_s)]
-            if len(places) > 1 and len(still) == len(places):
+            if len(places) > self._runs_max(job) and len(still) == len(places):
                 self._note_runs((job, task), [(index, begin_s) for index, _, begin_s in places])
                 if (job, task) not in self._unheard:
                     names = ", ".join([self.cluster.hosts[index].spec.name for index in still])

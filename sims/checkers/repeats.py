@@ -20,7 +20,7 @@ class RepeatChecker(Checker):
     Each side of a cut that runs it has a leadership of its own. A holder is lost when it goes down, when one
     that may lead holds it gone or loses the stream to it, and when somebody cannot get a copy from it.
     Where runs differ, each result that is lost with a holder makes all behind it run again, one after the
-    other. `RunChecker` demands more where all is well.
+    other. Each run of a speculative task may have a second copy. `RunChecker` demands more where all is well.
     """
 
     def __init__(self, truth: Truth) -> None:
@@ -28,13 +28,15 @@ class RepeatChecker(Checker):
         self._reason_count = 0
         self._reasons_before: Final[dict[bytes, int]] = {}
         self._random_counts: Final[dict[bytes, int]] = {}
+        self._runs_max: Final[dict[bytes, int]] = {}
         self._failed_copies: Final[dict[bytes, int]] = {}
         self._successes: Final[dict[tuple[bytes, int], int]] = {}
 
-    def on_submitted(self, job: bytes, random_count: int) -> None:
+    def on_submitted(self, job: bytes, random_count: int, runs_max: int = 1) -> None:
         """Take that a client submits a job with so many tasks whose runs differ; who leads now is a side."""
         self._reasons_before[job] = self._reason_count - len(self.cluster.leaders())
         self._random_counts[job] = random_count
+        self._runs_max[job] = runs_max
 
     def on_down(self, host: Host, how: str, now: float) -> None:
         self._reason_count += 1
@@ -62,7 +64,7 @@ class RepeatChecker(Checker):
         count = self._successes.get((job, task.task), 0) + 1
         self._successes[(job, task.task)] = count
         reasons = self._reason_count - self._reasons_before.get(job, 0) + self._failed_copies.get(job, 0)
-        if count > 1 + reasons * max(1, self._random_counts.get(job, 0)):
+        if count > (1 + reasons * max(1, self._random_counts.get(job, 0))) * self._runs_max.get(job, 1):
             self.fail(
                 "L6",
                 f"task {task.task} of job {job.hex()[:6]} has succeeded {count} times, "

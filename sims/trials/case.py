@@ -60,6 +60,8 @@ class JobPlan:
         pins: names of hosts; task n runs only on the n-th of them, and all others where they like.
         prints: whether tasks have a second output, a small one that nobody needs.
         checkpoints: whether its client, a session, drops most futures as it goes and submits checkpoints.
+        is_speculative: whether a slow task may get a second copy.
+        submitter, priority: decide its share of the mesh.
     """
 
     at_s: float
@@ -86,6 +88,9 @@ class JobPlan:
     pins: tuple[str, ...] = ()
     prints: bool = False
     checkpoints: bool = False
+    is_speculative: bool = False
+    submitter: str = ""
+    priority: int = 0
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -31,6 +31,8 @@ def draw(seed: int, profile: str) -> Case:
     if profile in SUSPENDING:
         case = _suspending(case, Rng(f"{profile}:{seed}:suspending"))
         case = _singling_out(case, Rng(f"{profile}:{seed}:singling"))
+    if profile not in ("calm", "handover"):  # these are there to show that nothing runs twice
+        case = _sharing(case, Rng(f"{profile}:{seed}:sharing"))
     if profile in RELAYED:
         case = _relayed(case, Rng(f"{profile}:{seed}:relayed"))
     case = _talking(case, Rng(f"{profile}:{seed}:talking"))
@@ -74,6 +76,16 @@ def _suspending(case: Case, rng: Rng) -> Case:
         suspend_s, standing_s = round(rng.uniform(0.05, 5.0), 3), round(rng.uniform(2.0, 20.0), 3)
         is_chosen = rng.unit() < 0.25 and not plan.cancel_s
         jobs.append(replace(plan, suspend_s=suspend_s, standing_s=standing_s) if is_chosen else plan)
+    return replace(case, jobs=tuple(jobs))
+
+
+def _sharing(case: Case, rng: Rng) -> Case:
+    """Give jobs submitters and priorities, and let slow tasks of some have second copies."""
+    jobs: list[JobPlan] = []
+    for plan in case.jobs:
+        submitter, priority = rng.choose(["ann", "ann", "bob", "cy"]), rng.choose([0, 0, 0, 1])
+        is_speculative = rng.unit() < 0.4 or plan.is_speculative
+        jobs.append(replace(plan, submitter=submitter, priority=priority, is_speculative=is_speculative))
     return replace(case, jobs=tuple(jobs))
 
 
@@ -165,6 +177,24 @@ def _handover(seed: int, rng: Rng) -> Case:
         jobs.append(replace(plan, cancel_s=0.0, fails=False))
         at_s += 8.0
     return replace(case, profile="handover", events=tuple(events), jobs=tuple(jobs))
+
+
+def _stragglers(seed: int, rng: Rng) -> Case:
+    """Few long tasks on fast and very slow nodes, and often a leader that crashes while copies race."""
+    case = _calm(seed, rng)
+    hosts = [replace(host, speed=0.2 if index % 2 else 1.0) for index, host in enumerate(case.hosts)]
+    events: list[Event] = []
+    jobs: list[JobPlan] = []
+    at_s = BEGIN_S
+    for drawn in case.jobs[:3]:
+        shape, width = rng.choose(["bag", "bag", drawn.shape]), 2 + rng.below(3)
+        plan = replace(drawn, at_s=round(at_s, 3), task_s=2.0, shape=shape, width=width, cancel_s=0.0)
+        jobs.append(replace(plan, is_speculative=True, is_random=rng.unit() < 0.3))
+        if rng.unit() < 0.6:
+            events.append(Event(at_s=round(at_s + rng.uniform(2.0, 7.0), 3), kind="kill-leader"))
+            events.append(Event(at_s=round(at_s + 12.0, 3), kind="revive"))
+        at_s += rng.uniform(13.0, 18.0)
+    return replace(case, profile="stragglers", hosts=tuple(hosts), events=tuple(events), jobs=tuple(jobs))
 
 
 def _lossy(seed: int, rng: Rng) -> Case:
@@ -434,6 +464,7 @@ PROFILES: Final[dict[str, Callable[[int, Rng], Case]]] = {
     "lapse": _lapse,
     "owners": _owners,
     "sessions": _sessions,
+    "stragglers": _stragglers,
 }
 """soak: 5 to 8 nodes, a minute of every fault; small: 1 to 4 nodes; pair: 2 or 3 without loss; calm: only
 single crashes; handover: only crashes of leaders; lossy: no fault but loss; large: 12 to 24 nodes; apart:

@@ -22,7 +22,11 @@ def parts_of(plan: JobPlan) -> list[JobPart]:
     needs = needs_of(plan)
     resources = resources_of(plan.resources, "resources")
     options = TaskOptions(
-        cpus=plan.cpus, memory_bytes=plan.memory_bytes, retries=plan.retries, resources=resources
+        cpus=plan.cpus,
+        memory_bytes=plan.memory_bytes,
+        retries=plan.retries,
+        resources=resources,
+        is_speculative=plan.is_speculative,
     )
     tasks: list[TaskSpec] = []
     pinned = [TaskOptions(cpus=plan.cpus, tags=(f"node={name}",)) for name in plan.pins]
@@ -52,6 +56,8 @@ def parts_of(plan: JobPlan) -> list[JobPart]:
             )
         )
     meta: dict[str, object] = {"name": plan.shape}
+    if plan.submitter:
+        meta.update(submitter=plan.submitter, priority=plan.priority)
     if plan.is_session:
         meta["session"] = True
     parts: list[JobPart] = []

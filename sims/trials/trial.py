@@ -159,7 +159,10 @@ class Trial:
         assert client.job == blake2b(name.encode(), digest_size=10).digest(), (
             "a job's id is a digest of its name"
         )
-        self._repeats.on_submitted(client.job, task_count(plan) if plan.is_random else 0)
+        random_count = task_count(plan) if plan.is_random else 0
+        self._repeats.on_submitted(client.job, random_count, 2 if plan.is_speculative else 1)
+        if plan.is_speculative:
+            self.runs.speculative[client.job] = True
         for task in range(task_count(plan)):
             self.cores.wants[(client.job, task)] = (plan.cpus, plan.memory_bytes)
             self.units.wants[(client.job, task)] = plan.resources

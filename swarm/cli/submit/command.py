@@ -91,6 +91,10 @@ def _script(words: tuple[str, ...], options: dict[str, Any], shows_output: bool)
     from swarm.client.specs.scripts import script_payload
     from swarm.client.task_output import OUTPUT_VARIABLE
 
+    if options.get("speculative"):
+        raise click.UsageError(
+            "--speculative does not apply to a script; submit its tasks with mesh.options(speculative=True)"
+        )
     name = Path(words[0]).name
     payload = script_payload(Path(words[0]), list(words[1:]))
     if shows_output:

@@ -53,6 +53,12 @@ def job_options(command: C) -> C:
         click.option(
             "--retries", type=click.IntRange(0, 1000), help="Number of times to retry a failed task."
         ),
+        click.option(
+            "--speculative",
+            is_flag=True,
+            help="Let an idle node run a second copy of a slow task; the first result wins. Only for tasks "
+            "that are safe to run twice at once.",
+        ),
         click.option("--timeout", type=Duration(), help="Time limit per task, e.g. 90s or 1h30m."),
         click.option("--cpus", type=click.FloatRange(min=0), help="CPU cores per task."),
         size_option("--memory", "Memory limit per task, e.g. 500M (MB) or 500Mi (MiB)."),
@@ -89,6 +95,7 @@ def task_options(given: dict[str, Any]) -> dict[str, Any]:
 
     named = {
         "retries": given["retries"],
+        "speculative": given["speculative"] or None,
         "timeout_s": given["timeout"],
         "cpus": given["cpus"],
         "memory": given["memory"],

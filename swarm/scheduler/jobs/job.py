@@ -60,6 +60,7 @@ class Job:
         classes: the different options of its tasks -> the `klass` of the tasks that have them.
         gathered: options that only nodes fit which do not get each other's outputs: see `placement`.
         has_brought: whether some of its data was put into the stores of nodes, and may be out of reach.
+        has_speculative: whether some of its tasks may get a second copy.
         lacking: READY tasks that wait for such data -> which.
         ready: per class, a heap of (-rank, index); stale entries are skipped when popped.
         is_in_order: whether ready tasks start in the order of their submission: all ranks stay 0.
@@ -120,7 +121,7 @@ class Job:
         self.attempts, self.duplicates, self.unsure = 0, 0, 0
         self.cpus_running = 0.0
         self.verdict, self.reason, self.stall = "", "", ""
-        self.is_discarded = False
+        self.is_discarded = self.has_speculative = False
         self.is_reloaded = self.is_suspended = self.is_withheld = self.is_safekeeping = False
         self.started_at: Final = now
         self.kept_bytes, self.ended_at, self.is_crowded_out = 0, 0.0, False
@@ -253,6 +254,7 @@ class Job:
         self._last_options, self._last_class = options, klass
         if klass == len(self.ready):
             self.ready.append([])
+            self.has_speculative = self.has_speculative or options.is_speculative
         return klass
 
     def read_meta(self, meta: dict[str, object]) -> None:

@@ -18,7 +18,7 @@ from typing import Final, final
 from swarm.core.ids import NODE_ID_SIZE, NodeId
 from swarm.wire.facts import Completion, Failure, Output
 from swarm.wire.job_part import TaskSpec
-from swarm.wire.messages import KIND_DATA
+from swarm.wire.messages import KIND_DATA, KIND_SCRIPT
 
 WAITING: Final = 0
 READY: Final = 1
@@ -71,6 +71,7 @@ class Task:
         retractions: how often it was taken back from a queue; a bound on moving it to and fro.
         placed: why it was given to its node (`swarm.scheduler.placement.reasons`), "" when not known.
         deferred_for: the busy node for which it is held back while READY, b"" for none.
+        spare_runs: attempts that were started beside another one that was slow.
         avoided: nodes from which others could not get the outputs; it runs elsewhere while it fits elsewhere.
         failed_on: nodes on which it failed; it is tried on others first.
         failed_builds: nodes that could not build its environment.
@@ -114,7 +115,7 @@ class Task:
         self.lost: tuple[NodeId, int, list[bytes]] | None = None
         self.is_replaced = False
         self.is_outdated = False
-        self.retractions = 0
+        self.retractions, self.spare_runs = 0, 0
         self.placed, self.deferred_for = "", b""
         self.avoided: dict[NodeId, bool] | None = None
         self.failed_on: dict[NodeId, bool] | None = None
@@ -123,6 +124,10 @@ class Task:
     def is_final(self) -> bool:
         """Return whether nothing more is to be done for this task."""
         return self.state >= DONE
+
+    def runs_max(self) -> int:
+        """Return how many attempts may be under way at once. Two of a script would share its sessions."""
+        return 2 if self.spec.options.is_speculative and self.spec.kind != KIND_SCRIPT else 1
 
     def note_copy(self, node: NodeId, output: int) -> None:
         """Take that a node has a copy of one output; with the last one that counts it becomes a holder."""

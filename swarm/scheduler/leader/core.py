@@ -69,6 +69,7 @@ from swarm.scheduler.leader.timeline import running_of
 from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.placement.node_deaths import note_death
 from swarm.scheduler.placement.quarantine import Quarantine
+from swarm.scheduler.placement.stragglers import Stragglers
 from swarm.scheduler.records.core import JobRecords
 from swarm.scheduler.records.job_facts import (
     NEWS_COMPLETION,
@@ -78,7 +79,7 @@ from swarm.scheduler.records.job_facts import (
     NEWS_PART,
     News,
 )
-from swarm.scheduler.recovery.earlier_winners import winners_first
+from swarm.scheduler.recovery.earlier_winners import CHOOSER, choice_of, winners_first
 from swarm.scheduler.recovery.early_reports import Pending
 from swarm.scheduler.recovery.inventory import Found, adopt_found, attempts_untrusted, copies_untrusted
 from swarm.scheduler.recovery.lost_clients import LostClients
@@ -145,6 +146,7 @@ class Scheduler:
         self._report_request = 0
         self.jobs: dict[JobId, Job] = {}
         self.dispatcher = Dispatcher(config)
+        self._stragglers = Stragglers(config, self.dispatcher)
         self.watches = Watches(config.output_bytes_max)
         self.names: dict[NodeId, str] = {}
         self.pending = Pending()
@@ -317,8 +319,8 @@ class Scheduler:
             self.pending.hold(job_id, completion)
             return
         task = job.tasks.get(completion.task)
-        if task is None:
-            return  # a faulty checkpoint calls it open, and has dropped its part
+        if task is None or completion.node == CHOOSER:
+            return  # a faulty checkpoint calls it open, and has dropped its part; or it tells of no run
         self._touched[job_id] = True
         key = (job_id, task.index, completion.attempt)
         if is_live or not self.dispatcher.has_given(completion.node, key):
@@ -331,21 +333,28 @@ class Scheduler:
             job.stop(task, completion.attempt, completion.node)
             job.take_back(task)
         elif completion.failure is None:
-            was_unsure = task.is_unsure
-            self.quarantine.on_success(job_id, task, completion.node, self.dispatcher, now)
-            doubtful = take_success(job, task, completion, self.dispatcher, is_live)
-            self.results.note_done(job, task, now)
-            if task.is_unsure and not was_unsure:
-                told: dict[str, object] = {"job": short(job_id), "task": task.index, "name": task.spec.name}
-                self._effects.append(Notify("results_differ", told))
-            if doubtful:
-                self._doubtful.setdefault(job_id, []).extend(doubtful)
-                self._timers.set(TIMER_DOUBT, b"", now + self._config.collect_s)
+            self._take_success(job, task, completion, is_live, now)
         else:
             kind = completion.failure.kind
             if not completion.failure.is_failed_build():  # that node is still good for other environments
                 self.quarantine.on_failure(job_id, task, completion.node, kind, self.dispatcher, now)
             take_failure(job, task, completion, completion.failure, self.dispatcher, self._config, now)
+
+    def _take_success(self, job: Job, task: Task, completion: Completion, is_live: bool, now: float) -> None:
+        was_unsure, was_done = task.is_unsure, task.state == DONE
+        self.quarantine.on_success(job.job, task, completion.node, self.dispatcher, now)
+        doubtful = take_success(job, task, completion, self.dispatcher, is_live)
+        self.results.note_done(job, task, now)
+        if job.has_speculative and task.runs_max() > 1 and task.state == DONE and not was_done:
+            self._stragglers.note_success(job, task)
+            if is_live and task.attempts > 1:
+                self._records.add_completion(job.job, choice_of(completion))
+        if task.is_unsure and not was_unsure:
+            told: dict[str, object] = {"job": short(job.job), "task": task.index, "name": task.spec.name}
+            self._effects.append(Notify("results_differ", told))
+        if doubtful:
+            self._doubtful.setdefault(job.job, []).extend(doubtful)
+            self._timers.set(TIMER_DOUBT, b"", now + self._config.collect_s)
 
     # Messages
 
@@ -534,13 +543,24 @@ class Scheduler:
         )
 
     def _take_pending(self, job_id: JobId, now: float) -> None:
-        """Take what waited for a job: completions first, then what was found of its attempts and objects."""
+        """Take what waited for a job: completions first, then what was found of its attempts and objects.
+
+        Failures of tasks that may run twice at once come last: the other run may be among what was found.
+        """
         job = self.jobs.get(job_id)
         if job is None:
             return
+        last: list[Completion] = []
+        may_wait = job.has_speculative and not self._has_ended_before(job)
         for completion in self._take_held(job):
-            self._take_completion(job_id, completion, False, now)
+            task = job.tasks.get(completion.task) if may_wait and completion.failure is not None else None
+            if task is not None and task.runs_max() > 1:
+                last.append(completion)
+            else:
+                self._take_completion(job_id, completion, False, now)
         self._adopt(job_id)
+        for completion in last:
+            self._take_completion(job_id, completion, False, now)
 
     def _take_orders(self, job: Job, now: float) -> None:
         """Take that a job was cancelled or suspended, or ended under an earlier leader."""
@@ -583,6 +603,7 @@ class Scheduler:
         if self.custody.next_deadline() <= now:
             self.custody.handle_deadline(self.jobs, self.dispatcher.workers, self.is_collecting, now)
         self.quarantine.handle_deadline(self.dispatcher.workers, now)
+        self._stragglers.handle_deadline(now)
         if self.results.next_deadline() <= now:
             self.results.handle_deadline(self.jobs, self.dispatcher.workers, now)
         self._touch(self.safekeeping.take_due(now))
@@ -620,6 +641,7 @@ class Scheduler:
         self.results.forget_job(job_id)
         self._trimming.forget_job(job_id)
         self.quarantine.forget_job(job_id)
+        self._stragglers.forget_job(job_id)
         self.lost_clients.forget_job(job_id)
         self._doubtful.pop(job_id, None)
         if not is_archived:
@@ -653,6 +675,7 @@ class Scheduler:
             self.custody.want_spread(now)
         jobs = list(self.jobs.values())
         self.dispatcher.place(jobs, now)
+        self._stragglers.look(now)
         for job in jobs:
             self._end_uncalled(job, now)
             if job.changed:
@@ -701,6 +724,7 @@ class Scheduler:
         self.is_collecting = False
         self.jobs = {}
         self.dispatcher = Dispatcher(self._config)
+        self._stragglers = Stragglers(self._config, self.dispatcher)
         before, self.watches = self.watches, Watches(self._config.output_bytes_max)
         for job_id in before.printed_jobs():
             if self._records.record(job_id) is not None:
@@ -991,10 +1015,12 @@ class Scheduler:
 
     def _take_held(self, job: Job) -> list[Completion]:
         """Remove and return the completions that waited for a job, those first that are to win."""
-        record = self._records.record(job.job)
-        has_ended = record is not None and record.ended > 0
         held = self.pending.take_held(job.job)
-        return winners_first(job.tasks, held, self.pending.found(job.job), has_ended)
+        return winners_first(job.tasks, held, self.pending.found(job.job), self._has_ended_before(job))
+
+    def _has_ended_before(self, job: Job) -> bool:
+        record = self._records.record(job.job)
+        return record is not None and record.ended > 0
 
     def _adopt(self, job_id: JobId) -> None:
         job = self.jobs.get(job_id)
@@ -1024,7 +1050,7 @@ class Scheduler:
         if second < first:
             first = second
         second = min(self.quarantine.next_deadline(), self._surplus.look_at)
-        second = min(second, self._logs.due_at, self.archivist.due_at)
+        second = min(second, self._logs.due_at, self.archivist.due_at, self._stragglers.due_at)
         return second if second < first else first
 
     def has_effects(self) -> bool:

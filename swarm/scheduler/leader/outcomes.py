@@ -79,7 +79,7 @@ def take_failure(
     """Take a failure of a task: it is tried again after a pause, or has failed for good.
 
     An attempt that killed its executor, or whose node could not do its part, counts against another bound
-    than one that failed by itself.
+    than one that failed by itself. Of several runs at once only the last one can end a task.
     """
     was_running = task.running.get(completion.attempt) == completion.node
     job.stop(task, completion.attempt, completion.node)
@@ -113,10 +113,15 @@ def take_failure(
         task.not_before = now + _pause_s(task.failures, config)
     task.ran_on, task.duration_s = completion.node, completion.duration_s
     dispatcher.recall_ahead(job, task)
-    if is_over:
+    if is_over and not _goes_on_elsewhere(task, failure):
         job.fail(task, job.details.fitted(failure))
     elif was_running:
         job.give_back(task, completion.attempt)
+
+
+def _goes_on_elsewhere(task: Task, failure: Failure) -> bool:
+    """Return whether another of a task's simultaneous runs may still succeed."""
+    return task.runs_max() > 1 and len(task.running) > 0 and failure.kind != ERROR_CANCELLED
 
 
 def _may_build_elsewhere(task: Task, node: NodeId, config: SchedulerConfig) -> bool:

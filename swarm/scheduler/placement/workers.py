@@ -298,6 +298,18 @@ class Worker:
         elif now - self.moved_at >= STUCK_S:
             self.is_stuck = True
 
+    def in_slots(self) -> list[AttemptKey]:
+        """Return the attempts that occupy its cores, as far as can be told: the first that fit together."""
+        keys: list[AttemptKey] = []
+        used = 0.0
+        for key, options in self.demands.items():
+            if options.cpus and key not in self.beside:
+                used += whole_cores(options.cpus)
+                if used > self.slots:
+                    break
+                keys.append(key)
+        return keys
+
     def next_speed(self, cpus: float) -> float:
         """Return how fast a task would run that is given now: the fast cores are taken first."""
         if self.slow_cores == 0 or self.cpus + cpus > self.cores:

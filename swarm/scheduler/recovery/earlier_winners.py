@@ -6,6 +6,9 @@ what was built on the first would have to run again, even of a job that has ende
 
 A large result may also have been lost and replaced, with all that was built on it (`outdated`). Where there
 are several large ones the later history is preferred, and so is one that is needed and that somebody has.
+
+Of a task that may run twice at once, a client may have read the first result before anything was built on it.
+So the leader records which attempt won, as one more fact of the job (:func:`choice_of`).
 """
 
 from __future__ import annotations
@@ -13,13 +16,23 @@ from __future__ import annotations
 from itertools import islice, product
 from typing import Final
 
+from swarm.core.ids import NODE_ID_SIZE
 from swarm.scheduler.jobs.task_states import DONE, Task
 from swarm.scheduler.recovery.inventory import Found
-from swarm.wire.facts import Completion, digest_of_inputs
+from swarm.wire.facts import Completion, Failure, digest_of_inputs
+from swarm.wire.messages import ERROR_NODE
 
 _CHOICES_MAX: Final = 256
 """Combinations of results of one task's inputs that are tried at the most, beginning with the newest of each:
 what ran again because its result was lost won with the later one."""
+CHOOSER: Final = b"\xff" * NODE_ID_SIZE
+"""Stands for the node in a fact that says which attempt won."""
+
+
+def choice_of(winner: Completion) -> Completion:
+    """Return the fact that an attempt has won; to a leader of 0.1.0 it is a failure that costs no retry."""
+    failure = Failure(ERROR_NODE, "", "this attempt won", "", b"")
+    return Completion(winner.task, winner.attempt, CHOOSER, b"", 0.0, None, failure)
 
 
 def winners_first(
@@ -33,6 +46,7 @@ def winners_first(
         found: what nodes hold of the job.
         has_ended: whether its record says so: then nothing is needed any more.
     """
+    completions = _chosen_first(completions)
     successes = _different_successes(tasks, completions)
     disputed = [index for index, known in successes.items() if len(known) > 1]
     if not disputed:
@@ -51,6 +65,16 @@ def winners_first(
                 break
     chosen = {index: winners[index] for index in disputed if index in winners}
     return list(chosen.values()) + [one for one in completions if chosen.get(one.task) is not one]
+
+
+def _chosen_first(completions: list[Completion]) -> list[Completion]:
+    """Return completions with the successes in front that an earlier leader recorded as winners."""
+    chosen = {(one.task, one.attempt): True for one in completions if one.node == CHOOSER}
+    if not chosen:
+        return completions
+    first = [one for one in completions if one.failure is None and (one.task, one.attempt) in chosen]
+    rest = [one for one in completions if one.failure is not None or (one.task, one.attempt) not in chosen]
+    return first + rest
 
 
 def _different_successes(

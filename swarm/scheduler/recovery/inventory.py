@@ -94,9 +94,10 @@ def adopt_found(
 
     Rows of nodes that are gone are dropped, and so are attempts that have ended since, as the facts say. An
     attempt of a task that needs no run any more is cancelled, and so is, once more, one that was cancelled
-    after its node had made the report; of two attempts of a task that one stays which has done more. A copy
-    that nobody needs any more is dropped; one with another digest than the winner's goes with its job. What
-    the node was given meanwhile is asked back where memory or units do not suffice for both.
+    after its node had made the report; of two attempts of a task that one stays which has done more, or both
+    where it may have two. A copy that nobody needs any more is dropped; one with another digest than the
+    winner's goes with its job. What the node was given meanwhile is asked back where memory or units do not
+    suffice for both.
 
     Args:
         job: what they are about.
@@ -136,19 +137,23 @@ def _adopt_attempt(job: Job, row: Found, dispatcher: Dispatcher) -> None:
         if row.is_beside:
             worker.set_beside(row.key())
         return
-    if row.key() not in worker.cancelled and _has_done_more(task, row, dispatcher):
+    is_extra = 0 < len(task.running) < task.runs_max() and row.node not in task.running.values()
+    if not is_extra and row.key() not in worker.cancelled and _has_done_more(task, row, dispatcher):
         for attempt, node in list(task.running.items()):
             dispatcher.cancel(job, row.task, attempt, node)
             job.give_back(task, attempt)
         dispatcher.recall_ahead(job, task)
-    is_needed = not task.is_final() and row.attempt not in task.running and task.state != ASSIGNED
+    is_needed = (
+        not task.is_final() and row.attempt not in task.running and (is_extra or task.state != ASSIGNED)
+    )
     # What is still counted there and runs no more has just been stopped: its cancel is about to be ordered.
     if not is_needed or row.key() in worker.cancelled or row.key() in worker.given:
         # Whatever becomes of the task, this number is taken.
         job.note_attempt(task, row.attempt)
         dispatcher.cancel(job, row.task, row.attempt, row.node)
         return
-    assert task.state in (WAITING, READY), "an adoptable task waits or is ready"
+    assert is_extra or task.state in (WAITING, READY), "an adoptable task waits or is ready"
+    task.spare_runs += 1 if is_extra else 0
     job.adopt(task, row.attempt, row.node, task.waiting_count > 0)
     estimate_s = dispatcher.estimates.duration_s(task.spec.name)
     worker.give(row.key(), task.spec.options, estimate_s, task.waiting_count > 0, dispatcher.now - row.ran_s)
