@@ -471,7 +471,8 @@ single crashes; handover: only crashes of leaders; lossy: no fault but loss; lar
 long cuts, and nobody restarts; ended: cancelled and forgotten jobs; versions: tasks that never give the
 same twice; crowd: many rumours and loss; star: in the end everybody is reached through one host only;
 strict: a mesh of voters, with drift and sleep; lapse: one whose leaders outlive their leases; owners: nodes
-that are held back; sessions: clients that drop futures and submit checkpoints."""
+that are held back; sessions: clients that drop futures and submit checkpoints; stragglers: slow nodes, second
+copies and crashes of leaders."""
 RELAYED: Final = ("soak", "large")
 """Profiles of which some cases end like those of star."""
 SUSPENDING: Final = ("small", "large", "owners", "star")

@@ -127,7 +127,8 @@ class Task:
 
     def runs_max(self) -> int:
         """Return how many attempts may be under way at once. Two of a script would share its sessions."""
-        return 2 if self.spec.options.is_speculative and self.spec.kind != KIND_SCRIPT else 1
+        options = self.spec.options
+        return 2 if options.is_speculative and not options.is_process and self.spec.kind != KIND_SCRIPT else 1
 
     def note_copy(self, node: NodeId, output: int) -> None:
         """Take that a node has a copy of one output; with the last one that counts it becomes a holder."""

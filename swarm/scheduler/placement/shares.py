@@ -5,9 +5,13 @@ goes first, then the one whose next job has the higher priority, then the one th
 the jobs of a submitter: the higher priority, then fewer cores. Ties go to whoever has been without a core for
 longest. Nothing that runs is stopped, and no history is kept, so a new leader has nothing to rebuild.
 
-A node starts its tasks in the order in which it got them, so a queue would decide who gets its next slot. A
-job therefore *claims* the nodes on which it comes before a job that has tasks there. Nothing more is queued
-on a claimed node. If its tasks are short the queue drains within `window_s`; otherwise it is taken back.
+A node starts its tasks in the order in which it got them, so a queue would decide who gets its next slot.
+Where jobs compete, nodes are therefore *claimed*, and nothing more is queued on them:
+
+* A node that runs only long tasks, or tasks of unknown length, has no queue. What was queued before is taken
+  back. Waiting tasks stay with the leader, and the first slot that comes free goes to whoever is first.
+* A node that runs short tasks keeps its queue, which hides the round trip. It is claimed only while a job
+  that is due one of its slots finds no room; the queue then drains within `window_s`.
 
 A pass looks at each job and each slot, never at a job's tasks. A job that is alone skips all this.
 """
@@ -63,13 +67,13 @@ class Share:
 
 @final
 class _Site:
-    """A node in one pass: whose tasks run there, whose are next, and whether those that run are all short."""
+    """A node in one pass: whose tasks run there, whose are next, and whether some that run are short."""
 
     def __init__(self, worker: Worker) -> None:
         self.worker: Final = worker
         self.running: Final[dict[JobId, Share]] = {}
         self.queued: Final[dict[JobId, Share]] = {}
-        self.is_brisk = not worker.is_stuck
+        self.is_brisk = False
 
 
 @final
@@ -95,7 +99,7 @@ class Shares:
         self._cpus_before = 0.0
         self._free = 0.0
         self._sites: list[_Site] = []
-        self._claims: dict[tuple[str, TaskOptions, bool], bool] = {}
+        self._claims: dict[tuple[str, TaskOptions], bool] = {}
         self._wanted: dict[TaskOptions, Share] = {}
         self._recalls: dict[NodeId, list[AttemptKey]] = {}
         self._recalled: dict[NodeId, dict[AttemptKey, bool]] = {}
@@ -106,8 +110,9 @@ class Shares:
         """Begin a pass over these jobs, oldest first."""
         self._enrol(jobs)
         self._free = 0.0
-        if len(self.shares) > 1:
+        if len(self.shares) > 1 and self._active:
             self._sites = [self._survey(worker, now) for worker in workers.values()]
+            self._claim_slow_nodes()
         if self._recalled:
             self._recalled = {node: keys for node, keys in self._recalled.items() if node in workers}
         for position, share in enumerate(self._active):
@@ -127,8 +132,6 @@ class Shares:
         self._position = heapq.heappop(best.account.waiting)[1]
         self._cpus_before = best.job.cpus_running
         self.most = 1 if self._free > 0 else TURN
-        if self._sites:
-            self._claim(best, False)
         return best.job
 
     def end_turn(self, placed: int) -> None:
@@ -136,12 +139,12 @@ class Shares:
         share = self._active[self._position]
         if placed:
             cores = share.job.cpus_running - self._cpus_before
-            self._hold(share, cores)
+            self._hold(share, cores, self._free > 0)
             self._free -= cores
         if placed >= self.most:
             heapq.heappush(share.account.waiting, (_job_order(share, 0.0), self._position))
         elif self._sites:
-            self._claim(share, True)
+            self._claim(share)
 
     def note_full(self, job: Job, options: TaskOptions) -> None:
         """Take that no node has room for a task of a job at present, although some fit."""
@@ -158,8 +161,6 @@ class Shares:
         self.reservations.settle(wanted, now)
         for site in self._sites:
             site.worker.is_claimed = False
-            if site.worker.is_stuck and any([job not in site.running for job in site.queued]):
-                self._recall(site.worker, list(site.running))  # they wait behind long tasks of other jobs
         recalls = self._recalls
         self._sites, self._claims, self._wanted, self._recalls = [], {}, {}, {}
         return recalls
@@ -194,12 +195,14 @@ class Shares:
         self.shares, self._accounts = shares, accounts
         if len(shares) == 1:
             for share in shares.values():
-                self._hold(share, 0.0)
+                self._hold(share, 0.0, True)
 
-    def _hold(self, share: Share, cores: float) -> None:
+    def _hold(self, share: Share, cores: float, is_running: bool) -> None:
+        """Count cores for a job; those for which it only has tasks queued do not end its wait."""
         share.held += cores
         share.account.held += cores
-        share.turn = share.account.turn = self._turn + 1
+        if is_running:
+            share.turn = share.account.turn = self._turn + 1
 
     def _survey(self, worker: Worker, now: float) -> _Site:
         """Count the cores in use on a node for their jobs; of its queue only the beginning matters."""
@@ -219,8 +222,9 @@ class Shares:
                 site.queued[key[0]] = share
                 continue
             site.running[key[0]] = share
-            self._hold(share, cores)
-            site.is_brisk = site.is_brisk and self._is_short(share.job.tasks[key[1]].spec.name, worker)
+            self._hold(share, cores, True)
+            site.is_brisk = site.is_brisk or self._is_short(share.job.tasks[key[1]].spec.name, worker)
+        site.is_brisk = site.is_brisk and not worker.is_stuck
         return site
 
     def _is_short(self, name: str, worker: Worker) -> bool:
@@ -229,36 +233,52 @@ class Shares:
 
     # Claims
 
-    def _claim(self, share: Share, is_blocked: bool) -> None:
-        """Close the queues of the nodes whose next slot is due to a job.
-
-        Before its turn those of nodes with long tasks, so that it waits for the first slot of the whole mesh.
-        Once it `is_blocked` all of them, unless it has turned down a free slot there.
-        """
-        if not is_blocked and len(self._sites) == 1 and not self._sites[0].queued:
+    def _claim_slow_nodes(self) -> None:
+        """Claim the nodes with long tasks that one job waits for and another one uses or waits for."""
+        if len(self._sites) == 1 and len(self._active) == 1 and not self._sites[0].queued:
             return  # the head of the only queue is the next slot
+        waiting: dict[TaskOptions, list[JobId]] = {}
+        for share in self._active:
+            for options in _ready_kinds(share.job):
+                waiting.setdefault(options, []).append(share.job.job)
+        for site in self._sites:
+            if site.is_brisk:
+                continue
+            wanting: list[JobId] = []
+            for options, jobs in waiting.items():
+                if _could_start(site.worker, options):
+                    wanting.extend(jobs[:2])
+            site.worker.is_claimed = len(wanting) > 0 and len({*wanting, *site.running, *site.queued}) > 1
+
+    def _claim(self, share: Share) -> None:
+        """Clear the queues in the way of a job that found no room, except where it turned a slot down."""
         for options in _ready_kinds(share.job):
-            claim = (share.account.name, options, is_blocked)
+            claim = (share.account.name, options)
             if claim in self._claims:
                 continue  # an earlier job of the submitter has claimed at least as much
             self._claims[claim] = True
             for site in self._sites:
                 worker = site.worker
-                is_full = worker.cpus + whole_cores(options.cpus) > worker.slots
-                is_wanted = is_full if is_blocked else not site.is_brisk
-                if is_wanted and _is_due(share, site) and _could_start(worker, options):
-                    worker.is_claimed = True
-                    if is_blocked and not site.is_brisk:
-                        self._recall(worker, [share.job.job])
+                if worker.cpus + whole_cores(options.cpus) <= worker.slots or not _could_start(
+                    worker, options
+                ):
+                    continue
+                if site.is_brisk:
+                    worker.is_claimed = worker.is_claimed or _is_due(share, site)
+                elif worker.is_claimed and site.queued:
+                    self._recall(worker, share.job.job)
 
-    def _recall(self, worker: Worker, staying: list[JobId]) -> None:
-        """Have the queue of a node given back, except the tasks of some jobs; each is asked for once."""
+    def _recall(self, worker: Worker, staying: JobId) -> None:
+        """Have the queue of a node given back, except the tasks of one job; each is asked for once."""
         before = self._recalled.get(worker.node, {})
         recalled: dict[AttemptKey, bool] = {}
-        for key in queue_of(worker):
+        running = dict.fromkeys(worker.in_slots(), True)
+        for key, options in worker.demands.items():
+            if key in running or key in worker.beside or not options.cpus:
+                continue
             if key in before:
                 recalled[key] = True
-            elif key[0] not in staying:
+            elif key[0] != staying:
                 recalled[key] = True
                 self._recalls.setdefault(worker.node, []).append(key)
         self._recalled[worker.node] = recalled
@@ -297,18 +317,6 @@ def precedes(one: Share, other: Share, lead: float) -> bool:
     return _account_order(one, 0.0) < _account_order(other, lead)
 
 
-def queue_of(worker: Worker) -> list[AttemptKey]:
-    """Return the attempts that wait on a node for its cores, as far as the leader can tell."""
-    queue: list[AttemptKey] = []
-    used = 0.0
-    for key, options in worker.demands.items():
-        if options.cpus and key not in worker.beside:
-            used += whole_cores(options.cpus)
-            if used > worker.slots:
-                queue.append(key)
-    return queue
-
-
 def _account_order(share: Share, less: float) -> tuple[int, int, float, int]:
     account = share.account
     held = account.held - less
@@ -338,7 +346,8 @@ def _ready_kinds(job: Job) -> list[TaskOptions]:
     """Return the options of a job's tasks that wait for cores."""
     if not job.ready_count:
         return []
-    return [options for options, klass in job.classes.items() if options.cpus and job.ready[klass]]
+    kinds = [options for options, klass in job.classes.items() if job.ready[klass]]
+    return [options for options in kinds if options.cpus and not options.is_process]
 
 
 def _count_suspended(job: Job) -> int:

@@ -94,7 +94,7 @@ def test_a_node_that_waits_for_units_works_meanwhile() -> None:
     env.submit(bag(4), WIDE_JOB)
     assert ONE in [given.node for given in env.take_given()]
     env.done(first)
-    assert env.take_given(1, ONE)[0].order.resources == both.resources
+    assert env.take_given(node=ONE)[0].order.resources == both.resources
 
 
 def test_one_unit_each_of_two_resources_come_together() -> None:

@@ -59,7 +59,7 @@ class Mesh:
         self.env.receive(given.node, COMPLETIONS, [[[job, timed.to_wire()]]])
 
     def _obey(self) -> None:
-        while True:
+        for _ in range(10):
             for given in self.env.take_given():
                 self.queues[given.node].append(given)
             self._start()
@@ -73,6 +73,7 @@ class Mesh:
                 self.queues[node] = [one for one in self.queues[node] if one not in back]
                 self.recalled += len(back)
                 self.env.retracted(node, [(one.order.job, *one.key[1:]) for one in back])
+        raise AssertionError("tasks go to and fro")
 
     def _start(self) -> None:
         for node, queue in self.queues.items():
@@ -89,7 +90,9 @@ class Mesh:
 @pytest.mark.parametrize(("nodes", "cores"), [(1, 1), (1, 4), (3, 1), (3, 2)])
 @pytest.mark.parametrize("priority", [0, 9])
 @pytest.mark.parametrize("after_s", [0.1, 15.0])
-def test_a_second_user_takes_the_next_free_slot(nodes: int, cores: int, priority: int, after_s: float) -> None:
+def test_a_second_user_takes_the_next_free_slot(
+    nodes: int, cores: int, priority: int, after_s: float
+) -> None:
     mesh = Mesh(nodes, cores)
     mesh.submit("a", 40, 10.0, submitter="ann", priority=priority)
     assert all(mesh.queues.values()), "the nodes hold queued tasks"
