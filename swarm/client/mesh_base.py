@@ -10,7 +10,7 @@ import threading
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
-from typing import Any, Final, Generic, TypeVar, cast
+from typing import Any, Final, Generic, TypeVar
 
 import trio
 
@@ -135,8 +135,8 @@ class MeshBase(ABC, Generic[F]):
             if args or kwargs:
                 raise LocalProtocolError(_why_no_more(function, kwargs))
             return self.submit_task(function)
-        chosen = take_options(function, len(args), kwargs)
-        return (Submitter(self, chosen) if chosen else self._plain).submit(function, *args, **kwargs)
+        chosen = kwargs and take_options(function, len(args), kwargs)
+        return (Submitter(self, chosen) if chosen else self._plain).call(function, args, kwargs)
 
     def options(self, **options: Any) -> Submitter[F]:
         """Return an object whose `submit`, `map` and `imap` use these options and pass on all their keywords.
@@ -155,7 +155,7 @@ class MeshBase(ABC, Generic[F]):
 
     def submit_task(self, task: Call | Program) -> F:
         """Submit what :func:`swarm.task` or :func:`swarm.program` made; as :meth:`submit`."""
-        return self.add_work(lambda builder: builder.add_task(task))
+        return self.add_work(JobBuilder.add_task, task)
 
     def map(self, function: Callable[..., Any], /, *iterables: Iterable[Any], **options: Any) -> list[F]:
         """Submit one call for each item and return the futures in order.
@@ -196,7 +196,7 @@ class MeshBase(ABC, Generic[F]):
         Raises:
             SerializationError: it cannot travel.
         """
-        return self.add_work(lambda builder: builder.add_value(value))
+        return self.add_work(JobBuilder.add_value, value)
 
     def wake(self) -> None:
         """Have what was added sent soon; the jobs call this themselves."""
@@ -259,16 +259,21 @@ class MeshBase(ABC, Generic[F]):
                     with contextlib.suppress(SwarmError):  # whoever reads it later is told
                         future.supply(output, await self.fetch(job, future.task, future.output))
 
-    def add_work(self, add: Callable[[JobBuilder], BaseFuture[Any]]) -> F:
-        """Add something to the session's job, or to the next one where a script does not repeat itself."""
+    def add_work(self, add: Callable[..., Any], *arguments: Any) -> F:
+        """Add something to the session's job, or to the next one where a script does not repeat itself.
+
+        `add` is called with the job's builder and the arguments, and returns the future.
+        """
         while True:
             job = self._interactive_job()
             try:
-                return cast(F, add(job.builder))
+                future: F = add(job.builder, *arguments)
             except Diverged:
                 with self._lock:
                     if self._session_job is job:
                         self._session_job = self._next_session_job(job)
+            else:
+                return future
 
     def _interactive_job(self) -> ClientJob:
         job = self._session_job

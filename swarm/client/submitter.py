@@ -4,15 +4,17 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Callable, Iterable, Mapping
+from types import FunctionType
 from typing import Any, Final, Generic, Protocol, TypeVar, final
 
 from swarm.client.connection.engine import Engine
 from swarm.client.jobs.builder import JobBuilder
 from swarm.client.jobs.futures import BaseFuture
-from swarm.client.specs.snapshots import Batch, Snapshots
+from swarm.client.specs.snapshots import Batch, LazyBatch, Snapshots
 from swarm.client.specs.tasks import Call, Preset, Program, split_options
 from swarm.core.errors import ConfigError, LocalProtocolError
 from swarm.serialization.serialize import function_name
+from swarm.wire.job_part import TaskOptions
 
 F = TypeVar("F", bound=BaseFuture[Any])
 F_co = TypeVar("F_co", bound=BaseFuture[Any], covariant=True)
@@ -20,7 +22,8 @@ F_co = TypeVar("F_co", bound=BaseFuture[Any], covariant=True)
 Start = Callable[[tuple[Any, ...]], F]
 """Submits one call with these positional arguments."""
 
-_AT_HAND: Final = (list, tuple, range, set, frozenset, dict, str, bytes)
+_VIEWS: Final[tuple[type, ...]] = (type({}.keys()), type({}.values()), type({}.items()))
+_AT_HAND: Final = (list, tuple, range, set, frozenset, dict, str, bytes, *_VIEWS)
 """Iterables whose items take no time to come."""
 
 
@@ -35,7 +38,7 @@ class Target(Protocol[F_co]):
     def shows_output(self) -> bool:
         """Whether what tasks print and log appears here."""
 
-    def add_work(self, add: Callable[[JobBuilder], BaseFuture[Any]]) -> F_co:
+    def add_work(self, add: Callable[..., BaseFuture[Any]], *arguments: Any) -> F_co:
         """Add something to the job and return its future."""
 
     def results_of(
@@ -63,14 +66,20 @@ class Submitter(Generic[F]):
 
     def submit(self, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> F:
         """Submit a call and return its future; see :meth:`swarm.Mesh.submit`."""
-        return self._starter(function, kwargs, None)(args)
+        return self.call(function, args, kwargs)
+
+    def call(self, function: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]) -> F:
+        """Do what :meth:`submit` does."""
+        outputs, name, options = self._split if type(function) is FunctionType else self._split_for(function)
+        name = name or function_name(function)
+        return self._target.add_work(JobBuilder.add_call, function, args, kwargs, options, name, outputs)
 
     def map(self, function: Callable[..., Any], /, *iterables: Iterable[Any], **kwargs: Any) -> list[F]:
         """Submit one call for each item and return the futures in order; see :meth:`swarm.Mesh.map`."""
         if not iterables:
             raise LocalProtocolError("map() takes a function and at least one iterable")
-        start = self._starter(function, kwargs, {})
         is_at_hand = all([type(items) in _AT_HAND for items in iterables])
+        start = self._starter(function, kwargs, {} if is_at_hand else LazyBatch())
         with self._target.engine.bunch() if is_at_hand else contextlib.nullcontext():
             return [start(args) for args in zip(*iterables, strict=False)]
 
@@ -91,21 +100,24 @@ class Submitter(Generic[F]):
             raise LocalProtocolError("imap() takes a function and at least one iterable")
         if in_flight is not None and (type(in_flight) is not int or in_flight < 1):
             raise ConfigError(f"in_flight is a whole number, at least 1, not {in_flight!r}")
-        return self._target.results_of(self._starter(function, kwargs, {}), iterables, ordered, in_flight)
+        start = self._starter(function, kwargs, LazyBatch())
+        return self._target.results_of(start, iterables, ordered, in_flight)
 
-    def _starter(self, function: Callable[..., Any], kwargs: dict[str, Any], batch: Batch | None) -> Start[F]:
+    def _split_for(self, function: Callable[..., Any]) -> tuple[tuple[str, ...], str, TaskOptions]:
         if isinstance(function, (Call, Program)):
             raise LocalProtocolError(f"{function!r} has its options already; give it to mesh.submit()")
-        outputs, name, options = self._split
         if isinstance(function, Preset):
-            outputs, name, options = split_options({**function.chosen, **self._chosen})
+            return split_options({**function.chosen, **self._chosen})
+        return self._split
+
+    def _starter(self, function: Callable[..., Any], kwargs: dict[str, Any], batch: Batch) -> Start[F]:
+        outputs, name, options = self._split_for(function)
         name = name or function_name(function)
-        if batch is not None:  # now: producing the items may change the function
-            Snapshots(self._target.shows_output).take(function, outputs, batch)
+        # Now: producing the items may change the function.
+        Snapshots(self._target.shows_output).take(function, outputs, batch)
+        add_work, add_call = self._target.add_work, JobBuilder.add_call
 
         def start(args: tuple[Any, ...]) -> F:
-            return self._target.add_work(
-                lambda builder: builder.add_call(function, args, kwargs, options, name, outputs, (), batch)
-            )
+            return add_work(add_call, function, args, kwargs, options, name, outputs, (), batch)
 
         return start

@@ -85,6 +85,13 @@ class Buffers:
         return found
 
 
+class Nowhere:
+    """A file for a pickler that is only to visit objects."""
+
+    def write(self, data: Any) -> None:
+        """Drop the bytes."""
+
+
 def without_gaps(value: object) -> object:
     """Return a large memoryview as something that pickle takes as a buffer, anything else as it is."""
     if type(value) is memoryview and value.nbytes >= BUFFER_SIZE_MIN and value.contiguous:

@@ -10,19 +10,19 @@ Fingerprints are comparable within one process only.
 from __future__ import annotations
 
 import abc
+import contextlib
 import functools
 import itertools
-import operator
 import pickle
 import weakref
 from hashlib import blake2b
 from types import CellType, CodeType, FunctionType, ModuleType
-from typing import Any, ClassVar, Final, final
+from typing import Any, Final, final
 
 import cloudpickle
-from cloudpickle import cloudpickle as tracking
 
 from swarm.serialization.bare_classes import is_installed
+from swarm.serialization.buffers import Nowhere
 from swarm.serialization.by_value import REDUCERS, module_state
 from swarm.serialization.hidden_globals import asks_for_subclasses, global_names, overlooked_variables
 from swarm.serialization.instances import reduce_instance
@@ -35,11 +35,6 @@ _NO_STATE: Final = frozenset(
 )
 """What the interpreter keeps in namespaces for itself."""
 _OWN_PICKLING: Final = ("__getstate__", "__reduce__", "__reduce_ex__")
-_ATOMS: Final = frozenset([int, float, complex, bool, type(None), CodeType, object])
-_CONSTANT_SIZE_MAX: Final = 2000
-_CONSTANT_COUNT_MAX: Final = 256
-_ABSENTS: Final = itertools.repeat(object())
-_BY_VALUE: Final = tracking._PICKLE_BY_VALUE_MODULES  # noqa: SLF001 - the public function copies it
 
 _numbers: Final = itertools.count()
 _known: Final[dict[int, tuple[int, tuple[str, ...] | None, object]]] = {}
@@ -61,56 +56,39 @@ def script_fingerprint(function: object) -> bytes | None:
     return _taken(_ScriptWalker, function, float("inf"))
 
 
+def script_objects(function: object) -> dict[int, tuple[int, object]]:
+    """Return the objects that :func:`script_fingerprint` visits, as the memo of a pickler."""
+    if type(function) is FunctionType and is_importable(function):
+        return {}
+    walker = _ScriptWalker(Nowhere(), 5, buffer_callback=lambda _buffer: False)
+    with contextlib.suppress(Exception):  # as in `_taken`
+        walker.walk(function)
+    return walker.memo.copy()
+
+
 def is_importable(item: Any) -> bool:
     """Return whether a function or class is defined at the top level of a module other than the script."""
     home = item.__globals__.get("__name__") if isinstance(item, FunctionType) else ""
     return "__main__" not in (item.__module__, home) and "<" not in item.__qualname__
 
 
+def is_outside_script(item: Any) -> bool:
+    """Return whether :func:`script_fingerprint` leaves out what is in a function, class or module."""
+    return isinstance(item, ModuleType) or is_importable(item)
+
+
+def names_of(code: CodeType) -> tuple[str, ...] | None:
+    """Return the globals that travel with a function of this code, None if that depends on their values."""
+    return _entry(code)[1]
+
+
 def _taken(walker: type[_Walker], function: Any, size_max: float) -> bytes | None:
+    digest = _Digest(size_max)
     try:
-        values = _values_of(function) if type(function) is FunctionType else None
-        if values is not None:
-            before, found = walker.constant.get(id(function.__code__), ((), b""))
-            if len(values) == len(before) and all(map(operator.is_, values, before)):
-                return found
-        digest = _Digest(size_max)
-        walking = walker(digest, 5)
-        walking.walk(function)
-        found = digest.hash.digest()
-        if values is not None and all(map(walking.is_constant, values)):
-            if len(walker.constant) >= _CONSTANT_COUNT_MAX:
-                walker.constant.clear()
-            if all(map(operator.is_, values, _values_of(function) or [None])):
-                walker.constant[id(function.__code__)] = values, found
+        walker(digest, 5).walk(function)
     except Exception:  # pickling runs the user's code; whoever pickles it in earnest reports the error
         return None
-    return found
-
-
-def _values_of(function: FunctionType) -> list[object] | None:
-    """Return all that a function refers to, None if it has more than defaults, annotations and globals.
-
-    Tiny tasks are mostly of such functions. If all the values are constants, comparing their identities is
-    proof enough, and much quicker than a walk.
-    """
-    code, space, annotations = function.__code__, function.__globals__, function.__annotations__
-    names = (_known.get(id(code)) or _entry(code))[1]
-    if function.__closure__ or function.__kwdefaults__ or function.__dict__ or names is None:
-        return None
-    return [
-        code,
-        function.__name__,
-        function.__qualname__,
-        function.__module__,
-        function.__doc__,
-        function.__defaults__,
-        len(_BY_VALUE),
-        min(len(space), 256),  # a task may add one by `globals()`; small numbers have one identity
-        *annotations,
-        *annotations.values(),
-        *map(space.get, names, _ABSENTS),
-    ]
+    return digest.hash.digest()
 
 
 @final
@@ -137,8 +115,6 @@ class _Walker(pickle.Pickler):
 
     __slots__ = ("_hidden", "_places")
     dispatch_table = cloudpickle.Pickler.dispatch_table
-    constant: ClassVar[dict[int, tuple[list[object], bytes]]] = {}
-    """Functions that refer to constants only: their values and fingerprint, by the `id` of their code."""
 
     def walk(self, item: object) -> None:
         self._places: dict[int, int] = {}
@@ -167,15 +143,6 @@ class _Walker(pickle.Pickler):
         else:
             return self._reduce_instance(item)
         return tuple, (), parts  # as state, the parts may refer back to the item
-
-    def is_constant(self, value: Any) -> bool:
-        """Return whether a value is small, and is written alike for as long as it lives."""
-        kind = type(value)
-        if kind in (str, bytes):
-            return len(value) <= _CONSTANT_SIZE_MAX
-        if kind is tuple:
-            return len(value) <= _CONSTANT_SIZE_MAX and all(map(self.is_constant, value))
-        return kind in _ATOMS or (kind in (type, FunctionType, ModuleType) and is_installed(value))
 
     def _is_named(self, item: Any) -> bool:
         """Return whether the name of a function, class or module is all that matters of it."""
@@ -237,10 +204,9 @@ class _ScriptWalker(_Walker):
     """Stops at modules."""
 
     __slots__ = ()
-    constant: ClassVar[dict[int, tuple[list[object], bytes]]] = {}
 
     def _is_named(self, item: Any) -> bool:
-        return isinstance(item, ModuleType) or is_importable(item)
+        return is_outside_script(item)
 
     def _globals(self, function: FunctionType, names: tuple[str, ...] | None) -> object:
         space = function.__globals__

@@ -19,17 +19,20 @@ import io
 import math
 import pickle
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
-from typing import IO, Any, Final
+from typing import IO, TYPE_CHECKING, Any, Final
 
 from swarm.core.errors import SerializationError, SwarmError
-from swarm.serialization.buffers import Buffers, Piece, load_copied, load_mapped, without_gaps
+from swarm.serialization.buffers import Buffers, Nowhere, Piece, load_copied, load_mapped, without_gaps
 from swarm.serialization.labels import Labelled
 from swarm.serialization.local_modules import LocalModules
 from swarm.serialization.pickle_errors import explain, explain_call
 from swarm.serialization.release_check import with_release_check
 from swarm.wire.messages import ENCODING_BUFFERS, ENCODING_DIRECTORY, ENCODING_PICKLE, ENCODING_RAW
+
+if TYPE_CHECKING:
+    from swarm.serialization.witness import Witness
 
 PROTOCOL: Final = 5
 """The pickle protocol; every supported Python reads it."""
@@ -41,6 +44,7 @@ _COPIED: Final = (b"\x06Random\x94", b"__randomstate_ctor", b"\x06object\x94\x93
 _END_SIZE_BYTES: Final = 512
 """So much of each end of a plain pickle is searched for that: all of it would slow arrays down."""
 _FINGERPRINTED_SIZE_MAX: Final = 256 * 1024
+_SCALARS: Final = frozenset([int, float, bool, str, type(None)])
 
 if sys.version_info < (3, 15):  # where newer ones have what `math` shows, such as factorial
     sys.modules.setdefault("math.integer", math)
@@ -48,6 +52,7 @@ if sys.version_info < (3, 15):  # where newer ones have what `math` shows, such 
 _local_modules: Final = LocalModules()
 _own_folder: list[str] = []
 _fingerprint: list[Callable[[object, int], bytes | None]] = []
+_witness: list[Callable[[object], Witness | None]] = []
 
 
 class Reference:
@@ -91,7 +96,11 @@ InputOf = Callable[[Reference], int]
 """Returns the position among the task's inputs of what a reference stands for; must answer alike twice."""
 
 InputId = int | tuple[int, bool]
-"""Stands for an input in the pickle of a call: its position, and for a file also whether it is writable."""
+"""Stands for an input in the pickle of a call: its position, and for a file also whether it is writable.
+Numbers below 0 stand for parts of the function (`swarm.serialization.shared_parts`)."""
+ALL_PARTS: Final = -1
+PartIds = Mapping[int, int] | None
+"""Such numbers, by the `id` of the objects that they stand for."""
 
 LoadInput = Callable[[InputId], object]
 """Returns the value of an input, or the path of its file."""
@@ -106,10 +115,14 @@ def dump_plain_call(args: tuple[object, ...], kwargs: dict[str, object]) -> byte
         data = pickle.dumps((args, kwargs), PROTOCOL, buffer_callback=_refuse_read_only)
     except Exception:  # pickling runs the user's code; the long way says what is wrong
         return None
+    if _GLOBAL_OPCODE not in data:
+        return data
     return with_release_check(data) if _is_universal(data) else None
 
 
-def dump_call(args: tuple[object, ...], kwargs: dict[str, object], input_of: InputOf) -> tuple[bytes, str]:
+def dump_call(
+    args: tuple[object, ...], kwargs: dict[str, object], input_of: InputOf, parts: PartIds = None
+) -> tuple[bytes, str]:
     """Return the bytes of a call's arguments, and what in them has no source text.
 
     The latter names one such function, or is "". With one, only an equal minor Python can read the bytes.
@@ -118,6 +131,7 @@ def dump_call(args: tuple[object, ...], kwargs: dict[str, object], input_of: Inp
         args: positional arguments, with references anywhere inside.
         kwargs: named ones, likewise.
         input_of: gives the position among the task's inputs for a reference.
+        parts: objects that the function brings.
 
     Raises:
         SerializationError: says which argument cannot be sent and why.
@@ -126,7 +140,7 @@ def dump_call(args: tuple[object, ...], kwargs: dict[str, object], input_of: Inp
     call = (args, kwargs)
     try:
         file = io.BytesIO()
-        _CallPickler(file, input_of).dump(call)
+        _CallPickler(file, input_of, parts).dump(call)
         data = file.getvalue()
     except SwarmError:
         raise
@@ -135,7 +149,7 @@ def dump_call(args: tuple[object, ...], kwargs: dict[str, object], input_of: Inp
     if data and _is_universal(data):
         return with_release_check(data), ""
     try:
-        return _dump_by_value(call, input_of)
+        return _dump_by_value(call, input_of, None, parts)
     except SwarmError:
         raise
     except Exception as error:  # likewise; told below in words
@@ -162,6 +176,8 @@ def dump_pieces(value: object, what: str) -> tuple[Sequence[Piece], int, str]:
     """Do what :func:`dump_value` does, with the bytes in pieces: large buffers are not copied."""
     if type(value) is bytes:
         return [value], ENCODING_RAW, ""
+    if type(value) in _SCALARS:
+        return [pickle.dumps(value, PROTOCOL)], ENCODING_PICKLE, ""
     buffers = Buffers()
     data, sourceless = _dump(without_gaps(value), what, buffers)
     if buffers.views:
@@ -191,6 +207,13 @@ def dump_function(function: Callable[..., object]) -> tuple[bytes, str]:
         raise SerializationError(f"{error}; create such things inside the function") from error.__cause__
 
 
+def pickled_objects(function: object) -> dict[int, tuple[int, object]]:
+    """Return the objects that travel with a function that :func:`dump_function` takes, as pickle's memo."""
+    pickler = _by_value_pickler()(Nowhere(), no_input, None, None)
+    pickler.dump(function)
+    return dict(pickler.memo.copy())
+
+
 def function_fingerprint(function: object) -> tuple[bytes, int] | None:
     """Return a value that is equal only if :func:`dump_function` would give the same function again.
 
@@ -200,6 +223,14 @@ def function_fingerprint(function: object) -> tuple[bytes, int] | None:
         return None
     found = _fingerprint[0](function, _FINGERPRINTED_SIZE_MAX)
     return None if found is None else (found, len(sys.modules))  # imported submodules travel too
+
+
+def function_witness(function: object) -> Witness | None:
+    """Return a quicker proof than the fingerprint that a function is unchanged, None if it has none.
+
+    It says nothing of submodules that are imported later.
+    """
+    return _witness[0](function) if _witness else None
 
 
 def with_log_levels(function: bytes, levels: tuple[tuple[str, int], ...]) -> bytes:
@@ -246,18 +277,20 @@ def _dump(value: object, what: str, buffers: Buffers | None = None) -> tuple[byt
     if buffers is not None:
         buffers.views.clear()  # of the first attempt
     try:
-        return _dump_by_value(value, _no_input, buffers)
+        return _dump_by_value(value, no_input, buffers)
     except SwarmError:
         raise
     except Exception as error:  # likewise; told below in words
         raise SerializationError(explain(value, what, _dump_any)) from error
 
 
-def _dump_by_value(value: object, input_of: InputOf, buffers: Buffers | None = None) -> tuple[bytes, str]:
+def _dump_by_value(
+    value: object, input_of: InputOf, buffers: Buffers | None = None, parts: PartIds = None
+) -> tuple[bytes, str]:
     """Return the bytes, and what in them has no source text."""
     _local_modules.names()
     file = io.BytesIO()
-    pickler = _by_value_pickler()(file, input_of, buffers)
+    pickler = _by_value_pickler()(file, input_of, buffers, parts)
     pickler.dump(value)
     return with_release_check(file.getvalue()), pickler.sourceless
 
@@ -285,12 +318,14 @@ def _is_universal(data: bytes) -> bool:
 class _CallPickler(pickle.Pickler):
     """Plain pickle with references as persistent ids."""
 
-    def __init__(self, file: io.BytesIO, input_of: InputOf) -> None:
+    def __init__(self, file: io.BytesIO, input_of: InputOf, parts: PartIds) -> None:
         super().__init__(file, PROTOCOL, buffer_callback=_refuse_read_only)
-        self._input_of = input_of
+        self._input_of, self._parts = input_of, parts
 
     def persistent_id(self, item: object) -> InputId | None:
-        return _input_id(item, self._input_of) if isinstance(item, Reference) else None
+        if isinstance(item, Reference):
+            return _input_id(item, self._input_of)
+        return self._parts.get(id(item)) if self._parts else None
 
 
 def _input_id(reference: Reference, input_of: InputOf) -> InputId:
@@ -302,23 +337,31 @@ def _input_id(reference: Reference, input_of: InputOf) -> InputId:
 @functools.cache
 def _by_value_pickler() -> Any:
     """Return the class that pickles by value, with references as persistent ids."""
-    from swarm.serialization.by_value import ByValuePickler  # costs 2 MB that many processes never need
+    from swarm.serialization.bare_classes import is_installed  # costs 2 MB that many processes never need
+    from swarm.serialization.by_value import ByValuePickler
     from swarm.serialization.fingerprint import fingerprint
+    from swarm.serialization.witness import witness_of
 
     _fingerprint.append(fingerprint)
+    _witness.append(lambda function: witness_of(function, is_installed))
 
     class CallByValuePickler(ByValuePickler):
-        def __init__(self, file: io.BytesIO, input_of: InputOf, buffers: Buffers | None) -> None:
+        def __init__(
+            self, file: io.BytesIO, input_of: InputOf, buffers: Buffers | None, parts: PartIds
+        ) -> None:
             super().__init__(file, PROTOCOL, _own_folder[0] if _own_folder else "", buffers)
-            self._input_of = input_of
+            self._input_of, self._parts = input_of, parts
 
         def persistent_id(self, item: object) -> InputId | None:
-            return _input_id(item, self._input_of) if isinstance(item, Reference) else None
+            if isinstance(item, Reference):
+                return _input_id(item, self._input_of)
+            return self._parts.get(id(item)) if self._parts else None
 
     return CallByValuePickler
 
 
-def _no_input(reference: Reference) -> int:
+def no_input(reference: Reference) -> int:
+    """Raise ReferenceInside: the `InputOf` of what has no inputs."""
     raise ReferenceInside(f"a {type(reference).__name__} cannot be inside a value that is sent by itself")
 
 

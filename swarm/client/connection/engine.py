@@ -143,8 +143,7 @@ class Engine:
 
     def wake(self) -> None:
         """Have jobs looked at soon; from any thread, cheap when that is under way already."""
-        is_held = bool(self._bunching) and threading.get_ident() in self._bunching
-        if not self._is_waking and self._token is not None and not is_held:
+        if not self._is_waking and self._token is not None and threading.get_ident() not in self._bunching:
             self._is_waking = True
             try:
                 self._token.run_sync_soon(self._on_wake)

@@ -266,9 +266,7 @@ class Session:
 
     def name_of(self, node: NodeId) -> str:
         """Return the name of a node, its short id when it is unknown, "" for nobody."""
-        if not any(node):
-            return ""
-        return self._names.get(node) or short(node)[:8]
+        return self._names.get(node) or (short(node)[:8] if any(node) else "")
 
     # Connection
 

@@ -11,7 +11,6 @@ and a task is released only behind the last part that refers to it.
 
 from __future__ import annotations
 
-import copy
 import operator
 import threading
 import time
@@ -23,6 +22,7 @@ from swarm.client.errors import Diverged
 from swarm.client.jobs.data_cache import DataCache
 from swarm.client.jobs.futures import BaseFuture, FutureJob
 from swarm.client.jobs.nested_tasks import inner_tasks
+from swarm.client.specs.large_calls import dump_large_call
 from swarm.client.specs.options import in_environment, make_options, pinned_to_python
 from swarm.client.specs.parts import (
     PART_BYTES_MAX,
@@ -38,7 +38,7 @@ from swarm.client.specs.parts import (
 )
 from swarm.client.specs.program_orders import options_of, order_of
 from swarm.client.specs.sendable import checked_text, packed
-from swarm.client.specs.shared_objects import sharing_groups
+from swarm.client.specs.shared_objects import may_share
 from swarm.client.specs.signatures import check_call
 from swarm.client.specs.snapshots import Batch, Snapshots
 from swarm.client.specs.tasks import Call, OutputOf, Preset, Program, ResultOf, position_of
@@ -51,7 +51,6 @@ from swarm.serialization.serialize import (
     dump_plain_call,
     dump_value,
 )
-from swarm.serialization.stand_ins import StandIn
 from swarm.wire.checkpoint import Scope
 from swarm.wire.facts import Output, digest_of
 from swarm.wire.job_part import TASKS_MAX, JobPart, TaskOptions, TaskSpec, data_payload, digest_of_task
@@ -71,8 +70,6 @@ PENDING_COUNT_MAX: Final = 2 * PART_TASKS_MAX
 """Who adds to a session while more than this waits to be sent, waits too."""
 _FULL_LOOK_S: Final = 0.02
 _FUNCTIONS_MIN: Final = 4
-_SEPARATE_MIN: Final = 4096
-"""An argument of this many pickled bytes becomes an object of its own when the whole call is too large."""
 
 
 class JobBuilder:
@@ -182,25 +179,32 @@ class JobBuilder:
             GraphError: the job is full, or a future belongs to another job.
             ConfigError: the name is no UTF-8 text.
         """
-        checked_text(name, "the name")
+        if not name.isascii():
+            checked_text(name, "the name")
         if isinstance(function, Preset):
             function = function.function
         check_call(function, args, kwargs)
-        data, sourceless = self.snapshots.take(function, outputs, batch)
+        data, sourceless, is_constant, has_functions = self.snapshots.take(function, outputs, batch)
         if data is None:  # as an argument it may have futures, in its closure or wherever
             return self.add_call(
                 operator.call, (function, *args), kwargs, options, name, outputs, needs, batch
             )
         plain = dump_plain_call(args, kwargs)
-        if plain is not None and len(plain) <= INLINE_SIZE_MAX and not outputs and not needs:
+        sharing = None
+        if (not is_constant or (has_functions and plain is None)) and may_share(args, kwargs):
+            sharing = self.snapshots.sharing(function, outputs, batch, (args, kwargs))
+        if sharing is not None:
+            data, sourceless = sharing.snapshot[:2]
+        elif plain is not None and len(plain) <= INLINE_SIZE_MAX and not outputs and not needs:
             if sourceless:
                 options = self._pinned(options, sourceless)
             return self._add(KIND_PYTHON, name, data, plain, None, options, ())
-        inputs = Inputs(self)
-        payload, in_args = dump_call(args, kwargs, inputs)
+        inputs, payload, in_args = Inputs(self), plain, ""
+        if payload is None or sharing is not None:
+            payload, in_args = dump_call(args, kwargs, inputs, sharing and sharing.ids)
         if len(payload) > INLINE_SIZE_MAX:
             inputs = Inputs(self)
-            payload, in_args = self._dump_large_call(args, kwargs, inputs)
+            payload, in_args = dump_large_call(args, kwargs, inputs, sharing)
         for need in needs:
             inputs.add(need)
         if sourceless or in_args:
@@ -463,7 +467,8 @@ class JobBuilder:
             if self.is_checkpointed:
                 self._evicted += self._function_data.evict() + self._uploaded.evict()
         self._wake()
-        self._wait_for_room()
+        if self.is_full():
+            self._wait_for_room()
         return future
 
     def _environment_inputs(self, environment: bytes) -> list[int]:
@@ -546,31 +551,6 @@ class JobBuilder:
             )
         task.future = future
         return future
-
-    def _dump_large_call(
-        self, args: tuple[Any, ...], kwargs: dict[str, Any], inputs: Inputs
-    ) -> tuple[bytes, str]:
-        sourceless = ""
-        replaced: dict[int, object] = {}
-        keys: set[bytes] = set()
-        values = [value for value in (*args, *kwargs.values()) if not isinstance(value, Reference)]
-        for group in sharing_groups(values):
-            try:
-                data, encoding, in_args = dump_value(group if len(group) > 1 else group[0])
-            except SwarmError:
-                continue
-            if len(data) >= _SEPARATE_MIN:
-                sourceless = sourceless or in_args
-                stored = Data(data, encoding)
-                # Equal arguments are one input, but the task may change one and not the other.
-                own = StandIn(copy.deepcopy, stored) if stored.key in keys else stored
-                keys.add(stored.key)
-                for position, value in enumerate(group):
-                    replaced[id(value)] = StandIn(operator.getitem, own, position) if len(group) > 1 else own
-        large_args = tuple([replaced.get(id(value), value) for value in args])
-        large_kwargs = {name: replaced.get(id(value), value) for name, value in kwargs.items()}
-        payload, in_args = dump_call(large_args, large_kwargs, inputs)
-        return payload, sourceless or in_args
 
     def _add_program(self, program: Program, needs: tuple[tuple[int, int], ...]) -> BaseFuture[Any]:
         inputs = Inputs(self)

@@ -14,6 +14,7 @@ from __future__ import annotations
 import concurrent.futures
 import contextlib
 import functools
+import itertools
 import sys
 import threading
 import time
@@ -317,7 +318,8 @@ class BaseFuture(Reference, Generic[T]):
             self._value = load_value(given, outcome.encoding)
             if outcome.size > INLINE_SIZE_MAX:  # bytes that were supplied are not kept beside the value
                 self._outcome = Output(outcome.digest, outcome.size, outcome.encoding, None)
-        return cast(T, self._value)
+        value: T = self._value
+        return value
 
 
 class Future(BaseFuture[T], concurrent.futures.Future[T]):
@@ -613,6 +615,33 @@ def wait(
     return done, set(everything) - done
 
 
+def _wait_for_all(futures: list[Future[T]], timeout: float | None) -> None:
+    """Wait until all have results, or raise the first error; this thread is woken only once for that."""
+    ended: SimpleQueue[SwarmError | None] = SimpleQueue()
+    left = itertools.count(len(futures) - 1, -1)
+
+    def count(future: BaseFuture[T]) -> None:
+        error = future.failure()
+        if error is not None or not next(left):
+            ended.put(error)
+
+    try:
+        for future in futures:
+            future.add_waker(count)
+        if ended.empty():
+            step_aside()
+        error = ended.get(timeout=None if timeout is None else min(max(0.0, timeout), threading.TIMEOUT_MAX))
+    except Empty:
+        distinct = set(futures)
+        pending = sum([not future.done() for future in distinct])
+        raise TimeoutError(f"{pending} of {len(distinct)} futures are not done after {timeout} s") from None
+    finally:
+        for future in itertools.filterfalse(BaseFuture.done, futures):
+            future.remove_waker(count)
+    if error is not None:
+        raise error.with_traceback(None)
+
+
 def gather(futures: Iterable[Future[T]], timeout: float | None = None) -> list[T]:
     """Return the results of futures in their order; raise the first error as soon as one fails.
 
@@ -622,11 +651,8 @@ def gather(futures: Iterable[Future[T]], timeout: float | None = None) -> list[T
     """
     everything = list(futures)
     deadline = None if timeout is None else time.monotonic() + timeout
-    if not all(future.done() for future in everything):
-        for future in as_completed(everything, timeout):
-            error = future.failure()
-            if error is not None:
-                raise error.with_traceback(None)
+    if not all(map(BaseFuture.done, everything)):
+        _wait_for_all(everything, timeout)
     return [
         future.result(None if deadline is None else max(0.0, deadline - time.monotonic()))
         for future in everything

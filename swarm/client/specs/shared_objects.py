@@ -10,11 +10,18 @@ from pathlib import PurePath
 from types import FunctionType, ModuleType, WrapperDescriptorType
 from typing import Any, Final, final
 
+from swarm.serialization.buffers import Nowhere
 from swarm.serialization.serialize import PROTOCOL, Reference
 
 _ATOMS: Final = frozenset([int, float, complex, bool, str, bytes, type(None)])
 _ALWAYS_ONE: Final = (type, FunctionType, ModuleType, enum.Enum, PurePath, Reference)
 """These cannot be changed, or arrive as one object however often they are pickled."""
+
+
+def may_share(args: tuple[object, ...], kwargs: dict[str, object]) -> bool:
+    """Return False if the arguments of a call are sure to have no object in common with anything."""
+    values = (*args, *kwargs.values())
+    return not all([type(value) in _ATOMS or isinstance(value, Reference) for value in values])
 
 
 def sharing_groups(values: Iterable[object]) -> list[list[object]]:
@@ -42,7 +49,7 @@ class _Search(pickle.Pickler):
     """Visits what pickle would write, and writes nothing."""
 
     def __init__(self) -> None:
-        super().__init__(_Nowhere(), PROTOCOL, buffer_callback=lambda _buffer: False)
+        super().__init__(Nowhere(), PROTOCOL, buffer_callback=lambda _buffer: False)
         self._found: dict[int, object] = {}
         self._waiting: list[object] = []
 
@@ -70,9 +77,3 @@ class _Search(pickle.Pickler):
             self._found[id(item)] = item  # else it is a built-in value, such as a tuple, a date or a dtype
         # Tables share their indexes and dtypes with every column and slice, and never change them.
         return 0 if str(kind.__module__).startswith("pandas") else None
-
-
-@final
-class _Nowhere:
-    def write(self, data: Any) -> None:
-        """Drop the bytes."""

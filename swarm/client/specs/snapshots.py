@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import pickle
 import sys
 from collections.abc import Callable
-from typing import Any, Final, NamedTuple, TypeAlias, final
+from types import FunctionType
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeAlias, final
 
 from swarm.client.specs.parts import Data
 from swarm.client.specs.sendable import checked_text
@@ -15,13 +17,22 @@ from swarm.serialization.serialize import (
     dump_function,
     function_fingerprint,
     function_name,
+    function_witness,
     with_log_levels,
 )
 from swarm.wire.messages import ENCODING_PICKLE
 
+if TYPE_CHECKING:
+    from swarm.serialization.shared_parts import Objects
+    from swarm.serialization.witness import Witness
+
 CACHE_BYTES_MAX: Final = 4 * 1024 * 1024
 """Of the pickles that are kept for functions which are submitted again unchanged."""
 _ENTRY_BYTES: Final = 500
+_END_OF_NAME: Final = pickle.STACK_GLOBAL + pickle.MEMOIZE + pickle.STOP
+"""How the pickle of something ends that is imported where it is loaded."""
+_WITNESSED_MAX: Final = 64
+_WITNESSED_BYTES_MAX: Final = 64 * 1024
 
 
 class Snapshot(NamedTuple):
@@ -30,14 +41,48 @@ class Snapshot(NamedTuple):
     Attributes:
         data: its bytes; None if it captures a future, and so has to travel among the arguments.
         sourceless: names a function in it that has no source text, "" for none.
+        is_constant: nothing in it can be changed in place.
+        has_functions: whether, if so, functions that travel by value are in it.
     """
 
     data: Data | None
     sourceless: str
+    is_constant: bool = False
+    has_functions: bool = False
 
 
-Batch: TypeAlias = dict[tuple[int, tuple[str, ...]], tuple[Snapshot, object]]
+class Sharing(NamedTuple):
+    """A function pickled with its parts; see `swarm.serialization.shared_parts`.
+
+    Attributes:
+        parts: the list of them.
+        ids: what stands for each in a call.
+    """
+
+    snapshot: Snapshot
+    parts: list[object]
+    ids: dict[int, int]
+
+
+@final
+class _Taken:
+    """What a batch knows of a function; it keeps the function, so that no other gets its id."""
+
+    __slots__ = ("candidates", "function", "sharing", "snapshot")
+
+    def __init__(self, function: object, snapshot: Snapshot) -> None:
+        self.function, self.snapshot = function, snapshot
+        self.candidates: Objects | None = None
+        self.sharing: Sharing | None = None
+
+
+Batch: TypeAlias = dict[tuple[int, tuple[str, ...]], _Taken]
 """The snapshots of one submission of many calls, such as a map or a graph: each function is pickled once."""
+
+
+@final
+class LazyBatch(Batch):
+    """A batch between whose calls the user's code runs, and may change what is in the next arguments."""
 
 
 @final
@@ -52,6 +97,7 @@ class Snapshots:
         self.with_log_levels = with_log_levels
         self._recent: dict[object, Snapshot] = {}
         self._size = 0
+        self._witnessed: dict[int, tuple[object, Witness, Snapshot]] = {}  # by the `id` of the code
 
     def take(self, function: Callable[..., Any], outputs: tuple[str, ...], batch: Batch | None) -> Snapshot:
         """Return a function as it is now, or as it was when the batch first met it.
@@ -65,23 +111,62 @@ class Snapshots:
         if batch is None:
             return self._take(function, outputs)
         key = (id(function), outputs)
-        if key not in batch:  # the function is kept, so that no other gets its id
-            batch[key] = self._take(function, outputs), function
-        return batch[key][0]
+        if key not in batch:
+            batch[key] = _Taken(function, self._take(function, outputs))
+        return batch[key].snapshot
+
+    def sharing(
+        self, function: Callable[..., Any], outputs: tuple[str, ...], batch: Batch | None, arguments: object
+    ) -> Sharing | None:
+        """Return a function that was just taken with its parts, None if none of them is in the arguments."""
+        from swarm.serialization.fingerprint import script_objects  # many programs need no cloudpickle
+        from swarm.serialization.shared_parts import shares_objects, with_parts
+
+        taken = _Taken(function, Snapshot(None, "")) if batch is None else batch[id(function), outputs]
+        candidates = taken.candidates = taken.candidates or script_objects(function)
+        if not candidates or not shares_objects(candidates, arguments):
+            return None
+        if taken.sharing is None or isinstance(batch, LazyBatch):
+            whole, ids = with_parts(_labelled(function, outputs), candidates)
+            content, sourceless = dump_function(whole)
+            levels = _log_levels() if self.with_log_levels else ()
+            data = Data(with_log_levels(content, levels), ENCODING_PICKLE, function_name(function))
+            taken.sharing = Sharing(Snapshot(data, sourceless), whole.parts, ids)
+        return taken.sharing
 
     def _take(self, function: Callable[..., Any], outputs: tuple[str, ...]) -> Snapshot:
         levels = _log_levels() if self.with_log_levels else ()
+        if type(function) is not FunctionType:
+            return self._pickled(function, outputs, levels)
+        key, context = id(function.__code__), (outputs, levels, len(sys.modules))
+        known = self._witnessed.get(key)
+        if known is not None and known[0] == context and known[1].holds(function):
+            return known[2]
+        self._witnessed.pop(key, None)
+        witness = function_witness(function)
+        snapshot = self._pickled(function, outputs, levels)
+        is_small = snapshot.data is not None and len(snapshot.data.data) <= _WITNESSED_BYTES_MAX
+        if witness is not None and is_small and witness.holds(function):  # no thread changed it meanwhile
+            if len(self._witnessed) >= _WITNESSED_MAX:
+                self._witnessed.clear()
+            snapshot = snapshot._replace(is_constant=True, has_functions=witness.has_functions)
+            self._witnessed[key] = (context, witness, snapshot)
+        return snapshot
+
+    def _pickled(
+        self, function: Callable[..., Any], outputs: tuple[str, ...], levels: tuple[tuple[str, int], ...]
+    ) -> Snapshot:
         before = function_fingerprint(function)
         known = self._recent.get((before, outputs, levels))
         if known is not None:
             return known
-        has_labels = outputs and outputs != numbered(len(outputs))
         name = checked_text(function_name(function), "the function's name")
         try:
-            content, sourceless = dump_function(Labelled(function, outputs) if has_labels else function)
+            content, sourceless = dump_function(_labelled(function, outputs))
         except ReferenceInside:
             return Snapshot(None, "")
-        snapshot = Snapshot(Data(with_log_levels(content, levels), ENCODING_PICKLE, name), sourceless)
+        data = Data(with_log_levels(content, levels), ENCODING_PICKLE, name)
+        snapshot = Snapshot(data, sourceless, content.endswith(_END_OF_NAME))
         if before is not None and function_fingerprint(function) == before:  # no thread changed it meanwhile
             self._size += len(content) + _ENTRY_BYTES
             if self._size > CACHE_BYTES_MAX:
@@ -89,6 +174,10 @@ class Snapshots:
             else:
                 self._recent[before, outputs, levels] = snapshot
         return snapshot
+
+
+def _labelled(function: Callable[..., Any], outputs: tuple[str, ...]) -> Callable[..., Any]:
+    return Labelled(function, outputs) if outputs and outputs != numbered(len(outputs)) else function
 
 
 def _log_levels() -> tuple[tuple[str, int], ...]:

@@ -49,6 +49,7 @@ UNCOUNTED: Final = 2**62
 OUTPUT_DELAY_S: Final = 0.05
 """How long printed text waits for more before it leaves."""
 
+_RAW_PATIENCE_S: Final = 0.05
 _LINE_SIZE_MAX: Final = 8192
 _PIECE_SIZE_MAX: Final = 65536
 
@@ -253,16 +254,17 @@ class Outbox:
         with self._gathering:
             if not self._is_gathering:  # else a finalizer or signal handler inside this loop, which goes on
                 self._is_gathering = True
-                while self._queue:
-                    length = int(self._header[_LENGTH])
-                    frame = self._queue[0]
-                    if length + len(frame) > REGION_SIZE:
+                queue, header = self._queue, self._header
+                while queue:
+                    length = header[_LENGTH]
+                    end = length + len(queue[0])
+                    if end > REGION_SIZE:
                         break
-                    self._region[length : length + len(frame)] = frame
-                    self._header[_LENGTH] = length + len(frame)
-                    self._queue.popleft()
+                    self._region[length:end] = queue[0]
+                    header[_LENGTH] = end
+                    queue.popleft()
                 self._is_gathering = False
-            return int(self._header[_LENGTH])
+            return self._header[_LENGTH]
 
     def _send_gathered(self) -> bool:
         """Send what the page has and empty it when all is sent; False when nothing was left to do."""
@@ -372,19 +374,26 @@ class TaskText(io.TextIOWrapper):
         return self.buffer
 
 
-def wait_until_read(descriptors: tuple[int, ...], patience_s: float) -> None:
-    """Wait until the node has read what is in these pipes, so that it belongs to the run that wrote it."""
-    deadline = time.monotonic() + patience_s
-    for descriptor in descriptors:
-        while _unread_bytes(descriptor) and time.monotonic() < deadline:
-            time.sleep(0.0005)  # no event tells that the other side has read a pipe empty
+class RawStreams:
+    """The pipes behind standard output and error, into which C code and child processes print."""
 
+    def __init__(self) -> None:
+        import fcntl
+        import termios
 
-def _unread_bytes(descriptor: int) -> int:
-    import fcntl
-    import termios
+        self._ask: Final = fcntl.ioctl
+        self._question: Final = termios.FIONREAD
+        self._answer: Final = memoryview(bytearray(4)).cast("i")
 
-    try:
-        return int.from_bytes(fcntl.ioctl(descriptor, termios.FIONREAD, b"\0\0\0\0"), "little")
-    except OSError:
-        return 0
+    def wait_until_read(self) -> None:
+        """Wait a moment until the node has read them, so that what is in them belongs to the run before."""
+        deadline = 0.0
+        for descriptor in (1, 2):
+            try:
+                while not self._ask(descriptor, self._question, self._answer) and self._answer[0]:
+                    deadline = deadline or time.monotonic() + _RAW_PATIENCE_S
+                    if time.monotonic() >= deadline:
+                        return
+                    time.sleep(0.0005)  # no event tells that the other side has read a pipe empty
+            except OSError:  # a task closed it
+                continue

@@ -12,7 +12,7 @@ import tempfile
 import traceback
 from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
-from typing import Any, Final, NoReturn, Self
+from typing import Any, Final, NoReturn
 
 from swarm.core.errors import SerializationError
 from swarm.exec.runtime.calls import child_processes
@@ -22,12 +22,13 @@ from swarm.exec.runtime.calls.work_folder import WorkFolder, WorkingCopy
 from swarm.exec.runtime.failures import MESSAGE_SIZE_MAX, AttemptFailed, failure_of, sendable
 from swarm.exec.runtime.files import InputFiles
 from swarm.exec.runtime.progress_reporting import Teller
-from swarm.exec.runtime.resolve_result import unfold
+from swarm.exec.runtime.resolve_result import FOLDED, unfold
 from swarm.exec.runtime.staging import Staged
 from swarm.exec.runtime.task_data import OutputWriter, TaskInput
 from swarm.serialization.labels import Labelled, in_order
 from swarm.serialization.namespaces import Namespaces
 from swarm.serialization.serialize import InputId, dump_pieces, function_name, load_call
+from swarm.serialization.shared_parts import part_of
 from swarm.wire.facts import Failure, Output
 from swarm.wire.live import WARNING
 from swarm.wire.messages import (
@@ -83,11 +84,15 @@ class PythonRunner:
             if loaded.log_levels != self._log_levels or is_other_job:
                 set_levels(loaded.log_levels)
                 self._log_levels = loaded.log_levels
-            call = loaded.call
-            with _Arguments(inputs, loaded) as given:
-                result = self._call(call, given, name, payload, output_count, settle)
+            call, given = loaded.call, _Arguments(inputs, payload, loaded)
+            try:
+                result = self._call(call, given, name, output_count)
+                if settle is not None:
+                    settle(None)
                 labels = call.labels if isinstance(call, Labelled) else ()
                 outputs, has_staged = _outputs_of(name, result, output_count, labels, writer)
+            finally:
+                given.close()
         finally:
             left = folder.leave()
         if left and not has_staged:  # who stages a file knows what becomes of the others
@@ -103,26 +108,18 @@ class PythonRunner:
             prefix = f"the function of {name!r} cannot be loaded here: "
             raise AttemptFailed(failure_of(error, ERROR_FUNCTION, prefix, with_cure=True)) from None
 
-    def _call(
-        self,
-        call: Callable[..., Any],
-        given: _Arguments,
-        name: str,
-        payload: bytes,
-        output_count: int,
-        settle: Callable[[None], None] | None,
-    ) -> Any:
-        args, kwargs = given.load_all(name, payload)
+    def _call(self, call: Callable[..., Any], given: _Arguments, name: str, output_count: int) -> Any:
+        args, kwargs = given.load_all(name)
         try:
             result = self._result_of(call, args, kwargs, name, output_count)
         finally:
-            _stop_alarm()
+            if signal.setitimer(signal.ITIMER_REAL, 0)[0] > 0:  # it would ring in a later task
+                signal.signal(signal.SIGALRM, signal.SIG_DFL)
             os.umask(self._mask)
         del args, kwargs
-        given.check_unchanged(name)
-        given.close_files()
-        if settle is not None:
-            settle(None)
+        if given.files is not None:
+            given.check_unchanged(name)
+            given.close_files()
         return result
 
     def _warn_of_file(self, call: object, task_name: str, path: str) -> None:
@@ -143,8 +140,9 @@ class PythonRunner:
         output_count: int,
     ) -> Any:
         try:
-            tell_item = self._teller.tell_item if output_count == 1 else None
-            result = unfold(call(*args, **kwargs), name, tell_item)
+            result = call(*args, **kwargs)
+            if isinstance(result, FOLDED):
+                result = unfold(result, name, self._teller.tell_item if output_count == 1 else None)
             # What is made one by one may still need the files among the arguments.
             result = list(result) if output_count > 1 and isinstance(result, Iterator) else result
         except AttemptFailed:  # of a function of swarm itself, which knows whose fault it is
@@ -177,45 +175,41 @@ def _end_fork(error: BaseException) -> NoReturn:
         os._exit(code)
 
 
-def _stop_alarm() -> None:
-    """Stop the clock that a task may have set, which would ring in a later one."""
-    left_s, _ = signal.setitimer(signal.ITIMER_REAL, 0)
-    if left_s > 0:
-        signal.signal(signal.SIGALRM, signal.SIG_DFL)
-
-
 class _Arguments:
     """The arguments of one call: values, files that are there while it lasts, and their globals.
 
     Args:
-        inputs: of the task.
+        inputs, payload: of the task.
         function: its globals and classes stay as they are, whatever an input has in them: the task that made
             it may have been sent while they had other values.
     """
 
-    def __init__(self, inputs: list[TaskInput], function: LoadedFunction) -> None:
+    __slots__ = ("_folder", "_function", "_inputs", "_namespaces", "_payload", "files")
+
+    def __init__(self, inputs: list[TaskInput], payload: bytes, function: LoadedFunction) -> None:
         self._inputs = inputs
+        self._payload = payload
         self._function = function
-        self._namespaces = Namespaces(function.namespaces)
-        self._files: InputFiles | None = None
+        is_plain = not (inputs or function.parts or pickle.STACK_GLOBAL in payload)  # as of most tiny tasks
+        self._namespaces = None if is_plain else Namespaces(function.namespaces)
+        self.files: InputFiles | None = None
         self._folder: contextlib.ExitStack | None = None
+        child_processes.enter_call(self._namespaces or function.namespaces)
 
-    def __enter__(self) -> Self:
-        child_processes.enter_call(self._namespaces)
-        return self
-
-    def __exit__(self, *_error: object) -> None:
-        self.close_files()
-        self._namespaces.remove_added()
+    def close(self) -> None:
+        """Remove the files, and the globals that the arguments have added."""
+        if self._namespaces is not None:
+            self.close_files()
+            self._namespaces.remove_added()
         self._function.keep_module_state()
 
-    def load_all(self, name: str, payload: bytes) -> tuple[tuple[Any, ...], dict[str, Any]]:
+    def load_all(self, name: str) -> tuple[tuple[Any, ...], dict[str, Any]]:
         """Return (args, kwargs); raises AttemptFailed."""
         try:
-            if not self._inputs and pickle.STACK_GLOBAL not in payload:  # plain data, as of most tiny tasks
-                return load_call(payload, None)
+            if self._namespaces is None:
+                return load_call(self._payload, None)
             with self._namespaces:
-                return load_call(payload, self._load if self._inputs else None)
+                return load_call(self._payload, self._load if self._inputs or self._function.parts else None)
         except AttemptFailed:
             raise
         except BaseException as error:
@@ -230,18 +224,18 @@ class _Arguments:
     def _load(self, which: InputId) -> object:
         """Return the value of an input, or the path of its file; raises as :meth:`TaskInput.load`."""
         if isinstance(which, int):
-            return self._inputs[which].load()
+            return self._inputs[which].load() if which >= 0 else part_of(self._function.parts, which)
         index, is_writable = which
-        if self._files is None:
+        if self.files is None:
             self._folder = contextlib.ExitStack()
             folder = tempfile.TemporaryDirectory(prefix="inputs-", ignore_cleanup_errors=True)
-            self._files = InputFiles(self._inputs, Path(self._folder.enter_context(folder)))
-            self._folder.callback(self._files.close)
-        return self._files.put(index, f"{'copy' if is_writable else 'input'}-{index}", is_writable)
+            self.files = InputFiles(self._inputs, Path(self._folder.enter_context(folder)))
+            self._folder.callback(self.files.close)
+        return self.files.put(index, f"{'copy' if is_writable else 'input'}-{index}", is_writable)
 
     def check_unchanged(self, name: str) -> None:
         """Raise AttemptFailed when the function wrote into a file that it may only read."""
-        written = "" if self._files is None else self._files.written()
+        written = "" if self.files is None else self.files.written()
         if written:
             message = f"{name!r} wrote into {written!r}, which is read-only; ask for a copy with write=True"
             raise AttemptFailed(Failure(ERROR_TASK, "", sendable(message), "", b""))

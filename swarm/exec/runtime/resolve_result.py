@@ -17,6 +17,8 @@ from swarm.serialization.serialize import dump_value, load_value
 TellItem = Callable[[int, int, bytes], None]
 """Takes the number of an item, its encoding and its bytes."""
 
+FOLDED: Final = (CoroutineType, AsyncGeneratorType, GeneratorType)
+"""What is no result yet."""
 _UNCHANGING: Final = (bytes, str, int, float, bool, type(None))
 
 

@@ -1,7 +1,7 @@
 """The life of an executor: take a frame and its permit, run the task, say how it went.
 
 One thread, so that a task has the main thread as in any script. Results of tiny tasks leave together: when
-nothing is queued, or a millisecond after the first, even while the next task runs (see
+nothing is queued, or every few milliseconds, even while the next task runs (see
 `swarm.exec.ipc.outbox`).
 """
 
@@ -21,7 +21,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from swarm.core.errors import DecodeError
-from swarm.exec.ipc.outbox import UNCOUNTED, Outbox, TaskStream, TaskText, wait_until_read
+from swarm.exec.ipc.outbox import UNCOUNTED, Outbox, RawStreams, TaskStream, TaskText
 from swarm.exec.ipc.permits import Permits
 from swarm.exec.isolation import priority
 from swarm.exec.isolation.limits import Fence
@@ -60,16 +60,16 @@ from swarm.wire.messages import (
     KIND_SCRIPT,
 )
 
-RESULT_DELAY_S: Final = 0.001
-"""How long a finished result waits for others before it leaves."""
+RESULT_DELAY_S: Final = 0.003
+"""How long results gather while tiny tasks follow each other."""
+RESULT_DELAY_MAX_S: Final = 0.02
+"""How long they wait when the next task is not tiny after all; waking the thread for it costs several."""
 
 LEFT_S: Final = 10.0
 """How long an executor has nothing to do before it tells of processes and temporary files that its tasks
 left, such as a pool of workers that the next task may use."""
 
 RECEIVE_SIZE: Final = 256 * 1024
-_RAW_PATIENCE_S: Final = 0.05
-_RAW: Final = (1, 2)
 
 
 class Runner:
@@ -110,6 +110,8 @@ class Runner:
         self._temporary = str(home / TEMPORARY)
         self._leftovers = Leftovers(fence, home / TEMPORARY)
         self._has_high_peak = False
+        self._raw = RawStreams()
+        self._results_due = 0.0
 
     def serve(self) -> None:
         """Run tasks until the node hangs up, or this executor is spent."""
@@ -120,7 +122,10 @@ class Runner:
         self._outbox.flush()
         while (frame := self._next_frame()) is not None:
             self._run(frame)
-            is_due = frame[9] or frame[11] or time.perf_counter() >= self._leftovers.glance_due
+            now = time.perf_counter()
+            if now >= self._results_due:
+                self._outbox.flush()
+            is_due = frame[9] or frame[11] or now >= self._leftovers.glance_due
             if is_due and self._is_spent(frame[11]):
                 self._outbox.flush()
                 return
@@ -210,19 +215,21 @@ class Runner:
     def _run(self, frame: list[Any]) -> None:
         handle, memory_bytes, disk_bytes = frame[1], frame[9], frame[11]
         enter_task(frame)
-        wait_until_read(_RAW, _RAW_PATIENCE_S)
+        self._raw.wait_until_read()
         if frame[12]:
             self._outbox.begin(handle, UNCOUNTED, UNCOUNTED)
         else:
             self._begin(frame)
         has_time = self._outbox.is_empty()  # else tiny tasks follow each other
-        if not has_time:
-            self._outbox.flush_within(RESULT_DELAY_S)
         start = time.perf_counter()
+        if has_time:
+            self._results_due = start + RESULT_DELAY_S
+        else:
+            self._outbox.flush_within(RESULT_DELAY_MAX_S)
         try:
             if has_time and not os.access(self._temporary, os.F_OK):  # an earlier task deleted it
                 Path(self._temporary).mkdir(parents=True, exist_ok=True)
-            inputs = [TaskInput(fields, self._store) for fields in frame[6]]
+            inputs = [TaskInput(fields, self._store) for fields in frame[6]] if frame[6] else []
             if frame[12]:
                 inputs = self._environment.enter(frame[12], inputs)
                 self._begin(frame)
@@ -245,7 +252,7 @@ class Runner:
             failure = failure_of(error, ERROR_EXECUTOR_DIED, "the executor could not run the task: ")
             self._finish([FAILED, handle, failure.to_wire(), time.perf_counter() - start])
         else:
-            wire = [output.to_wire() for output in outputs]
+            wire = list(map(Output.to_wire, outputs))
             self._finish([DONE, handle, wire, time.perf_counter() - start])
 
     def _begin(self, frame: list[Any]) -> None:
@@ -260,7 +267,8 @@ class Runner:
 
     def _finish(self, frame: list[object]) -> None:
         priority.flush_c_streams()
-        self._take_back_streams()
+        if sys.stdout is not self._texts[0] or sys.stderr is not self._texts[1]:
+            self._take_back_streams()
         for stream in self._streams:
             stream.push()
         self._teller.finish()

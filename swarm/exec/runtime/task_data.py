@@ -25,6 +25,8 @@ from swarm.wire.messages import ENCODING_BUFFERS, ENCODING_DIRECTORY, ENCODING_R
 class TaskInput:
     """An input or a function as a frame has it: ``[digest, encoding, data | nil, file name | nil]``."""
 
+    __slots__ = ("_file", "_store", "data", "digest", "encoding")
+
     def __init__(self, fields: Sequence[Any], store: Path) -> None:
         self.digest: bytes = fields[0]
         self.encoding: int = fields[1]
@@ -85,6 +87,8 @@ class TaskInput:
 class OutputWriter:
     """Makes outputs of one attempt: small ones inline, others as files in the node's store."""
 
+    __slots__ = ("_staying", "_stem", "_store")
+
     def __init__(self, store: Path, stem: str) -> None:
         self._store = store
         self._stem = stem
@@ -105,7 +109,7 @@ class OutputWriter:
 
     def keep_pieces(self, index: int, encoding: int, pieces: Sequence[Piece]) -> Output:
         """Do what :meth:`keep` does, with bytes that lie in several places."""
-        size = sum([len(piece) for piece in pieces])
+        size = sum(map(len, pieces))
         if size <= INLINE_SIZE_MAX:
             data = b"".join(pieces)
             return Output(digest_of(data), size, encoding, data)

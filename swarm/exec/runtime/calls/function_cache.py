@@ -19,9 +19,11 @@ from typing import Any, Final, final
 from swarm.exec.isolation.limits import memory_in_use
 from swarm.exec.runtime.task_data import TaskInput
 from swarm.exec.worker.function_table import RecentFunctions
-from swarm.serialization.fingerprint import is_importable, script_fingerprint
+from swarm.serialization.fingerprint import is_importable, is_outside_script, script_fingerprint
 from swarm.serialization.namespaces import Namespaces, put_back
 from swarm.serialization.serialize import load_function_and_levels
+from swarm.serialization.shared_parts import WithParts
+from swarm.serialization.witness import witness_of
 
 JOBS_MAX: Final = 3
 """Jobs whose functions stay loaded: an executor is not told when one ends."""
@@ -40,6 +42,7 @@ class LoadedFunction:
 
     Attributes:
         call: the callable.
+        parts: objects in it that arguments may name; see `swarm.serialization.shared_parts`.
         log_levels: of the submitter's loggers, by name.
         namespaces: its modules and classes.
         size: what it counts for in the cache, in bytes.
@@ -47,18 +50,23 @@ class LoadedFunction:
 
     def __init__(self, data: bytes) -> None:
         with Namespaces() as self.namespaces:
-            self.call: Callable[..., Any]
-            self.call, self.log_levels = load_function_and_levels(data)
+            whole, self.log_levels = load_function_and_levels(data)
+        self._whole = whole
+        self.call: Callable[..., Any] = whole.func if isinstance(whole, WithParts) else whole
+        self.parts = whole.parts if isinstance(whole, WithParts) else []
         self.size = max(len(data), _SIZE_MIN)
         self._members = {kind: dict(vars(kind)) for kind in self.namespaces.classes}
         self._of_modules = [kind for kind in self._members if is_importable(kind)]
-        self._fingerprint = script_fingerprint(self.call)
+        self._fingerprint = script_fingerprint(whole)
+        self._witness = witness_of(whole, is_outside_script)
 
     def reset(self) -> bool:
         """Put back what was in its classes; return whether it is as it was submitted then."""
         for kind, members in self._members.items():
             put_back(kind, members)
-        return self._fingerprint is not None and script_fingerprint(self.call) == self._fingerprint
+        if self._witness is not None and self._witness.holds(self.call):
+            return True
+        return self._fingerprint is not None and script_fingerprint(self._whole) == self._fingerprint
 
     def keep_module_state(self) -> None:
         """Keep what a call did to the classes of modules, before another function fills them."""

@@ -1,0 +1,59 @@
+"""Calls that are too large for a message: their large arguments become objects of their own."""
+
+from __future__ import annotations
+
+import copy
+import operator
+from typing import Any, Final
+
+from swarm.client.specs.parts import Data, Inputs
+from swarm.client.specs.shared_objects import sharing_groups
+from swarm.client.specs.snapshots import Sharing
+from swarm.core.errors import SwarmError
+from swarm.serialization.serialize import Reference, dump_call, dump_value, no_input
+from swarm.serialization.stand_ins import StandIn
+from swarm.wire.messages import ENCODING_RAW
+
+_SEPARATE_MIN: Final = 4096
+"""An argument of this many pickled bytes becomes an object of its own."""
+
+
+def dump_large_call(
+    args: tuple[Any, ...], kwargs: dict[str, Any], inputs: Inputs, sharing: Sharing | None
+) -> tuple[bytes, str]:
+    """Do what `dump_call` does, with the large arguments among the inputs."""
+    sourceless = ""
+    replaced: dict[int, object] = {}
+    keys: set[bytes] = set()
+    values = [value for value in (*args, *kwargs.values()) if not isinstance(value, Reference)]
+    for group in sharing_groups(values):
+        try:
+            stored, own, in_args = _stored(group if len(group) > 1 else group[0], sharing)
+        except SwarmError:
+            continue
+        if len(stored.data) >= _SEPARATE_MIN:
+            sourceless = sourceless or in_args
+            if own is stored and stored.key in keys:
+                # Equal arguments are one input, but the task may change one and not the other.
+                own = StandIn(copy.deepcopy, stored)
+            keys.add(stored.key)
+            for position, value in enumerate(group):
+                replaced[id(value)] = StandIn(operator.getitem, own, position) if len(group) > 1 else own
+    large_args = tuple([replaced.get(id(value), value) for value in args])
+    large_kwargs = {name: replaced.get(id(value), value) for name, value in kwargs.items()}
+    payload, in_args = dump_call(large_args, large_kwargs, inputs, sharing and sharing.ids)
+    return payload, sourceless or in_args
+
+
+def _stored(value: object, sharing: Sharing | None) -> tuple[Data, object, str]:
+    """Return the bytes of a value, what stands for it in the call, and what in it has no source text."""
+    if sharing is not None:
+        from swarm.serialization.shared_parts import load_with_parts, shares_objects  # loaded by now
+
+        if shares_objects(sharing.ids, value):
+            data, sourceless = dump_call((value,), {}, no_input, sharing.ids)
+            stored = Data(data, ENCODING_RAW)
+            return stored, StandIn(load_with_parts, stored, sharing.parts), sourceless
+    data, encoding, sourceless = dump_value(value)
+    stored = Data(data, encoding)
+    return stored, stored, sourceless
