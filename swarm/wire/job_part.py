@@ -14,7 +14,8 @@ is one part; a session that submits task by task adds one part for each bunch.
 * ``names``: list of text;
 * ``tasks``: list of ``[kind, name, function, payload, inputs, output_count, option, is_kept]`` where name
   and option are indexes, function is 0 or 1 + the index of the DATA task that holds the callable, and
-  inputs is flat ``[task, output, task, output, ...]``, each naming an earlier task of the job.
+  inputs is flat ``[task, output, task, output, ...]``, each naming an earlier task of the job. A task
+  with hints has two more items, ``expected_s`` (-1 for none) and a list of ``expected_bytes``.
 
 Task i of the list has index ``first_task + i`` in the job.
 """
@@ -33,8 +34,32 @@ from swarm.wire.facts import Output, digest_of
 from swarm.wire.messages import KIND_DATA, KIND_FOREIGN, KIND_PYTHON
 
 FORMAT: Final = 1
+HINT_MAX_S: Final = 1e9
 TASKS_MAX: Final = 2_000_000
 """Of a job at a time; a session goes on beyond that as its checkpoints forget tasks."""
+
+
+@final
+class Hints(Record):
+    """What a submitter expects of a task. It guides placement and changes nothing else.
+
+    Attributes:
+        duration_s: on a node of speed 1, -1 for no hint.
+        sizes_bytes: of its outputs, the last one also for all further ones; () for no hint.
+    """
+
+    __slots__ = ("duration_s", "sizes_bytes")
+
+    def __init__(self, duration_s: float, sizes_bytes: tuple[int, ...]) -> None:
+        self.duration_s: Final = duration_s
+        self.sizes_bytes: Final = sizes_bytes
+
+    def fields(self) -> tuple[object, ...]:
+        return (self.duration_s, self.sizes_bytes)
+
+    def size_bytes(self, output: int) -> int:
+        """Return the hint for one output; there has to be some."""
+        return self.sizes_bytes[min(output, len(self.sizes_bytes) - 1)]
 
 
 @final
@@ -56,6 +81,8 @@ class TaskOptions(Record):
         is_process: whether `PROCESS_TAG` is among its tags.
         is_speculative: whether a second copy may run beside an attempt that is slow.
         crashes_max: how many executors may die of it before it fails, 0 for the mesh's default.
+        hints: on their way from a client's options into a `TaskSpec`. They travel with the task, so options
+            that were decoded have none, and tasks that differ only in hints are of one kind.
     """
 
     __slots__ = (
@@ -63,6 +90,7 @@ class TaskOptions(Record):
         "crashes_max",
         "disk_bytes",
         "environment",
+        "hints",
         "is_process",
         "is_speculative",
         "memory_bytes",
@@ -88,7 +116,9 @@ class TaskOptions(Record):
         resources: Resources = (),
         is_speculative: bool = False,
         crashes_max: int = 0,
+        hints: Hints | None = None,
     ) -> None:
+        self.hints: Final = hints
         self.cpus: Final = cpus
         self.memory_bytes: Final = memory_bytes
         self.retries: Final = retries
@@ -117,11 +147,12 @@ class TaskOptions(Record):
             self.resources,
             self.is_speculative,
             self.crashes_max,
+            self.hints,  # stays the last
         )
 
     def to_wire(self) -> list[object]:
         """Return the layout described at the top of this module."""
-        fields = list(self.fields())
+        fields = list(self.fields()[:-1])
         fields[9] = resource_words(self.resources)
         while len(fields) > 9 and not fields[-1]:  # what later releases added is left out unless it is used
             fields.pop()
@@ -135,9 +166,20 @@ class TaskSpec(Record):
     Attributes:
         function: index of the DATA task with the callable, -1 for none.
         inputs: flat list task, output, task, output …
+        hints: None for none; those of `options` unless others are given.
     """
 
-    __slots__ = ("function", "inputs", "is_kept", "kind", "name", "options", "output_count", "payload")
+    __slots__ = (
+        "function",
+        "hints",
+        "inputs",
+        "is_kept",
+        "kind",
+        "name",
+        "options",
+        "output_count",
+        "payload",
+    )
 
     def __init__(
         self,
@@ -149,7 +191,9 @@ class TaskSpec(Record):
         output_count: int,
         options: TaskOptions,
         is_kept: bool,
+        hints: Hints | None = None,
     ) -> None:
+        self.hints: Final = options.hints if hints is None else hints
         self.kind: Final = kind
         self.name: Final = name
         self.function: Final = function
@@ -169,6 +213,7 @@ class TaskSpec(Record):
             self.output_count,
             self.options,
             self.is_kept,
+            self.hints,
         )
 
 
@@ -209,18 +254,19 @@ class JobPart(Record):
             name = names.setdefault(task.name, len(names))
             option = options.setdefault(task.options, len(options))
             function = task.function + 1
-            tasks.append(
-                [
-                    task.kind,
-                    name,
-                    function,
-                    task.payload,
-                    task.inputs,
-                    task.output_count,
-                    option,
-                    task.is_kept,
-                ]
-            )
+            row: list[object] = [
+                task.kind,
+                name,
+                function,
+                task.payload,
+                task.inputs,
+                task.output_count,
+                option,
+                task.is_kept,
+            ]
+            if task.hints is not None:
+                row.extend(task.hints.fields())
+            tasks.append(row)
         return pack(
             [FORMAT, self.first_task, self.meta, [option.to_wire() for option in options], list(names), tasks]
         )
@@ -386,4 +432,15 @@ def _task_untrusted(row: object, index: int, names: list[str], options: list[Tas
         if inputs or output_count != 1:
             raise DecodeError(f"task {index} is data, which has no input and one output")
         data_output_untrusted(payload)
-    return TaskSpec(kind, names[name], function, payload, inputs, output_count, options[option], is_kept)
+    hints = _hints_untrusted(body) if body.has_more() else None
+    return TaskSpec(
+        kind, names[name], function, payload, inputs, output_count, options[option], is_kept, hints
+    )
+
+
+def _hints_untrusted(body: Body) -> Hints:
+    duration_s = body.take_number()
+    sizes = [Body([size]).take_int() for size in body.take_list()]
+    if duration_s > HINT_MAX_S:
+        raise DecodeError(f"a task is expected to take {HINT_MAX_S:g} s at most, not {duration_s}")
+    return Hints(duration_s, tuple(sizes))

@@ -7,8 +7,8 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
 from swarm.core.ids import NodeId
+from swarm.scheduler.jobs.estimates import Estimates
 from swarm.scheduler.jobs.job import Job
-from swarm.scheduler.jobs.ranking import Estimates
 from swarm.scheduler.jobs.task_graph import expected_inputs_digest, give_up_outputs
 from swarm.scheduler.jobs.task_states import ASSIGNED, CANCELLED, DONE, FAILED, READY, WAITING, Task
 from swarm.scheduler.leader.invariants import check_job

@@ -59,6 +59,8 @@ WORKFLOW_KEYS: Final = (
     "environment",
     "resources",
     "speculative",
+    "expected_s",
+    "expected_bytes",
 )
 """The attributes of a workflow's task; anything else is a mistake and is said."""
 

@@ -14,7 +14,7 @@ from swarm.core.machines import usual_tag
 from swarm.core.resources import Resources, resources_of
 from swarm.core.sizes import size_of
 from swarm.core.tags import tag_of
-from swarm.wire.job_part import TaskOptions
+from swarm.wire.job_part import HINT_MAX_S, Hints, TaskOptions
 
 WISHES: Final = (
     "cpus",
@@ -29,6 +29,8 @@ WISHES: Final = (
     "resources",
     "speculative",
     "crash_retries",
+    "expected_s",
+    "expected_bytes",
 )
 """What :func:`make_options` takes."""
 OPTION_NAMES: Final = frozenset({*WISHES, "name", "outputs"})
@@ -104,6 +106,8 @@ def make_options(
     resources: object = (),
     speculative: bool = False,
     crash_retries: int | None = None,
+    expected_s: float | str | None = None,
+    expected_bytes: object = None,
 ) -> TaskOptions:
     """Return checked options; equal arguments give the same object.
 
@@ -120,10 +124,13 @@ def make_options(
         resources: units that it holds alone while it runs: ``{"gpu": 1}`` or ``["gpu=1"]``.
         speculative: whether an idle node may run a second copy of it when it is slow; the first result wins.
         crash_retries: further attempts after it has crashed its executor, 0 to 1000; None for two.
+        expected_s: how long it will run on a node of speed 1, read as `timeout_s`; a hint for placement.
+        expected_bytes: the size of each of its results, read as `memory`, or a list with one for each.
 
     Raises:
         ConfigError: names the faulty value.
     """
+    hints = None if expected_s is None and expected_bytes is None else _hints(expected_s, expected_bytes)
     words = () if tags == () else tags_of(tags)
     packed = environment_bytes(environment)
     held = () if resources == () else resources_of(resources, "resources")
@@ -150,6 +157,7 @@ def make_options(
             held,
             speculative,
             crashes,
+            hints,
         )
     except TypeError:
         raise ConfigError(
@@ -171,6 +179,7 @@ def _options(
     resources: Resources,
     speculative: bool,
     crashes_max: int,
+    hints: Hints | None,
 ) -> TaskOptions:
     if isinstance(retries, bool) or not isinstance(retries, int) or not 0 <= retries <= RETRIES_MAX:
         raise ConfigError(f"retries is a whole number from 0 to {RETRIES_MAX}, not {retries!r}")
@@ -191,7 +200,26 @@ def _options(
         resources,
         speculative,
         crashes_max,
+        hints=hints,
     )
+
+
+def _hints(expected_s: object, expected_bytes: object) -> Hints:
+    seconds = -1.0
+    if isinstance(expected_s, str):
+        seconds = duration_s(expected_s, "expected_s")
+    elif expected_s is not None:
+        seconds = _number("expected_s", expected_s)
+    if seconds > HINT_MAX_S:
+        raise ConfigError(f"expected_s is at most {HINT_MAX_S:g} seconds, not {shown(expected_s)}")
+    if expected_bytes is None:
+        return Hints(seconds, ())
+    sizes = expected_bytes if isinstance(expected_bytes, (list, tuple)) else [expected_bytes]
+    # An estimate is often computed, or written as 2e9.
+    whole: list[Any] = [
+        round(one) if isinstance(one, float) and 0 <= one < math.inf else one for one in sizes
+    ]
+    return Hints(seconds, tuple([size_bytes(one, "expected_bytes") for one in whole]))
 
 
 def environment_bytes(environment: Mapping[str, Any] | None) -> bytes:
@@ -250,4 +278,5 @@ def _changed(
         options.resources,
         options.is_speculative,
         options.crashes_max,
+        hints=options.hints,
     )

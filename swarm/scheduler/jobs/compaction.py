@@ -9,9 +9,9 @@ from __future__ import annotations
 from typing import Final
 
 from swarm.core.ids import NodeId
+from swarm.scheduler.jobs.estimates import Estimates
 from swarm.scheduler.jobs.invalidation import outdate_descendants
 from swarm.scheduler.jobs.job import Job
-from swarm.scheduler.jobs.ranking import Estimates
 from swarm.scheduler.jobs.task_graph import dependency_failure
 from swarm.scheduler.jobs.task_states import CANCELLED, DONE, FAILED, Task
 from swarm.wire.checkpoint import NO_PART, Checkpoint, Settled

@@ -17,9 +17,10 @@ import heapq
 from typing import Final, final
 
 from swarm.core.ids import AttemptKey, JobId, NodeId
+from swarm.scheduler.jobs.estimates import Estimates
 from swarm.scheduler.jobs.history import History
 from swarm.scheduler.jobs.parentage import NO_LIFE, account_of, caller_of, life_of, parent_of
-from swarm.scheduler.jobs.ranking import Estimates, rank_new_tasks
+from swarm.scheduler.jobs.ranking import rank_new_tasks
 from swarm.scheduler.jobs.task_graph import (
     dependency_failure,
     expected_inputs_digest,

@@ -69,9 +69,9 @@ class Task:
         is_released: whether the outputs were given up because nobody needed them.
         not_before: earliest time of the next attempt (back-off), monotonic seconds.
         retractions: how often it was taken back from a queue; a bound on moving it to and fro.
-        placed: why it was given to its node (`swarm.scheduler.placement.reasons`), "" when not known.
-        deferred_for: the busy node for which it is held back while READY, b"" for none.
         spare_runs: attempts that were started beside another one that was slow.
+        why, why_node, why_s, why_bytes: why it was given to its node, or is held back while READY; see
+            `swarm.scheduler.placement.decisions`.
         avoided: nodes from which others could not get the outputs; it runs elsewhere while it fits elsewhere.
         failed_on: nodes on which it failed; it is tried on others first.
         failed_builds: nodes that could not build its environment.
@@ -116,7 +116,7 @@ class Task:
         self.is_replaced = False
         self.is_outdated = False
         self.retractions, self.spare_runs = 0, 0
-        self.placed, self.deferred_for = "", b""
+        self.why, self.why_node, self.why_s, self.why_bytes = 0, b"", 0.0, 0
         self.avoided: dict[NodeId, bool] | None = None
         self.failed_on: dict[NodeId, bool] | None = None
         self.failed_builds: list[NodeId] | None = None

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from swarm.core.errors import DecodeError
 from swarm.core.ids import NodeId
+from swarm.scheduler.jobs.estimates import Estimates
 from swarm.scheduler.jobs.job import VERDICT_CANCELLED, VERDICT_DONE, VERDICT_FAILED, VERDICTS, Job
-from swarm.scheduler.jobs.ranking import Estimates
 from swarm.scheduler.leader.job_cleanup import bytes_in_memory
 from swarm.scheduler.records.core import JobRecords
 from swarm.scheduler.records.job_facts import JobRecord, News

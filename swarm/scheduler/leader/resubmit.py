@@ -158,6 +158,7 @@ def _shifted(spec: TaskSpec, places: dict[tuple[int, int], int]) -> TaskSpec:
         source = (spec.inputs[position], spec.inputs[position + 1])
         inputs.extend([places[source], 0] if source in places else [source[0] + shift, source[1]])
     function = spec.function + shift if spec.function >= 0 else -1
+    count, options = spec.output_count, spec.options
     return TaskSpec(
-        spec.kind, spec.name, function, spec.payload, inputs, spec.output_count, spec.options, spec.is_kept
+        spec.kind, spec.name, function, spec.payload, inputs, count, options, spec.is_kept, spec.hints
     )

@@ -15,10 +15,11 @@ from typing import Final
 from swarm.core.effects import Effect, Message, Notify
 from swarm.core.ids import AttemptKey, JobId, NodeId, short
 from swarm.scheduler.config import SchedulerConfig
+from swarm.scheduler.jobs.estimates import Estimates
 from swarm.scheduler.jobs.job import Job
-from swarm.scheduler.jobs.ranking import Estimates
 from swarm.scheduler.jobs.task_graph import give_up_outputs
 from swarm.scheduler.jobs.task_states import ASSIGNED, READY, Task
+from swarm.scheduler.placement.decisions import WHY_EARLIEST, WHY_FOLLOWS, WHY_ONLY_FIT
 from swarm.scheduler.placement.nesting import Nesting
 from swarm.scheduler.placement.node_choice import (
     choose_ahead,
@@ -30,10 +31,10 @@ from swarm.scheduler.placement.node_choice import (
     without_failed_builds,
 )
 from swarm.scheduler.placement.node_deaths import why_spared
-from swarm.scheduler.placement.reasons import EARLIEST, FOLLOWS, ONLY_FIT
 from swarm.scheduler.placement.shares import Shares
 from swarm.scheduler.placement.workers import RUNS_NOTHING, Worker
 from swarm.wire.batches import BYTES_MAX, cut_rows, weight_of
+from swarm.wire.facts import Completion
 from swarm.wire.job_part import TaskOptions
 from swarm.wire.messages import ASSIGN, CANCEL_ATTEMPTS, OBJECT_GIVE, RELEASE_OBJECTS, RETRACT
 from swarm.wire.orders import brought_rows
@@ -81,6 +82,7 @@ class Dispatcher:
             self.workers = {key: self.workers[key] for key in sorted(self.workers)}
         else:
             worker.update(facts)
+        worker.set_pace(self.estimates.pace(node))
         self._fitting = {}
         return worker
 
@@ -116,6 +118,21 @@ class Dispatcher:
         if worker is not None:
             worker.take_back(attempt)
             worker.ended_count += 1
+
+    def expected_s(self, task: Task, worker: Worker) -> float:
+        """Return how long a task is expected to run on a node; a guess unless `Estimates.is_measured`."""
+        return self.estimates.task_s(task) / worker.speed
+
+    def observe(self, task: Task, completion: Completion) -> None:
+        """Learn from a success."""
+        worker = self.workers.get(completion.node)
+        speed = 1.0 if worker is None else worker.speed
+        estimates = self.estimates
+        if estimates.observe_run(
+            task, completion.node, speed, completion.duration_s, completion.outputs or []
+        ):
+            for other in self.workers.values():
+                other.set_pace(estimates.pace(other.node))
 
     # A pass
 
@@ -177,7 +194,7 @@ class Dispatcher:
             worker = worker or self.nesting.lender(job, task, able)
             if worker is not None:
                 self.shares.note_given(task.spec.options)
-                task.placed = EARLIEST if len(able) > 1 else ONLY_FIT
+                task.why = WHY_EARLIEST if len(able) > 1 else WHY_ONLY_FIT
                 self.give(job, task, worker, False)
                 self._run_ahead(job, task, worker)
                 placed += 1
@@ -202,9 +219,8 @@ class Dispatcher:
 
     def _has_room(self, task: Task, workers: list[Worker]) -> bool:
         """Return whether some node would take a task of this kind."""
-        name = task.spec.name
-        estimate_s = self.estimates.duration_s(name)
-        is_known = self.estimates.is_known(name)
+        estimate_s = self.estimates.task_s(task)
+        is_known = self.estimates.is_measured(task)
         for worker in workers:
             if worker.has_room(task.spec.options, estimate_s, is_known, self._config):
                 return True
@@ -253,7 +269,7 @@ class Dispatcher:
         attempt = job.start(task, worker.node, is_ahead)
         spec = task.spec
         is_fixed = is_ahead or task.retractions >= RETRACTIONS_MAX
-        estimate_s = self.estimates.duration_s(spec.name)
+        estimate_s = self.estimates.task_s(task)
         worker.give((job.job, task.index, attempt), spec.options, estimate_s, is_fixed, self.now)
         is_lent = worker.memory > worker.memory_bytes  # see `nesting`
         order = make_assignment(job, task, attempt, worker.node, is_lent)
@@ -271,13 +287,12 @@ class Dispatcher:
             follower = choose_ahead(job, task, worker, self._config)
             if follower is None or follower.spec.options.resources:
                 break  # units would be held for it before it can start
-            name = follower.spec.name
-            estimate_s = self.estimates.duration_s(name)
-            if not self.estimates.is_known(name) or not worker.has_room(
+            estimate_s = self.estimates.task_s(follower)
+            if not self.estimates.is_measured(follower) or not worker.has_room(
                 follower.spec.options, estimate_s, True, self._config
             ):
                 return
-            follower.placed = FOLLOWS
+            follower.why = WHY_FOLLOWS
             self.give(job, follower, worker, True)
             task = follower
 

@@ -10,8 +10,8 @@ from typing import Final
 
 from swarm.core.ids import NodeId
 from swarm.scheduler.config import SchedulerConfig
+from swarm.scheduler.jobs.estimates import Estimates
 from swarm.scheduler.jobs.job import Job
-from swarm.scheduler.jobs.ranking import Estimates
 from swarm.scheduler.jobs.task_graph import is_available, producers_of
 from swarm.scheduler.jobs.task_states import ASSIGNED, DONE, READY, WAITING, Task
 from swarm.scheduler.placement.workers import Worker
@@ -113,15 +113,15 @@ def _earliest(
 ) -> Worker | None:
     """Return the node with room that would finish a task first, None when none has room."""
     options = task.spec.options
-    name = task.spec.name
-    estimate_s = estimates.duration_s(name)
-    is_known = estimates.is_known(name)
+    estimate_s = estimates.task_s(task)
+    is_known = estimates.is_measured(task)
     best: Worker | None = None
     best_finish = 0.0
     for worker in workers:
         if not worker.has_room(options, estimate_s, is_known, config) or worker.why_unfit(options):
             continue
-        finish = _start_delay_s(worker, options.cpus) + estimate_s / worker.next_speed(options.cpus)
+        run_s = estimate_s / worker.next_speed(options.cpus)
+        finish = _start_delay_s(worker, options.cpus) + run_s * (1.0 + worker.reluctance)
         finish += missing_bytes(job, task, worker.node) / config.bandwidth_bytes_s
         if best is None or finish < best_finish or (finish == best_finish and worker.cores < best.cores):
             best = worker

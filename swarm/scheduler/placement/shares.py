@@ -24,9 +24,9 @@ from typing import Final, final
 from swarm.core.ids import AttemptKey, JobId, NodeId
 from swarm.core.resources import whole_cores
 from swarm.scheduler.config import SchedulerConfig
+from swarm.scheduler.jobs.estimates import Estimates
 from swarm.scheduler.jobs.job import Job
-from swarm.scheduler.jobs.ranking import Estimates
-from swarm.scheduler.jobs.task_states import READY
+from swarm.scheduler.jobs.task_states import READY, Task
 from swarm.scheduler.placement.reservations import Reservations, needs_much
 from swarm.scheduler.placement.workers import Worker
 from swarm.wire.job_part import TaskOptions
@@ -223,13 +223,13 @@ class Shares:
                 continue
             site.running[key[0]] = share
             self._hold(share, cores, True)
-            site.is_brisk = site.is_brisk or self._is_short(share.job.tasks[key[1]].spec.name, worker)
+            site.is_brisk = site.is_brisk or self._is_short(share.job.tasks[key[1]], worker)
         site.is_brisk = site.is_brisk and not worker.is_stuck
         return site
 
-    def _is_short(self, name: str, worker: Worker) -> bool:
+    def _is_short(self, task: Task, worker: Worker) -> bool:
         estimates = self._estimates
-        return estimates.is_known(name) and estimates.duration_s(name) <= self._config.window_s * worker.speed
+        return estimates.is_measured(task) and estimates.task_s(task) <= self._config.window_s * worker.speed
 
     # Claims
 

@@ -25,6 +25,12 @@ UNKNOWN_S: Final = 1.0
 RUNS_NOTHING: Final = "it runs no tasks"
 """Why a node without cores fits no task, not even one that asks for none."""
 _OF_ALL_NODES: Final = (TRANSFERS_TAG, PROCESS_TAG)
+THROTTLED: Final = 0.5
+"""Share of its speed that a node is taken to have while it is too hot; a Raspberry Pi halves its clock."""
+ON_BATTERY: Final = 0.05
+STRAINED: Final = 0.5
+"""By such a share of a task's run time a node has to be sooner than others if it is on battery, and if it is
+too hot or its battery is nearly empty. The first is little more than a tie: speeds are no more exact."""
 CUT_S: Final = 120.0
 """How long a way that an object did not take is avoided, where a task can run elsewhere."""
 
@@ -36,7 +42,9 @@ class Worker:
     Attributes:
         node: its id.
         instance: differs after every start of the node's process, which forgets what it was told.
-        cores, memory_bytes, python, speed: from its facts; speed 1.0 is the reference.
+        cores, memory_bytes, python: from its facts.
+        speed: what it tells, corrected by its runs and lowered while it is too hot; 1.0 is the reference.
+        reluctance: share of a task's run time that counts against the node: it is on battery, or strained.
         slow_cores: how many cores are slower than the others, mostly 0.
         slow_share: their speed as a share of `speed`, the mean of all.
         tags: those it tells.
@@ -97,7 +105,8 @@ class Worker:
         self.tags: list[str] = []
         self.machine_tags: list[str] = []
         self.resources: dict[str, int] = {}
-        self.speed = 1.0
+        self.speed, self._told_speed, self._pace, self._heat = 1.0, 1.0, 1.0, 1.0
+        self.reluctance = 0.0
         self.slow_cores = 0
         self.slow_share = 1.0
         self.given: dict[AttemptKey, float] = {}
@@ -148,7 +157,8 @@ class Worker:
         if isinstance(memory, int) and memory >= 0:
             self.memory_bytes = memory
         if isinstance(speed, (int, float)) and speed > 0:
-            self.speed = float(speed)
+            self._told_speed = float(speed)
+        self._take_power(facts)
         slow, share = facts.get("slow_cores"), facts.get("slow_share")
         self.slow_cores = 0
         if isinstance(slow, int) and isinstance(share, float) and 0 < slow < self.cores and 0.0 < share < 1.0:
@@ -169,6 +179,18 @@ class Worker:
             self.host = host
         if isinstance(fitness, int):
             self.fitness = fitness
+
+    def _take_power(self, facts: dict[str, object]) -> None:
+        strain = facts.get("strain")
+        is_strained = isinstance(strain, str) and strain != ""
+        self._heat = THROTTLED if isinstance(strain, str) and "hot" in strain else 1.0
+        self.reluctance = STRAINED if is_strained else ON_BATTERY if facts.get("charging") is False else 0.0
+        self.set_pace(self._pace)
+
+    def set_pace(self, pace: float) -> None:
+        """Take its real speed relative to the one that it tells."""
+        self._pace = pace
+        self.speed = self._told_speed * pace * self._heat
 
     def note_cut(self, other: NodeId, now: float) -> None:
         """Take that an object did not come from one of the two to the other."""

@@ -155,7 +155,7 @@ def _adopt_attempt(job: Job, row: Found, dispatcher: Dispatcher) -> None:
     assert is_extra or task.state in (WAITING, READY), "an adoptable task waits or is ready"
     task.spare_runs += 1 if is_extra else 0
     job.adopt(task, row.attempt, row.node, task.waiting_count > 0)
-    estimate_s = dispatcher.estimates.duration_s(task.spec.name)
+    estimate_s = dispatcher.estimates.task_s(task)
     worker.give(row.key(), task.spec.options, estimate_s, task.waiting_count > 0, dispatcher.now - row.ran_s)
     if row.is_beside:
         worker.set_beside(row.key())

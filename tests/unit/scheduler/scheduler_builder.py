@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from swarm.core.ids import NodeId
+from swarm.scheduler.jobs.estimates import Estimates
 from swarm.scheduler.jobs.job import Job
-from swarm.scheduler.jobs.ranking import Estimates
 from swarm.scheduler.jobs.task_graph import expected_inputs_digest
 from swarm.scheduler.jobs.task_states import STATE_NAMES, Task
 from swarm.scheduler.leader.invariants import check_job

@@ -12,8 +12,8 @@ from typing import Final
 from swarm.core.errors import DecodeError
 from swarm.core.ids import NODE_ID_SIZE, JobId, NodeId
 from swarm.scheduler.jobs.compaction import apply_checkpoint
+from swarm.scheduler.jobs.estimates import Estimates
 from swarm.scheduler.jobs.job import VERDICT_DONE, Job
-from swarm.scheduler.jobs.ranking import Estimates
 from swarm.scheduler.jobs.task_states import CANCELLED, DONE, Task
 from swarm.scheduler.leader.resubmit import small_results
 from swarm.scheduler.records.job_facts import JobRecord

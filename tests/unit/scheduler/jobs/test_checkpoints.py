@@ -6,8 +6,8 @@ from swarm.core.errors import DecodeError
 from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.jobs.checkpoints import propose
 from swarm.scheduler.jobs.compaction import apply_checkpoint
+from swarm.scheduler.jobs.estimates import Estimates
 from swarm.scheduler.jobs.job import Job
-from swarm.scheduler.jobs.ranking import Estimates
 from swarm.scheduler.leader.invariants import check_job
 from swarm.wire.checkpoint import checkpoint_untrusted
 from swarm.wire.codec import pack, unpack_untrusted

@@ -1,37 +1,15 @@
-"""Estimates of durations, and upward ranks (HEFT, equation 5)."""
+"""Upward ranks (HEFT, equation 5)."""
 
 from __future__ import annotations
 
 import pytest
 
-from swarm.scheduler.jobs.ranking import ANCESTOR_STEPS_MAX, NAMES_MAX, WEIGHT, Estimates, rank_new_tasks
+from swarm.scheduler.jobs.ranking import ANCESTOR_STEPS_MAX, rank_new_tasks
 from tests.unit.scheduler.scheduler_builder import JobBuilder, call, chain, data, part, task
 
 
 def ranks(build: JobBuilder) -> list[float]:
     return [round(one.rank, 6) for one in build.job.tasks.values()]
-
-
-def test_an_unknown_name_has_the_default() -> None:
-    estimates = Estimates(0.05, 0.01)
-    assert not estimates.is_known("f")
-    assert estimates.duration_s("f") == pytest.approx(0.06)
-
-
-def test_measured_runs_count_with_their_speed_and_fade() -> None:
-    estimates = Estimates(0.05, 0.0)
-    estimates.observe("f", 1.0, 2.0)
-    assert estimates.duration_s("f") == 2.0
-    estimates.observe("f", 1.0, 1.0)
-    assert estimates.duration_s("f") == pytest.approx(2.0 - WEIGHT)
-
-
-def test_names_have_a_bound() -> None:
-    estimates = Estimates(0.05, 0.0)
-    for number in range(NAMES_MAX + 5):
-        estimates.observe(f"f{number}", 1.0, 1.0)
-    assert estimates.is_known(f"f{NAMES_MAX - 1}")
-    assert not estimates.is_known(f"f{NAMES_MAX}")
 
 
 def test_the_rank_is_the_longest_way_to_the_end() -> None:

@@ -6,8 +6,8 @@ import pytest
 
 from swarm.core.effects import Message, Notify
 from swarm.scheduler.config import SchedulerConfig
+from swarm.scheduler.jobs.estimates import Estimates
 from swarm.scheduler.jobs.job import Job
-from swarm.scheduler.jobs.ranking import Estimates
 from swarm.scheduler.placement.dispatch import ORDER_BATCH, RETRACTIONS_MAX, Dispatcher
 from swarm.wire.job_part import JobPart, TaskOptions, TaskSpec
 from swarm.wire.messages import ASSIGN, CANCEL_ATTEMPTS, FACTS, RELEASE_OBJECTS

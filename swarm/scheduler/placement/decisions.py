@@ -1,0 +1,32 @@
+"""Why a task was given to a node, or is held back: the values of `Task.why`.
+
+`Task.why_node`, `Task.why_s` and `Task.why_bytes` go with them, as each says.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+WHY_UNKNOWN: Final = 0
+
+WHY_ONLY_FIT: Final = 1
+"""Given: no other node could run it."""
+WHY_EARLIEST: Final = 2
+"""Given: of the nodes with room, this one was expected to finish it first."""
+WHY_FOLLOWS: Final = 3
+"""Given ahead of time, to the node that was making its input."""
+WHY_SECOND_COPY: Final = 4
+"""Its second copy finished first."""
+WHY_PLANNED: Final = 5
+"""Given: the job was expected to end soonest with it there; `why_s` is its expected run time."""
+WHY_INPUTS_THERE: Final = 6
+"""The same, and `why_bytes` of its inputs were made there."""
+WHY_IDLE_NODE: Final = 7
+"""Given: an idle node took it over from the one that was planned, which was behind."""
+
+WHY_AWAITS_NODE: Final = 10
+"""Held for the busy `why_node`, where it is expected to start at the leader's time `why_s`."""
+WHY_AWAITS_INPUTS: Final = 11
+"""Held until `why_bytes` of inputs have been fetched by `why_node`."""
+WHY_AWAITS_MEASUREMENT: Final = 12
+"""Held for a moment: the first tasks of the job run on the best node, to show how large their outputs are."""
