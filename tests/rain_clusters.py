@@ -15,7 +15,7 @@ from pathlib import Path
 from unittest import mock
 
 import swarm.compat.rain
-from swarm.client.local import HOME_PREFIX
+from swarm.client.local_nodes import HOME_PREFIX
 from swarm.home.directory import Home
 from tests.mesh_processes import clean_environment, wait_for
 

@@ -40,6 +40,7 @@ from swarm.daemon.storage.journal import Journal, Row
 from swarm.daemon.storage.kept_objects import KeptObject, KeptObjects
 from swarm.daemon.storage.result_keeper import ResultKeeper
 from swarm.daemon.storage.store_quota import StoreRoom
+from swarm.election.config import ElectionConfig
 from swarm.election.voters.ledger import LEDGER_KEY, LEDGER_TABLE, founding_row
 from swarm.exec.ipc.variables import FREE_MIN_VARIABLE, NODE_VARIABLE, STORE_MAX_VARIABLE
 from swarm.exec.isolation.android import EXECUTOR_IDLE_S, SCRIPT_COUNT_MAX, is_android
@@ -190,6 +191,7 @@ class Assembly:
             is_amnesiac=bool(self.damage),
             quorum=self.mesh.invitation.quorum,
             gossip=gossip,
+            election=self._election_config(),
             scheduler=SchedulerConfig(keep_s=self.settings.keep_s),
             wall_offset_s=time.time() - SystemClock().now(),
             exec=_exec_config(self.settings.memory_bytes),
@@ -208,6 +210,12 @@ class Assembly:
         self._exit.callback(self.driver.close)
         self._make_keeper(sensors, capacity, told, speeds.mean, tags)
         self._make_store(rows)
+
+    def _election_config(self) -> ElectionConfig:
+        """Return the settings of the election; the first node of a new mesh has nobody to wait for."""
+        if self.mesh.is_founded or (self.options.temporary and self.mesh.is_first and not self.seeds()):
+            return ElectionConfig(start_wait_s=0.0, alone_wait_s=0.0)
+        return ElectionConfig()
 
     def _make_keeper(
         self,
@@ -346,6 +354,7 @@ def _recorded(config: NodeConfig) -> dict[str, object]:
         "facts": config.facts,
         "is_amnesiac": config.is_amnesiac,
         "quorum": config.quorum,
+        "start_waits_s": [config.election.start_wait_s, config.election.alone_wait_s],
         "keep_s": config.scheduler.keep_s,
         "wall_offset_s": config.wall_offset_s,
     }

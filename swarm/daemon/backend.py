@@ -182,8 +182,12 @@ class MeshWorld:
 
     def run_tasks(self, effect: RunTasks) -> None:
         """Queue tasks for an executor."""
+        checked = None
         for task in effect.tasks:
-            self._results.check_inputs(task)
+            function = task.function and task.function.name
+            if task.inputs or function != checked:
+                self._results.check_inputs(task)
+                checked = function
         self._pool.run_nowait(effect.executor, effect.tasks)
 
     def recall_tasks(self, effect: RecallTasks) -> None:

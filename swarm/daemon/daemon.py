@@ -292,6 +292,8 @@ class Daemon:
             async with trio.open_nursery() as nursery:
                 nursery.start_soon(self._watch_identity, nursery.cancel_scope)
                 await nursery.start(self.pool.run)
+                if self._assembly.options.temporary and self._assembly.settings.cores:
+                    self.pool.warm_up_nowait()
                 await self._start(nursery, outer)
                 self._is_ready = True
                 await self._stop_wanted.wait()

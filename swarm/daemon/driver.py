@@ -347,13 +347,16 @@ class Driver:
 
     def _perform_until_durable(self, effects: list[Effect]) -> None:
         for index, effect in enumerate(effects):
-            if isinstance(effect, Persist) and effect.durable:
+            if not isinstance(effect, Persist):
+                self._perform(effect)
+            elif not effect.durable:  # one for each task
+                self._add_to_batch(effect)
+            else:
                 self._waiting = effects[index:]
                 self._is_blocked, self._blocked_at = True, trio.current_time()
                 self._commit_wanted.set()
                 self._durable_wanted.set()
                 return
-            self._perform(effect)
 
     def _perform(self, effect: Effect) -> None:
         world = self._world
@@ -411,8 +414,9 @@ class Driver:
                 raise AssertionError(f"an effect that no driver performs: {effect!r}")
 
     def _add_to_batch(self, write: Write) -> None:
+        if not self._commit_wanted.is_set():
+            self._commit_wanted.set()
         self._batch.append(write)
-        self._commit_wanted.set()
 
     # Commits
 

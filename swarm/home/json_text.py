@@ -1,21 +1,33 @@
-"""JSON on one line: with ujson where it is installed, else with the standard library."""
+"""JSON on one line: with the standard library, and large values with ujson where it is installed.
+
+ujson takes 1.4 MB, which an idle daemon is spared.
+"""
 
 from __future__ import annotations
 
+import functools
 import importlib
 import json
 from types import ModuleType
-from typing import Any
+from typing import Any, Final
+
+LARGE_ITEMS: Final = 500
+LARGE_BYTES: Final = 64 * 1024
 
 
-def _find_ujson() -> ModuleType | None:
+@functools.cache
+def _ujson() -> ModuleType | None:
     try:
         return importlib.import_module("ujson")
     except ImportError:
         return None
 
 
-_ujson = _find_ujson()
+def _is_large(value: object, depth: int = 2) -> bool:
+    """Return whether a value is a long list, or has one near its top."""
+    if isinstance(value, dict):
+        return depth > 0 and any([_is_large(item, depth - 1) for item in value.values()])
+    return isinstance(value, list) and len(value) >= LARGE_ITEMS
 
 
 def to_json(value: object) -> str:
@@ -26,8 +38,8 @@ def to_json(value: object) -> str:
         TypeError: it holds something that JSON does not know.
     """
     try:
-        if _ujson is not None:
-            text: str = _ujson.dumps(value, ensure_ascii=False, escape_forward_slashes=False, allow_nan=False)
+        if _is_large(value) and (ujson := _ujson()) is not None:
+            text: str = ujson.dumps(value, ensure_ascii=False, escape_forward_slashes=False, allow_nan=False)
             return text
         return json.dumps(value, ensure_ascii=False, separators=(",", ":"), allow_nan=False)
     except (OverflowError, RecursionError) as error:
@@ -41,6 +53,7 @@ def from_json(text: bytes | str) -> Any:
         ValueError: it is no JSON.
     """
     try:
-        return _ujson.loads(text) if _ujson is not None else json.loads(text)
+        ujson = _ujson() if len(text) >= LARGE_BYTES else None
+        return json.loads(text) if ujson is None else ujson.loads(text)
     except RecursionError as error:
         raise ValueError(str(error)) from None

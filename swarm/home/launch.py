@@ -74,6 +74,83 @@ class Started:
         self.damage: Final = damage
 
 
+@final
+class Starting:
+    """The process of a node, which loads its modules and then waits for its invitation.
+
+    End it with :meth:`wait` or :meth:`abort`. Args as for :func:`start_daemon`.
+
+    Raises:
+        StartFailed: the process cannot be started.
+    """
+
+    def __init__(self, options: DaemonOptions, dies_with_us: bool) -> None:
+        _reap()
+        self._home: Final = Home(options.home or default_home())
+        log = _open_log(self._home)
+        self._status, status_write = os.pipe()
+        mesh_read, self._mesh = os.pipe()
+        passed = [mesh_read, status_write]
+        command = _command(options, mesh_read, status_write)
+        lifeline = -1
+        if dies_with_us:
+            lifeline_read, lifeline = os.pipe()
+            passed.append(lifeline_read)
+            command.append(f"--lifeline-fd={lifeline_read}")
+        try:
+            self._process: Final = subprocess.Popen(
+                command,
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+                start_new_session=True,
+                pass_fds=passed,
+                cwd="/",
+                env=_environment(),
+            )
+        except OSError as error:
+            self._close_pipes()
+            _close(lifeline)
+            raise StartFailed(1, f"cannot start {command[0]}: {error.strerror}") from None
+        finally:
+            for descriptor in [*passed, log]:
+                os.close(descriptor)
+        if lifeline >= 0:
+            _lifelines[self._process.pid] = lifeline
+
+    def invite(self, invitation: str) -> None:
+        """Let the node go on, in the mesh of an invitation; "" for that of its home, or a new one."""
+        pipe, self._mesh = self._mesh, -1
+        _write_invitation(pipe, invitation)
+
+    def wait(self, timeout_s: float = START_TIMEOUT_S) -> Started:
+        """Wait until the node is ready.
+
+        Raises:
+            StartFailed: it is not ready after all; says why and what to do.
+        """
+        try:
+            started = _judge(self._home, self._process, _read_line(self._status, timeout_s), timeout_s)
+        except BaseException:
+            self.abort()
+            raise
+        self._close_pipes()
+        return started
+
+    def abort(self) -> None:
+        """Kill the node, unless :meth:`wait` has ended."""
+        if self._status >= 0:
+            self._process.kill()
+            self._process.wait()
+            cut_lifeline(self._process.pid)
+            self._close_pipes()
+
+    def _close_pipes(self) -> None:
+        pipes, self._status, self._mesh = (self._status, self._mesh), -1, -1
+        for pipe in pipes:
+            _close(pipe)
+
+
 def check_can_run_nodes() -> None:
     """Raise ConfigError on Windows, which can only be a client."""
     if not hasattr(os, "fork"):
@@ -96,50 +173,9 @@ def start_daemon(
     Raises:
         StartFailed: it is not ready after all; says why and what to do.
     """
-    _reap()
-    home = Home(options.home or default_home())
-    log = _open_log(home)
-    status_read, status_write = os.pipe()
-    mesh_read = _invitation_pipe(options)
-    passed = [mesh_read, status_write]
-    command = _command(options, mesh_read, status_write)
-    lifeline = -1
-    if dies_with_us:
-        lifeline_read, lifeline = os.pipe()
-        passed.append(lifeline_read)
-        command.append(f"--lifeline-fd={lifeline_read}")
-    try:
-        process = subprocess.Popen(
-            command,
-            stdin=subprocess.DEVNULL,
-            stdout=log,
-            stderr=log,
-            start_new_session=True,
-            pass_fds=passed,
-            cwd="/",
-            env=_environment(),
-        )
-    except OSError as error:
-        os.close(status_read)
-        _close(lifeline)
-        raise StartFailed(1, f"cannot start {command[0]}: {error.strerror}") from None
-    finally:
-        for descriptor in [*passed, log]:
-            os.close(descriptor)
-    if lifeline >= 0:
-        _lifelines[process.pid] = lifeline
-    try:
-        return _judge(home, process, _read_line(status_read, timeout_s), timeout_s)
-    except StartFailed:
-        cut_lifeline(process.pid)
-        raise
-    except BaseException:
-        process.kill()
-        process.wait()
-        cut_lifeline(process.pid)
-        raise
-    finally:
-        os.close(status_read)
+    starting = Starting(options, dies_with_us)
+    starting.invite(options.invitation)
+    return starting.wait(timeout_s)
 
 
 def cut_lifeline(pid: int) -> None:
@@ -153,7 +189,8 @@ def run_in_foreground(options: DaemonOptions) -> NoReturn:
     Raises:
         StartFailed: the interpreter cannot be started.
     """
-    mesh_read = _invitation_pipe(options)
+    mesh_read, mesh_write = os.pipe()
+    _write_invitation(mesh_write, options.invitation)
     os.set_inheritable(mesh_read, True)
     command = _command(options, mesh_read, -1)
     sys.stdout.flush()
@@ -223,12 +260,11 @@ def _environment() -> dict[str, str]:
     return environment
 
 
-def _invitation_pipe(options: DaemonOptions) -> int:
-    """Return a pipe's reading end from which the invitation can be read; it is far smaller than a pipe."""
-    read, write = os.pipe()
-    os.write(write, options.invitation.encode(errors="replace")[:8192])
-    os.close(write)
-    return read
+def _write_invitation(pipe: int, invitation: str) -> None:
+    """Write an invitation, which is far smaller than a pipe, and close the pipe."""
+    with contextlib.suppress(BrokenPipeError):  # the node has ended; its log tells why
+        os.write(pipe, invitation.encode(errors="replace")[:8192])
+    os.close(pipe)
 
 
 def _open_log(home: Home) -> int:

@@ -16,6 +16,7 @@ The methods block; the driver calls :meth:`Journal.commit` in a worker thread, o
 from __future__ import annotations
 
 import contextlib
+import functools
 import os
 import sqlite3
 import struct
@@ -67,8 +68,12 @@ _DAMAGE: Final = (
 
 def row_checksum(table: str, key: bytes, value: bytes) -> int:
     """Return the CRC-32 of a row; the length of the key is part of it, so that bytes cannot move over."""
-    head = f"{table}\0{len(key)}\0".encode()
-    return zlib.crc32(value, zlib.crc32(key, zlib.crc32(head)))
+    return zlib.crc32(value, zlib.crc32(key, _head_checksum(table, len(key))))
+
+
+@functools.lru_cache(maxsize=64)
+def _head_checksum(table: str, key_size: int) -> int:
+    return zlib.crc32(f"{table}\0{key_size}\0".encode())
 
 
 @final
@@ -299,8 +304,8 @@ def _perform(connection: sqlite3.Connection, writes: list[Write]) -> None:
 def _insert(connection: sqlite3.Connection, rows: list[Persist]) -> None:
     start = 0
     for size in _ROWS_PER_INSERT:
-        statement = _INSERT + ", ".join(["(?, ?, ?, ?)"] * size)
         while len(rows) - start >= size:
+            statement = _INSERT + ", ".join(["(?, ?, ?, ?)"] * size)
             values: list[str | bytes | int] = []
             for row in rows[start : start + size]:
                 checksum = row_checksum(row.table, row.key, row.value)

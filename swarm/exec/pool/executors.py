@@ -134,6 +134,10 @@ class ExecutorPool:
         self._order(order, link.take_child_ends())
         self._nursery.start_soon(self._serve_link, link)
 
+    def warm_up_nowait(self) -> None:
+        """Have the fork server load its modules now, which any order does: tasks are expected soon."""
+        self._order([THROTTLE, self._share], [])
+
     def run_nowait(self, executor: int, tasks: list[ExecutorTask]) -> None:
         """Give tasks to a started executor, which runs them one after the other.
 

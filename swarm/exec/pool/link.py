@@ -193,7 +193,7 @@ class ExecutorLink:
             else:
                 function = _wire_input(task.function)
                 self._functions.put(digest, True)
-        inputs = [_wire_input(value) for value in task.inputs]
+        inputs = [_wire_input(value) for value in task.inputs] if task.inputs else []
         stem = f"{self._job[1]}.{task.task}"
         is_process = task.kind == KIND_PROCESS
         asked = (task.memory_bytes, task.cpus, task.disk_bytes, is_process)
@@ -328,7 +328,7 @@ class ExecutorLink:
                 is_known = size == 2 and self.pid == 0 and frame is frames[0]
                 lowest = 2  # process 1 is everybody's parent, and signals to 0 reach the node itself
             else:
-                is_known = size == _FRAME_SIZES.get(kind)
+                is_known = isinstance(kind, int) and size == _FRAME_SIZES.get(kind)
                 lowest = 0
             if not is_known or not isinstance(frame[1], int) or frame[1] < lowest:
                 raise DecodeError(f"kind {kind} with {size} fields")

@@ -20,7 +20,8 @@ MARK_VARIABLE: Final = "SWARM_TASKS_OF"
 _FAREWELL_S: Final = 8.0
 _ROOT: Final = str(Path(__file__).resolve().parents[3])
 _PROGRAM: Final = """
-import os, select, signal, sys
+import gc, os, select, signal, sys
+gc.disable()
 for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
     signal.signal(number, signal.SIG_IGN)
 order = select.poll()

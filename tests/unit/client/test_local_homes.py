@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from swarm.client.local import ABANDONED_S, LocalNodes, sweep_homes
+from swarm.client.local_nodes import ABANDONED_S, LocalNodes, sweep_homes
 from swarm.home.directory import Home, HomeLock
 
 

@@ -116,8 +116,10 @@ def test_what_a_full_disk_took_half_of_spoils_no_other_line(
 
 @pytest.mark.parametrize("fast", [True, False])
 def test_json_with_and_without_ujson(fast: bool, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(json_text, "LARGE_ITEMS", 0)
+    monkeypatch.setattr(json_text, "LARGE_BYTES", 0)
     if not fast:
-        monkeypatch.setattr(json_text, "_ujson", None)
+        monkeypatch.setattr(json_text, "_ujson", lambda: None)
     value = {"a": [1, 2.5, None, True, "é/"], "b": {"c": "\n"}}
     text = json_text.to_json(value)
     assert text == '{"a":[1,2.5,null,true,"é/"],"b":{"c":"\\n"}}'

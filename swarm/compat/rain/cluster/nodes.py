@@ -16,7 +16,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any, Final
 
-from swarm.client.local import HOME_PREFIX, sweep_homes
+from swarm.client.local_nodes import HOME_PREFIX, sweep_homes
 from swarm.compat.rain.cluster import registry
 from swarm.compat.rain.cluster.event_log import EventLog
 from swarm.compat.rain.cluster.events_api import EventsServer
