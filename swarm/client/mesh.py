@@ -308,8 +308,8 @@ class Mesh(MeshBase[Future[Any]]):
         """Return what the mesh knows about the run of a task.
 
         Returns:
-            ``state``, ``node``, ``attempts``, ``duration_s``, ``error``, and in ``notes`` the lines that the
-            task noted (:func:`swarm.this_task`).
+            ``state``, ``node``, ``attempts``, ``duration_s``, ``error``, in ``why`` the reason why it waits
+            or ran where it did, and in ``notes`` the lines that the task noted (:func:`swarm.this_task`).
 
         Raises:
             Refused: the mesh does not know the job yet, or has forgotten it.

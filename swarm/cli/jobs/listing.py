@@ -65,6 +65,8 @@ def job_command(
 ) -> None:
     """Show a job and its tasks, or one TASK with its notes.
 
+    The last column says why a task waits, has failed, or ran where it did.
+
     In every command, ID can be a prefix of the job ID, and TASK is a name from this list.
     """
     if plot is not None or graph is not None:
@@ -87,24 +89,32 @@ def job_command(
         click.echo(printable(line))
     names = TaskNames(asker, value)
     print_table(
-        ("task", "state", "attempts", "node", "progress", "error"),
+        ("task", "state", "attempts", "node", "progress", "why"),
         [
             [
                 names.label(row["task"]),
                 *[row.get(key) for key in ("state", "attempts", "node")],
                 f"{row['progress']:.0%} {row.get('doing', '')}".rstrip() if "progress" in row else "",
-                row.get("error"),
+                _why_text(row),
             ]
             for row in rows
         ],
-        drop=("attempts", "node", "progress", "error"),
-        prose="error",
+        drop=("attempts", "node", "progress", "why"),
+        prose="why",
         wide=wide or task is not None,
     )
     if task is not None and rows[0].get("notes"):
         click.echo(printable_lines(rows[0]["notes"]))
     if task is not None and rows[0]["state"] == "failed":
         click.echo(f"`swarm logs {value['job']} {printable(shlex.quote(task))}` shows its output")
+
+
+def _why_text(row: dict[str, Any]) -> str:
+    """Return why a task has failed, waits or ran where it did, and the error of an earlier attempt."""
+    why, error = row.get("why", ""), row.get("error", "")
+    if row["state"] == "failed" or not why:
+        return str(error)
+    return f"{why}; last error: {error}" if error else str(why)
 
 
 def _head_lines(job: dict[str, Any]) -> list[str]:

@@ -69,7 +69,7 @@ class Task:
         is_released: whether the outputs were given up because nobody needed them.
         not_before: earliest time of the next attempt (back-off), monotonic seconds.
         retractions: how often it was taken back from a queue; a bound on moving it to and fro.
-        spare_runs: attempts that were started beside another one that was slow.
+        spare_attempt: the attempt that was started beside one that was slow, 0 for none.
         why, why_node, why_s, why_bytes: why it was given to its node, or is held back while READY; see
             `swarm.scheduler.placement.decisions`.
         avoided: nodes from which others could not get the outputs; it runs elsewhere while it fits elsewhere.
@@ -115,7 +115,7 @@ class Task:
         self.lost: tuple[NodeId, int, list[bytes]] | None = None
         self.is_replaced = False
         self.is_outdated = False
-        self.retractions, self.spare_runs = 0, 0
+        self.retractions, self.spare_attempt = 0, 0
         self.why, self.why_node, self.why_s, self.why_bytes = 0, b"", 0.0, 0
         self.avoided: dict[NodeId, bool] | None = None
         self.failed_on: dict[NodeId, bool] | None = None

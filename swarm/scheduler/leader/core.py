@@ -346,7 +346,7 @@ class Scheduler:
         doubtful = take_success(job, task, completion, self.dispatcher, is_live)
         self.results.note_done(job, task, now)
         if job.has_speculative and task.runs_max() > 1 and task.state == DONE and not was_done:
-            self._stragglers.note_success(job, task)
+            self._stragglers.note_success(job, task, completion.attempt)
             if is_live and task.attempts > 1:
                 self._records.add_completion(job.job, choice_of(completion))
         if task.is_unsure and not was_unsure:
@@ -457,7 +457,7 @@ class Scheduler:
             return
         is_sure = self.dispatcher.has_all_reports()
         ok, value = answer_question(
-            self.jobs, self._records, self.watches, self.names, op, args, now, is_sure
+            self.jobs, self._records, self.watches, self.names, op, args, now, is_sure, self.dispatcher
         )
         if op == "jobs" and isinstance(value, list):
             value = self.archivist.summaries() + value

@@ -11,6 +11,7 @@ from swarm.scheduler.leader.results import captured_stdout, outcomes_of, results
 from swarm.scheduler.leader.subscriptions import Watches, details_of, summary_of
 from swarm.scheduler.leader.suspension import SUSPENDING_OPS
 from swarm.scheduler.leader.timeline import history_of
+from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.records.core import JobRecords
 from swarm.wire.live import NO_TASK
 
@@ -29,10 +30,12 @@ def answer_question(
     args: dict[str, object],
     now: float,
     is_sure: bool,
+    dispatcher: Dispatcher | None = None,
 ) -> tuple[bool, object]:
     """Return (ok, value); when not ok the value is a map of code and message.
 
     `is_sure` says whether all nodes have told what they have: what nobody has named may still be somewhere.
+    `dispatcher` knows why tasks wait; an archived job needs none.
     """
     if op == "jobs":
         rows = [summary_of(job, now) for job in jobs.values() if job.parts_added]
@@ -55,7 +58,7 @@ def answer_question(
         message = f"what job {short(found.job)} consists of is on its way to a new leader; try again"
         return (False, {"code": CODE_NO_MESH, "message": message})
     if op in ("job", "logs"):
-        return _tell_tasks(found, records, watches, names, op, args, now)
+        return _tell_tasks(found, records, watches, names, op, args, now, dispatcher)
     if op == "results":
         return (True, results_of(found, args.get("first")))
     if op == "outcomes":
@@ -119,6 +122,7 @@ def _tell_tasks(
     op: str,
     args: dict[str, object],
     now: float,
+    dispatcher: Dispatcher | None,
 ) -> tuple[bool, object]:
     """Answer "job" and "logs", of one task when it is given."""
     if op == "job" and "history" in args:
@@ -136,7 +140,7 @@ def _tell_tasks(
         if args.get("stdout") is True:
             rows.extend(captured_stdout(job, task))
         return (True, rows)
-    return (True, details_of(job, now, names, watches, task, args.get("named")))
+    return (True, details_of(job, now, names, watches, task, args.get("named"), dispatcher))
 
 
 def _logs(printed: list[object], task: object) -> list[object]:

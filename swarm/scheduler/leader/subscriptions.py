@@ -10,7 +10,9 @@ from swarm.core.ids import JobId, NodeId, short
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_graph import told_failure
 from swarm.scheduler.jobs.task_states import DONE, FAILED, STATE_NAMES, Task
+from swarm.scheduler.leader.explanations import Explainer
 from swarm.scheduler.leader.job_output import ALL_BYTES_MAX, AllOutput
+from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.records.archived_jobs import EXPIRED
 from swarm.wire.batches import cut_rows
 from swarm.wire.facts import Completion, data_bytes, without_data
@@ -278,6 +280,7 @@ def details_of(
     watches: Watches | None = None,
     only: object = None,
     named: object = None,
+    dispatcher: Dispatcher | None = None,
 ) -> dict[str, object]:
     """Return `swarm job ID`: the summary and one row per task that is not mere data, if there is room.
 
@@ -287,8 +290,10 @@ def details_of(
         only: number of a task: there is a row for that one alone, data or not, which also has its notes.
         named: what a user typed for a task: its name, ``name#number``, or its index. A ``number``
             counts the tasks that are not mere data, from 0.
+        dispatcher: knows why tasks wait.
     """
     details = summary_of(job, now)
+    explainer = Explainer(job, now, names, dispatcher)
     rows: list[object] = []
     size = 0
     for task in job.tasks.values():
@@ -299,7 +304,8 @@ def details_of(
         if named is not None and named not in (task.spec.name, f"{task.spec.name}#{number}", str(task.index)):
             continue
         error = "" if task.failure is None else task.failure.message
-        size += ROW_BYTES + len(task.spec.name) + len(error)
+        why = explainer.why(task)
+        size += ROW_BYTES + len(task.spec.name) + len(error) + len(why)
         if size > LISTED_BYTES_MAX and only is None:
             hint = f"`swarm job {short(job.job)} TASK` shows one"
             texts = [job.told_reason(), f"the tasks from {number} on are not listed; {hint}"]
@@ -315,6 +321,7 @@ def details_of(
             "node": names.get(node, ""),
             "duration_s": round(task.duration_s, 6),
             "error": error,
+            "why": why,
         }
         if task.is_settled:
             row["checkpointed"] = True

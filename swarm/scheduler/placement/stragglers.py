@@ -20,6 +20,7 @@ from swarm.core.resources import whole_cores
 from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_states import Task
+from swarm.scheduler.placement.decisions import WHY_SECOND_COPY
 from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.placement.node_choice import missing_bytes
 from swarm.scheduler.placement.workers import Worker
@@ -64,8 +65,10 @@ class Stragglers:
         self._begun: dict[AttemptKey, float] = {}
         self._samples: dict[JobId, list[float]] = {}
 
-    def note_success(self, job: Job, task: Task) -> None:
-        """Take how long a task took: it stands for those of its job whose names are new, as in a map."""
+    def note_success(self, job: Job, task: Task, attempt: int) -> None:
+        """Take that an attempt has won. Its duration stands for the job's tasks that have no estimate."""
+        if attempt == task.spare_attempt:
+            task.why = WHY_SECOND_COPY
         worker = self._dispatcher.workers.get(task.ran_on)
         samples = self._samples.setdefault(job.job, [])
         samples.append(task.duration_s * (1.0 if worker is None else worker.speed))
@@ -97,8 +100,8 @@ class Stragglers:
         for run in runs:
             worker = self._fastest(run, free, now)
             if worker is not None:
-                run.task.spare_runs += 1
                 self._dispatcher.give(run.job, run.task, worker, False)
+                run.task.spare_attempt = run.task.attempts
 
     def _slow_runs(self, jobs: dict[JobId, Job], now: float) -> list[_Run]:
         """Return the runs that have gone on long enough to be judged; time in a queue does not count."""
@@ -119,12 +122,12 @@ class Stragglers:
         """Return whether a task runs once, with its inputs done; after one copy or a failure it gets none."""
         if len(task.running) >= task.runs_max() or task.waiting_count or task.index in job.suspended_tasks:
             return False
-        return not task.spare_runs and task.failures <= task.spec.options.retries
+        return not task.spare_attempt and task.failures <= task.spec.options.retries
 
     def _judge(self, job: Job, task: Task, worker: Worker, ran_s: float) -> _Run:
         estimates, samples = self._dispatcher.estimates, self._samples.get(job.job)
-        if estimates.is_known(task.spec.name):
-            work_s = estimates.duration_s(task.spec.name)
+        if estimates.is_measured(task):
+            work_s = estimates.task_s(task)
         elif samples:
             work_s = sorted(samples)[len(samples) // 2]
         else:

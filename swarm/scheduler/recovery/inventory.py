@@ -153,7 +153,8 @@ def _adopt_attempt(job: Job, row: Found, dispatcher: Dispatcher) -> None:
         dispatcher.cancel(job, row.task, row.attempt, row.node)
         return
     assert is_extra or task.state in (WAITING, READY), "an adoptable task waits or is ready"
-    task.spare_runs += 1 if is_extra else 0
+    if is_extra:
+        task.spare_attempt = max(row.attempt, *task.running)
     job.adopt(task, row.attempt, row.node, task.waiting_count > 0)
     estimate_s = dispatcher.estimates.task_s(task)
     worker.give(row.key(), task.spec.options, estimate_s, task.waiting_count > 0, dispatcher.now - row.ran_s)

@@ -36,7 +36,8 @@ def pack_archive(job: Job, record: JobRecord, names: dict[NodeId, str], wall_off
             outputs.append(small.get((task.index, number), output).to_wire())
         failure = None if task.failure is None else task.failure.to_wire()
         about: list[object] = [task.index, task.state, task.attempts, task.ran_on, task.duration_s]
-        tasks.append([*about, task.is_kept, task.is_released, outputs, failure])
+        why: list[object] = [task.why, task.why_s, task.why_bytes]
+        tasks.append([*about, task.is_kept, task.is_released, outputs, failure, *why])
     parts: list[object] = [[number, record.parts[number]] for number in sorted(record.parts)]
     counters = [job.done, job.failed, job.cancelled, job.attempts, job.duplicates, job.unsure]
     fields: list[object] = [FORMAT, parts, job.parts_total, job.verdict, job.reason, counters, tasks]
@@ -76,6 +77,8 @@ def _restore(task: Task, body: Body) -> None:
     task.is_released = is_released and not task.has_data()
     failure = body.take_any()
     task.failure = failure_untrusted(failure) if isinstance(failure, list) else None
+    if body.has_more():
+        task.why, task.why_s, task.why_bytes = body.take_int(), body.take_number(), body.take_int()
 
 
 def large_objects(job: Job) -> list[InputRef]:

@@ -207,6 +207,7 @@ def test_the_details_have_a_row_for_each_task() -> None:
             "node": "one",
             "duration_s": 0.0,
             "error": "",
+            "why": "placed by an earlier leader",
         },
         {
             "task": 2,
@@ -217,6 +218,7 @@ def test_the_details_have_a_row_for_each_task() -> None:
             "node": "",
             "duration_s": 0.0,
             "error": "",
+            "why": "waits for f",
         },
     ]
     build.fail(1, "broke")
