@@ -33,9 +33,10 @@ from swarm.client.jobs.graphs import add_graph, new_job
 from swarm.client.jobs.job import ClientJob
 from swarm.client.jobs.open_job import OpenJob
 from swarm.client.jobs.reruns import Rerun, caller, script_folder, script_job
-from swarm.client.jobs.shared_futures import Loans, SharedFuture, is_task, share
+from swarm.client.jobs.shared_futures import Loans, is_task, share
 from swarm.client.mesh_base import CLOSED, MeshBase, in_flight_for, info_in, session_name, slots_in
 from swarm.client.progress import Progress
+from swarm.client.specs.shared_future import SharedFuture
 from swarm.client.submitter import Start
 from swarm.client.task_output import is_shown, show_output
 from swarm.client.waiting import futures_in, wait_for_some

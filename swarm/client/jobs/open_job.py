@@ -10,9 +10,10 @@ from typing import Any, Self, TypeVar, cast, final
 
 from swarm.client.jobs.futures import Future, gather
 from swarm.client.jobs.job import ClientJob
-from swarm.client.jobs.shared_futures import SharedFuture, share
+from swarm.client.jobs.shared_futures import share
 from swarm.client.jobs.task_errors import fresh
 from swarm.client.progress import Progress
+from swarm.client.specs.shared_future import SharedFuture
 from swarm.client.specs.tasks import Call, Program
 from swarm.core.errors import TaskFailed
 from swarm.core.ids import short

@@ -14,7 +14,7 @@ import concurrent.futures
 import contextlib
 import os
 import weakref
-from typing import Any, Final, NamedTuple, Protocol, final
+from typing import Any, Final, Protocol, final
 
 import trio
 
@@ -23,6 +23,7 @@ from swarm.client.errors import CODE_NO_MESH, Refused
 from swarm.client.jobs.futures import BaseFuture, Future
 from swarm.client.jobs.job import ClientJob, Owner
 from swarm.client.jobs.task_errors import error_of, with_cause
+from swarm.client.specs.shared_future import SharedFuture
 from swarm.core.errors import ConnectionLost, SerializationError, SwarmError, TaskCancelled, TaskFailed
 from swarm.core.ids import JobId, short
 from swarm.serialization.serialize import dump_value, load_value
@@ -40,24 +41,6 @@ ASKED_MAX: Final = 1000
 _FAILED: Final = " failed"
 
 
-class SharedFuture(NamedTuple):
-    """A future in a form that can be pickled; made by :meth:`swarm.Mesh.share`.
-
-    Attributes:
-        job, task, output: where the result is; with a `key`, the first task that may have it.
-        name: of the task.
-        key: the name under which the outcome will be stored, "" if the task makes it.
-        known: the error, or the fields of the `Output`, if the future was done.
-    """
-
-    job: JobId
-    task: int
-    output: int
-    name: str
-    key: str = ""
-    known: SwarmError | tuple[Any, ...] | None = None
-
-
 class Borrower(Owner, Protocol):
     """What borrowing needs of a mesh."""
 
@@ -70,7 +53,7 @@ def share(future: concurrent.futures.Future[Any], job: ClientJob) -> SharedFutur
     """Return a future in a form that travels; `job` stores its outcome if it is no task of an open job."""
     if not isinstance(future, Future) or not isinstance(future.job, ClientJob) or not future.job.meta:
         if isinstance(future, Future) and isinstance(future.job, _BorrowedJob):
-            return future.job.shared
+            return future.job.loan
         return _share_by_key(future, job)
     known = future.outcome()
     if isinstance(known, Output):
@@ -88,7 +71,7 @@ def share(future: concurrent.futures.Future[Any], job: ClientJob) -> SharedFutur
 
 def is_task(future: Future[Any]) -> bool:
     """Return whether a future, borrowed or not, stands for the task of its number."""
-    return not (isinstance(future.job, _BorrowedJob) and future.job.shared.key)
+    return not (isinstance(future.job, _BorrowedJob) and future.job.loan.key)
 
 
 def _share_by_key(future: concurrent.futures.Future[Any], job: ClientJob) -> SharedFuture:
@@ -137,12 +120,12 @@ class _BorrowedJob(ClientJob):
 
     def __init__(self, shared: SharedFuture, mesh: Borrower) -> None:
         super().__init__(shared.job, {}, mesh)
-        self.shared: Final = shared
+        self.loan: Final = shared
         self.task = shared.task
         self._mesh = mesh
 
     def task_name(self, task: int) -> str:
-        return self.shared.name
+        return self.loan.name
 
     def reason_text(self) -> str:
         return f"borrowed from job {short(self.job)}"
@@ -209,11 +192,11 @@ class Loans:
         everything = list(pending.items())
         for start in range(0, len(everything), ASKED_MAX):
             asked = everything[start : start + ASKED_MAX]
-            keyed = [job for _, job in asked if job.shared.key]
+            keyed = [job for _, job in asked if job.loan.key]
             question: dict[str, object] = {
                 "job": job_id,
-                "tasks": [job.task for _, job in asked if not job.shared.key],
-                "names": [job.shared.key + ending for job in keyed for ending in ("", _FAILED)],
+                "tasks": [job.task for _, job in asked if not job.loan.key],
+                "names": [job.loan.key + ending for job in keyed for ending in ("", _FAILED)],
                 "first": min([job.task for job in keyed], default=0),
             }
             answer = await self._mesh.engine.call("outcomes", question)
@@ -228,7 +211,7 @@ class Loans:
     async def _outcome(
         self, job: _BorrowedJob, rows: dict[object, Any], answer: dict[str, Any]
     ) -> Output | SwarmError | None:
-        shared = job.shared
+        shared = job.loan
         failed = rows.get(shared.key + _FAILED)
         row = failed or rows.get(shared.key or shared.task)
         if row is None:

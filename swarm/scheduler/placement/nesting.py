@@ -119,7 +119,7 @@ class Nesting:
 
 
 def _waiting(worker: Worker) -> list[AttemptKey]:
-    return list(worker.beside)
+    return [attempt for attempt in worker.beside if not worker.demands[attempt].is_process]
 
 
 def _held_bytes(worker: Worker) -> int:
