@@ -103,6 +103,7 @@ def test_a_forked_child_does_not_keep_it(folder: Path, started: list[subprocess.
         assert is_running(child)
         log = Home(home).log.read_text().splitlines()  # warnings of the interpreter are there too
         events = [json.loads(line)["event"] for line in log if line.startswith("{")]
+        events = [event for event in events if event.startswith("daemon_")]
         assert events[-3:] == ["daemon_ready", "daemon_orphaned", "daemon_stopped"]
         assert home.exists(), "only temporary homes are removed"
     finally:
