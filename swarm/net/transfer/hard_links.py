@@ -1,10 +1,10 @@
 """Objects of another node of the same host: the file gets a second name, and nothing is copied.
 
 The holder tells where its file is to whoever comes from its own host; the taker gives it a name in its own
-store. The digest is the one that its writer has left with the file, as good as for a task on the holder's own
-node; without one, it is taken of the bytes. Where that cannot be done (another user, another disk, a
-container), the object is fetched like any other. Objects never change, so sharing one file is safe, and so is
-deleting either name.
+store. The digest of a large file is the one that its writer has left with it, as good as for a task on the
+holder's own node; otherwise it is taken of the bytes. Where that cannot be done (another user, another disk,
+a container), the object is fetched like any other. Objects never change, so sharing one file is safe, and so
+is deleting either name.
 """
 
 from __future__ import annotations
@@ -19,6 +19,8 @@ from swarm.core.ids import DIGEST_ATTRIBUTE
 from swarm.net.object_files import digest_file
 
 HEADER_FILE: Final = b"x-swarm-file"
+NOTED_MIN: Final = 8 * 1024 * 1024
+"""Bytes from which on a noted digest is believed; checking a smaller file takes milliseconds."""
 
 
 def write_place(path: Path) -> bytes:
@@ -59,7 +61,7 @@ def is_object(path: Path, digest: bytes, size: int) -> bool:
         about = path.lstat()
         if not stat.S_ISREG(about.st_mode) or about.st_size != size:
             return False
-        return _noted_digest(path) == digest or digest_file(path) == digest
+        return (size >= NOTED_MIN and _noted_digest(path) == digest) or digest_file(path) == digest
     except OSError:
         return False
 

@@ -43,6 +43,8 @@ long a silent source can take; there is no bound on a transfer that moves."""
 WRITE_SIZE: Final = 1024 * 1024
 BLOCKS_MIN: Final = 8 * 1024 * 1024
 """Objects of so many bytes are fetched by blocks."""
+LINKS_MIN: Final = 128 * 1024
+"""Objects of so many bytes are linked within a host; smaller ones are copied as fast."""
 _ANSWER_SIZE_MAX: Final = 4096
 _BATCH_ANSWER_SIZE_MAX: Final = _ANSWER_SIZE_MAX + 40 * batches.BATCH_COUNT_MAX
 _COUNTERS: Final = (
@@ -142,11 +144,11 @@ class ObjectClient:
         path = store / object_path(name)
         if _is_taken(path) and await trio.to_thread.run_sync(is_object, path, digest, size):
             return path
-        if size >= BLOCKS_MIN and sources and hasattr(os, "pwrite"):  # Windows takes them whole
-            is_here = await self._link(path, digest, size, sources)
-            if is_here or await self._fetch_blocks(path, digest, size, sources):
-                self._counts["fetched"] += 1
-                return path
+        has_blocks = size >= BLOCKS_MIN and sources and hasattr(os, "pwrite")  # Windows takes them whole
+        is_here = size >= LINKS_MIN and await self._link(path, digest, size, sources)
+        if is_here or (has_blocks and await self._fetch_blocks(path, digest, size, sources)):
+            self._counts["fetched"] += 1
+            return path
         self._drafts += 1
         draft = store / f".get-{id(self):x}-{self._drafts}-{path.name}"
         attempt = WholeFetch(path.name, digest, size, draft)

@@ -348,3 +348,21 @@ async def _same_host(path: Path) -> None:
 
 def test_nodes_of_one_host_share_files(tmp_path: Path) -> None:
     trio.run(_same_host, tmp_path)
+
+
+def test_a_medium_file_is_shared_only_if_its_bytes_are_right(tmp_path):
+    data = DATA[:200_000]
+
+    async def main():
+        async with stations(tmp_path, 3) as (rotten, right, taker), ObjectClient(taker.credentials) as client:
+            for station in (rotten, right):
+                station.store.mkdir()
+                writer = OutputWriter(station.store, FILE.rpartition(".")[0])
+                output = writer.keep(NAME[2], ENCODING_RAW, data)
+            (rotten.store / FILE).chmod(0o644)
+            (rotten.store / FILE).write_bytes(data[::-1])
+            sources = sources_of(rotten, right)
+            found = await client.fetch_object(NAME, output.digest, len(data), sources, taker.store)
+            assert found.samefile(right.store / FILE)
+
+    trio.run(main)

@@ -33,6 +33,11 @@ FILE = object_path(NAME)
 DATA = os.urandom(3_000_000)
 
 
+@pytest.fixture(autouse=True)
+def _no_links(monkeypatch):
+    monkeypatch.setattr(object_client_module, "LINKS_MIN", 2 * len(DATA))
+
+
 def _hold(station: Station, data: bytes = DATA) -> None:
     station.store.mkdir(parents=True, exist_ok=True)
     (station.store / FILE).write_bytes(data)
