@@ -76,7 +76,7 @@ class Peer:
         run: its run that was heard last, 0 for none.
         own_run: this endpoint's run as the peer sees it.
         is_present: whether it was heard since its node last said that it is absent; nothing is sent else.
-        is_watched: whether somebody waits for it, so that its end has to be noticed soon.
+        watched: a bit for each port on which somebody waits for it, so that its end has to be noticed soon.
         fate: how it has ended, as a state of `swarm.wire.processes`; "" while it has not.
         verdict: the same, as the leader says it while messages may be on their way.
         silent_since: when the oldest probe left that is not answered; infinity for none.
@@ -89,7 +89,8 @@ class Peer:
         self.run = 0
         self.outgoing: Final = [Outgoing() for _ in range(PORT_COUNT)]
         self.incoming = [Incoming() for _ in range(PORT_COUNT)]
-        self.is_present, self.is_watched, self.is_asked_for, self.is_idle = False, False, False, False
+        self.is_present, self.is_asked_for, self.is_idle = False, False, False
+        self.watched = 0
         self.fate, self.verdict = "", ""
         self.silent_since, self.unknown_since = math.inf, math.inf
         self.pause_s = PAUSE_FIRST_S
@@ -174,9 +175,9 @@ class Endpoint:
         self._rouse(peer, now)
         return stream.end
 
-    def watch(self, peer: Peer, is_watched: bool, now: float) -> None:
-        """Take whether somebody waits for a peer."""
-        peer.is_watched = is_watched
+    def watch(self, peer: Peer, port: int, is_watched: bool, now: float) -> None:
+        """Take whether somebody waits for a peer because of a port."""
+        peer.watched = peer.watched | 1 << port if is_watched else peer.watched & ~(1 << port)
         self._rouse(peer, now)
 
     def consume(self, peer: Peer, port: int, size: int) -> None:
@@ -299,7 +300,7 @@ class Endpoint:
         is_doubted = not peer.is_present or peer.silent_since < math.inf
         if is_doubted:
             self._ask(peer)
-        is_wanted = is_doubted or peer.is_watched or peer.has_unacknowledged()
+        is_wanted = is_doubted or peer.watched > 0 or peer.has_unacknowledged()
         if is_wanted or peer.is_idle:
             self._probe(peer, now)
         peer.is_idle = not is_wanted
@@ -355,9 +356,6 @@ class Endpoint:
 
     def _end(self, peer: Peer, fate: str, now: float) -> None:
         peer.fate, peer.verdict, peer.is_present = fate, "", False
-        if fate not in (LOST, UNKNOWN):
-            for stream in peer.outgoing:
-                stream.skip()
         self.events.append(Event(ENDED, peer, None, []))
         self._timers.set(_TIMER_PEER, peer.pid, now + FORGET_S)
 

@@ -35,6 +35,10 @@ from swarm.client.jobs.open_job import OpenJob
 from swarm.client.jobs.reruns import Rerun, caller, script_folder, script_job
 from swarm.client.jobs.shared_futures import Loans, is_task, share
 from swarm.client.mesh_base import CLOSED, MeshBase, in_flight_for, info_in, session_name, slots_in
+from swarm.client.processes.handles import ActorHandle
+from swarm.client.processes.mailbox import Site, open_sites
+from swarm.client.processes.process import Process, ask
+from swarm.client.processes.spawner import Spawner
 from swarm.client.progress import Progress
 from swarm.client.specs.shared_future import SharedFuture
 from swarm.client.submitter import Start
@@ -52,6 +56,7 @@ CLOSE_TIMEOUT_S: Final = 5.0
 _FOLLOW_STEP_S: Final = 1.0
 _CANCEL_TRIES: Final = 200
 
+_opening: Final = threading.Lock()
 open_meshes: Final[list[Mesh]] = []
 """The meshes that are open in this process, the newest last."""
 
@@ -76,6 +81,8 @@ class Mesh(MeshBase[Future[Any]]):
         self._open_jobs: dict[ClientJob, bool] = {}
         self._loans = Loans(self)
         self.is_private = False
+        self._site = Site(lambda: (cast(NetTransport, transport).reach, self.engine.addresses()))
+        self._spawner = Spawner(self, self._site)
         self._callbacks = CallbackThread()
         self.on_close: list[Callable[[bool], object]] = []
         self._thread = threading.Thread(target=self._main, name="swarm session", daemon=True)
@@ -92,6 +99,8 @@ class Mesh(MeshBase[Future[Any]]):
             self._thread.join()
             raise self._error
         open_meshes.append(self)
+        if not self.is_private:
+            open_sites.append(self._site)
         return self
 
     def run_graph(
@@ -217,6 +226,55 @@ class Mesh(MeshBase[Future[Any]]):
             time.sleep(CLOSE_TIMEOUT_S / _CANCEL_TRIES)
         with contextlib.suppress(Refused):  # it has ended meanwhile
             self.call("cancel", {"job": job.job, "task": future.task})
+
+    @property
+    def spawner(self) -> Spawner:
+        """Starts processes and actors."""
+        return self._spawner
+
+    def spawn(self, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Process:
+        """Start `function(*args, **kwargs)` as a long-lived process with a pid, and return it.
+
+        It takes 1/16 of a core, starts as soon as a node has room, and is killed when this mesh is closed.
+        Choose otherwise with :meth:`options`.
+
+        Raises:
+            NoCapacity: no node could ever run it.
+            NameTaken: a living process has its name.
+            SerializationError: the function or an argument cannot travel.
+        """
+        return self._spawner.spawn({}, function, args, kwargs)
+
+    def try_spawn(self, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Process:
+        """Do what :meth:`spawn` does, but raise `NoCapacity` when no node has room for it now."""
+        return self._spawner.spawn({}, function, args, kwargs, must_fit_now=True)
+
+    def actor(self, kind: type, /, *args: Any, **kwargs: Any) -> ActorHandle:
+        """Start a process that holds `kind(*args, **kwargs)`, and return a handle to call its methods.
+
+        It reserves no core, does not restart, and ends when this mesh is closed. Choose otherwise with
+        :meth:`options`. Raises as :meth:`spawn`; an error of the constructor is raised by the calls.
+        """
+        return self._spawner.actor({}, kind, args, kwargs)
+
+    def get_actor(self, name: str, namespace: str = "") -> ActorHandle:
+        """Return a handle of the living actor with this name; `UnknownActor` when there is none."""
+        return self._spawner.get_actor(name, namespace)
+
+    def process(self, which: object, namespace: str = "") -> Process:
+        """Return any process or actor of the mesh by its pid, handle or name; else raise `UnknownActor`."""
+        return self._spawner.process(which, namespace)
+
+    def processes(self) -> list[dict[str, Any]]:
+        """Return one mapping for each process and actor, as `swarm actors --all --json` shows them."""
+        return list(ask(self, "processes", {}))
+
+    def kill(self, which: object, restart: bool = False, namespace: str = "") -> None:
+        """End an actor or a process, named as for :meth:`process`; its open calls raise `ActorDied`.
+
+        With `restart` it crashes instead, and starts again if `max_restarts` allows that.
+        """
+        self._spawner.kill(which, namespace, restart)
 
     def get_executor(self, max_workers: int | None = None) -> Executor:
         """Return a `concurrent.futures.Executor` that runs calls on this mesh and reserves no keywords.
@@ -427,7 +485,9 @@ class Mesh(MeshBase[Future[Any]]):
                         self.run_trio(functools.partial(self.keep_results, job))
             if not was_closing and not cancel and self._thread.is_alive():
                 self._wait_all_accepted()
+                self._spawner.close(cancel=False)
         finally:
+            self._spawner.close(cancel=True)
             if self in open_meshes:
                 open_meshes.remove(self)
             if self._token is not None and self._thread.is_alive():
@@ -728,6 +788,18 @@ def current_mesh() -> Mesh:
     if mesh is None:
         raise LocalProtocolError("no mesh is open here; use it inside `with swarm.connect():`")
     return mesh
+
+
+def own_mesh() -> Mesh:
+    """Return the innermost open mesh; where there is none, open one as :func:`connect` does and keep it.
+
+    For processes and actors, which need not close it.
+
+    Raises:
+        ConnectFailed: no mesh is open, and none can be reached.
+    """
+    with _opening:
+        return _innermost() or connect()
 
 
 @contextlib.contextmanager

@@ -10,7 +10,7 @@ import threading
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
-from typing import Any, Final, Generic, TypeVar
+from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
 
 import trio
 
@@ -32,6 +32,9 @@ from swarm.client.task_output import show_output
 from swarm.core.errors import LocalProtocolError, SwarmError
 from swarm.core.ids import Address, JobId
 from swarm.exec.runtime.this_task import this_task
+
+if TYPE_CHECKING:
+    from swarm.client.processes.spawner import Spawner
 
 F = TypeVar("F", bound=BaseFuture[Any])
 
@@ -197,6 +200,13 @@ class MeshBase(ABC, Generic[F]):
             SerializationError: it cannot travel.
         """
         return self.add_work(JobBuilder.add_value, value)
+
+    @property
+    def spawner(self) -> Spawner:
+        """Starts processes and actors; only the sync face has one."""
+        raise LocalProtocolError(
+            "start processes and actors with swarm.connect(); their futures can be awaited"
+        )
 
     def wake(self) -> None:
         """Have what was added sent soon; the jobs call this themselves."""

@@ -5,16 +5,22 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Callable, Iterable, Mapping
 from types import FunctionType
-from typing import Any, Final, Generic, Protocol, TypeVar, final
+from typing import TYPE_CHECKING, Any, Final, Generic, Protocol, TypeVar, final
 
 from swarm.client.connection.engine import Engine
 from swarm.client.jobs.builder import JobBuilder
 from swarm.client.jobs.futures import BaseFuture
+from swarm.client.processes.options import PROCESS_OPTIONS
 from swarm.client.specs.snapshots import Batch, LazyBatch, Snapshots
 from swarm.client.specs.tasks import Call, Preset, Program, split_options
 from swarm.core.errors import ConfigError, LocalProtocolError
 from swarm.serialization.serialize import function_name
 from swarm.wire.job_part import TaskOptions
+
+if TYPE_CHECKING:
+    from swarm.client.processes.handles import ActorHandle
+    from swarm.client.processes.process import Process
+    from swarm.client.processes.spawner import Spawner
 
 F = TypeVar("F", bound=BaseFuture[Any])
 F_co = TypeVar("F_co", bound=BaseFuture[Any], covariant=True)
@@ -38,6 +44,10 @@ class Target(Protocol[F_co]):
     def shows_output(self) -> bool:
         """Whether what tasks print and log appears here."""
 
+    @property
+    def spawner(self) -> Spawner:
+        """Starts processes and actors."""
+
     def add_work(self, add: Callable[..., BaseFuture[Any]], *arguments: Any) -> F_co:
         """Add something to the job and return its future."""
 
@@ -58,7 +68,8 @@ class Submitter(Generic[F]):
     def __init__(self, target: Target[F], chosen: Mapping[str, Any]) -> None:
         self._target: Final = target
         self._chosen: Final = dict(chosen)
-        self._split: Final = split_options(chosen)
+        self._not_for_tasks: Final = sorted(PROCESS_OPTIONS & chosen.keys())
+        self._split: Final = split_options({key: chosen[key] for key in chosen if key not in PROCESS_OPTIONS})
 
     def options(self, **options: Any) -> Submitter[F]:
         """Return a submitter with some options changed."""
@@ -104,11 +115,25 @@ class Submitter(Generic[F]):
         return self._target.results_of(start, iterables, ordered, in_flight)
 
     def _split_for(self, function: Callable[..., Any]) -> tuple[tuple[str, ...], str, TaskOptions]:
+        if self._not_for_tasks:
+            raise ConfigError(f"{self._not_for_tasks[0]} is an option of spawn() and actor(), not of tasks")
         if isinstance(function, (Call, Program)):
             raise LocalProtocolError(f"{function!r} has its options already; give it to mesh.submit()")
         if isinstance(function, Preset):
             return split_options({**function.chosen, **self._chosen})
         return self._split
+
+    def spawn(self, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Process:
+        """Start a long-lived process; see :meth:`swarm.Mesh.spawn`."""
+        return self._target.spawner.spawn(self._chosen, function, args, kwargs)
+
+    def try_spawn(self, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Process:
+        """Do what :meth:`spawn` does, but raise `NoCapacity` when no node has room for it now."""
+        return self._target.spawner.spawn(self._chosen, function, args, kwargs, must_fit_now=True)
+
+    def actor(self, kind: type, /, *args: Any, **kwargs: Any) -> ActorHandle:
+        """Start an actor; see :meth:`swarm.Mesh.actor`."""
+        return self._target.spawner.actor(self._chosen, kind, args, kwargs)
 
     def _starter(self, function: Callable[..., Any], kwargs: dict[str, Any], batch: Batch) -> Start[F]:
         outputs, name, options = self._split_for(function)

@@ -52,6 +52,11 @@ class DialError(ConnectFailed):
 
 def keep_alive(stream: trio.SocketStream, idle_s: int = IDLE_S) -> None:
     """Let the system notice that the other host is gone: 15 s after sending, soon after `idle_s` of rest."""
+    keep_socket_alive(stream.socket, idle_s)
+
+
+def keep_socket_alive(sock: socket.socket | trio.socket.SocketType, idle_s: int = IDLE_S) -> None:
+    """Do what :func:`keep_alive` does for a socket."""
     options = [(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)]
     # The second name is that of macOS, where it would be two hours.
     for name, value in (("TCP_KEEPIDLE", idle_s), ("TCP_KEEPALIVE", idle_s), *_ASKING):
@@ -59,7 +64,7 @@ def keep_alive(stream: trio.SocketStream, idle_s: int = IDLE_S) -> None:
             options.append((socket.IPPROTO_TCP, getattr(socket, name), value))
     for level, option, value in options:
         try:
-            stream.socket.setsockopt(level, option, value)
+            sock.setsockopt(level, option, value)
         except OSError:
             continue
 

@@ -34,3 +34,4 @@ LIVING: Final = (WAITING, RUNNING, RESTARTING)
 ANNOUNCE_S: Final = 3.0
 """How often a program whose pid others may know tells the leader where it is."""
 RESTARTS_MAX: Final = 1000
+NODE_LOST: Final = "its node was lost, and it has no restarts left"

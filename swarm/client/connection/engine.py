@@ -177,6 +177,10 @@ class Engine:
             self._unwatched[job.job] = with_output
             self._work.set()
 
+    def addresses(self) -> list[Address]:
+        """Return where nodes are, the one that it is attached to first."""
+        return [self._address, *self._candidates(self._address)]
+
     def follow_job(self, job: ClientJob) -> None:
         """Follow a job that somebody else submitted, with its output (trio thread)."""
         if self._takes(job):

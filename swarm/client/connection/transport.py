@@ -104,6 +104,11 @@ class NetTransport:
         self._objects = ObjectClient(self._ring)
         self._asked: dict[NodeId, ObjectClient] = {}
 
+    @property
+    def reach(self) -> Reach:
+        """How the mesh is reached at present."""
+        return self._reach
+
     async def dial(self, address: Address) -> tuple[Link, NodeId]:
         """See :class:`Transport`."""
         self._renew()

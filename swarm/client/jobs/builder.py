@@ -80,6 +80,7 @@ class JobBuilder:
         run_count: how many tasks were added that are not mere data.
         nodes: in the job of a graph, the task of each node added so far.
         environment: of tasks that name none; see `TaskOptions`.
+        brings_foreign: whether futures of other jobs may be arguments: they are waited for, and become data.
         snapshots: pickles its functions.
         is_checkpointed: whether the mesh may forget its tasks; a script that runs again needs them all.
         weight: of all parts so far; see `Part`.
@@ -98,7 +99,7 @@ class JobBuilder:
         self.parts_taken = 0
         self.run_count = 0
         self.nodes: Final[dict[Hashable, int]] = {}
-        self.environment = b""
+        self.environment, self.brings_foreign = b"", False
         self.snapshots: Final = Snapshots()
         self.is_checkpointed = meta.get("session") is True
         self.weight, self.released_count = 0, 0
@@ -278,13 +279,15 @@ class JobBuilder:
             GraphError: a future of another job, or a `result_of` outside its graph.
         """
         if isinstance(reference, BaseFuture):
-            if reference.job in self._older:
-                return Data(*reference.fetched())
-            if reference.job is not self._owner:
+            if reference.job is self._owner:
+                return reference.task, reference.output
+            is_brought = self.brings_foreign or reference.job in self._older
+            own = reference if is_brought else reference.as_input(self._owner, self._add_waiter)
+            if own is None:
                 raise GraphError(
                     f"{reference!r} belongs to another job; pass its result(), or submit both in one job"
                 )
-            return reference.task, reference.output
+            return Data(*own.fetched()) if own is reference else (own.task, own.output)
         if isinstance(reference, (Call, Program, OutputOf)):
             work, output = (
                 (reference.work, reference.position) if isinstance(reference, OutputOf) else (reference, 0)
@@ -301,6 +304,9 @@ class JobBuilder:
                 return task, self.output_position(task, reference.output)
             raise GraphError(f"{reference!r} is understood only in a graph, behind an edge from that node")
         raise GraphError(f"{reference!r} stands for no result")
+
+    def _add_waiter(self, name: str, function: Callable[..., Any], *args: object) -> BaseFuture[Any]:
+        return self.add_call(function, args, {}, make_options(cpus=0), name)
 
     def output_future(self, future: BaseFuture[Any], which: str | int) -> BaseFuture[Any]:
         """Return the future of another output of the same task.

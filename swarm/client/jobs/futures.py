@@ -306,6 +306,15 @@ class BaseFuture(Reference, Generic[T]):
         """
         raise LocalProtocolError("a future of another session cannot be an argument here: await its result")
 
+    def as_input(self, job: FutureJob, submit: Callable[..., BaseFuture[Any]]) -> BaseFuture[Any] | None:
+        """Return what stands for this future in another job, None when nothing can.
+
+        Args:
+            job: the other job.
+            submit: adds a task that takes no core to it, of a name, a function and its arguments.
+        """
+        return None
+
     def _load(self, data: bytes | None = None) -> T:
         """Return the value, or raise the error; `data` are the bytes fetched for it."""
         outcome = self._outcome
@@ -434,7 +443,7 @@ class Future(BaseFuture[T], concurrent.futures.Future[T]):
 
         One that is added under asyncio finds the result loaded, so that it holds up no event loop.
         """
-        if not _is_under_asyncio():
+        if not is_under_asyncio():
             super().add_done_callback(callback)
         elif self.unfetched() is not None:
             self.job.call_back(functools.partial(self._call, [Future._preload, callback]), is_later=True)
@@ -451,7 +460,7 @@ class Future(BaseFuture[T], concurrent.futures.Future[T]):
 
     def __await__(self) -> Generator[Any, None, T]:
         """Wait for the result under asyncio, as `asyncio.wrap_future` does, or under trio."""
-        if _is_under_asyncio():
+        if is_under_asyncio():
             import asyncio  # it is loaded already; other programs need not pay for it
 
             step_aside()
@@ -527,7 +536,7 @@ class Future(BaseFuture[T], concurrent.futures.Future[T]):
         return self._outcome is not None
 
 
-def _is_under_asyncio() -> bool:
+def is_under_asyncio() -> bool:
     """Return whether an event loop of asyncio runs in this thread."""
     return "asyncio" in sys.modules and sys.modules["asyncio"]._get_running_loop() is not None
 

@@ -11,7 +11,7 @@ from swarm.client.specs.sendable import INTEGER_MAX, checked_text, shown
 from swarm.core.durations import duration_s
 from swarm.core.errors import ConfigError
 from swarm.core.machines import usual_tag
-from swarm.core.resources import Resources, resources_of
+from swarm.core.resources import PROCESS_TAG, Resources, resources_of
 from swarm.core.sizes import size_of
 from swarm.core.tags import tag_of
 from swarm.wire.job_part import HINT_MAX_S, Hints, TaskOptions
@@ -262,13 +262,18 @@ def with_tag(options: TaskOptions, tag: str) -> TaskOptions:
     return _changed(options, options.python, options.environment, (tag,))
 
 
+def of_process(options: TaskOptions, retries: int) -> TaskOptions:
+    """Return the same options for a long-lived process that may fail so often."""
+    return _changed(options, options.python, options.environment, (PROCESS_TAG,), retries)
+
+
 def _changed(
-    options: TaskOptions, python: str, environment: bytes, more_tags: tuple[str, ...] = ()
+    options: TaskOptions, python: str, environment: bytes, more_tags: tuple[str, ...] = (), retries: int = 0
 ) -> TaskOptions:
     return TaskOptions(
         options.cpus,
         options.memory_bytes,
-        options.retries,
+        retries or options.retries,
         options.timeout_s,
         tuple(sorted({*options.tags, *more_tags})),
         python,

@@ -22,7 +22,8 @@ PICKLED_ERROR_SIZE_MAX: Final = 32_768
 _PART_SIZE_MAX: Final = 8192
 _CAUSES_MAX: Final = 8
 _NOT_IMPORTED: Final = re.compile(r"import of module .* failed|No module named")
-_OWN_FOLDERS: Final = tuple([str(Path(__file__).parents[2] / name) for name in ("exec", "serialization")])
+_OWN_PACKAGES: Final = ("exec", "serialization", "client/processes/running.py", "client/processes/serving.py")
+_OWN_FOLDERS: Final = tuple([str(Path(__file__).parents[2] / name) for name in _OWN_PACKAGES])
 
 
 class AttemptFailed(Exception):

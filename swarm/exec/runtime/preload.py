@@ -18,7 +18,7 @@ from typing import Final
 
 from swarm.serialization import serialize
 
-MODULES: Final = ("swarm.client.mesh",)
+MODULES: Final = ("swarm.client.mesh", "swarm.processes")
 
 _is_wanted: Final[list[mmap.mmap]] = []
 """One byte that the fork server shares with its executors."""

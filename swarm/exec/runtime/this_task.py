@@ -82,6 +82,11 @@ def this_task() -> RunningTask:
     return RunningTask(_frames[0] if _frames else [])
 
 
+def is_in_task() -> bool:
+    """Return whether this is an executor that was given a task."""
+    return bool(_frames)
+
+
 def keep_guest_home() -> None:
     """Take the home for functions out of the environment, which programs see, and remember it."""
     home = os.environ.pop(GUESTS_VARIABLE, "")

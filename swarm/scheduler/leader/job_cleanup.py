@@ -21,6 +21,7 @@ from swarm.wire.messages import (
     KIND_DATA,
     RECORD_OFFER,
 )
+from swarm.wire.processes import META_KEY
 
 FEW_TASKS: Final = 100
 """A job of no more takes no memory worth counting: there are never more than `jobs_max` of them."""
@@ -47,7 +48,7 @@ def finish_job(
     """
     assert job.is_complete(), "a job ends when all its tasks are final"
     assert not job.verdict, "a job ends once"
-    if job.failed and not job.is_session:
+    if job.failed and (not job.is_session or META_KEY in job.meta):  # how a process ended outlives its job
         job.verdict = VERDICT_FAILED
         job.reason = job.reason or why_failed(job)
     elif job.cancelled or (job.is_cancelled and not job.has_all_parts()):

@@ -34,7 +34,6 @@ CLAIM_S: Final = 30.0
 """How long a name is kept for a process whose job has not arrived."""
 SOFT_MAX: Final = 100_000
 """Programs, and claims, that are kept; more are refused until some expire."""
-NODE_LOST: Final = "its node was lost, and it has no restarts left"
 
 
 @final
@@ -92,7 +91,7 @@ class Directory:
             return
         task.not_before = math.inf
         if not may_return:
-            job.fail(task, Failure(ERROR_NODE, "", NODE_LOST, "", b""))
+            job.fail(task, Failure(ERROR_NODE, "", words.NODE_LOST, "", b""))
 
     def _sweep(self, now: float) -> None:
         if now >= self._swept_at + words.ANNOUNCE_S:
@@ -187,7 +186,7 @@ class Directory:
         row["age_s"] = round(now - job.started_at, 3) if job.started_at >= 0 else None
         row["exit"] = _status_of(task)
         reason = task.failure.message if task.failure is not None and state == words.FAILED else job.stall
-        row["reason"] = NODE_LOST if state == words.LOST else reason
+        row["reason"] = words.NODE_LOST if state == words.LOST else reason
         return row
 
     def _state(self, job: Job) -> str:
@@ -197,7 +196,7 @@ class Directory:
         if task.state == DONE or job.verdict == VERDICT_DONE:
             return words.EXITED
         if task.state == FAILED:
-            is_lost = task.failure is not None and task.failure.message == NODE_LOST
+            is_lost = task.failure is not None and task.failure.message == words.NODE_LOST
             return words.LOST if is_lost else words.FAILED
         record = self._records.record(job.job)
         if job.verdict or job.is_cancelled or (record is not None and record.is_cancelled):

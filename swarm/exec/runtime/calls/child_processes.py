@@ -69,6 +69,11 @@ def enter_call(namespaces: Namespaces) -> None:
     _call.token, _call.namespaces, _call.pickles = b"", namespaces, {}
 
 
+def call_namespaces() -> Namespaces:
+    """Return the modules and classes of the call in progress."""
+    return _call.namespaces
+
+
 def _reduce(_pickler: object, item: Any) -> Any:
     if not isinstance(item, (type, FunctionType)) and type(item).__name__ != _CACHED_NAME:
         return NotImplemented

@@ -1,0 +1,1 @@
+"""Long-lived processes, the channels between them, and actors."""

@@ -1,0 +1,204 @@
+"""Starts, finds and ends the processes and actors of one session."""
+
+from __future__ import annotations
+
+import contextlib
+import time
+from collections.abc import Callable, Mapping
+from typing import TYPE_CHECKING, Any, Final, final
+
+from swarm.client.jobs.graphs import new_job
+from swarm.client.jobs.job import ClientJob
+from swarm.client.jobs.reruns import caller
+from swarm.client.processes.calls import CRASH
+from swarm.client.processes.errors import NameTaken, NoCapacity, UnknownActor
+from swarm.client.processes.handles import ActorHandle, Interface, methods_of
+from swarm.client.processes.mailbox import Site
+from swarm.client.processes.options import ProcessOptions
+from swarm.client.processes.pids import Pid, pid_bytes
+from swarm.client.processes.process import ASK_S, Process, ask
+from swarm.client.processes.running import run_process
+from swarm.client.processes.serving import async_methods, serve_actor
+from swarm.client.specs.signatures import check_call
+from swarm.core.errors import ConfigError, SwarmError
+from swarm.core.ids import short
+from swarm.serialization.serialize import function_name
+from swarm.wire import processes as words
+from swarm.wire.channel_frames import REPLIES
+
+if TYPE_CHECKING:
+    from swarm.client.mesh import Mesh
+
+ASYNC_CONCURRENCY: Final = 1000
+PREFIX_MIN: Final = 4
+"""Letters of a pid that stand for it; fewer are more likely a mistyped name."""
+_PAUSE_S: Final = 0.02
+
+
+@final
+class Spawner:
+    """Does the work of the methods of `Mesh` about processes and actors, which document it."""
+
+    def __init__(self, mesh: Mesh, site: Site) -> None:
+        self._mesh, self._site = mesh, site
+        self._followed: dict[bytes, Process] = {}
+        self._jobs: dict[bytes, ClientJob] = {}  # started here, and not ended
+
+    def spawn(
+        self,
+        chosen: Mapping[str, Any],
+        function: Callable[..., Any],
+        args: tuple[Any, ...],
+        kwargs: dict[str, Any],
+        must_fit_now: bool = False,
+    ) -> Process:
+        """Start a process; with `must_fit_now`, only if a node has room for it."""
+        if not callable(function):
+            raise TypeError(f"{function!r} is not callable; spawn(function, *args) takes a function first")
+        options = ProcessOptions(chosen, is_actor=False)
+        check_call(function, args, kwargs)
+        self._site.mailbox().post.announce()
+        job = self._new_job(options, {"kind": "process", "class": function_name(function)})
+        holder = self._start(job, options, function, args, kwargs)
+        process = self._followed.get(holder) or self._follow(holder, job if holder == job.job else None)
+        if must_fit_now and holder == job.job:
+            row = process.wait_for(
+                lambda row: row["state"] != words.WAITING or not row.get("has_room", True), None
+            )
+            if row["state"] == words.WAITING:
+                process.kill()
+                asked = f"{options.task.cpus:g} cores and {options.task.memory_bytes} bytes of memory"
+                raise NoCapacity(f"no node has room for {asked} now; spawn() waits for room")
+        return process
+
+    def actor(
+        self, chosen: Mapping[str, Any], kind: type, args: tuple[Any, ...], kwargs: dict[str, Any]
+    ) -> ActorHandle:
+        """Start an actor."""
+        if not isinstance(kind, type):
+            raise TypeError(f"{kind!r} is no class; actor(Class, *args) takes a class and makes the instance")
+        options = ProcessOptions(chosen, is_actor=True)
+        check_call(kind, args, kwargs)
+        concurrency = options.max_concurrency or (ASYNC_CONCURRENCY if async_methods(kind) else 1)
+        interface = Interface(kind.__name__, methods_of(kind), options.call_retries, concurrency)
+        job = self._new_job(options, {"kind": "actor", "class": kind.__name__, "calls": list(interface)})
+        handle = ActorHandle(Pid(job.job), interface, self._site.mailbox())
+        holder = self._start(job, options, serve_actor, (handle, concurrency, kind, *args), kwargs)
+        return handle if holder == job.job else self.get_actor(options.name, options.namespace)
+
+    def get_actor(self, name: str, namespace: str) -> ActorHandle:
+        """Return the handle of the living actor with a name."""
+        if not name or not isinstance(name, str):
+            raise ConfigError(f"the name of an actor is a text that is not empty, not {name!r}")
+        row = self._find(name, namespace, may_be_pid=False)
+        if row.get("kind") != "actor":
+            raise UnknownActor(f"{name!r} names a process and no actor; use mesh.process({name!r})")
+        return ActorHandle(Pid(row["id"]), row["calls"], self._site.mailbox())
+
+    def process(self, which: object, namespace: str) -> Process:
+        """Return the process with a pid or a name."""
+        pid = self._find(which, namespace)["id"] if isinstance(which, str) else pid_bytes(which)
+        if pid not in self._followed and pid not in self._jobs:
+            self._find(Pid(pid), "")
+        return self._followed.get(pid) or self._follow(pid, self._jobs.get(pid))
+
+    def kill(self, which: object, namespace: str, restart: bool) -> None:
+        """End a process or an actor; with `restart`, as a crash would."""
+        process, post = self.process(which, namespace), self._site.mailbox().post
+        if not restart:
+            process.kill()
+        with post.lock:
+            peer = post.peer(process.pid.bytes)
+            if restart:
+                post.write()
+                post.changed.wait_for(lambda: peer.is_present or peer.fate or post.error, ASK_S)
+                post.send(peer, REPLIES, CRASH, 0, [])
+            post.core.look_again(peer, time.monotonic())  # calls from now on are not for the old run
+            post.write()
+
+    def close(self, cancel: bool) -> None:
+        """Wait for the calls to actors that end with the session, unless `cancel`; then end those."""
+        owned = {pid for pid, job in self._jobs.copy().items() if job.meta["session"]}
+        try:
+            if owned and not cancel:
+                mailbox = self._site.mailbox()
+                with mailbox.post.changed:
+                    mailbox.post.changed.wait_for(lambda: not owned & mailbox.caller.busy.keys())
+        finally:
+            for pid in owned:
+                with contextlib.suppress(SwarmError):  # the mesh ends them when the session does not return
+                    self.process(Pid(pid), "").kill()
+            self._site.close(is_patient=not cancel)
+
+    def _new_job(self, options: ProcessOptions, about: dict[str, object]) -> ClientJob:
+        about |= {"name": options.name or None, "namespace": options.namespace, "meta": options.meta}
+        about |= {"max_restarts": options.max_restarts, "created": time.time()}
+        about["parent"] = self._site.mailbox().pid.bytes
+        more = {**({} if options.is_detached or options.outlives_task else caller()), words.META_KEY: about}
+        name = options.name or str(about["class"])
+        return new_job(self._mesh, name, is_session=not options.is_detached, on_error="fail", more=more)
+
+    def _start(
+        self,
+        job: ClientJob,
+        options: ProcessOptions,
+        function: Callable[..., Any],
+        args: tuple[Any, ...],
+        kwargs: dict[str, Any],
+    ) -> bytes:
+        """Submit the job of a process and return its pid; or that of another one that has its name."""
+        parent, name = self._site.mailbox().pid, str(job.meta["name"])
+        job.builder.brings_foreign = True
+        job.builder.add_call(run_process, (parent, function, *args), kwargs, options.task, name)
+        question = {"pid": job.job, "options": options.task.to_wire(), "name": options.name}
+        answer = ask(self._mesh, words.ADMIT, {**question, "namespace": options.namespace})
+        holder = bytes(answer["holder"])
+        if holder != job.job and not options.gets_existing:
+            cure = "stop it, choose another name, or add get_if_exists=True"
+            raise NameTaken(f"the name {options.name!r} is taken by {short(holder)}; {cure}")
+        if answer["unfit"]:
+            raise NoCapacity(f"no node can ever run {name!r}: {answer['unfit']}")
+        if holder == job.job:
+            job.is_complete = True
+            job.on_change.append(self._on_change)
+            self._jobs[job.job] = job
+            self._mesh.start_job(job)
+            if options.is_detached:
+                self._mesh.wait_accepted(job)  # from here on it does not need this program
+        return holder
+
+    def _follow(self, pid: bytes, job: ClientJob | None) -> Process:
+        is_new = job is None
+        job = job or ClientJob(pid, {}, self._mesh)
+        process = Process(self._mesh, job)
+        if not job.is_finished():
+            self._followed[pid] = process
+        if is_new:
+            job.on_change.append(self._on_change)
+            self._mesh.follow_job(job)
+        return process
+
+    def _on_change(self, job: ClientJob) -> None:
+        if job.is_finished():
+            self._followed.pop(job.job, None)
+            self._jobs.pop(job.job, None)
+
+    def _find(self, which: object, namespace: str, may_be_pid: bool = True) -> dict[str, Any]:
+        """Return the row of a process by its name, its pid, or the beginning of that.
+
+        Raises:
+            UnknownActor: there is none.
+        """
+        is_text = isinstance(which, str)
+        question: dict[str, object] = {"name": which, "namespace": namespace} if is_text else {}
+        if not is_text or (may_be_pid and len(str(which)) >= PREFIX_MIN):
+            question["pid"] = which if is_text else pid_bytes(which)
+        while True:
+            row = dict(ask(self._mesh, words.FIND, question))
+            if "pid" in row or row["state"] not in (*words.LIVING, words.UNKNOWN):
+                return row
+            if row["state"] != words.WAITING:
+                where = f" in namespace {namespace!r}" if namespace else ""
+                what = f"is named {which!r}{where}" if is_text else f"has the pid {which}"
+                raise UnknownActor(f"no living actor or process {what}; see `swarm actors`")
+            time.sleep(_PAUSE_S)  # its job is on the way to the leader
