@@ -80,7 +80,10 @@ def _command(
 
     inputs = shared_inputs(given["shared"], words)
     outputs = {"files": CREATED}
-    built = program(words, inputs=inputs, outputs=outputs, stdin=piped_input(stdin), stream=True, **options)
+    is_live = not options.get("speculative")  # two copies would mix their standard output
+    built = program(
+        words, inputs=inputs, outputs=outputs, stdin=piped_input(stdin), stream=is_live, **options
+    )
     name = Path(words[0]).name
     hint = "" if given["working_dir"] else unsent_hint(words, inputs)
     return Work(name, lambda job: {name: job.builder.add_task(built)}, hint=hint)

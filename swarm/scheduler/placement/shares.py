@@ -26,7 +26,7 @@ from swarm.core.resources import whole_cores
 from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.jobs.estimates import Estimates
 from swarm.scheduler.jobs.job import Job
-from swarm.scheduler.jobs.task_states import READY, Task
+from swarm.scheduler.jobs.task_states import Task
 from swarm.scheduler.placement.reservations import Reservations, needs_much
 from swarm.scheduler.placement.workers import Worker
 from swarm.wire.job_part import TaskOptions
@@ -223,7 +223,8 @@ class Shares:
                 continue
             site.running[key[0]] = share
             self._hold(share, cores, True)
-            site.is_brisk = site.is_brisk or self._is_short(share.job.tasks[key[1]], worker)
+            if not site.is_brisk and worker.given[key] <= self._config.window_s:
+                site.is_brisk = self._is_short(share.job.tasks[key[1]], worker)
         site.is_brisk = site.is_brisk and not worker.is_stuck
         return site
 
@@ -259,13 +260,16 @@ class Shares:
             self._claims[claim] = True
             for site in self._sites:
                 worker = site.worker
-                if worker.cpus + whole_cores(options.cpus) <= worker.slots or not _could_start(
-                    worker, options
-                ):
+                # A node with long tasks was claimed before, if at all; one with short tasks is claimed now.
+                is_left = (
+                    not worker.is_claimed if site.is_brisk else worker.is_claimed and len(site.queued) > 0
+                )
+                is_full = is_left and worker.cpus + whole_cores(options.cpus) > worker.slots
+                if not is_full or not _could_start(worker, options):
                     continue
                 if site.is_brisk:
-                    worker.is_claimed = worker.is_claimed or _is_due(share, site)
-                elif worker.is_claimed and site.queued:
+                    worker.is_claimed = _is_due(share, site)
+                else:
                     self._recall(worker, share.job.job)
 
     def _recall(self, worker: Worker, staying: JobId) -> None:
@@ -289,24 +293,23 @@ class Shares:
         """Return whether a node may be kept free for a job's task: that must not starve others in turn."""
         lead = 0.0 if self.reservations.is_kept(options) else whole_cores(options.cpus)
         for other in self._active:
-            if other is share or other.job.ready_count <= _count_suspended(other.job):
+            if other is share:
                 continue
-            if other.priority > share.priority and precedes(other, share, 0.0):
-                return False
+            is_higher = other.priority > share.priority and precedes(other, share, 0.0)
             if share.held > 0:
                 is_first = not precedes(share, other, lead)
             else:
                 is_first = other.turn < share.turn and precedes(other, share, 0.0)
-            if is_first and self._competes(other.job, options):
-                return False
+            for own in _ready_kinds(other.job) if is_higher or is_first else []:
+                # Tasks that need much themselves take turns at the reservations.
+                if (is_higher or not needs_much(own)) and self._have_common_node(options, own):
+                    return False
         return True
 
-    def _competes(self, job: Job, options: TaskOptions) -> bool:
-        """Return whether a job waits for single cores on nodes that could be kept free for another task."""
-        for own in _ready_kinds(job):
-            for site in [] if needs_much(own) else self._sites:
-                if site.worker.could_run(options) and _could_start(site.worker, own):
-                    return True
+    def _have_common_node(self, reserving: TaskOptions, waiting: TaskOptions) -> bool:
+        for site in self._sites:
+            if site.worker.could_run(reserving) and _could_start(site.worker, waiting):
+                return True
         return False
 
 
@@ -348,8 +351,3 @@ def _ready_kinds(job: Job) -> list[TaskOptions]:
         return []
     kinds = [options for options, klass in job.classes.items() if job.ready[klass]]
     return [options for options in kinds if options.cpus and not options.is_process]
-
-
-def _count_suspended(job: Job) -> int:
-    """Return how many tasks could run and are suspended."""
-    return len([index for index in job.suspended_tasks if job.tasks[index].state == READY])

@@ -156,7 +156,7 @@ class Stragglers:
             return False
         if node in (task.failed_on or {}) or node in (task.avoided or {}):
             return False
-        if worker.failed_builds.get(options.environment, now) > now:
+        if max([worker.failed_builds.get(options.environment, now), *worker.cut_from.values()]) > now:
             return False
         return worker.could_run(options) and worker.has_room(options, 0.0, True, self._config)
 

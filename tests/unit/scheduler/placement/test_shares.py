@@ -232,3 +232,13 @@ def test_wide_tasks_and_narrow_ones_both_get_on(nodes: int) -> None:
     assert mesh.starts[0] == "b"
     mesh.run(40.0)
     assert min(mesh.used["w"], mesh.used["b"]) > 1.2 * nodes
+
+
+def test_a_job_of_higher_priority_that_fits_nowhere_does_not_starve_a_wide_task() -> None:
+    mesh = Mesh(1, 4)
+    mesh.submit("a", 120, 0.7, submitter="ann")
+    mesh.submit("c", 1, 1.0, TaskOptions(tags=("camera",)), submitter="ann", priority=1)
+    mesh.run(0.72)
+    mesh.submit("w", 1, 1.0, TaskOptions(cpus=4.0), submitter="ann")
+    mesh.run(3.5)
+    assert "w" in mesh.starts
