@@ -204,7 +204,7 @@ mixed: $(VENV)/.dev $(VENV)/.swarm  ## the tests of `make versions` alone, in it
 test-phone: $(PURE)/.dev $(PURE)/.swarm  ## a pure node without what phones and boards lack, one thing at a time and all (as root)
 	$(call run_tests,0,$(PURE_BIN),tests/netns/test_phone.py)
 
-bench: $(VENV)/.bench $(VENV)/.swarm  ## tasks per second beside the process pool and dask
+bench: $(VENV)/.bench $(VENV)/.swarm  ## benchmarks, such as tasks beside the process pool, Ray and dask
 	$(call run_tests,1,$(BIN),tests -m bench -s)
 
 $(VENV)/.failover: $(VENV)/.dev

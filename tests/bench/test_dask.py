@@ -15,9 +15,9 @@ import pytest
 
 import swarm
 from swarm.version import is_compiled
-from tests.bench.engines import WORKERS
 
 SCALE = float(os.environ.get("SWARM_BENCH_SCALE", "1"))
+WORKERS = 2
 ROUNDS = int(os.environ.get("SWARM_BENCH_ROUNDS", "3"))
 
 pytestmark = pytest.mark.bench
