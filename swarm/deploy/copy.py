@@ -112,7 +112,7 @@ class _Copy:
         about = (self._job.put([entry for _, entry in listed]), directory, force)
         for key, node in self._nodes.items():
             if reason := why_unavailable(node):
-                self._set(key, state="failed", error=reason)
+                self._fail(key, reason)
             else:
                 self._calls.open[key] = self._job.submit(call_on(node, "check", receiving.check, *about))
         self._wait()
@@ -123,8 +123,10 @@ class _Copy:
             for key, arrivals in self._arrivals.items():
                 call = call_on(self._nodes[key], "receive", receiving.arrive, pieces[-1], arrivals[-1:])
                 arrivals.append(self._job.submit(call))
-            if not self._goes_on():
-                return
+            for key, reason in self._calls.unavailable(list(self._arrivals)).items():
+                self._fail(key, reason)
+            if not self._goes_on() or not self._arrivals:
+                break
         for key, arrivals in self._arrivals.items():
             call = call_on(self._nodes[key], "write", receiving.install, *about, pieces, arrivals[-1:])
             self._calls.open[key] = self._job.submit(call)
@@ -133,11 +135,10 @@ class _Copy:
     def _wait(self) -> None:
         while self._goes_on() and self._calls.open:
             for key, (checked, error) in self._calls.take_ended().items():
-                self._arrivals.pop(key, None)
                 if error:
-                    self._set(key, state="failed", error=error)
-                    self.is_abandoned = True
+                    self._fail(key, error)
                     continue
+                self._arrivals.pop(key, None)
                 if checked is not None:
                     self._set(key, path=checked[0], is_changed=checked[1])
                 if checked is not None and checked[1]:
@@ -154,13 +155,18 @@ class _Copy:
         is_cancelled = self._is_cancelled()
         if is_cancelled:
             self.is_abandoned = True
-            self._arrivals.clear()
             for key in [key for key, one in self.states.items() if one.state not in ("done", "failed")]:
-                self._set(key, state="failed", error="cancelled")
+                self._fail(key, "cancelled")
         if self._on_progress is not None and self._told != list(self.states.values()):
             self._told = list(self.states.values())
             self._on_progress(list(self._told))
         return not is_cancelled
+
+    def _fail(self, key: str, error: str) -> None:
+        """Give up a node. Tasks left for it would hold back those for the others."""
+        self._set(key, state="failed", error=error)
+        for future in reversed(self._arrivals.pop(key, [])):
+            self.is_abandoned |= future.cancel()
 
     def _set(self, key: str, **changed: Any) -> None:
         self.states[key] = dataclasses.replace(self.states[key], **changed)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 import time
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final, final
@@ -58,17 +57,24 @@ class NodeCalls:
         """
         time.sleep(STEP_S)
         ended = {node: _outcome_of(future) for node, future in self.open.items() if future.done()}
-        if time.monotonic() >= self._look_at:
-            with contextlib.suppress(TimeoutError):
-                rows = {row["id"]: row for row in self._mesh.call("nodes", timeout=ASK_TIMEOUT_S)}
-                for node in [node for node in self.open if node not in ended]:
-                    if reason := why_unavailable(rows.get(node)):
-                        self.open[node].cancel()
-                        ended[node] = (None, reason)
-            self._look_at = time.monotonic() + LOOK_S
+        for node, reason in self.unavailable([node for node in self.open if node not in ended]).items():
+            self.open[node].cancel()
+            ended[node] = (None, reason)
         for node in ended:
             del self.open[node]
         return ended
+
+    def unavailable(self, nodes: list[str]) -> dict[str, str]:
+        """Return why, for those of some nodes that run no tasks any more; it looks once in `LOOK_S`."""
+        if time.monotonic() < self._look_at:
+            return {}
+        try:
+            rows = {row["id"]: row for row in self._mesh.call("nodes", timeout=ASK_TIMEOUT_S)}
+        except TimeoutError:
+            return {}
+        finally:
+            self._look_at = time.monotonic() + LOOK_S
+        return {node: reason for node in nodes if (reason := why_unavailable(rows.get(node)))}
 
 
 def call_on_each(
@@ -94,7 +100,7 @@ def _outcome_of(future: Future[Any]) -> tuple[Any, str]:
     except ConnectionLost:
         raise
     except SwarmError as failure:
-        if "swarm.deploy" in str(failure) and "module" in str(failure):
+        if "cannot be loaded here" in str(failure):
             return None, "the node runs an older release of swarm; upgrade it"
         return None, str(failure).partition("\n")[0]
     return value, error

@@ -6,11 +6,14 @@ run once, and one byte for each task at every refresh.
 
 from __future__ import annotations
 
+import bisect
 import functools
+import math
 import re
 from collections import Counter
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import asdict, dataclass
+from operator import attrgetter
 from typing import Any, Final, NamedTuple, final
 
 from swarm.core.errors import SwarmError
@@ -98,6 +101,29 @@ class NodeRuns:
         self.lost: list[Run] = []
         self.running: list[Run] = []
 
+    def unfinished_by_slot(self) -> dict[int, list[Run]]:
+        """Return for each slot its lost and running runs; the leader knows neither slot nor start.
+
+        Each takes the slot that became free last before it was given out, or else the first to be free.
+        """
+        batches: dict[float, list[Run]] = {}
+        for run in self.lost + self.running:
+            batches.setdefault(run.end, []).append(run)
+        rows: dict[int, list[Run]] = {slot: [] for slot in sorted(self.slots)}
+        for end, batch in batches.items():
+            while len(rows) < len(batch):
+                rows[max(rows, default=0) + 1] = []
+            free: dict[int, float] = {}
+            for slot in rows:
+                runs = self.slots.get(slot, [])
+                before = bisect.bisect(runs, end - self.lag, key=attrgetter("end"))
+                free[slot] = runs[before - 1].end + self.lag if before else -math.inf
+            for run in sorted(batch, key=attrgetter("duration_s"), reverse=True):
+                given = end - run.duration_s
+                slot = min([(max(0.0, at - given), -at, slot) for slot, at in free.items()])[2]
+                rows[slot].append(run._replace(duration_s=end - max(given, free.pop(slot))))
+        return rows
+
 
 @functools.lru_cache(maxsize=4096)
 def group_name(name: str) -> str:
@@ -144,7 +170,8 @@ class JobModel:
         self._cursor: list[object] = [view, 0, 0]
         self._group_numbers: dict[str, int] = {}
         self._group_of: dict[int, int] = {}
-        self._states: list[tuple[int, bytes]] = []
+        self._states = b""
+        self._indexes: Sequence[int] = ()
         self._run_count = 0
         self.all_groups: list[Group] = []
         self.tasks: dict[int, TaskRow] = {}
@@ -187,7 +214,7 @@ class JobModel:
         if "states" not in page:
             return True
         self._take_running(answer.get("running", []))
-        self._states = [(first, states) for first, states in page["states"]]
+        self._states, self._indexes = page["states"], page["indexes"] or range(len(page["states"]))
         self._count(page["forgotten"])
         return False
 
@@ -235,12 +262,8 @@ class JobModel:
 
     def states(self) -> dict[int, str]:
         """Return the state of each task that the leader still has, by index."""
-        return {
-            index: STATE_NAMES[state]
-            for first, states in self._states
-            for index, state in enumerate(states, first)
-            if index in self.tasks and state < len(STATE_NAMES)
-        }
+        pairs = zip(self._indexes, self._states, strict=True)
+        return {index: STATE_NAMES[state] for index, state in pairs if index in self.tasks}
 
     def task_rows(self, state: str = "", limit: int = 200) -> list[dict[str, Any]]:
         """Return the first tasks, of one state if given, with the main fields of ``swarm job --json``."""
@@ -277,9 +300,9 @@ class JobModel:
         return number
 
     def _take_tasks(self, rows: list[Any]) -> None:
-        group_of, last_name, group = self._group_of, None, 0
+        group_of, last_name, group = self._group_of, "", -1
         for index, name, number, producers in rows:
-            if name != last_name:
+            if name != last_name or group < 0:
                 last_name, group = name, self._group(name)
             self.tasks[index], group_of[index] = TaskRow(last_name, number, group, producers), group
             for producer in producers:
@@ -329,17 +352,16 @@ class JobModel:
         for task, attempt, node, name, since in rows:
             run = Run(self.now, max(0.0, self.now - since), task, attempt, *self._named(task), RUN_OPEN)
             self._node(node, name).running.append(run)
+        for known in self.nodes.values():  # what waited in a queue began later than it was given out
+            placed = known.unfinished_by_slot().values()
+            known.running = [run for runs in placed for run in runs if run.outcome == RUN_OPEN]
 
     def _count(self, forgotten: Mapping[str, list[int]]) -> None:
-        counts: Counter[tuple[int | None, int]] = Counter()
-        for first, states in self._states:
-            counts.update(
-                zip(map(self._group_of.get, range(first, first + len(states))), states, strict=True)
-            )
+        counts = Counter(zip(map(self._group_of.get, self._indexes), self._states, strict=True))
         for group in self.all_groups:
             group.waiting = group.running = group.done = group.failed = group.cancelled = 0
         for (number, state), count in counts.items():
-            if number is not None and state < len(STATE_NAMES):
+            if number is not None:  # else mere data
                 field = "waiting" if STATE_NAMES[state] == "ready" else STATE_NAMES[state]
                 setattr(self.all_groups[number], field, getattr(self.all_groups[number], field) + count)
         for name, (done, failed) in forgotten.items():

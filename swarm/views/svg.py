@@ -58,7 +58,7 @@ STYLESHEET: Final = "\n".join(
         ".swarm-plot .open { fill-opacity: .5; }",
         ".swarm-plot .lost { fill-opacity: .18; stroke-dasharray: 3 2; }",
         ".swarm-plot .retry { fill: none; stroke: currentColor; stroke-width: 1.5; pointer-events: none; }",
-        ".swarm-plot .transfer { fill: currentColor; fill-opacity: .6; }",
+        ".swarm-plot .transfer { fill: #7d8794; }",
         "",
     ]
 )

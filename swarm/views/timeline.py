@@ -7,7 +7,7 @@ drawing does not depend on the number of tasks.
 from __future__ import annotations
 
 import bisect
-import math
+import re
 from collections.abc import Iterator
 from operator import attrgetter
 from typing import Final, final
@@ -33,7 +33,7 @@ _OUTCOMES: Final = {
 }
 _MARKS: Final = {
     "transfer": "download of inputs",
-    "is-waiting solid open": "running",
+    "is-waiting solid open": "running (pale)",
     "is-failed solid": "failed",
     "is-failed lost": "lost with its node",
     "retry": "retry",
@@ -51,7 +51,7 @@ def timeline_svg(model: JobModel, width: int = 960, standalone: bool = False) ->
     width = max(320, width)
     nodes = [node for node in model.nodes.values() if node.slots or node.running or node.lost]
     if nodes:
-        elements, height = _Timeline(model, sorted(nodes, key=attrgetter("name")), width).draw()
+        elements, height = _Timeline(model, sorted(nodes, key=_natural_order), width).draw()
     else:
         elements, height = (
             [svg.text(svg.MARGIN, 30, "No task has run yet." * (not model.undrawn), "muted")],
@@ -64,34 +64,15 @@ def timeline_svg(model: JobModel, width: int = 960, standalone: bool = False) ->
     return svg.document(elements, (width, height + 8), "Timeline of the tasks on each node", heading)
 
 
-def _rows_of(node: NodeRuns) -> dict[int, list[Run]]:
-    """Return for each slot of a node its lost and running runs; the leader knows neither slot nor start.
-
-    Each takes the slot that became free last before it was given to the node, or else the first to be free.
-    """
-    batches: dict[float, list[Run]] = {}
-    for run in node.lost + node.running:
-        batches.setdefault(run.end, []).append(run)
-    rows: dict[int, list[Run]] = {slot: [] for slot in sorted(node.slots)}
-    for end, batch in batches.items():
-        while len(rows) < len(batch):
-            rows[max(rows, default=0) + 1] = []
-        free: dict[int, float] = {}
-        for slot in rows:
-            runs = node.slots.get(slot, [])
-            before = bisect.bisect(runs, end - node.lag, key=_END)
-            free[slot] = runs[before - 1].end + node.lag if before else -math.inf
-        for run in sorted(batch, key=_DURATION, reverse=True):
-            given = end - run.duration_s
-            slot = min([(max(0.0, at - given), -at, slot) for slot, at in free.items()])[2]
-            rows[slot].append(run._replace(duration_s=end - max(given, free.pop(slot))))
-    return rows
+def _natural_order(node: NodeRuns) -> str:
+    """Return a key by which pi2 comes before pi10."""
+    return re.sub(r"\d+", lambda number: number[0].zfill(12), node.name)
 
 
 def _bunches(runs: list[Run], least_s: float) -> Iterator[tuple[Run, int, float, float]]:
     """Yield (a run, how many it stands for, their start, their seconds together) for runs by their end.
 
-    Neighbours that are too short to see become one, for as long as their group stays the same.
+    Neighbours that are too short to see become one.
     """
     position = 0
     while position < len(runs):
@@ -108,7 +89,7 @@ def _bunches(runs: list[Run], least_s: float) -> Iterator[tuple[Run, int, float,
 class _Timeline:
     def __init__(self, model: JobModel, nodes: list[NodeRuns], width: int) -> None:
         self._model, self._width = model, width
-        self._bands = [(node, _rows_of(node)) for node in nodes]
+        self._bands = [(node, node.unfinished_by_slot()) for node in nodes]
         self._left = svg.MARGIN + 10 + min(width / 5, max([svg.text_width(node.name) for node in nodes]))
         self._right = width - svg.MARGIN
         self._start, end = model.span()
@@ -200,7 +181,12 @@ class _Timeline:
     def _box(self, start: float, end: float, y: float) -> tuple[float, float, float, float]:
         x = max(self._left, self._left + (start - self._start) * self._scale)
         width = self._left + (end - self._start) * self._scale - x
-        return (x, y, max(1.0, width - 1 if width > 5 else width), self._row - (2 if self._row > 8 else 1))
+        return (
+            x,
+            y,
+            max(1.0, width - 1 if width > 5 and self._row > 5 else width),
+            self._row - (2 if self._row > 8 else 1),
+        )
 
     def _bar(self, box: tuple[float, float, float, float], classes: str, run: Run, node: NodeRuns) -> None:
         x, y, width, height = box

@@ -106,6 +106,24 @@ def test_a_copy_tells_its_progress_and_can_be_cancelled(laptop, mesh):
     assert not (laptop.a.user / "cut").exists()
 
 
+def test_a_copy_goes_on_without_a_node_that_is_paused_meanwhile(laptop, mesh):
+    source, home = laptop.folder / "long", ("--home", str(laptop.b.home.root))
+    source.write_bytes(b"".join([bytes([number]) * PIECE_BYTES for number in range(3)]))
+    paused = []
+
+    def pause(copies):
+        if not paused and all([one.state == "sending" for one in copies]):
+            paused.append(finished_well(laptop.host.swarm("pause", *home)))
+
+    try:
+        ended = copy_to_nodes(mesh, mesh.nodes(), [source], "partly", on_progress=pause)
+    finally:
+        finished_well(laptop.host.swarm("resume", *home))
+        wait_for(lambda: not any(["paused" in row["reason"] for row in mesh.nodes()]), 60.0, "b to resume")
+    assert {one.node: one.error.partition(": ")[2] for one in ended} == {"a": "", "b": "paused by its owner"}
+    assert (laptop.a.user / "partly/long").read_bytes() == source.read_bytes()
+
+
 def test_key_install_plans_then_adds_once(laptop):
     (laptop.folder / "mine.pub").write_text(KEY + "\n")
     words = ("key", "install", "-i", "mine")

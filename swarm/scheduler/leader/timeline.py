@@ -7,6 +7,7 @@ The leader only copies here; clients group and draw.
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Final
 
 from swarm.core.ids import NodeId
@@ -18,14 +19,12 @@ from swarm.scheduler.placement.workers import Worker
 TASKS_PAGE: Final = 5000
 """Tasks and inputs in one answer, about; an answer holds up the leader."""
 RUNS_PAGE: Final = 50_000
-DATA: Final = 255
-"""In place of the state of a task that is mere data."""
 
 
 def history_of(
     job: Job, asked: object, names: dict[NodeId, str], wall_offset_s: float, now: float
 ) -> dict[str, object]:
-    """Return the next page; only the last one has ``states``."""
+    """Return the next page; only the last has ``states``, a byte for each of ``indexes`` (None for all)."""
     history = job.history
     view = f"{wall_offset_s} {job.order}"  # no two processes have the same offset
     first_task, first_run = 0, 0
@@ -42,7 +41,9 @@ def history_of(
     page["names"] = list(history.names) if runs else []
     page["nodes"] = history.node_rows(names, wall_offset_s)
     if next_task >= job.task_count and next_run == history.count():
-        page["states"], page["forgotten"] = _states(job), dict(history.forgotten)
+        page["states"] = bytes([task.state for task in job.tasks.values()])
+        page["indexes"] = None if len(job.tasks) == job.task_count else list(job.tasks)
+        page["forgotten"] = dict(history.forgotten)
     return page
 
 
@@ -61,27 +62,15 @@ def _tasks_from(job: Job, first: int) -> tuple[list[object], int]:
     """Return [index, name, number, producers] of tasks from one on, and where the next page begins."""
     rows: list[object] = []
     room = TASKS_PAGE
-    if first < job.task_count:
-        for index, task in job.tasks.items():
-            if index < first or task.is_data:
-                continue
-            if room <= 0:
-                return (rows, index)
-            producers = task.spec.inputs[::2]
-            rows.append([index, task.spec.name, task.number, producers])
-            room -= 1 + len(producers) // 16
+    is_sparse = job.task_count - first > len(job.tasks)  # checkpoints have forgotten most
+    indexes: Iterable[int] = job.tasks if is_sparse else range(first, job.task_count)
+    for index in indexes:
+        task = job.tasks.get(index)
+        if task is None or index < first or task.is_data:
+            continue
+        if room <= 0:
+            return (rows, index)
+        producers = task.spec.inputs[::2]
+        rows.append([index, task.spec.name, task.number, producers])
+        room -= 1 + len(producers) // 16
     return (rows, job.task_count)
-
-
-def _states(job: Job) -> list[object]:
-    """Return [first index, a byte for each task] for each stretch of tasks that are not forgotten."""
-    stretches: list[object] = []
-    states: list[int] = []
-    first = 0
-    for index, task in job.tasks.items():
-        if index != first + len(states):
-            stretches.append([first, bytes(states)])
-            first, states = index, []
-        states.append(DATA if task.is_data else task.state)
-    stretches.append([first, bytes(states)])
-    return stretches
