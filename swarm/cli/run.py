@@ -173,7 +173,7 @@ def exit_code_of(error: SwarmError) -> int:
     return min(_exit_code_of(error) or 1, 255)
 
 
-def _how_ended(error: SwarmError) -> str:
+def how_ended(error: SwarmError) -> str:
     """Return in a line how a program ended, or why there is no such thing to tell."""
     if _signal_of(error) is not None:
         return f"was killed by {_signal_of(error)}"
@@ -206,7 +206,7 @@ def _report(
         if isinstance(printer, EventPrinter):
             printer.end(task, error, rows[-1])
         elif error is not None:
-            complain(f"{name}: {_how_ended(error)}")
+            complain(f"{name}: {how_ended(error)}")
     if as_json and isinstance(printer, PrefixPrinter):
         print_json({"state": job.state, "code": worst, "nodes": rows})
     return worst

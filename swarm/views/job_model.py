@@ -265,11 +265,16 @@ class JobModel:
         pairs = zip(self._indexes, self._states, strict=True)
         return {index: STATE_NAMES[state] for index, state in pairs if index in self.tasks}
 
-    def task_rows(self, state: str = "", limit: int = 200) -> list[dict[str, Any]]:
-        """Return the first tasks, of one state if given, with the main fields of ``swarm job --json``."""
+    def task_rows(
+        self, state: str = "", limit: int = 200, among: Mapping[int, str] | None = None
+    ) -> list[dict[str, Any]]:
+        """Return the first tasks, of one state if given, with the main fields of ``swarm job --json``.
+
+        `among` is a part of :meth:`states`, in the order wanted.
+        """
         running = {run.task: (run, node) for node in self.nodes.values() for run in node.running}
         rows: list[dict[str, Any]] = []
-        for index, found in self.states().items():
+        for index, found in (self.states() if among is None else among).items():
             if state in ("", found) and len(rows) < limit:
                 task, last = self.tasks[index], running.get(index) or self._last_runs.get(index)
                 row = {"task": index, "number": task.number, "name": task.name, "state": found}

@@ -1,0 +1,108 @@
+"""What the page shows of one job: its summary, and the panel that is open. Everything here blocks."""
+
+from __future__ import annotations
+
+import itertools
+import threading
+from typing import Any, Final, final
+
+from swarm.client.monitor import Row
+from swarm.dashboard.feed import Feed
+from swarm.dashboard.http import field
+from swarm.views.graph import graph_svg
+from swarm.views.job_model import JobModel
+from swarm.views.timeline import timeline_svg
+from swarm.wire.live import NO_TASK
+
+TASKS_LISTED_MAX: Final = 200
+FAILURES_SHOWN_MAX: Final = 3
+LOG_ROWS_MAX: Final = 500
+LOG_SIZE_MAX: Final = 128 * 1024
+CAPTURED_TASKS_MAX: Final = 1000
+"""In a larger job, standard output that is a result shows only with its task: finding it is slow."""
+WIDTHS: Final = (320, 2400)
+_FIRST_STATES: Final = ("failed", "running")
+
+
+@final
+class JobPage:
+    """One job, shared by the pages that show it."""
+
+    def __init__(self, feed: Feed, job: str) -> None:
+        self._feed = feed
+        self._job = job
+        self._model = JobModel(job)
+        self._lock = threading.Lock()
+        self._failures: dict[int, Row] = {}
+
+    def read(self, wish: Row) -> Row:
+        """Return the job as it is now, with the ``panel`` or the ``task`` that a page wishes for.
+
+        Raises:
+            SwarmError, TimeoutError: the mesh does not know the job, or does not answer.
+        """
+        with self._lock:
+            model = self._model.refresh(self._feed.call)
+            panel = field(wish, "panel", "")
+            shown = {"job": model.to_json(), "failures": self._first_failures(), "panel": panel}
+            if (task := field(wish, "task", NO_TASK)) != NO_TASK:
+                shown |= {"task": self._task(task), "log": self._log(task)}
+            elif panel == "timeline":
+                width = min(max(field(wish, "width", 960), WIDTHS[0]), WIDTHS[1])
+                shown["svg"] = timeline_svg(model, width=width)
+            elif panel == "graph":
+                shown["svg"] = graph_svg(model)
+            elif panel == "tasks":
+                shown |= self._tasks(field(wish, "search", "").casefold(), field(wish, "state", ""))
+            elif panel == "logs":
+                shown["log"] = self._log(None)
+            return shown
+
+    def _task(self, task: int) -> Row:
+        return dict(self._feed.call("job", {"job": self._job, "task": task})["tasks_detail"][0])
+
+    def _first_failures(self) -> list[Row]:
+        """Return the first tasks that failed by running; those that never ran are consequences."""
+        failed = self._model.summary["tasks"]["failed"]
+        if len(self._failures) < min(failed, FAILURES_SHOWN_MAX):
+            tasks = [task for task, state in self._model.states().items() if state == "failed"]
+            tasks = [task for task in tasks if task in self._model.troubled] or tasks
+            for task in tasks[:FAILURES_SHOWN_MAX]:
+                if task not in self._failures and len(self._failures) < FAILURES_SHOWN_MAX:
+                    self._failures[task] = self._task(task)
+        return list(self._failures.values())
+
+    def _tasks(self, search: str, wanted: str) -> Row:
+        model = self._model
+        by_state: dict[str, list[int]] = {state: [] for state in (*_FIRST_STATES, "")}
+        states = model.states()
+        for task, state in states.items():
+            is_wanted = wanted in ("", "waiting" if state == "ready" else state)
+            if is_wanted and (not search or search in model.tasks[task].name.casefold()):
+                by_state[state if state in _FIRST_STATES else ""].append(task)
+        first = itertools.islice(itertools.chain(*by_state.values()), TASKS_LISTED_MAX)
+        rows = model.task_rows(limit=TASKS_LISTED_MAX, among={task: states[task] for task in first})
+        return {"tasks": rows, "found": sum(map(len, by_state.values()))}
+
+    def _log(self, task: int | None) -> Row:
+        """Return the end of the log as ``pieces`` [task, its name, stream, text], with ``is_cut``."""
+        with_stdout = task is not None or self._model.summary["tasks"]["total"] <= CAPTURED_TASKS_MAX
+        question = {"job": self._job, "task": task, "last": LOG_ROWS_MAX, "stdout": with_stdout}
+        rows = self._feed.call("logs", question)
+        pieces: list[list[Any]] = []
+        room, is_cut = LOG_SIZE_MAX, len(rows) >= LOG_ROWS_MAX
+        for row in reversed(rows):
+            data = row["data"] if row["data"] is not None else b"(large standard output: see Results)\n"
+            if pieces and (pieces[-1][0], pieces[-1][2]) == (row["task"], row["stream"]):
+                pieces[-1][3] = data[-room:] + pieces[-1][3]  # a character may lie in two rows
+            else:
+                known = self._model.tasks.get(row["task"])
+                pieces.append([row["task"], known.name if known else "", row["stream"], data[-room:]])
+            room -= len(data)
+            if room <= 0:
+                is_cut = True
+                break
+        return {
+            "pieces": [[*piece[:3], piece[3].decode(errors="replace")] for piece in pieces[::-1]],
+            "is_cut": is_cut,
+        }

@@ -1,0 +1,172 @@
+"""The dashboard's routes. No request reaches one before `swarm.dashboard.access` has admitted it."""
+
+from __future__ import annotations
+
+import ssl
+import tempfile
+import traceback
+from collections.abc import Callable
+from functools import partial
+from importlib import resources
+from pathlib import Path
+from typing import Final, TypeVar, final
+
+import h11
+import trio
+import trio_websocket
+
+from swarm.cli.jobs.retry import retry_job
+from swarm.client.monitor import Row
+from swarm.core.errors import SwarmError
+from swarm.core.ids import short
+from swarm.dashboard import metrics
+from swarm.dashboard.access import Access
+from swarm.dashboard.deployer import Deployer
+from swarm.dashboard.feed import Feed
+from swarm.dashboard.http import HTML, Exchange, HttpError, Request, field
+from swarm.dashboard.lite import lite_page
+from swarm.dashboard.results import result_list, save_download
+from swarm.dashboard.topics import Topics
+from swarm.views.svg import PALETTE, STYLESHEET
+from swarm.wire.live import NO_TASK
+
+T = TypeVar("T")
+
+CONNECTIONS_MAX: Final = 200
+_CSS: Final = "text/css; charset=utf-8"
+_KINDS: Final = {".js": "text/javascript; charset=utf-8", ".css": _CSS, ".svg": "image/svg+xml"}
+_JOB_ACTIONS: Final = ("/api/cancel", "/api/suspend", "/api/continue")
+_GONE: Final = (
+    trio.BrokenResourceError,
+    trio.ClosedResourceError,
+    trio.TooSlowError,
+    h11.RemoteProtocolError,
+    trio_websocket.ConnectionClosed,
+    HttpError,
+)
+"""The ways in which a connection ends early by the other side's doing."""
+
+
+@final
+class Server:
+    """Serves the page of one mesh.
+
+    Args:
+        feed: the mesh.
+        access: who may ask.
+        folder: temporary, for uploads and downloads.
+        tls: None for plain HTTP.
+    """
+
+    def __init__(self, feed: Feed, access: Access, folder: Path, tls: ssl.SSLContext | None = None) -> None:
+        self.deployer: Final = Deployer(feed, folder)
+        self._feed = feed
+        self._access = access
+        self._folder = folder
+        self._tls = tls
+        self._topics = Topics(feed, self.deployer, access.is_read_only)
+        self._connections = 0
+        static = resources.files("swarm.dashboard") / "static"
+        self._files = {
+            f"/{file.name}": (file.read_text(encoding="utf-8"), _KINDS[Path(file.name).suffix])
+            for file in static.iterdir()
+            if Path(file.name).suffix in _KINDS
+        }
+        colours = [f".progress.group-{number} {{ --colour: {one}; }}" for number, one in enumerate(PALETTE)]
+        self._files["/plots.css"] = (STYLESHEET + "\n".join(colours), _CSS)
+        page = (static / "index.html").read_text(encoding="utf-8")
+        self._files["/"] = (page.replace("{token}", access.token), HTML)
+
+    async def run(self, listeners: list[trio.SocketListener]) -> None:
+        """Serve until cancelled."""
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(self._feed.run)
+            await trio.serve_listeners(self._serve, listeners)
+
+    async def _serve(self, connection: trio.SocketStream) -> None:
+        if self._connections >= CONNECTIONS_MAX:
+            return
+        stream: trio.abc.Stream = connection
+        if self._tls is not None:
+            stream = trio.SSLStream(connection, self._tls, server_side=True, https_compatible=True)
+        self._connections += 1
+        try:
+            await self._answer(Exchange(stream))
+        except* _GONE:
+            pass
+        except* Exception as bugs:  # noqa: BLE001 - one request must not end the dashboard and its runs
+            traceback.print_exception(bugs)
+        finally:
+            self._connections -= 1
+
+    async def _answer(self, exchange: Exchange) -> None:
+        request = await exchange.read()
+        try:
+            self._access.check_place(request)
+            if self._access.redeem(request):
+                await exchange.send("", status=303, location=f"/?token={self._access.token}")
+                return
+            request = self._access.admit(request)
+            await (self._get if request.method == "GET" else self._act)(exchange, request)
+        except HttpError as error:
+            await exchange.refuse(error)
+        except (SwarmError, TimeoutError) as error:
+            await exchange.refuse(HttpError(409, str(error)))
+
+    async def _get(self, exchange: Exchange, request: Request) -> None:
+        path, feed = request.path, self._feed
+        job = request.query.get("job", "")
+        if path in self._files:
+            await exchange.send(*self._files[path])
+        elif path == "/live" and request.headers.get("upgrade", "").lower() == "websocket":
+            async with exchange.websocket() as socket:
+                await self._topics.serve(socket)
+        elif path == "/metrics":
+            await exchange.send(metrics.metrics_text(await feed.fresh_view()), metrics.CONTENT_TYPE)
+        elif path == "/lite":
+            await exchange.send(lite_page(feed.mesh.name, await feed.fresh_view()), HTML)
+        elif path == "/api/results":
+            search = request.query.get("search", "")
+            await exchange.send_json(await _in_thread(partial(result_list, feed.mesh, job, search)))
+        elif path == "/api/download":
+            with tempfile.TemporaryDirectory(dir=self._folder, ignore_cleanup_errors=True) as folder:
+                save = partial(save_download, feed.mesh, job, request.query.get("task", ""), Path(folder))
+                await exchange.send_file(await _in_thread(save))
+        else:
+            raise HttpError(404, "there is no such page")
+
+    async def _act(self, exchange: Exchange, request: Request) -> None:
+        path, query, answer = request.path, request.query, {}
+        if (request.method, path) == ("PUT", "/api/upload"):
+            await self.deployer.receive(query.get("upload", ""), query.get("name", ""), exchange.next_piece)
+        elif request.method != "POST":
+            raise HttpError(405, f"{request.method:.20} is not supported here")
+        elif path in _JOB_ACTIONS:
+            fields = await exchange.read_json()
+            task = field(fields, "task", NO_TASK)
+            question = {"job": field(fields, "job", ""), "task": None if task == NO_TASK else task}
+            await _in_thread(partial(self._feed.call, path.removeprefix("/api/"), question))
+        elif path == "/api/retry":
+            answer = await _in_thread(partial(self._retry, field(await exchange.read_json(), "job", "")))
+        elif path == "/api/run":
+            fields = await exchange.read_json()
+            await self._feed.fresh_view(with_rates=False)
+            answer = {"run": self.deployer.start(fields).number}
+        elif path == "/api/stop":
+            self.deployer.stop(await exchange.read_json())
+        elif path == "/api/dismiss":
+            self.deployer.dismiss(await exchange.read_json())
+        else:
+            raise HttpError(404, "there is no such action")
+        await exchange.send_json(answer)
+
+    def _retry(self, identity: str) -> Row:
+        mesh = self._feed.mesh
+        job, _ = retry_job(mesh, identity)
+        mesh.start_job(job)
+        mesh.wait_accepted(job)
+        return {"job": short(job.job)}
+
+
+async def _in_thread(function: Callable[[], T]) -> T:
+    return await trio.to_thread.run_sync(function, abandon_on_cancel=True)

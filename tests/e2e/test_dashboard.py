@@ -1,0 +1,306 @@
+"""`swarm dashboard` in a real browser, against one real mesh. The last test kills its leader."""
+
+from __future__ import annotations
+
+import contextlib
+import io
+import re
+import signal
+import ssl
+import sys
+import zipfile
+from types import SimpleNamespace
+from urllib.parse import urlsplit
+
+import networkx as nx
+import pytest
+
+import swarm
+from tests.dashboards import GeneratedMesh, chromium, fetch, opened, served, start_dashboard, token_of
+from tests.mesh_processes import Host, agreed_leader, finished, is_running, new_invitation, wait_for
+
+expect = pytest.importorskip("playwright.sync_api", reason="the browser tests need playwright").expect
+
+SCRIPT = "<img src=x onerror=alert(1)>"
+PHONE = {"width": 360, "height": 740}
+GATED = 'echo "at $0"; until [ -e "$1/$0" ]; do sleep 0.1; done; echo "$0" > out.txt'
+
+
+@pytest.fixture(scope="module")
+def browser():
+    with chromium() as made:
+        yield made
+
+
+@pytest.fixture(scope="module")
+def site(browser):
+    """Three nodes with a home directory each, a client, and a dashboard that is attached to the leader."""
+    with contextlib.closing(Host()) as host:
+        options = ("--no-multicast", "--listen", "127.0.0.1", "--port", "0", "--cores", "2")
+        nodes = {
+            name: host.node(name, *options, "--tag", f"kind={name[:2]}") for name in ("pi1", "pi2", "pc")
+        }
+        invitation, peer = new_invitation(), ()
+        for name, node in nodes.items():
+            (host.folder / f"user-{name}").mkdir()
+            node.begin(invitation, *peer, environment={"HOME": str(host.folder / f"user-{name}")})
+            peer = ("--peer", "{host}:{port}".format(**node.wait_ready()))
+        leader = nodes[wait_for(lambda: agreed_leader(list(nodes.values())))]
+        process, url = start_dashboard(host, "--home", str(leader.home.root))
+        with swarm.connect(home=leader.home.root) as mesh:
+            yield SimpleNamespace(host=host, nodes=nodes, leader=leader, url=url, mesh=mesh)
+        process.send_signal(signal.SIGINT)
+        code, _, errors = finished(process)
+        assert (code, errors.splitlines()[1:]) == (0, [])
+
+
+def gated_job(site, gates, names, name="gated"):
+    """Start a job whose tasks each wait for a file of their name; return its id."""
+    graph = nx.DiGraph()
+    for one in names:
+        graph.add_node(
+            one, task=swarm.program(["sh", "-c", GATED, one, str(gates)], stream=True, outputs=["out.txt"])
+        )
+    site.mesh.run_graph(graph, name=name)
+    return wait_for(lambda: [job["job"] for job in site.mesh.jobs() if job["name"] == name])[0]
+
+
+def press(page, label):
+    page.get_by_role("button", name=label, exact=True).click()
+
+
+def follow(page, label):
+    page.get_by_role("link", name=label, exact=True).click()
+
+
+def test_a_job_is_followed_from_its_progress_to_its_results(browser, site, tmp_path):
+    gated_job(site, tmp_path, ["step-1", "step-2", "sum"])
+    with opened(browser, f"{site.url}#/jobs") as page:
+        follow(page, "gated")
+        bar = page.get_by_role("progressbar", name="Progress")
+        expect(bar).to_have_attribute("aria-valuenow", "0")
+        (tmp_path / "step-1").touch()
+        expect(bar).to_have_attribute("aria-valuenow", "1")
+        expect(page.get_by_role("group", name="Tasks by name")).to_contain_text("step1 / 2")
+        expect(page.locator(".plot svg")).to_contain_text("step-1")
+        follow(page, "Logs")
+        expect(page.get_by_role("region", name="Output")).to_contain_text("at step-2")
+        follow(page, "Graph")
+        expect(page.locator(".plot .is-running").first).to_be_visible()
+        press(page, "Suspend")
+        expect(page.locator(".toolbar .badge")).to_have_text("suspended")
+        press(page, "Continue")
+        (tmp_path / "step-2").touch()
+        (tmp_path / "sum").touch()
+        expect(page.locator(".toolbar .badge")).to_have_text("done")
+        follow(page, "Results")
+        with page.expect_download() as one:
+            follow(page, "Download sum")
+        assert (one.value.suggested_filename, one.value.path().read_text()) == ("out.txt", "sum\n")
+        with page.expect_download() as everything:
+            page.get_by_role("link", name="Download all").click()
+        with zipfile.ZipFile(io.BytesIO(everything.value.path().read_bytes())) as archive:
+            assert archive.read("step-2/out.txt") == b"step-2\n"
+
+
+def test_a_job_is_cancelled_and_retried(browser, site, tmp_path):
+    job = gated_job(site, tmp_path, ["only"], "twice")
+    with opened(browser, f"{site.url}#/jobs/{job}") as page:
+        press(page, "Cancel")
+        press(page, "Cancel job")
+        expect(page.locator(".toolbar .badge")).to_have_text("cancelled")
+        (tmp_path / "only").touch()
+        press(page, "Retry")
+        expect(page.locator(".toolbar .badge")).to_have_text("done")
+        assert job not in page.url
+
+
+def test_names_logs_and_tracebacks_stay_text(browser, site):
+    def fail(text):
+        print(text)
+        raise ValueError(text)
+
+    graph = nx.DiGraph()
+    graph.add_node(SCRIPT, task=swarm.task(fail, SCRIPT))
+    site.mesh.run_graph(graph, name=SCRIPT)
+    with opened(browser, f"{site.url}#/jobs") as page:
+        dialogs = []
+        page.on("dialog", dialogs.append)
+        follow(page, SCRIPT)
+        expect(page.get_by_role("heading", level=1)).to_have_text(SCRIPT)
+        expect(page.locator(".traceback")).to_contain_text(f"ValueError: {SCRIPT}")
+        for panel, place in (
+            ("Timeline", ".plot"),
+            ("Graph", ".plot"),
+            ("Logs", ".terminal"),
+            ("Tasks", "td a"),
+        ):
+            follow(page, panel)
+            expect(page.locator(place)).to_contain_text("<img src=x")
+            assert page.locator("main img, main [onerror]").count() == 0
+        page.locator("td a").click()
+        expect(page.locator(".terminal")).to_have_text(SCRIPT)
+        assert dialogs == []
+
+
+def test_a_deployment_streams_from_two_nodes_and_stop_ends_both(browser, site):
+    def add_file(data):
+        page.set_input_files(
+            "input[type=file]", [{"name": "go.sh", "mimeType": "text/plain", "buffer": data}]
+        )
+
+    script = b'#!/bin/sh\nsleep 600 &\necho "$SWARM_NODE started $!"\nwait\n'
+    with opened(browser, f"{site.url}#/deploy") as page:
+        expect(page.get_by_role("button", name="Run", exact=True)).to_be_disabled()
+        expect(page.locator("#why-not")).to_have_text("Choose at least one node.")
+        page.get_by_label("Choose by tag").select_option("kind=pi")
+        add_file(script)
+        page.get_by_label("Directory on the nodes").fill("my app")
+        page.get_by_label("Publish as service").fill("web")
+        page.get_by_label("Command").fill("./go.sh")
+        press(page, "Deploy")
+        children = []
+        for name in ("pi1", "pi2"):
+            output = page.get_by_role("region", name=f"Output of {name}")
+            expect(output).to_contain_text(re.compile(rf"{name} started \d+"))
+            children.append(int(output.inner_text().split()[-1]))
+        expect(page.locator(".target .badge")).to_have_text(["running", "running"])
+        assert all(map(is_running, children))
+        press(page, "Stop")
+        expect(page.locator(".target .badge")).to_have_text(["stopped", "stopped"])
+        wait_for(lambda: not any(map(is_running, children)), what="the end of both process trees")
+        press(page, "Close")
+        copies = sorted(site.host.folder.glob("user-*/my app/go.sh"))
+        assert [path.parts[-3] for path in copies] == ["user-pi1", "user-pi2"]
+
+        add_file(b"#!/bin/sh\nexit 3\n")
+        press(page, "Deploy")
+        expect(page.locator(".target .bad")).to_contain_text(["exists and differs"] * 2)
+        assert [path.read_bytes() for path in copies] == [script] * 2
+        press(page, "Close")
+        wait_for(lambda: sum([len(node["services"]) for node in site.mesh.nodes()]) == 2)
+        page.get_by_label("Overwrite existing files").check()
+        press(page, "Deploy")
+        expect(page.locator(".target .bad")).to_have_text(["exited with 3"] * 2)
+        press(page, "Close")
+        follow(page, "Nodes")
+        expect(page.get_by_role("article", name="pi1").get_by_label("Services")).to_contain_text("web")
+
+
+def test_an_actor_is_listed_and_stopped(browser, site):
+    class Counter:
+        def one(self):
+            return 1
+
+    handle = site.mesh.options(name="visits").actor(Counter)
+    assert handle.one().result() == 1
+    with opened(browser, f"{site.url}#/actors") as page:
+        expect(page.get_by_role("row", name="visits")).to_contain_text("running")
+        press(page, "Stop visits")
+        press(page, "Stop actor")
+        expect(page.get_by_role("row", name="visits")).to_contain_text("killed")
+
+
+def test_a_node_shows_its_sensors_and_processes(browser, site):
+    with opened(browser, site.url) as page:
+        card = page.get_by_role("article", name="pc")
+        expect(card).to_contain_text("Idle: no tasks are waiting")
+        card.click()
+        expect(page.get_by_role("img", name="Load of each core")).to_be_visible()
+        expect(page.locator(".sheet")).to_contain_text("KernelLinux" if sys.platform == "linux" else "Kernel")
+        expect(page.locator("tbody tr").first).to_be_visible()
+    assert b'swarm_node_cpu_ratio{node="pc"' in fetch(site.url, f"/metrics?token={token_of(site.url)}")[2]
+
+
+def test_the_browser_gets_nothing_without_the_token_or_from_another_origin(browser, site):
+    base = site.url.partition("?")[0]
+    for url in (base, f"{base}?token=wrong"):
+        with opened(browser, url) as page:
+            expect(page.locator("body")).to_contain_text("the token is missing or wrong")
+    with contextlib.closing(browser.new_context()) as context, served(GeneratedMesh(0)) as other:
+        page = context.new_page()
+        page.route(other, lambda route: route.fulfill(body="another site", content_type="text/html"))
+        page.goto(other)
+        live = f"ws://{urlsplit(base).netloc}/t/{token_of(site.url)}/live"
+        listen = """url => new Promise(say => Object.assign(new WebSocket(url), {
+            onmessage: () => say("heard"), onclose: () => say("refused")}))"""
+        assert page.evaluate(listen, live) == "refused"
+
+
+def test_a_client_serves_the_network_read_only_over_tls(browser, site):
+    invitation = site.leader.ask("invite", {"client": True})["invitation"]
+    home = site.host.folder / "client"
+    words = ("--mesh", invitation, "--home", str(home), "--listen", "127.0.0.1", "--read-only")
+    process, url = start_dashboard(site.host, *words)
+    trusting = ssl.create_default_context(cafile=home / "dashboard.pem")
+    assert fetch(url, f"/t/{token_of(url)}/api/run", "POST", body="{}", tls=trusting)[0] == 403
+    with opened(browser, f"{url}#/deploy", ignore_https_errors=True) as page:
+        expect(page.get_by_role("article")).to_have_count(3)
+        expect(page.get_by_role("img", name="Load of each core")).to_have_count(3)
+        assert "Deploy" not in page.get_by_role("navigation").inner_text()
+        page.get_by_role("article", name="pc").click()
+        expect(page.locator("tbody tr").first).to_be_visible()
+        assert page.locator("main button").count() == 0
+    process.terminate()
+    assert finished(process)[0] == 0
+
+
+@pytest.mark.parametrize(
+    ("words", "code", "message"),
+    [
+        (("--port", "TAKEN"), 2, "choose another with --port"),
+        (("--listen", "127.0.0.1:80"), 2, "without a port"),
+        (("--port", "0"), 3, "swarm join"),
+    ],
+)
+def test_a_bad_start_is_one_line(site, words, code, message):
+    words = [str(urlsplit(site.url).port) if word == "TAKEN" else word for word in words]
+    ended, output, errors = finished(site.host.swarm("dashboard", "--no-open", *words))
+    assert (ended, output, errors.count("\n")) == (code, "", 1)
+    assert message in errors
+
+
+@pytest.mark.parametrize("count", [0, 1, 50])
+def test_any_mesh_fits_a_phone_and_works_by_keyboard(browser, count):
+    with served(GeneratedMesh(count, "x" * 300), 600) as url, opened(browser, url, viewport=PHONE) as page:
+        expect(page.locator("article.node, tbody tr")).to_have_count(count)
+        for key, title in (("2", "Jobs"), ("5", "Deploy and shell"), ("1", "Nodes")):
+            page.keyboard.press(key)
+            expect(page.get_by_role("heading", level=1)).to_have_text(title)
+            assert page.evaluate("document.documentElement.scrollWidth") <= PHONE["width"]
+        if count == 50:
+            page.keyboard.press("/")
+            page.keyboard.type("phone-4")
+            expect(page.locator("tbody tr")).to_have_count(3)
+            expect(page.locator("tbody tr").first).to_contain_text("unknown")
+        if count == 1:
+            page.get_by_role("link", name="desktop-1").press("Enter")
+            expect(page.locator(".times").first).to_contain_text("10 min")
+
+
+def test_nodes_are_chosen_by_load_and_by_their_rows(browser):
+    with served(GeneratedMesh(10)) as url, opened(browser, f"{url}#/deploy", color_scheme="dark") as page:
+        chosen = page.locator(".pick:has(:checked) strong")
+        press(page, "All")
+        expect(chosen).to_have_count(9)
+        press(page, "Least loaded")
+        expect(chosen).to_have_text(["pi-8"])  # the phones have free slots too, but one is on battery
+        press(page, "None")
+        page.get_by_text("192.0.2.10:7117").click()
+        expect(chosen).to_have_text(["desktop-1"])
+
+
+def test_a_killed_leader_appears_as_lost_and_the_page_carries_on(browser, site, tmp_path):
+    job, name = gated_job(site, tmp_path, ["last"], "survivor"), site.leader.name
+    with opened(browser, site.url) as page:
+        expect(page.get_by_role("article", name=name).locator(".badge")).to_have_text("leader")
+        expect(page.get_by_title(f"Attached to {name}")).to_be_visible()
+        site.leader.kill()
+        expect(page.get_by_role("article", name=name).locator(".badge")).to_have_text("lost")
+        expect(page.locator("article .is-leader")).to_have_count(1)
+        follow(page, "Events")
+        expect(page.locator("tbody")).to_contain_text(f"{name} was lost")
+        expect(page.locator("tbody")).to_contain_text(re.compile(rf"(?<!{name}) was elected leader"))
+        (tmp_path / "last").touch()
+        page.goto(f"{site.url}#/jobs/{job}")
+        expect(page.locator(".toolbar .badge")).to_have_text("done")
