@@ -16,7 +16,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from swarm.exec.ipc.variables import SANDBOX_VARIABLE
+from swarm.exec.isolation.sandbox import SANDBOX_VARIABLE
 
 FILE: Final = "file"
 DIRECTORY: Final = "directory"

@@ -11,9 +11,6 @@ PRIORITY_VARIABLE: Final = "SWARM_EXECUTOR_PRIORITY"
 """``normal`` leaves executors their priority, for machines that do nothing else and for tests on busy ones:
 at idle priority they stand still while others use every core."""
 
-SANDBOX_VARIABLE: Final = "SWARM_TASK_SANDBOX"
-"""``isolated`` in the environment of tasks that are; missing otherwise."""
-
 CUDA_VARIABLE: Final = "CUDA_VISIBLE_DEVICES"
 
 STORE_MAX_VARIABLE: Final = "SWARM_STORE_BYTES_MAX"

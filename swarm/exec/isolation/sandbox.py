@@ -16,7 +16,6 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Final
 
-from swarm.exec.ipc.variables import SANDBOX_VARIABLE
 from swarm.exec.isolation import landlock, seccomp
 
 SYSTEM: Final = (
@@ -46,6 +45,9 @@ SYSTEM: Final = (
 DEVICES: Final = ("null", "zero", "full", "random", "urandom", "shm", "dri", "kfd")
 """Below /dev, to write too; shm holds the locks and the shared memory of `multiprocessing`. No terminals:
 those in which the user of the node types are among them."""
+
+SANDBOX_VARIABLE: Final = "SWARM_TASK_SANDBOX"
+"""``isolated`` in the environment of tasks that are; missing otherwise."""
 
 ENVIRONMENTS: Final = "environments"
 """Beside the store: packages and modules that executors make for each other."""

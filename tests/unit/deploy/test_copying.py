@@ -13,7 +13,7 @@ from swarm.core.errors import ConfigError
 from swarm.deploy import node_calls
 from swarm.deploy.receiving import ISOLATED, check, install
 from swarm.deploy.sources import list_sources, pieces_of
-from swarm.exec.ipc.variables import SANDBOX_VARIABLE
+from swarm.exec.isolation.sandbox import SANDBOX_VARIABLE
 
 
 @pytest.fixture
