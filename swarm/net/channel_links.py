@@ -17,7 +17,7 @@ import trio
 from swarm.channels.switch import ONWARD, Switch
 from swarm.core.errors import ConnectionLost
 from swarm.core.ids import NodeId
-from swarm.net.streams.framed_tls import FramedTls
+from swarm.net.streams.framed_tls import FramedTls, new_buffer
 from swarm.net.streams.websocket import TlsStream
 from swarm.wire.channel_frames import SWITCH_SESSION, is_channel_frame
 
@@ -55,7 +55,7 @@ class ChannelLinks:
         self._switch: Final = Switch(node_id)
         self._on_open, self._on_frame, self._on_close = on_open, on_frame, on_close
         self._links: Final[dict[int, _Link]] = {}
-        self._next = FIRST_SESSION
+        self._next, self._buffer = FIRST_SESSION, new_buffer()
         self._filled: list[_Link] = []
         self._counts: Final = {"opened": 0, "refused": 0, "frames": 0, "dropped": 0}
 
@@ -86,7 +86,8 @@ class ChannelLinks:
         sock = socket.socket(fileno=stream.transport_stream.socket.fileno())
         sock.setblocking(False)
         # The stream hands over one record at a time, and switches tasks several times for each.
-        framed = FramedTls(sock, stream._ssl_object, stream._incoming, stream._outgoing)  # noqa: SLF001
+        tls = (stream._ssl_object, stream._incoming, stream._outgoing)  # noqa: SLF001
+        framed = FramedTls(sock, *tls, self._buffer)
         link = self._links[session] = _Link(framed)
         self._counts["opened"] += 1
         try:

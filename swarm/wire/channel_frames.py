@@ -43,7 +43,8 @@ CALLS: Final = 1
 REPLIES: Final = 2
 """Each port is a stream of its own, so that what is not read on one holds up no other."""
 
-PIECE_SIZE: Final = 128 * 1024
+PIECE_SIZE: Final = 64 * 1024 - 128
+"""With its header and length a full piece just fills four records of TLS."""
 SWITCH_SESSION: Final = 0
 """The session to which a node sends the frames that other nodes bring for its switch."""
 

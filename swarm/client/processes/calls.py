@@ -21,13 +21,13 @@ from swarm.client.jobs.futures import BaseFuture, Future, FutureJob
 from swarm.client.jobs.task_errors import error_of
 from swarm.client.processes.errors import ActorDied
 from swarm.client.processes.post import Post
-from swarm.client.processes.values import load_parts, own_globals
-from swarm.core.errors import SerializationError, SwarmError, TaskFailed
+from swarm.client.processes.values import Input, load_parts, own_globals, with_inputs
+from swarm.core.errors import SwarmError, TaskFailed
 from swarm.core.ids import short
 from swarm.exec.runtime.failures import failure_of
 from swarm.exec.runtime.progress_reporting import step_aside
 from swarm.exec.runtime.this_task import this_task
-from swarm.serialization.serialize import Reference, dump_call, dump_plain_call, dump_value, load_exception
+from swarm.serialization.serialize import dump_value, load_exception
 from swarm.wire import processes as words
 from swarm.wire.channel_frames import CALLS, REPLIES
 from swarm.wire.codec import Body, pack, unpack_untrusted
@@ -41,7 +41,7 @@ ENCODING_MASK: Final = 7
 CALL: Final = 0
 """the pickle of ((method, *args), kwargs)"""
 CALL_WITH_INPUTS: Final = 8
-"""msgpack [that pickle, [[bytes, encoding], ...]]: the values of the futures in it"""
+"""see `with_inputs`"""
 RESULT: Final = 16
 ITEM: Final = 24
 LAST_ITEM_SENT: Final = 32
@@ -81,7 +81,7 @@ class CallFuture(Future[Any]):
     def __init__(self, calls: ActorCalls, number: int, name: str, retries: int) -> None:
         super().__init__(cast(FutureJob, calls), number)
         self.calls, self.name, self.retries = calls, name, retries
-        self.message: tuple[int, bytes] | None = None
+        self.message: tuple[int, list[Bytes]] | None = None
 
     def __del__(self) -> None:
         pass
@@ -146,43 +146,25 @@ class ActorCalls:
         self.offer: Final = caller.offer
         self.open: Final[dict[int, CallFuture]] = {}
         self._caller, self._label, self._concurrency = caller, label, concurrency
-        self._held: deque[tuple[CallFuture, bytes, list[BaseFuture[Any]]]] = deque()
+        self._held: deque[tuple[CallFuture, bytes, list[Input]]] = deque()
 
-    def call(
-        self, name: str, method: object, args: tuple[Any, ...], kwargs: dict[str, Any], retries: int
-    ) -> CallFuture:
-        """Send a call behind all earlier ones, once the futures among its arguments are done.
-
-        Raises:
-            SerializationError: an argument cannot travel; nothing was sent.
-        """
-        inputs: list[BaseFuture[Any]] = []
-        payload = dump_plain_call((method, *args), kwargs)
-        if payload is None:
-            try:
-                payload = dump_call((method, *args), kwargs, functools.partial(_position, inputs))[0]
-            except SerializationError:
-                dump_call(args, kwargs, functools.partial(_position, inputs))  # numbers them as the user does
-                raise
-        return self.start(name, CALL, payload, inputs, retries)
-
-    def start(
-        self, name: str, tag: int, payload: bytes, inputs: list[BaseFuture[Any]], retries: int
-    ) -> CallFuture:
-        """Do what :meth:`call` does, with its bytes."""
+    def start(self, name: str, tag: int, payload: bytes, inputs: list[Input], retries: int) -> CallFuture:
+        """Send a call behind all earlier ones, once its inputs are done; see `dump_arguments`."""
         future = CallFuture(self, next(self._caller.numbers), name, retries)
+        futures = [given for given in inputs if isinstance(given, BaseFuture)]
         with self.post.lock:
             is_alone = not self.open
             self.open[future.task] = future
             if is_alone:
                 self._caller.watch(self, True)
-            if inputs or self._held:
-                self._held.append((future, payload, inputs))
-            else:
-                future.message = (tag, payload)
+            if not futures and not self._held:
+                future.message = (
+                    (CALL_WITH_INPUTS, with_inputs(payload, inputs)) if inputs else (tag, [payload])
+                )
                 self._send(future, is_alone)
                 return future
-        for given in inputs:
+            self._held.append((future, payload, inputs))
+        for given in futures:
             given.add_waker(self._on_input)
         return future
 
@@ -277,9 +259,8 @@ class ActorCalls:
             self._end(future, self._why_not(future))
             return
         assert future.message is not None, "a call is sent when it has its arguments"
-        tag, payload = future.message
+        tag, parts = future.message
         future.offset = peer.outgoing[CALLS].end
-        parts: list[Bytes] = [payload]
         post.core.send(peer, CALLS, tag, future.task, parts, time.monotonic())
         if is_urgent:
             post.write()
@@ -297,8 +278,7 @@ class ActorCalls:
             if not future.done() and not all([given.done() for given in inputs]):
                 return
             try:
-                values = [] if future.done() else [list(given.fetched()) for given in inputs]
-                outcome = (CALL_WITH_INPUTS, pack([payload, values])) if values else (CALL, payload)
+                outcome = (CALL_WITH_INPUTS, with_inputs(payload, [] if future.done() else inputs))
             except SwarmError as error:
                 with self.post.lock:
                     self._end(future, error)
@@ -424,13 +404,3 @@ class Caller:
 def error_message(error: BaseException) -> bytes:
     """Return the bytes of an ERROR."""
     return pack([failure_of(error, with_cure=True).to_wire(), this_task().node])
-
-
-def _position(inputs: list[BaseFuture[Any]], reference: Reference) -> int:
-    if not isinstance(reference, BaseFuture):
-        raise SerializationError(
-            f"{reference!r} cannot be an argument of an actor; submit it, pass its future"
-        )
-    if reference not in inputs:
-        inputs.append(reference)
-    return inputs.index(reference)

@@ -8,9 +8,10 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final, NamedTuple, final
 
 from swarm.client.jobs.futures import Future
-from swarm.client.processes.calls import ActorCalls
+from swarm.client.processes.calls import CALL, ActorCalls
 from swarm.client.processes.mailbox import Mailbox, current_mailbox
 from swarm.client.processes.pids import Pid, pid_bytes
+from swarm.client.processes.values import dump_arguments
 from swarm.serialization.serialize import function_name
 
 
@@ -102,9 +103,8 @@ def call_actor(
         caller = (handle._swarm_mailbox or current_mailbox()).caller
         calls = handle._swarm_calls = caller.calls_to(handle._swarm_pid.bytes, label, concurrency)
     name = f"{label}.{method if isinstance(method, str) else function_name(method)}"
-    return calls.call(
-        name, method, tuple(args), dict(kwargs or {}), call_retries if retries is None else retries
-    )
+    payload, inputs = dump_arguments(method, tuple(args), dict(kwargs or {}))
+    return calls.start(name, CALL, payload, inputs, call_retries if retries is None else retries)
 
 
 def pid_of(handle: ActorHandle) -> Pid:

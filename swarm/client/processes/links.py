@@ -11,7 +11,7 @@ from swarm.core.ids import Address, NodeId
 from swarm.net.dial import DIAL_TIMEOUT_S, keep_socket_alive
 from swarm.net.security.certificates import ROLE_NODE, identity_in_untrusted
 from swarm.net.security.keys import ALPN_CHANNEL, KeyContext
-from swarm.net.streams.framed_tls import RECEIVE_SIZE, FramedTls
+from swarm.net.streams.framed_tls import FramedTls, new_buffer
 
 
 def dial_any(addresses: Sequence[Address], context: KeyContext) -> tuple[NodeId, FramedTls]:
@@ -46,11 +46,11 @@ def _shake_hands(sock: socket.socket, context: KeyContext) -> tuple[NodeId, Fram
             break
         except ssl.SSLWantReadError:
             sock.sendall(outgoing.read())
-        if not incoming.write(sock.recv(RECEIVE_SIZE)):
+        if not incoming.write(sock.recv(65_536)):
             raise RemoteProtocolError("it closed the connection")
     sock.sendall(outgoing.read())
     role, node = identity_in_untrusted(tls.getpeercert(binary_form=True) or b"")
     if role != ROLE_NODE or tls.selected_alpn_protocol() != ALPN_CHANNEL:
         raise RemoteProtocolError("it runs a release without processes and actors; upgrade it")
     sock.setblocking(False)
-    return node, FramedTls(sock, tls, incoming, outgoing)
+    return node, FramedTls(sock, tls, incoming, outgoing, new_buffer())

@@ -9,7 +9,6 @@ from __future__ import annotations
 import contextlib
 import functools
 import inspect
-import pickle
 import threading
 from collections.abc import AsyncGenerator, Callable, Iterator
 from queue import SimpleQueue
@@ -21,14 +20,13 @@ from swarm.channels.streams import WINDOW
 from swarm.client.processes import calls
 from swarm.client.processes.mailbox import Mailbox, process_box
 from swarm.client.processes.running import crash_of
-from swarm.client.processes.values import own_globals
+from swarm.client.processes.values import load_arguments
 from swarm.core.errors import LocalProtocolError
 from swarm.exec.runtime.calls.event_loops import library_of, run_coroutine
 from swarm.exec.runtime.failures import AttemptFailed
 from swarm.exec.runtime.resolve_result import unfold
-from swarm.serialization.serialize import dump_value, load_call, load_value
+from swarm.serialization.serialize import dump_value
 from swarm.wire.channel_frames import CALLS, REPLIES
-from swarm.wire.codec import unpack_untrusted
 from swarm.wire.messages import ERROR_FUNCTION, ERROR_TASK
 
 ROOM_PAUSE_S: Final = 0.01
@@ -239,16 +237,8 @@ class _Server:
                 self._post.write()
         if request.number in self._cancelled:
             return None
-        payload, inputs = b"".join(request.parts), None
+        (method, *args), kwargs = load_arguments(request.parts, request.tag == calls.CALL_WITH_INPUTS)
         request.parts.clear()
-        if request.tag == calls.CALL_WITH_INPUTS:
-            fields: Any = unpack_untrusted(payload)
-            payload, inputs = fields[0], lambda which: load_value(*fields[1][which])
-        if inputs is None and pickle.STACK_GLOBAL not in payload:
-            (method, *args), kwargs = load_call(payload, None)
-        else:
-            with own_globals():
-                (method, *args), kwargs = load_call(payload, inputs)
         if isinstance(method, str):
             return getattr(self._instance, method)(*args, **kwargs)
         return method(self._instance, *args, **kwargs)

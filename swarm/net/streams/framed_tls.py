@@ -6,6 +6,7 @@ there this costs one read and one write, with no task switch between them and no
 
 from __future__ import annotations
 
+import mmap
 import socket
 import ssl
 from collections import deque
@@ -15,13 +16,24 @@ from typing import Final, final
 from swarm.core.errors import ConnectionLost
 
 FRAME_SIZE_MAX: Final = 64 * 1024 * 1024
-RECEIVE_SIZE: Final = 128 * 1024
+RECEIVE_SIZE: Final = 256 * 1024
+WRITE_SIZE: Final = 64 * 1024
+"""Bytes encrypted at once, about: larger buffers are fresh memory each time, which costs more than TLS."""
 _RECORD_SIZE: Final = 16 * 1024
+
+
+def new_buffer() -> memoryview:
+    """Return a buffer for `FramedTls`; its pages take memory only once they are used."""
+    return memoryview(mmap.mmap(-1, RECEIVE_SIZE))
 
 
 @final
 class FramedTls:
     """One end of a link after its handshake. No method blocks; only one thread at a time may use it.
+
+    Args:
+        sock, tls, incoming, outgoing: the connection.
+        buffer: to receive into; links that one thread reads may share it.
 
     Attributes:
         socket: for waiting until it is readable or writable.
@@ -29,12 +41,18 @@ class FramedTls:
     """
 
     def __init__(
-        self, sock: socket.socket, tls: ssl.SSLObject, incoming: ssl.MemoryBIO, outgoing: ssl.MemoryBIO
+        self,
+        sock: socket.socket,
+        tls: ssl.SSLObject,
+        incoming: ssl.MemoryBIO,
+        outgoing: ssl.MemoryBIO,
+        buffer: memoryview,
     ) -> None:
         self.socket: Final = sock
         self.unsent_bytes = 0
         self._tls, self._incoming, self._outgoing = tls, incoming, outgoing
         self._unsent: deque[bytes | memoryview] = deque()
+        self._buffer = buffer
         self._chunks: list[bytes] = []
         self._missing = 4
 
@@ -46,9 +64,9 @@ class FramedTls:
         """
         is_over = False
         try:
-            data = self.socket.recv(RECEIVE_SIZE)
-            is_over = not data
-            self._incoming.write(data)
+            count = self.socket.recv_into(self._buffer)
+            is_over = not count
+            self._incoming.write(self._buffer[:count])
         except (BlockingIOError, InterruptedError):
             pass  # the handshake may have read more than its own
         except OSError:
@@ -60,8 +78,16 @@ class FramedTls:
 
     def send(self, parts: Sequence[bytes | memoryview]) -> None:
         """Encrypt bytes, among which the caller has put the lengths, and write as much as is possible now."""
+        first, size = 0, 0
+        for index, part in enumerate(parts, 1):
+            size += len(part)
+            if size >= WRITE_SIZE or index == len(parts):
+                self._write(b"".join(parts[first:index]))
+                first, size = index, 0
+
+    def _write(self, plain: bytes) -> None:
         try:
-            self._tls.write(parts[0] if len(parts) == 1 else b"".join(parts))
+            self._tls.write(plain)
         except ssl.SSLError:
             return  # reading tells that it has ended
         data = self._outgoing.read()

@@ -1,0 +1,103 @@
+"""Calls of an actor on another node, in swarm and in Ray: `python -m tests.bench.actor_calls [swarm] [ray]`.
+
+Both run two nodes on the loopback interface, with the caller attached to the first and the actor on the
+second. Their rounds are interleaved, and every value is checked. Prints seconds per call as JSON.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import os
+import sys
+import time
+
+import swarm
+
+ROUNDS = int(os.environ.get("ROUNDS", "5"))
+LARGE_BYTES = 10_000_000
+
+
+def make_class():
+    class Counter:
+        def __init__(self):
+            self.count = 0
+
+        def add(self):
+            self.count += 1
+            return self.count
+
+        def size(self, data):
+            return len(data)
+
+    return Counter
+
+
+@contextlib.contextmanager
+def swarm_actor():
+    with swarm.local(nodes=2, cores=1) as mesh:
+        (other,) = [node["name"] for node in mesh.nodes() if node["name"] != mesh.status()["name"]]
+        actor = mesh.options(tags=[f"node={other}"]).actor(make_class())
+        yield actor.add, actor.size, mesh.get
+
+
+@contextlib.contextmanager
+def ray_actor():
+    os.environ["RAY_USAGE_STATS_ENABLED"] = "0"
+    os.environ["RAY_ENABLE_WINDOWS_OR_OSX_CLUSTER"] = "0"  # so that it keeps to the loopback interface
+    import ray
+    from ray.cluster_utils import Cluster
+
+    node = {"num_cpus": 1, "object_store_memory": 500_000_000, "node_ip_address": "127.0.0.1"}
+    cluster = Cluster(initialize_head=True, head_node_args={**node, "include_dashboard": False})
+    try:
+        cluster.add_node(**node, resources={"other": 1})
+        ray.init(address=cluster.address, _node_ip_address="127.0.0.1", log_to_driver=False)
+        actor = ray.remote(resources={"other": 1})(make_class()).remote()
+        yield actor.add.remote, actor.size.remote, ray.get
+    finally:
+        ray.shutdown()
+        cluster.shutdown()
+
+
+def awaited(add, size, get, count=500):
+    first = get(add())
+    assert [get(add()) for _ in range(count - 1)][-1] == first + count - 1
+    return count
+
+
+def pipelined(add, size, get, count=10_000):
+    values = get([add() for _ in range(count)])
+    assert values == list(range(values[0], values[0] + count))
+    return count
+
+
+def large(add, size, get, count=5):
+    data = os.urandom(1000) * (LARGE_BYTES // 1000)
+    assert [get(size(data)) for _ in range(count)] == [LARGE_BYTES] * count
+    return count
+
+
+SHAPES = {"one awaited call": awaited, "10,000 pipelined calls": pipelined, "10 MB argument": large}
+
+
+def measure(names):
+    figures = {shape: {name: [] for name in names} for shape in SHAPES}
+    with contextlib.ExitStack() as stack:
+        actors = {
+            name: stack.enter_context({"swarm": swarm_actor, "ray": ray_actor}[name]()) for name in names
+        }
+        for actor in actors.values():
+            awaited(*actor, count=200)
+            large(*actor, count=1)
+        for _ in range(ROUNDS):
+            for shape, run in SHAPES.items():
+                for name, actor in actors.items():
+                    start = time.perf_counter()
+                    count = run(*actor)
+                    figures[shape][name].append((time.perf_counter() - start) / count)
+    return figures
+
+
+if __name__ == "__main__":
+    print(json.dumps(measure(sys.argv[1:] or ["swarm", "ray"])))
