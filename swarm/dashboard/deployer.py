@@ -114,8 +114,10 @@ class Deployer:
     def _order(self, fields: dict[str, Any], files: Path | None) -> Order:
         wanted = field(fields, "nodes", [])
         nodes = [row for row in self._feed.view.nodes if row["id"] in wanted and row["state"] in PRESENT]
-        if not nodes or len(nodes) != len(wanted):
-            raise HttpError(409, "a chosen node is no longer alive" if wanted else "choose at least one node")
+        if not wanted:
+            raise HttpError(400, "choose at least one node")
+        if len(nodes) != len(wanted):
+            raise HttpError(409, "a chosen node is no longer alive")
         directory, service, command = [
             checked_text(field(fields, name, ""), f"the {name}").strip()
             for name in ("directory", "service", "command")

@@ -36,7 +36,7 @@ def browser():
 def site(browser):
     """Three nodes with a home directory each, a client, and a dashboard that is attached to the leader."""
     with contextlib.closing(Host()) as host:
-        options = ("--no-multicast", "--listen", "127.0.0.1", "--port", "0", "--cores", "2")
+        options = ("--no-multicast", "--listen", "127.0.0.1", "--cores", "2")
         nodes = {
             name: host.node(name, *options, "--tag", f"kind={name[:2]}") for name in ("pi1", "pi2", "pc")
         }

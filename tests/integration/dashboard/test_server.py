@@ -38,9 +38,9 @@ def post(url, action, body, **headers):
     return fetch(url, f"/t/{token_of(url)}/api/{action}", "POST", headers, text)
 
 
-def first_message(url, path, **options):
+def first_message(url, path):
     async def listen():
-        async with trio_websocket.open_websocket_url(f"ws://{urlsplit(url).netloc}{path}", **options) as live:
+        async with trio_websocket.open_websocket_url(f"ws://{urlsplit(url).netloc}{path}") as live:
             return json.loads(await live.get_message())
 
     return trio.run(listen)
@@ -90,13 +90,11 @@ def test_a_forwarded_port_is_no_foreign_host(url):
 def test_the_websocket_is_guarded_like_the_rest(url):
     path = f"/t/{token_of(url)}/live"
     assert first_message(url, path)["mesh"] == "generated"
-    for wrong, headers, status in (
-        ("/live", [], 401),
-        (path, [(b"origin", b"http://elsewhere.example")], 403),
-    ):
-        with pytest.raises(trio_websocket.ConnectionRejected) as refusal:
-            first_message(url, wrong, extra_headers=headers)
-        assert refusal.value.status_code == status
+    upgrade = {"Connection": "Upgrade", "Upgrade": "websocket", "Sec-WebSocket-Version": "13"}
+    upgrade["Sec-WebSocket-Key"] = "A" * 22 + "=="
+    assert fetch(url, path, headers=upgrade)[0] == 101
+    assert fetch(url, "/live", headers=upgrade)[0] == 401
+    assert fetch(url, path, headers={**upgrade, "Origin": "http://elsewhere.example"})[0] == 403
 
 
 def test_every_response_has_the_policy_and_no_cookie(url):
