@@ -40,7 +40,7 @@ from swarm.wire.channel_frames import (
     header_untrusted,
     pack_header,
 )
-from swarm.wire.processes import EXITED, LIVING, LOST, UNKNOWN
+from swarm.wire.processes import EXITED, LIVING, LOST, RUNNING, UNKNOWN
 
 PROBE_S: Final = 1.0
 """Between probes of a peer that is watched, or has not acknowledged everything."""
@@ -48,9 +48,13 @@ IDLE_S: Final = 60.0
 """Between probes of any other."""
 PAUSE_FIRST_S: Final = 0.005
 """Before the leader is asked again about a peer that is absent; grows by half each time, up to `PROBE_S`."""
+PAUSE_STARTING_S: Final = 0.1
+"""The same at most while the leader says that it runs: it is about to be heard."""
 SILENT_S: Final = 2.0
 UNKNOWN_S: Final = 8.0
-"""How long the leader may know nothing of a peer: a new one has to be told where the programs are."""
+"""How long a program may be absent, or unknown to the leader, before it is given up: it may be moving."""
+RETURN_S: Final = 5.0
+"""Between probes of a peer that was given up, and may only be cut off."""
 FORGET_S: Final = 600.0
 """How long a peer that has ended is remembered; one that was only cut off goes on where it was until then."""
 START_SHIFT: Final = 42
@@ -93,7 +97,7 @@ class Peer:
         self.watched = 0
         self.fate, self.verdict = "", ""
         self.silent_since, self.unknown_since = math.inf, math.inf
-        self.pause_s = PAUSE_FIRST_S
+        self.pause_s, self.ended_at = PAUSE_FIRST_S, 0.0
 
     def has_unacknowledged(self) -> bool:
         """Return whether something that was queued for it may not have arrived."""
@@ -133,8 +137,8 @@ class Endpoint:
         run: its own, above 0, with `FORGOTTEN_BITS` zeros at the end.
 
     Attributes:
-        sends, events, questions: its outputs, for the driver to take and clear. A question is the pid of a
-            peer about which the leader is to be asked; :meth:`on_located` has to follow each.
+        sends, events, questions: its outputs, for the driver to take and clear. A question holds the
+            arguments of FIND about a peer; :meth:`on_located` has to follow each.
     """
 
     def __init__(self, pid: bytes, run: int) -> None:
@@ -143,7 +147,7 @@ class Endpoint:
         self.peers: Final[dict[bytes, Peer]] = {}
         self.sends: Final[list[Send]] = []
         self.events: Final[list[Event]] = []
-        self.questions: Final[list[bytes]] = []
+        self.questions: Final[list[dict[str, bytes]]] = []
         self.counts: Final[dict[str, int]] = {"malformed": 0, "stale": 0}
         self._home: NodeId = NO_NODE
         self._links: list[NodeId] = []
@@ -245,7 +249,8 @@ class Endpoint:
         Args:
             pid: of the peer.
             state: one of `swarm.wire.processes`; "" when the leader did not answer.
-            node: where it runs, or ran last; NO_NODE when that is not known.
+            node: where it runs, or ran last; NO_NODE when that is not known. With UNKNOWN it is where a
+                program may be: where it announced itself, or was heard last if that node lives.
             now: seconds.
         """
         peer = self.peers.get(pid)
@@ -259,17 +264,18 @@ class Endpoint:
         if state == UNKNOWN and now < peer.unknown_since + UNKNOWN_S:
             is_over = False
         peer.verdict = state if is_over else ""
+        is_silent = now >= peer.silent_since + SILENT_S  # a program may be so while its node lives
         if node and node != peer.node:
             peer.node, peer.is_present, peer.silent_since = node, False, math.inf
             self._probe(peer, now)
-        elif is_over and (not peer.node or now >= peer.silent_since + SILENT_S):
+        elif is_over and (not peer.node or (is_silent and not (state == UNKNOWN and node))):
             self._end(peer, state, now)
             return
         elif is_over:
             self._probe(peer, now)
         if not peer.is_present:
             self._timers.set(_TIMER_PEER, pid, now + peer.pause_s)
-            peer.pause_s = min(1.5 * peer.pause_s, PROBE_S)
+            peer.pause_s = min(1.5 * peer.pause_s, PAUSE_STARTING_S if state == RUNNING else PROBE_S)
 
     # Time
 
@@ -278,7 +284,10 @@ class Endpoint:
         due = self._timers.pop_due(now)
         while due is not None:
             peer = self.peers[due[1]]
-            if peer.fate:
+            if peer.fate in (LOST, UNKNOWN) and now < peer.ended_at + FORGET_S:
+                self._probe(peer, now)
+                self._timers.set(_TIMER_PEER, peer.pid, now + RETURN_S)
+            elif peer.fate:
                 del self.peers[peer.pid]
                 self.run += 1  # should it come back, it learns that its streams are gone
             else:
@@ -322,10 +331,10 @@ class Endpoint:
             return False
         if is_new_run and peer.run:
             self._restart(peer, header)
-        peer.silent_since = math.inf
+        peer.silent_since, peer.unknown_since, peer.verdict = math.inf, math.inf, ""
         if is_moved or is_new_run or not peer.is_present:
             peer.run, peer.node, peer.is_present = header.source_run, header.source_node, True
-            peer.fate, peer.unknown_since, peer.is_idle = "", math.inf, False
+            peer.fate, peer.is_idle = "", False
             self._timers.set(_TIMER_PEER, peer.pid, now + PROBE_S)
             if peer.has_unacknowledged() or is_new_run:
                 self._probe(peer, now)
@@ -343,7 +352,6 @@ class Endpoint:
         event.was_forgotten = header.source_run >> FORGOTTEN_BITS == peer.run >> FORGOTTEN_BITS
         self.events.append(event)
         peer.incoming = [Incoming() for _ in range(PORT_COUNT)]
-        peer.verdict = ""
         for stream in peer.outgoing:
             stream.skip()
 
@@ -357,12 +365,13 @@ class Endpoint:
     def _end(self, peer: Peer, fate: str, now: float) -> None:
         peer.fate, peer.verdict, peer.is_present = fate, "", False
         self.events.append(Event(ENDED, peer, None, []))
-        self._timers.set(_TIMER_PEER, peer.pid, now + FORGET_S)
+        peer.ended_at = now
+        self._timers.set(_TIMER_PEER, peer.pid, now + (RETURN_S if fate in (LOST, UNKNOWN) else FORGET_S))
 
     def _ask(self, peer: Peer) -> None:
         if not peer.is_asked_for:
             peer.is_asked_for = True
-            self.questions.append(peer.pid)
+            self.questions.append({"pid": peer.pid, "node": peer.node})
 
     # Frames
 

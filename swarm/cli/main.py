@@ -52,6 +52,7 @@ COMMANDS: Final = {
     "continue": ("swarm.cli.jobs.suspend", "Continue a suspended job or task."),
     "retry": ("swarm.cli.jobs.retry", "Rerun the tasks that did not succeed."),
     "rm": ("swarm.cli.jobs.remove", "Delete the results and logs of ended jobs."),
+    "actors": ("swarm.cli.actors", "List or stop actors and long-lived processes."),
     "doctor": ("swarm.cli.doctor", "Diagnose network problems."),
     "submit": ("swarm.cli.submit.command", "Run a script, workflow or command."),
     "map": ("swarm.cli.submit.map", "Run a command for each of many files, numbers or lines."),

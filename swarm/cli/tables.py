@@ -24,6 +24,8 @@ _COLOURS: Final = {
     "suspect": "yellow",
     "waiting": "yellow",
     "suspended": "yellow",
+    "restarting": "yellow",
+    "lost": "red",
     "dead": "red",
     "failed": "red",
     "cancelled": "magenta",

@@ -36,7 +36,7 @@ from swarm.client.jobs.reruns import Rerun, caller, script_folder, script_job
 from swarm.client.jobs.shared_futures import Loans, is_task, share
 from swarm.client.mesh_base import CLOSED, MeshBase, in_flight_for, info_in, session_name, slots_in
 from swarm.client.processes.handles import ActorHandle
-from swarm.client.processes.mailbox import Site, open_sites
+from swarm.client.processes.mailbox import Site, open_sites, process_box
 from swarm.client.processes.process import Process, ask
 from swarm.client.processes.spawner import Spawner
 from swarm.client.progress import Progress
@@ -48,6 +48,7 @@ from swarm.client.window import Window
 from swarm.core.errors import ConnectionLost, LocalProtocolError, SwarmError, TaskCancelled
 from swarm.core.ids import JOB_ID_SIZE, Address, parse_short
 from swarm.exec.runtime.progress_reporting import step_aside
+from swarm.exec.runtime.this_task import is_in_task
 from swarm.serialization.serialize import leave_out_folder
 
 T = TypeVar("T")
@@ -797,7 +798,10 @@ def own_mesh() -> Mesh:
 
     Raises:
         ConnectFailed: no mesh is open, and none can be reached.
+        LocalProtocolError: none is open in a task; later tasks of its executor would find the one kept.
     """
+    if is_in_task() and not process_box:
+        return current_mesh()
     with _opening:
         return _innermost() or connect()
 

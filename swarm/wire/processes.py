@@ -33,5 +33,7 @@ LIVING: Final = (WAITING, RUNNING, RESTARTING)
 
 ANNOUNCE_S: Final = 3.0
 """How often a program whose pid others may know tells the leader where it is."""
+PREFIX_MIN: Final = 4
+"""Letters of a pid that stand for it; fewer are more likely a mistyped name."""
 RESTARTS_MAX: Final = 1000
 NODE_LOST: Final = "its node was lost, and it has no restarts left"

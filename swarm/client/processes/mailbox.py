@@ -14,7 +14,7 @@ from collections import deque
 from collections.abc import Callable
 from queue import SimpleQueue
 from typing import Any, Final, final
-from weakref import WeakValueDictionary
+from weakref import WeakSet, WeakValueDictionary
 
 from swarm.channels.endpoint import DELIVERED, Event
 from swarm.client.connection.locate import Reach, find_reach
@@ -27,6 +27,8 @@ from swarm.wire.codec import pack
 
 CANCELLED_MAX: Final = 10_000
 """Cancellations that are remembered; one may overtake its call, or come when that has ended."""
+
+_posts: Final[WeakSet[Post]] = WeakSet()
 
 
 @final
@@ -55,6 +57,7 @@ class Mailbox:
         self.ends: Final[WeakValueDictionary[tuple[str, bytes], object]] = WeakValueDictionary()
         self.post: Final = Post(reach, addresses, self.pid.bytes, is_program=not pid)
         self.post.handlers.append(self._on_event)
+        _posts.add(self.post)
         self.caller: Final = Caller(self.post, result_of_call)
 
     def _on_event(self, event: Event) -> None:
@@ -103,7 +106,7 @@ class Site:
         atexit.unregister(self.close)
         if self in open_sites:
             open_sites.remove(self)
-        if self.own is not None:
+        if self.own is not None and self.own.post.error is None:
             self.own.post.close(is_patient)
             self.own.caller.callbacks.drain()
 
@@ -163,8 +166,8 @@ def result_of_call(caller: bytes, number: int) -> Any:
 
 def _forget_in_child() -> None:
     """Leave the mailboxes to the parent: their threads are not in a forked child."""
-    for site in (*open_sites, *_fallback):
-        atexit.unregister(site.close)
+    for post in _posts:
+        post.leave_behind()
     process_box.clear()
     open_sites.clear()
     _fallback[0] = Site(_locate_any)

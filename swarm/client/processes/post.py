@@ -20,7 +20,7 @@ import threading
 import time
 from collections.abc import Callable, Mapping
 from queue import SimpleQueue
-from typing import Any, Final, final
+from typing import Any, Final, cast, final
 
 from swarm.channels.endpoint import FORGOTTEN_BITS, START_SHIFT, Endpoint, Event, Peer
 from swarm.channels.streams import Bytes
@@ -124,8 +124,8 @@ class Post:
         """Write what the core has to say; the caller holds the lock."""
         core = self.core
         while core.questions:
-            pid = core.questions.pop()
-            self._ask(FIND, {"pid": pid}, functools.partial(self._on_located, pid))
+            question = core.questions.pop()
+            self._ask(FIND, question, functools.partial(self._on_located, question["pid"]))
         if core.sends:
             batches: dict[NodeId, list[Bytes]] = {}
             for node, header, data in core.sends:
@@ -162,6 +162,15 @@ class Post:
                 self.write()
             self._fail(ConnectionLost("this session is closed; open another with swarm.connect()"))
         self._thread.join()
+
+    def leave_behind(self) -> None:
+        """Give up without a word: this is a forked child, which has no thread and must not use the links."""
+        cast(Any, self.lock)._at_fork_reinit()
+        self.error = self.error or ConnectionLost("this belongs to the process that forked this one")
+        self._sleep_until = 0.0
+        for link in self._links.values():
+            link.socket.close()
+        self._links.clear()
 
     # The thread
 

@@ -104,7 +104,8 @@ class Process:
 
     def kill(self) -> None:
         """End it for good, with all that it has started on its node; harmless when it has ended."""
-        if self.look()["state"] in (*words.LIVING, words.LOST):
+        row = self.wait_for(lambda row: "pid" in row or row["state"] != words.WAITING, ASK_S)
+        if row["state"] in (*words.LIVING, words.LOST):  # before its job is at the leader, nothing would end
             with contextlib.suppress(Refused):  # it has ended meanwhile
                 ask(self._mesh, "cancel", {"job": self.pid.bytes})
 

@@ -21,7 +21,7 @@ from swarm.client.processes import calls
 from swarm.client.processes.mailbox import Mailbox, process_box
 from swarm.client.processes.running import crash_of
 from swarm.client.processes.values import load_arguments
-from swarm.core.errors import LocalProtocolError
+from swarm.core.errors import ConnectionLost, LocalProtocolError
 from swarm.exec.runtime.calls.event_loops import library_of, run_coroutine
 from swarm.exec.runtime.failures import AttemptFailed
 from swarm.exec.runtime.resolve_result import unfold
@@ -218,7 +218,7 @@ class _Server:
                         await sleep(ROOM_PAUSE_S)
                     if not self._is_wanted(request):
                         break
-            self._send(request, calls.LAST_ITEM_SENT, b"")
+            self._end_items(request)
         except SystemExit as ending:
             self.ending, self._is_ending = ending, True
             end()
@@ -251,6 +251,11 @@ class _Server:
                     self._post.changed.wait_for(lambda: self._has_room(request))
                 if not self._is_wanted(request):
                     break
+        self._end_items(request)
+
+    def _end_items(self, request: Event) -> None:
+        if not self._is_wanted(request):  # should the caller come back, it must not take them for all
+            raise ConnectionLost("the generator was stopped, because its caller was out of reach")
         self._send(request, calls.LAST_ITEM_SENT, b"")
 
     def _has_room(self, request: Event) -> bool:

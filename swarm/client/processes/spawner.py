@@ -7,6 +7,7 @@ import time
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any, Final, final
 
+from swarm.client.errors import Refused
 from swarm.client.jobs.graphs import new_job
 from swarm.client.jobs.job import ClientJob
 from swarm.client.jobs.reruns import caller
@@ -20,7 +21,7 @@ from swarm.client.processes.process import ASK_S, Process, ask
 from swarm.client.processes.running import run_process
 from swarm.client.processes.serving import async_methods, serve_actor
 from swarm.client.specs.signatures import check_call
-from swarm.core.errors import ConfigError, SwarmError
+from swarm.core.errors import ConfigError, ConnectionLost
 from swarm.core.ids import short
 from swarm.serialization.serialize import function_name
 from swarm.wire import processes as words
@@ -30,8 +31,7 @@ if TYPE_CHECKING:
     from swarm.client.mesh import Mesh
 
 ASYNC_CONCURRENCY: Final = 1000
-PREFIX_MIN: Final = 4
-"""Letters of a pid that stand for it; fewer are more likely a mistyped name."""
+CLOSE_S: Final = 5.0
 _PAUSE_S: Final = 0.02
 
 
@@ -118,17 +118,28 @@ class Spawner:
 
     def close(self, cancel: bool) -> None:
         """Wait for the calls to actors that end with the session, unless `cancel`; then end those."""
-        owned = {pid for pid, job in self._jobs.copy().items() if job.meta["session"]}
-        try:
-            if owned and not cancel:
-                mailbox = self._site.mailbox()
-                with mailbox.post.changed:
-                    mailbox.post.changed.wait_for(lambda: not owned & mailbox.caller.busy.keys())
-        finally:
-            for pid in owned:
-                with contextlib.suppress(SwarmError):  # the mesh ends them when the session does not return
-                    self.process(Pid(pid), "").kill()
-            self._site.close(is_patient=not cancel)
+        owned = {pid: job for pid, job in self._jobs.copy().items() if job.meta["session"]}
+        if owned and not cancel:
+            mailbox = self._site.mailbox()
+            with mailbox.post.changed:
+                mailbox.post.changed.wait_for(lambda: not owned.keys() & mailbox.caller.busy.keys())
+        self._jobs.clear()
+        with contextlib.suppress(ConnectionLost, TimeoutError):  # the mesh ends them soon without a client
+            for job in owned.values():
+                self._cancel(job)
+        self._site.close(is_patient=not cancel)
+
+    def _cancel(self, job: ClientJob) -> None:
+        """Cancel a job of this session, which may not have reached the leader yet; TimeoutError soon."""
+        give_up_at = time.monotonic() + CLOSE_S
+        while not job.is_finished():
+            try:
+                self._mesh.call("cancel", {"job": job.job}, CLOSE_S)
+                break
+            except Refused:
+                if time.monotonic() > give_up_at:
+                    raise TimeoutError from None
+                time.sleep(_PAUSE_S)
 
     def _new_job(self, options: ProcessOptions, about: dict[str, object]) -> ClientJob:
         about |= {"name": options.name or None, "namespace": options.namespace, "meta": options.meta}
@@ -191,7 +202,7 @@ class Spawner:
         """
         is_text = isinstance(which, str)
         question: dict[str, object] = {"name": which, "namespace": namespace} if is_text else {}
-        if not is_text or (may_be_pid and len(str(which)) >= PREFIX_MIN):
+        if not is_text or (may_be_pid and len(str(which)) >= words.PREFIX_MIN):
             question["pid"] = which if is_text else pid_bytes(which)
         while True:
             row = dict(ask(self._mesh, words.FIND, question))

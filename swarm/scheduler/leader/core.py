@@ -110,7 +110,7 @@ from swarm.wire.messages import (
     TASKS_BESIDE,
     WATCH,
 )
-from swarm.wire.processes import PROCESS_OPS
+from swarm.wire.processes import META_KEY, PROCESS_OPS
 
 TIMER_COLLECT: Final = 1
 TIMER_REPORT: Final = 2
@@ -506,7 +506,7 @@ class Scheduler:
         self.dispatcher.now = now
         attempts, copies = attempts_untrusted(sender, body), copies_untrusted(sender, body)
         worker.has_reported, worker.is_legacy = True, not body.has_more()
-        self._touch([job.job for job in self.jobs.values() if job.scope is not None])
+        self._touch([job.job for job in self.jobs.values() if job.scope is not None or META_KEY in job.meta])
         self.lost_clients.find(sender)
         self.custody.want_spread(now)
         self.results.note_members(self.jobs, now)

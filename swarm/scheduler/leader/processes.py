@@ -6,7 +6,7 @@ A process is placed, restarted, cancelled and logged like any job with one task.
   intents, under a number that no task has. So a later leader knows of it even if its node never reports.
 * *A process without restarts left is never given out again.* While a node is lost it is not failed either:
   that would be a fact, and would kill it when a partition heals behind which it still runs.
-* *Soft state*, which clients tell a new leader again: where programs are, and names about to be used.
+* *Soft state*, which clients tell a new leader again: where programs are, and processes about to come.
 """
 
 from __future__ import annotations
@@ -32,6 +32,8 @@ FIRST_START_KEY: Final = 2**30
 """Starts are task intents from this number on; the value is which start it was, from 1."""
 CLAIM_S: Final = 30.0
 """How long a name is kept for a process whose job has not arrived."""
+PROGRAM_S: Final = 600.0
+"""How long it is kept where a program was: one that computes, or is stopped, announces nothing."""
 SOFT_MAX: Final = 100_000
 """Programs, and claims, that are kept; more are refused until some expire."""
 
@@ -52,7 +54,9 @@ class Directory:
         self._names: Final = names
         self._programs: dict[bytes, tuple[NodeId, float]] = {}
         self._claims: dict[tuple[object, object], tuple[bytes, float]] = {}
+        self._expected: dict[bytes, float] = {}  # admitted, and perhaps not here yet -> until when
         self._swept_at = 0.0
+        self._is_sure = False  # whether all nodes have said what they run
 
     def answer(
         self,
@@ -65,10 +69,10 @@ class Directory:
     ) -> tuple[bool, object]:
         """Return (ok, value) for one of `PROCESS_OPS`; when not ok the value is a map of code and message."""
         self._sweep(now)
-        is_sure = all([worker.has_reported for worker in workers])
+        self._is_sure = all([worker.has_reported for worker in workers])
         if op == words.LIST:
             return True, [self._row(job, now) for job in jobs.values() if task_of(job) is not None]
-        if not is_sure and args.get("name"):
+        if not self._is_sure and args.get("name"):
             return False, {"code": CODE_NO_MESH, "message": "a new leader does not know all names yet"}
         try:
             if op == words.FIND:
@@ -81,7 +85,7 @@ class Directory:
         except DecodeError as error:
             return False, {"code": CODE_USAGE, "message": f"the question {op!r} is malformed: {error}"}
         if pid in self._programs or len(self._programs) < SOFT_MAX:
-            self._programs[pid] = (sender, now + 2 * words.ANNOUNCE_S)
+            self._programs[pid] = (sender, now + PROGRAM_S)
         return True, None
 
     def hold(self, job: Job, may_return: bool) -> None:
@@ -98,6 +102,7 @@ class Directory:
             self._swept_at = now
             self._programs = {pid: known for pid, known in self._programs.items() if known[1] > now}
             self._claims = {name: known for name, known in self._claims.items() if known[1] > now}
+            self._expected = {pid: until for pid, until in self._expected.items() if until > now}
 
     def _admit(
         self, pid: bytes, args: dict[str, object], jobs: dict[JobId, Job], workers: list[Worker], now: float
@@ -105,8 +110,10 @@ class Directory:
         """Return why no node could ever run a process, and who has its name: itself, if that was free."""
         holder = self._holder(args, jobs) or pid
         unfit = _why_none_fits(options_untrusted(args.get("options")), workers) if holder == pid else ""
-        if args.get("name") and holder == pid and not unfit and len(self._claims) < SOFT_MAX:
-            self._claims[_name_in(args)] = (pid, now + CLAIM_S)
+        if holder == pid and not unfit and len(self._expected) < SOFT_MAX:
+            self._expected[pid] = now + CLAIM_S
+            if args.get("name"):
+                self._claims[_name_in(args)] = (pid, now + CLAIM_S)
         return {"unfit": unfit, "holder": holder}
 
     def _holder(self, args: dict[str, object], jobs: dict[JobId, Job]) -> bytes:
@@ -149,7 +156,13 @@ class Directory:
         job = find_job(jobs, wanted)
         task = None if isinstance(job, str) else task_of(job)
         if isinstance(job, str) or task is None:
-            return self._find_other(wanted if isinstance(wanted, bytes) else b"")
+            row = self._find_other(wanted if isinstance(wanted, bytes) else b"")
+            members = [worker.node for worker in workers]
+            if row["node_id"] not in members:
+                row["node_id"] = NO_NODE
+            if row["state"] == words.UNKNOWN and args.get("node") in members:
+                row["node_id"] = row["node_id"] or args["node"]
+            return row
         row = self._row(job, now)
         options = task.spec.options
         able = [worker for worker in workers if worker.could_run(options)]
@@ -160,14 +173,17 @@ class Directory:
         return row
 
     def _find_other(self, pid: bytes) -> dict[str, object]:
-        """Return the state of a program, of a process that was forgotten, or of one that is about to come."""
+        """Return the state of a process that was forgotten or is about to come, or where a program was.
+
+        Whether a program lives is not known here; the switch of its node tells.
+        """
         state, node, verdict = words.UNKNOWN, NO_NODE, self._records.verdict(pid)
         if verdict:
             ends = {VERDICT_DONE: words.EXITED, VERDICT_CANCELLED: words.KILLED}
             state = ends.get(verdict, words.FAILED)
         elif pid in self._programs:
-            state, node = words.RUNNING, self._programs[pid][0]
-        elif any([claim[0] == pid for claim in self._claims.values()]):
+            node = self._programs[pid][0]
+        elif pid in self._expected:
             state = words.WAITING
         return {"id": pid, "state": state, "node_id": node}
 
@@ -204,7 +220,7 @@ class Directory:
         if task.running:
             return words.RUNNING
         if self._is_spent(job):
-            return words.LOST
+            return words.LOST if self._is_sure else words.RUNNING
         return words.RESTARTING if self._starts(job) else words.WAITING
 
     def _starts(self, job: Job) -> dict[int, int]:

@@ -9,6 +9,7 @@ from __future__ import annotations
 from typing import Final
 
 from swarm.core.ids import NodeId
+from swarm.core.resources import PROCESSES_MAX
 from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.jobs.estimates import Estimates
 from swarm.scheduler.jobs.job import Job
@@ -123,6 +124,8 @@ def _earliest(
         run_s = estimate_s / worker.next_speed(options.cpus)
         finish = _start_delay_s(worker, options.cpus) + run_s * (1.0 + worker.reluctance)
         finish += missing_bytes(job, task, worker.node) / config.bandwidth_bytes_s
+        if options.is_process:  # it never finishes: spread the shares, then the number
+            finish = (worker.process_cpus + worker.processes / PROCESSES_MAX) / worker.cores
         if best is None or finish < best_finish or (finish == best_finish and worker.cores < best.cores):
             best = worker
             best_finish = finish

@@ -148,7 +148,7 @@ class Shares:
 
     def note_full(self, job: Job, options: TaskOptions) -> None:
         """Take that no node has room for a task of a job at present, although some fit."""
-        if needs_much(options):
+        if needs_much(options) and not options.is_process:  # it waits for processes, which may never end
             self._wanted.setdefault(options, self.shares[job.job])
 
     def note_given(self, options: TaskOptions) -> None:
