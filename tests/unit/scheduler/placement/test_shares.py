@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import random
 from collections import Counter
 
 import pytest
@@ -242,3 +243,20 @@ def test_a_job_of_higher_priority_that_fits_nowhere_does_not_starve_a_wide_task(
     mesh.submit("w", 1, 1.0, TaskOptions(cpus=4.0), submitter="ann")
     mesh.run(3.5)
     assert "w" in mesh.starts
+
+
+@pytest.mark.parametrize("seed", range(12))
+def test_any_mix_of_jobs_ends_and_no_task_goes_to_and_fro(seed: int) -> None:
+    rng = random.Random(seed)
+    mesh = Mesh(rng.choice([1, 2, 3]), rng.choice([1, 2, 4]))
+    for letter in "abcde":
+        options = TaskOptions(cpus=float(rng.choice([1, 1, mesh.cores])))
+        meta = {"submitter": rng.choice("xyz"), "priority": rng.choice([0, 0, 1])}
+        mesh.submit(letter, rng.randrange(1, 12), rng.choice([0.01, 0.08, 0.6, 2.5]), options, **meta)
+        mesh.run(rng.choice([0.01, 0.3, 2.0]))
+    for _ in range(40):
+        if mesh.running:
+            mesh.run(4.0)
+    jobs = mesh.env.core.jobs.values()
+    assert [job.verdict for job in jobs] == ["done"] * 5
+    assert mesh.recalled <= sum(job.done for job in jobs)
