@@ -437,8 +437,8 @@ class Mesh(MeshBase[Future[Any]]):
 
         Raises as :meth:`gather`; LocalProtocolError when something given is no future.
         """
-        values = self.gather(futures_in(given, "get"), timeout)
-        return values[0] if isinstance(given, Future) else values
+        values = self.gather(futures_in(given, "get", concurrent.futures.Future), timeout)
+        return values[0] if isinstance(given, concurrent.futures.Future) else values
 
     def gather(self, given: Iterable[Future[T]], timeout: float | None = None) -> list[T]:
         """Return the results of futures in order; see :func:`swarm.client.jobs.futures.gather`."""

@@ -90,9 +90,9 @@ class Progress:
         if self._job is not None:
             total, done, failed, _ = self._job.counts
             return total or self._job.builder.task_count(), done, failed
-        jobs = dict.fromkeys([future.job for future in self._futures])
-        if len(jobs) == 1:
-            total, done, failed, _ = next(iter(jobs)).counts
+        jobs = dict.fromkeys([getattr(future, "job", None) for future in self._futures])
+        if len(jobs) == 1 and (job := next(iter(jobs))) is not None:  # futures of an executor have none
+            total, done, failed, _ = job.counts
             if total:
                 return total, done, failed
         return len(self._futures), sum([future.done() for future in self._futures]), 0

@@ -6,6 +6,7 @@ comes back in the order in which it was given, never more of it than was asked f
 
 from __future__ import annotations
 
+import concurrent.futures
 import contextlib
 from collections.abc import Iterable
 from typing import Any, TypeVar, cast
@@ -17,19 +18,20 @@ from swarm.core.errors import LocalProtocolError
 F = TypeVar("F", bound=BaseFuture[Any])
 
 
-def futures_in(given: F | Iterable[F], what: str) -> list[F]:
+def futures_in(given: F | Iterable[F], what: str, kind: type = BaseFuture) -> list[F]:
     """Return futures as a list.
 
     Args:
         given: one future, or several.
         what: the name of the call, for the message.
+        kind: what counts as a future.
 
     Raises:
         LocalProtocolError: something in it is no future.
     """
-    everything: list[F] = [cast(F, given)] if isinstance(given, BaseFuture) else list(given)
+    everything: list[F] = [cast(F, given)] if isinstance(given, kind) else list(given)
     for item in everything:
-        if not isinstance(item, BaseFuture):
+        if not isinstance(item, kind):
             raise LocalProtocolError(
                 f"{what}() takes futures, not a {type(item).__name__}; submit() and put() return some"
             )
@@ -66,7 +68,7 @@ def wait_for_some(
     Raises:
         LocalProtocolError: something is no future, or there twice, or `count` is none for so many.
     """
-    everything = futures_in(given, "wait")
+    everything = futures_in(given, "wait", concurrent.futures.Future)
     count = checked_count(everything, count)
     with Progress(everything), contextlib.suppress(TimeoutError):
         for _ in zip(range(count), as_completed(everything, timeout), strict=False):

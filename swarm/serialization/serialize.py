@@ -79,12 +79,13 @@ class FileOf(Reference):
 
     Attributes:
         source: the other reference.
-        is_writable: the file is a copy that the function may change.
+        is_writable: the file is a copy that the function may change. None: it may not, and gets small bytes
+            as they are, which saves making a file.
     """
 
     __slots__ = ("is_writable", "source")
 
-    def __init__(self, source: Reference, is_writable: bool) -> None:
+    def __init__(self, source: Reference, is_writable: bool | None) -> None:
         self.source: Final = source
         self.is_writable: Final = is_writable
 
@@ -95,7 +96,7 @@ class FileOf(Reference):
 InputOf = Callable[[Reference], int]
 """Returns the position among the task's inputs of what a reference stands for; must answer alike twice."""
 
-InputId = int | tuple[int, bool]
+InputId = int | tuple[int, bool | None]
 """Stands for an input in the pickle of a call: its position, and for a file also whether it is writable.
 Numbers below 0 stand for parts of the function (`swarm.serialization.shared_parts`)."""
 ALL_PARTS: Final = -1

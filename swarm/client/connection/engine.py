@@ -187,6 +187,14 @@ class Engine:
             self.session.watch(job.job, True, job)
             self._work.set()
 
+    def follow_output(self, job: ClientJob) -> ClientJob:
+        """Return what is told the output of a job from now on: `job`, unless the job is followed already."""
+        if job.job in self._jobs:
+            self.want_output(self._jobs[job.job])
+        else:
+            self.follow_job(job)
+        return self._jobs.get(job.job, job)
+
     def _takes(self, job: ClientJob) -> bool:
         """Keep a job and return True; tell it instead when the session has ended."""
         if self._error is not None:

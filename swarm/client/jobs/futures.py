@@ -378,23 +378,29 @@ class Future(BaseFuture[T], concurrent.futures.Future[T]):
             TaskError: the task has failed, after the items that were heard of.
         """
         count = 0
-        if self._outcome is None:
-            arrived: SimpleQueue[tuple[bytes, int] | None] = SimpleQueue()
-
-            def on_done(_future: object) -> None:
-                arrived.put(None)
-
-            feed = ItemFeed(self.task, arrived.put)
-            self.job.open_feed(feed)
-            self.add_waker(on_done)
-            try:
-                while (item := self._next_item(arrived, timeout)) is not None:
-                    count += 1
-                    yield load_value(*item)
-            finally:
-                self.remove_waker(on_done)
-                self.job.close_feed(feed)
+        for item in self.heard_items(timeout):
+            count += 1
+            yield item
         yield from items_of(self, self.result(timeout))[count:]
+
+    def heard_items(self, timeout: float | None = None) -> Iterator[Any]:
+        """Yield those first items of :meth:`stream` that come before the task has ended."""
+        if self._outcome is not None:
+            return
+        arrived: SimpleQueue[tuple[bytes, int] | None] = SimpleQueue()
+
+        def on_done(_future: object) -> None:
+            arrived.put(None)
+
+        feed = ItemFeed(self.task, arrived.put)
+        self.job.open_feed(feed)
+        self.add_waker(on_done)
+        try:
+            while (item := self._next_item(arrived, timeout)) is not None:
+                yield load_value(*item)
+        finally:
+            self.remove_waker(on_done)
+            self.job.close_feed(feed)
 
     def _next_item(
         self, arrived: SimpleQueue[tuple[bytes, int] | None], timeout: float | None
@@ -559,6 +565,20 @@ def items_of(future: BaseFuture[Any], result: object) -> list[Any]:
     return result
 
 
+def _has_foreign(futures: Iterable[object]) -> bool:
+    """Return whether some are futures of the standard library, such as those of `Mesh.get_executor`.
+
+    Raises:
+        LocalProtocolError: something is no future at all.
+    """
+    foreign = [kind for kind in set(map(type, futures)) if not issubclass(kind, BaseFuture)]
+    for kind in foreign:
+        if not issubclass(kind, concurrent.futures.Future):
+            raise LocalProtocolError(f"a {kind.__name__} is no future to wait for; submit() returns one")
+        step_aside()
+    return bool(foreign)
+
+
 def as_completed(futures: Iterable[Future[T]], timeout: float | None = None) -> Iterator[Future[T]]:
     """Yield futures as their tasks end, those already done first.
 
@@ -570,6 +590,9 @@ def as_completed(futures: Iterable[Future[T]], timeout: float | None = None) -> 
         TimeoutError: some are not done in time.
     """
     pending = dict.fromkeys(futures)
+    if _has_foreign(pending):
+        yield from cast("Iterator[Future[T]]", concurrent.futures.as_completed(cast(Any, pending), timeout))
+        return
     finished: SimpleQueue[Future[T]] = SimpleQueue()
     deadline = None if timeout is None else time.monotonic() + timeout
     for future in pending:
@@ -608,6 +631,9 @@ def wait(
             f"return_when {return_when!r} is not FIRST_COMPLETED, FIRST_EXCEPTION or ALL_COMPLETED"
         )
     everything = list(dict.fromkeys(futures))
+    if _has_foreign(everything):
+        sets = concurrent.futures.wait(everything, timeout, return_when)
+        return cast("tuple[set[Future[Any]], set[Future[Any]]]", sets)
     if return_when == ALL_COMPLETED or not everything:
         deadline = None if timeout is None else time.monotonic() + timeout
         for future in everything:
@@ -660,7 +686,10 @@ def gather(futures: Iterable[Future[T]], timeout: float | None = None) -> list[T
     """
     everything = list(futures)
     deadline = None if timeout is None else time.monotonic() + timeout
-    if not all(map(BaseFuture.done, everything)):
+    if _has_foreign(everything):
+        for future in as_completed(everything, timeout):
+            future.result()
+    elif not all(map(BaseFuture.done, everything)):
         _wait_for_all(everything, timeout)
     return [
         future.result(None if deadline is None else max(0.0, deadline - time.monotonic()))

@@ -4,8 +4,8 @@ A shared future names a task of a job, whose result is kept from then on until t
 no task, such as that of an actor's method, is shared under a random name: its outcome is stored in the job
 under that name when it is known. Small outcomes that are known already travel along and keep nothing.
 
-A borrower asks the leader for the outcome, less often the longer it takes. It does not watch the job, which
-would bring it the results of all other tasks too.
+A borrower asks the leader for the outcome, less often the longer it takes. Only for a stream does it watch
+the job, which brings it the results of all other tasks too.
 """
 
 from __future__ import annotations
@@ -20,6 +20,7 @@ import trio
 
 from swarm.client.connection.engine import Engine
 from swarm.client.errors import CODE_NO_MESH, Refused
+from swarm.client.jobs.events import ItemFeed
 from swarm.client.jobs.futures import BaseFuture, Future
 from swarm.client.jobs.job import ClientJob, Owner
 from swarm.client.jobs.task_errors import error_of, with_cause
@@ -122,6 +123,7 @@ class _BorrowedJob(ClientJob):
         super().__init__(shared.job, {}, mesh)
         self.loan: Final = shared
         self.task = shared.task
+        self._followed: ClientJob | None = None
         self._mesh = mesh
 
     def task_name(self, task: int) -> str:
@@ -132,6 +134,19 @@ class _BorrowedJob(ClientJob):
 
     def cancel_task(self, task: int) -> None:
         """Leave the task alone: others may hold it."""
+
+    def open_feed(self, feed: ItemFeed) -> None:
+        """Follow the whole job, which alone brings the items of one of its tasks."""
+
+        def open_here() -> None:
+            if not self.loan.key:
+                self._followed = self._mesh.engine.follow_output(ClientJob(self.job, {}, self._mesh))
+                self._followed.news.open(feed)
+
+        self._mesh.in_session(open_here)
+
+    def close_feed(self, feed: ItemFeed) -> None:
+        self._mesh.in_session(lambda: self._followed.news.close(feed) if self._followed else None)
 
     def fetch_blocking(self, task: int, output: int, timeout: float | None) -> bytes:
         return super().fetch_blocking(self.task, output, timeout)

@@ -159,6 +159,16 @@ def _is_written(file: Path, before: os.stat_result) -> bool:
     return (now.st_mtime_ns, now.st_size) != (before.st_mtime_ns, before.st_size)
 
 
+def is_plain_bytes(given: TaskInput) -> bool:
+    """Return whether an input came in its frame, and a file would add nothing to its bytes."""
+    return given.data is not None and given.encoding == ENCODING_RAW and not _is_runnable(given)
+
+
+def _is_runnable(given: TaskInput) -> bool:
+    head = given.read(4)
+    return head.startswith(b"#!") or head in _RUNNABLE
+
+
 def _write_input(index: int, given: TaskInput, place: Path, is_writable: bool) -> None:
     if given.encoding == ENCODING_DIRECTORY:
         with given.open() as file:
@@ -173,8 +183,7 @@ def _write_input(index: int, given: TaskInput, place: Path, is_writable: bool) -
         else:
             raise wrong(f"input {index} is a {type(value).__name__}; a file holds bytes or text")
         return
-    head = given.read(4)
-    is_runnable = head.startswith(b"#!") or head in _RUNNABLE
+    is_runnable = _is_runnable(given)
     if given.path is not None and given.data is None:
         is_shared = given.path.stat().st_nlink > 1  # with nodes of this host, which would not notice
         if not (is_writable or is_runnable or is_shared) and os.geteuid() != 0:

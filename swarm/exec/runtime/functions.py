@@ -20,7 +20,7 @@ from swarm.exec.runtime.calls.function_cache import FunctionCache, LoadedFunctio
 from swarm.exec.runtime.calls.log_levels import set_levels
 from swarm.exec.runtime.calls.work_folder import WorkFolder, WorkingCopy
 from swarm.exec.runtime.failures import MESSAGE_SIZE_MAX, AttemptFailed, failure_of, sendable
-from swarm.exec.runtime.files import InputFiles
+from swarm.exec.runtime.files import InputFiles, is_plain_bytes
 from swarm.exec.runtime.progress_reporting import Teller
 from swarm.exec.runtime.resolve_result import FOLDED, unfold
 from swarm.exec.runtime.staging import Staged
@@ -226,12 +226,14 @@ class _Arguments:
         if isinstance(which, int):
             return self._inputs[which].load() if which >= 0 else part_of(self._function.parts, which)
         index, is_writable = which
+        if is_writable is None and is_plain_bytes(self._inputs[index]):
+            return self._inputs[index].data
         if self.files is None:
             self._folder = contextlib.ExitStack()
             folder = tempfile.TemporaryDirectory(prefix="inputs-", ignore_cleanup_errors=True)
             self.files = InputFiles(self._inputs, Path(self._folder.enter_context(folder)))
             self._folder.callback(self.files.close)
-        return self.files.put(index, f"{'copy' if is_writable else 'input'}-{index}", is_writable)
+        return self.files.put(index, f"{'copy' if is_writable else 'input'}-{index}", bool(is_writable))
 
     def check_unchanged(self, name: str) -> None:
         """Raise AttemptFailed when the function wrote into a file that it may only read."""

@@ -58,6 +58,12 @@ def note(text: str) -> None:
         _teller[0].tell_note(text)
 
 
+def tell_item(number: int, encoding: int, data: bytes) -> None:
+    """Tell an item as a generator task does, for a task whose result is no list of them."""
+    if _teller:
+        _teller[0].tell_item(number, encoding, data)
+
+
 def step_aside() -> None:
     """Tell that the present task waits for others of the mesh; whoever waits calls it, as often as it likes.
 

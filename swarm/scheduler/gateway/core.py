@@ -65,6 +65,7 @@ LEADER_OPS: Final = (
     "again",
     "locate",
     "outcomes",
+    "calls",
     "fetch",
     "submitted",
     "only_on",

@@ -7,7 +7,7 @@ from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.reruns import submitted
 from swarm.scheduler.jobs.task_states import DONE
 from swarm.scheduler.leader.resubmit import again
-from swarm.scheduler.leader.results import captured_stdout, outcomes_of, results_of
+from swarm.scheduler.leader.results import calls_of, captured_stdout, outcomes_of, results_of
 from swarm.scheduler.leader.subscriptions import Watches, details_of, summary_of
 from swarm.scheduler.leader.suspension import SUSPENDING_OPS
 from swarm.scheduler.leader.timeline import history_of
@@ -61,8 +61,8 @@ def answer_question(
         return _tell_tasks(found, records, watches, names, op, args, now, dispatcher)
     if op == "results":
         return (True, results_of(found, args.get("first")))
-    if op == "outcomes":
-        return (True, outcomes_of(found, args))
+    if op in ("outcomes", "calls"):
+        return (True, outcomes_of(found, args) if op == "outcomes" else calls_of(found, names))
     if op == "locate":
         return _locate(found, args, is_sure)
     if op == "again":

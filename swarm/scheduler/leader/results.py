@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from swarm.core.errors import DecodeError
+from swarm.core.ids import NodeId
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_states import DONE, Task
 from swarm.scheduler.leader.subscriptions import completion_of
@@ -96,6 +97,20 @@ def outcomes_of(job: Job, args: dict[str, object]) -> dict[str, object]:
             rows.append([which, completion.to_wire() if room > 0 else without_data(completion).to_wire()])
             room -= data_bytes(completion)
     return {"outcomes": rows, "count": job.task_count, "has_ended": job.verdict != ""}
+
+
+def calls_of(job: Job, names: dict[NodeId, str]) -> list[object]:
+    """Return the answer to "calls": [node, whether it runs, payload] of tasks that run or keep outputs."""
+    rows: list[object] = []
+    room = ANSWER_BYTES_MAX
+    for task in job.tasks.values():
+        is_held = task.state == DONE and not task.is_released
+        if not task.is_data and task.spec.payload and (is_held or task.running):
+            node = next(iter(task.running.values()), task.ran_on)
+            room -= len(task.spec.payload)
+            if room > 0 or (task.running and room > -ANSWER_BYTES_MAX):
+                rows.append([names.get(node, ""), not is_held, task.spec.payload])
+    return rows
 
 
 def captured_stdout(job: Job, only: object) -> list[object]:

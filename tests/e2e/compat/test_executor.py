@@ -39,6 +39,22 @@ def test_no_keyword_is_reserved(mesh):
         assert executor.submit(dict, **keywords).result(WAIT_S) == keywords
 
 
+def test_the_mesh_waits_for_the_futures_of_an_executor(mesh, tmp_path):
+    with mesh.get_executor() as executor:
+        slow, quick, own = executor.submit(waiter(), tmp_path / "go"), executor.submit(abs, -1), mesh.put(2)
+        assert mesh.wait([slow, quick], WAIT_S, num_returns=1) == ([quick], [slow])
+        assert mesh.wait([slow, quick, own], 0) == ({quick, own}, {slow})
+        with pytest.raises(TimeoutError):
+            list(mesh.as_completed([slow, quick], 0.01))
+        with pytest.raises(ZeroDivisionError):
+            mesh.gather([slow, executor.submit(divmod, 1, 0)], WAIT_S)
+        (tmp_path / "go").touch()
+        assert set(mesh.as_completed([slow, quick, own], WAIT_S)) == {slow, quick, own}
+        assert (mesh.get(quick), mesh.gather([own, quick])) == (1, [2, 1])
+    with pytest.raises(swarm.SwarmError, match="a str is no future"):
+        list(swarm.as_completed(["text"]))
+
+
 @pytest.mark.parametrize("chunksize", [1, 7])
 def test_map(mesh, chunksize, tmp_path):
     with swarm.MeshExecutor() as executor:

@@ -63,11 +63,14 @@ def test_a_client_connects_to_a_mesh_of_swarm_join(monkeypatch):
         nodes.stop()
 
 
-def test_the_server_info_follows_a_task(three, tmp_path):
+@pytest.mark.parametrize("is_other", [False, True])
+def test_the_server_info_follows_a_task(three, tmp_path, is_other):
     client = three.client()
+    asker = three.client() if is_other else client
 
     def listed(key):
-        return [item for governor in client.get_server_info()["governors"] for item in governor[key]]
+        found = [item for governor in asker.get_server_info()["governors"] for item in governor[key]]
+        return [item for item in found if item.session_id == session.session_id]
 
     assert sorted([each["resources"]["cpus"] for each in client.get_server_info()["governors"]]) == [1, 1, 2]
     with client.new_session() as session:
@@ -81,7 +84,11 @@ def test_the_server_info_follows_a_task(three, tmp_path):
         assert (task.state, follower.state) == (TaskState.running, TaskState.notAssigned)
         (tmp_path / "go").touch()
         session.wait_all()
+        wait_for(lambda: not is_other or not listed("objects"))
         assert listed("tasks") == listed("objects") == []
+        kept = tasks.Concat([blob("y")])
+        fetched(session, kept)
+        assert wait_for(lambda: listed("objects")) == [kept.output.id]
 
 
 def test_one_executor_loads_a_function_once(one):
@@ -136,9 +143,7 @@ def test_a_task_that_fits_no_governor_is_reported(one):
     with one.client().new_session() as session:
         tasks.Execute("true", resources={"memory": "900T"})
         session.submit()
-        with pytest.raises(
-            RainWarning, match=r"no node can run task 'true'.* memory"
-        ):  # warnings are errors here
+        with pytest.raises(RainException, match=r"^no node can run task 'true'.* memory"):
             session.wait_all()
         tasks.Execute("true", resources={"memory": "plenty"})
         with pytest.raises(RainException, match="'plenty' is not a size"):
@@ -151,12 +156,22 @@ def test_each_wait_reports_a_task_that_needs_too_many_cpus(one):
         task = tasks.Execute("true", stdout=True, cpus=2)
         task.output.keep()
         session.submit()
-        with warnings.catch_warnings():
-            warnings.simplefilter("ignore", RainWarning)
-            warnings.filterwarnings("error", category=RainWarning, module=__name__)  # it names this file
-            for wait in (session.wait_all, task.output.fetch):
-                with pytest.raises(RainWarning, match="needs 2 cores"):
-                    wait()
+        for wait in (session.wait_all, task.output.fetch):
+            with pytest.raises(RainException, match="needs 2 cores"):
+                wait()
+
+
+@pytest.mark.timeout(180)
+def test_a_wait_goes_on_while_the_governor_that_fits_is_lost(machine):
+    client = machine.start([1, 2]).client()
+    machine.kill("governor-1")
+    with client.new_session() as session, warnings.catch_warnings():
+        tasks.Execute("true", cpus=2)
+        session.submit()
+        warnings.simplefilter("ignore", RainWarning)
+        warnings.filterwarnings("error", category=RainWarning, module=__name__)  # it names this file
+        with pytest.raises(RainWarning, match="needs 2 cores"):
+            session.wait_all()
 
 
 def test_objects_are_dropped_when_nothing_needs_them(three):

@@ -20,6 +20,7 @@ from swarm.compat.rain.cluster.registry import find_node
 from swarm.compat.rain.model.errors import RainException
 from swarm.compat.rain.model.ids import ID
 from swarm.compat.rain.sessions.attached import AttachedRun
+from swarm.compat.rain.sessions.others import placed_tasks
 from swarm.compat.rain.sessions.own import OwnRun
 from swarm.compat.rain.sessions.run import Run
 from swarm.core.errors import SwarmError
@@ -95,13 +96,19 @@ class Client:
         return self._add(session)
 
     def get_server_info(self) -> dict[str, Any]:
-        """Return ``{"governors": [...]}``, each with the tasks and data objects of this client's sessions.
+        """Return ``{"governors": [...]}``, each with the tasks and data objects of all sessions.
 
         A governor has its running tasks, their inputs and outputs, and what it made that is still needed.
         """
         tasks: dict[str, list[ID]] = {}
         objects: dict[str, set[ID]] = {}
-        for session in [session for session in self._sessions if session.active and not session._run._error]:
+        own = [session for session in self._sessions if session.active]
+        for node, spec, is_running in placed_tasks(self._mesh, [session.session_id for session in own]):
+            objects.setdefault(node, set()).update(spec.outputs)
+            if is_running:
+                tasks.setdefault(node, []).append(spec.id)
+                objects[node].update([given.id for given in spec.inputs])
+        for session in [session for session in own if not session._run._error]:
             rows = session._run.rows() if session._run.pending else {}
             for task in session.tasks:
                 row = rows.get(session._run.pending.get(task, -1))

@@ -23,6 +23,8 @@ class InputBase:
         load: for `remote` functions, pass the decoded value instead of a `DataInstance`.
         content_type: what the data must be, or is taken to be when it has no content type.
         write: for programs, give a copy that may be changed instead of a read-only file.
+        stream: for `remote` functions, pass an iterator of chunks. If a generator function makes the data,
+            the task starts while that one still runs.
 
     Raises:
         RainException: the label is no string, or the data object is of the other data type.
@@ -38,6 +40,7 @@ class InputBase:
         load: bool | None = None,
         content_type: str | None = None,
         write: bool = False,
+        stream: bool = False,
     ) -> None:
         if not isinstance(label, str | None):
             raise RainException(f"Label has to be string, not {label!r}")
@@ -47,6 +50,9 @@ class InputBase:
         self.load = load
         self.content_type = content_type
         self.write = write
+        self.stream = stream
+        if stream and (load or self.data_type is not DataType.BLOB):
+            raise RainException("`stream` gives the chunks of a blob; it excludes `load` and directories")
         if self.dataobj is not None and self.dataobj.spec.data_type is not self.data_type:
             found = self.dataobj.spec.data_type
             raise RainException(f"Input expects data type {self.data_type}, but the data object has {found}")
@@ -87,8 +93,8 @@ def program_input(obj: object, label: str | None = None, *, has_data: bool) -> I
     given.label = label if given.label is None else given.label
     if given.label is None:
         raise ValueError("Program/execute Inputs need `label`")
-    if given.load is not None:
-        raise ValueError("Program/execute Inputs do not accept `load`.")
+    if given.load is not None or given.stream:
+        raise ValueError(f"Program/execute Inputs do not accept `{'stream' if given.stream else 'load'}`.")
     if has_data != (given.dataobj is not None):
         raise ValueError(
             "`execute` Inputs need `dataobj`" if has_data else "`Program` Inputs can't have `dataobj`"

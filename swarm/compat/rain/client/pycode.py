@@ -42,8 +42,9 @@ class Remote:
     """A function whose calls make tasks. On a governor it gets a `Context` as its first argument.
 
     Args:
-        fn: the function. An annotation that is an `Input` stands for an entry of `inputs`, and the return
-            annotation for `outputs`.
+        fn: the function; a generator function yields its only output in chunks of bytes or text. An
+            annotation that is an `Input` stands for an entry of `inputs`, and the return annotation for
+            `outputs`.
         inputs: an `Input` for some of its parameters, by name; it holds for all data objects in the argument.
         outputs: how many (by default 1), or a label or an `Output` for each.
         auto_load: the default for `Input.load`.
@@ -82,6 +83,7 @@ class Remote:
         self.inputs.update(inputs or {})
         if not all([isinstance(given, InputBase) for given in self.inputs.values()]):
             raise TypeError(f"`inputs` maps names of parameters to `Input`, not as in {inputs!r}")
+        self._is_generator = inspect.isgeneratorfunction(fn)
         self._auto_load = bool(auto_load)
         self._config: dict[str, Any] = {}  # of the last call; calls that differ only in their inputs share it
 
@@ -136,6 +138,7 @@ class Remote:
             resources=self.resources,
         )
         task._python = PYTHON_VERSION if call.sourceless else ""
+        task._is_generator, task._streams = self._is_generator, tuple(call.streams)
         return task
 
     def __getstate__(self) -> dict[str, Any]:
@@ -178,6 +181,7 @@ class _Arguments:
     def __init__(self, code: DataObject, sourceless: str, auto_load: bool) -> None:
         self.inputs: list[tuple[str | None, DataObject]] = [(None, code)]
         self.sourceless = sourceless
+        self.streams: list[int] = []
         self._auto_load = auto_load
 
     def pack(self, value: object, name: str, specification: InputBase | None) -> dict[str, Any]:
@@ -203,7 +207,11 @@ class _Arguments:
         self.sourceless = self.sourceless or sourceless
         wish = specification or _PLAIN
         load = self._auto_load if wish.load is None else wish.load
-        return {"pickle": base64.b64encode(data).decode(), "load": load, "content_type": wish.content_type}
+        packed = {"pickle": base64.b64encode(data).decode(), "load": load, "content_type": wish.content_type}
+        if wish.stream:
+            self.streams += found.values()
+            packed["stream"] = True
+        return packed
 
 
 _PLAIN: Final = Input("plain")

@@ -267,7 +267,8 @@ def update_items(items: Iterable[Item]) -> None:
 
 def task_state(task: Task, row: dict[str, Any] | None) -> TaskState:
     """Return the state of a task of whose end the client has not heard, by what the mesh says of it."""
-    if row is None or row["state"] == "waiting" or not all(map(_is_finished, task.inputs)):
+    needed = [given for place, given in enumerate(task.inputs) if place not in task._streams]
+    if row is None or row["state"] == "waiting" or not all(map(_is_finished, needed)):
         return TaskState.notAssigned  # also one that the mesh has sent ahead to wait beside its producer
     return TaskState.ready if row["state"] == "ready" else TaskState.running
 

@@ -88,6 +88,8 @@ class Task(Producer):
         self.state: TaskState | None = None
         self.info: TaskInfo | None = None
         self._python = ""  # the only version that can load its pickles, if there is one
+        self._is_generator = False
+        self._streams: tuple[int, ...] = ()  # positions of the inputs that it reads chunk by chunk
         self._end: Any = None  # see `swarm.compat.rain.sessions.run.End`
         self._origin = _calling_lines()
         session._tasks.append(self)

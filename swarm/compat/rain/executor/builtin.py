@@ -12,7 +12,6 @@ from typing import Final
 from swarm.compat.rain.executor.context import Context
 from swarm.compat.rain.model.data_instance import DataInstance
 from swarm.compat.rain.model.data_type import DataType
-from swarm.compat.rain.model.directories import make_read_only
 from swarm.compat.rain.model.errors import TaskFailure
 from swarm.compat.rain.model.ids import ID
 
@@ -43,11 +42,14 @@ def tail_of(path: Path, size: int) -> str:
 
 
 def _concat(ctx: Context, inputs: list[DataInstance]) -> list[DataInstance]:
+    for number, given in enumerate(inputs):
+        if given.data_type is not DataType.BLOB:
+            raise TaskFailure(f"Input {number} object is not blob")
+    if all([given._path is None for given in inputs]):
+        return [DataInstance(DataType.BLOB, data=b"".join([given.get_bytes() for given in inputs]))]
     path = ctx._new_path()
     with path.open("wb") as target:
-        for number, given in enumerate(inputs):
-            if given.data_type is not DataType.BLOB:
-                raise TaskFailure(f"Input {number} object is not blob")
+        for given in inputs:
             with given._open() as source:
                 shutil.copyfileobj(source, target)
     return [DataInstance(DataType.BLOB, path=path)]
@@ -86,7 +88,7 @@ def _run(ctx: Context, inputs: list[DataInstance]) -> list[DataInstance]:
     folder, config = ctx._new_folder(), ctx.spec.config
     if not config["args"]:
         raise TaskFailure("Arguments are empty")
-    copies = _map_inputs(ctx, inputs, folder)
+    _map_inputs(ctx, inputs, folder)
     with (
         (folder / "+in" if (folder / "+in").exists() else Path(os.devnull)).open("rb") as stdin,
         (folder / "+out").open("wb") as stdout,
@@ -100,16 +102,16 @@ def _run(ctx: Context, inputs: list[DataInstance]) -> list[DataInstance]:
         how = f"exit with exit code {code}" if code > 0 else f"terminated by signal {-code}"
         said = tail_of(folder / "+err", STDERR_SIZE_MAX) if (folder / "+err").exists() else ""
         raise TaskFailure(f"Program {how}\nStderr: {said}\n")
-    for path, before in copies.items():
-        if _is_written(folder / path, before):  # mode bits do not bind root
+    for wanted, given in zip(config["in_paths"], inputs, strict=True):
+        if given._written_copies():
+            path = wanted["path"]
             raise TaskFailure(f"Program wrote into '{path}', which is read-only; give it write=True")
     return [instance_at(folder / path, path) for path in config["out_paths"]]
 
 
-def _map_inputs(ctx: Context, inputs: list[DataInstance], folder: Path) -> dict[str, os.stat_result]:
-    """Put the inputs of a program into its directory, and return the status of the read-only copies."""
+def _map_inputs(ctx: Context, inputs: list[DataInstance], folder: Path) -> None:
+    """Put the inputs of a program into its directory."""
     mapped: dict[str, ID] = {}
-    copies = {}
     for wanted, key, given in zip(ctx.spec.config["in_paths"], ctx.spec.inputs, inputs, strict=True):
         path = wanted["path"]
         if path in mapped:
@@ -120,23 +122,9 @@ def _map_inputs(ctx: Context, inputs: list[DataInstance], folder: Path) -> dict[
         if wanted["write"]:
             given.write(place)
         elif given.data_type is DataType.BLOB and given.info.size <= COPY_SIZE_MAX:
-            given.write(place)
-            make_read_only(place)
-            earlier = time.time() - 1  # so that a change shows: file clocks tick slowly
-            os.utime(place, (earlier, earlier))
-            copies[path] = place.lstat()
+            given._copy_read_only(place)
         else:
             _link(given, place)
-    return copies
-
-
-def _is_written(place: Path, before: os.stat_result) -> bool:
-    try:
-        now = place.lstat()
-    except OSError:
-        return False
-    is_same = (now.st_ino, now.st_mode) == (before.st_ino, before.st_mode)
-    return is_same and now.st_mtime_ns != before.st_mtime_ns
 
 
 def _link(given: DataInstance, place: Path) -> None:

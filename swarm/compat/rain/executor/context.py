@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import shutil
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
@@ -32,6 +32,9 @@ class Context:
         self.output_specs = output_specs
         self._scratch = scratch
         self._path_count = 0
+        self._is_live = False  # a task waits to read the output while it is made
+        self._chunk_sizes: list[int] | None = None
+        self._chunks_of: Callable[[int], Iterator[bytes]] = lambda _position: iter(())
         self._debug_lines: list[str] = []
 
     def blob(self, value: Any, content_type: str | None = None, encode: str | None = None) -> DataInstance:

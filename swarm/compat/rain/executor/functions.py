@@ -6,9 +6,11 @@ import base64
 import os
 import traceback
 from collections.abc import Callable, Mapping, Sequence
+from types import GeneratorType
 from typing import Any, Final
 
 from swarm.compat.rain.executor.context import Context
+from swarm.compat.rain.executor.streams import write_chunks
 from swarm.compat.rain.model.content_type import encode_value, merge_content_types, refinement
 from swarm.compat.rain.model.data_instance import DataInstance
 from swarm.compat.rain.model.errors import RainException, TaskFailure
@@ -31,9 +33,14 @@ def run_function(ctx: Context, inputs: list[DataInstance]) -> list[DataInstance]
     os.chdir(ctx._new_folder())
     try:
         ctx.function = _function(ctx.spec.inputs[0].id, inputs[0])
-        args = [_argument(packed, inputs) for packed in config["args"]]
-        kwargs = {name: _argument(packed, inputs) for name, packed in config["kwargs"].items()}
-        values = _values(ctx, ctx.function(ctx, *args, **kwargs))
+        args = [_argument(ctx, packed, inputs) for packed in config["args"]]
+        kwargs = {name: _argument(ctx, packed, inputs) for name, packed in config["kwargs"].items()}
+        result = ctx.function(ctx, *args, **kwargs)
+        if isinstance(result, GeneratorType) and config["encode_outputs"] == [None]:
+            result = write_chunks(ctx, result)
+        if any([given._written_copies() for given in inputs]):
+            raise RainException("Task wrote through the link to a read-only input; use write() for a copy")
+        values = _values(ctx, result)
         made = zip(values, config["encode_outputs"], ctx.output_specs, strict=True)
         return [_instance(ctx, value, encode, spec.content_type) for value, encode, spec in made]
     except Exception:  # noqa: BLE001 - the user's function raises what it likes
@@ -47,10 +54,12 @@ def _function(key: ID, code: DataInstance) -> Callable[..., Any]:
     return function
 
 
-def _argument(packed: dict[str, Any], inputs: list[DataInstance]) -> Any:
+def _argument(ctx: Context, packed: dict[str, Any], inputs: list[DataInstance]) -> Any:
     """Unpickle an argument, with an instance or its value in the place of each data object."""
 
     def load_input(position: Any) -> object:
+        if packed.get("stream"):
+            return ctx._chunks_of(position)
         given = inputs[position]
         assert given.spec is not None, "inputs have specifications"
         if packed["content_type"]:

@@ -13,12 +13,14 @@ import json
 import os
 import shutil
 import tempfile
+from collections.abc import Iterator
 from pathlib import Path
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from swarm.compat.rain.executor.builtin import HANDLERS, Handler
 from swarm.compat.rain.executor.context import Context
 from swarm.compat.rain.executor.functions import run_function
+from swarm.compat.rain.executor.streams import live_chunks, stored_chunks
 from swarm.compat.rain.model import directories
 from swarm.compat.rain.model.attributes import ObjectInfo, ObjectSpec, TaskSpec
 from swarm.compat.rain.model.content_type import refinement
@@ -27,6 +29,9 @@ from swarm.compat.rain.model.data_type import DataType
 from swarm.compat.rain.model.errors import RainException, TaskFailure
 from swarm.exec.runtime.staging import Staged, stage
 from swarm.wire.messages import INLINE_SIZE_MAX
+
+if TYPE_CHECKING:
+    from swarm.client.specs.shared_future import SharedFuture
 
 EXECUTOR_TAG: Final = "rain="
 """A governor has this tag with the name of each of its external executors."""
@@ -37,14 +42,18 @@ DEBUG_SIZE_MAX: Final = 10_000
 
 Source = tuple[bytes | Path, bytes | None, int]
 """An input: its data, the report of its producer (None for a constant), and which output it is there."""
+Live = dict[int, tuple["SharedFuture", "SharedFuture"]]
+"""The report and the data of inputs that are still being made, by position. Their sources are empty."""
 
 
-def run_task(description: str, sources: list[Source]) -> Any:
+def run_task(description: str, sources: list[Source], live: Live, is_live: bool) -> Any:
     """Run a task and return its report, or a list of its report and its outputs.
 
     Args:
         description: JSON: the specification of the task, and the lists of those of its inputs and outputs.
         sources: one for each input.
+        live: see `Live`.
+        is_live: another task waits to read the output while it is made.
 
     Raises:
         TaskFailure: the task has failed.
@@ -55,9 +64,19 @@ def run_task(description: str, sources: list[Source]) -> Any:
         _input(ObjectSpec._from_json(spec), data, read_report(report)["outputs"][position] if report else {})
         for spec, (data, report, position) in zip(input_specs, sources, strict=True)
     ]
+
+    def chunks_of(position: int) -> Iterator[bytes]:
+        if position in live:
+            return live_chunks(*live[position])
+        report = sources[position][1]
+        return stored_chunks(inputs[position], read_report(report).get("chunks") if report else None)
+
     with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as folder:
         scratch = Path(os.path.realpath(folder))
         ctx = Context(TaskSpec._from_json(task), [ObjectSpec._from_json(o) for o in output_specs], scratch)
+        ctx._is_live, ctx._chunks_of = is_live, chunks_of
+        for given in inputs:
+            given._new_path = ctx._new_path
         try:
             with contextlib.chdir(scratch):
                 outputs = _handler(ctx.spec.task_type)(ctx, inputs)
@@ -104,8 +123,11 @@ def _results(ctx: Context, outputs: list[DataInstance], scratch: Path) -> Any:
             info.content_type = refinement(spec.content_type, info.content_type)
         infos.append(info._to_json())
     ctx.info.debug = ctx._debug_text()
+    fields: dict[str, Any] = {"task": {"user": ctx.info.user, "debug": ctx.info.debug}, "outputs": infos}
+    if ctx._chunk_sizes is not None:
+        fields["chunks"] = ctx._chunk_sizes
     try:
-        report = json.dumps({"task": {"user": ctx.info.user, "debug": ctx.info.debug}, "outputs": infos})
+        report = json.dumps(fields)
     except (TypeError, ValueError) as error:
         raise TaskFailure(f"info.user can hold only JSON values: {error}") from None
     files = dict.fromkeys([content for content in contents if isinstance(content, Path)])

@@ -5,6 +5,8 @@ from __future__ import annotations
 import io
 import os
 import shutil
+import time
+from collections.abc import Callable
 from pathlib import Path
 from typing import IO, Any
 
@@ -47,6 +49,8 @@ class DataInstance:
         self._data = data
         self._path = None if path is None else Path(path).absolute()
         self._loaded: list[Any] = []
+        self._new_path: Callable[[], Path] | None = None  # of the task whose input it is
+        self._copies: list[tuple[Path, os.stat_result]] = []
 
     @property
     def content_type(self) -> str | None:
@@ -95,11 +99,26 @@ class DataInstance:
 
     def link(self, path: str | os.PathLike[str]) -> None:
         """Make the content appear at `path`, read-only; a file in a task is not copied."""
+        if self._path is None and self._new_path is not None and self.data_type is DataType.BLOB:
+            own = self._new_path()  # where a change shows, even if the task moves `path`
+            self._copy_read_only(own)
+            self._path = own
         if self._path is not None and self.data_type is DataType.BLOB:
             Path(path).symlink_to(self._path)
         else:
-            self.write(path)
-            directories.make_read_only(Path(path))
+            self._copy_read_only(Path(path))
+
+    def _copy_read_only(self, place: Path) -> None:
+        self.write(place)
+        directories.make_read_only(place)
+        if self.data_type is DataType.BLOB:
+            earlier = time.time() - 1  # so that a change shows: file clocks tick slowly
+            os.utime(place, (earlier, earlier))
+            self._copies.append((place.absolute(), place.lstat()))
+
+    def _written_copies(self) -> list[Path]:
+        """Return the read-only copies that were written into: mode bits do not bind root."""
+        return [place for place, before in self._copies if _is_written(place, before)]
 
     def _open(self) -> IO[bytes]:
         if self._path is None:
@@ -114,3 +133,12 @@ class DataInstance:
     def __repr__(self) -> str:
         where = f"path={str(self._path)!r}" if self._data is None else f"size={len(self._data)}B"
         return f"<DataInstance {where}>"
+
+
+def _is_written(place: Path, before: os.stat_result) -> bool:
+    try:
+        now = place.lstat()
+    except OSError:
+        return False
+    is_same = (now.st_ino, now.st_mode) == (before.st_ino, before.st_mode)
+    return is_same and now.st_mtime_ns != before.st_mtime_ns

@@ -2,6 +2,9 @@
 
 The mesh keeps a task's outputs while its future is held. Each future is held until its task has finished, so
 that the client hears the report, and after that only while an output is kept.
+
+A task that reads a stream does not depend on its producer in the mesh. It is held back here until the first
+chunk was heard, so that readers cannot take up all room while their producers wait.
 """
 
 from __future__ import annotations
@@ -10,18 +13,22 @@ import contextlib
 import functools
 import json
 import math
+import re
 import threading
 import time
 from collections import Counter, deque
+from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Final, final
 
 import swarm
+from swarm.client.jobs.events import ItemFeed
 from swarm.client.specs.tasks import call_of, split_options
 from swarm.compat.rain.cluster.event_log import EventLog
 from swarm.compat.rain.executor.runner import EXECUTOR_TAG, run_task
 from swarm.compat.rain.model.errors import RainException, TaskFailure
 from swarm.compat.rain.sessions.run import DataObject, End, Run, Task
 from swarm.core.errors import AttemptsExhausted, ConfigError, SwarmError, TaskFailed
+from swarm.serialization.serialize import FileOf
 
 if TYPE_CHECKING:
     from swarm.client.jobs.futures import Future
@@ -30,6 +37,8 @@ if TYPE_CHECKING:
 IN_FLIGHT_MAX: Final = 4000
 """Unfinished tasks that the mesh has at once. Each costs the client 5 kB, so later ones wait in order."""
 NOT_SENT: Final = -1
+_LIVE: Final = (b"", None, 0)
+"""The source of an input that is read as a stream while it is made."""
 EVENT_ITEMS_MAX: Final = 1000
 ACCEPT_TIMEOUT_S: Final = 10.0
 MANIFEST: Final = "rain manifest"
@@ -39,6 +48,12 @@ MANIFEST: Final = "rain manifest"
 def job_suffix(session_id: int) -> str:
     """Return how the name of a session's job ends."""
     return f" (Rain session {session_id})"
+
+
+def session_of_job(name: str) -> int | None:
+    """Return the session that a job's name tells, None for a job that is no Rain session."""
+    found = re.search(r" \(Rain session (\d+)\)$", name)
+    return int(found[1]) if found else None
 
 
 @final
@@ -53,6 +68,10 @@ class OwnRun(Run):
         self._node_tags: set[str] = set()
         self._sending = threading.RLock()
         self._unsent: deque[Task] = deque()
+        self._held: dict[Task, list[Task]] = {}  # unsent ones, by the task that has to be sent or begin first
+        self._unsent_count = 0
+        self._silent: set[Task] = set()  # producers of streams that have told nothing yet
+        self._begun: set[Task] = set()  # and those that have, and are not finished
         self._uses: Counter[DataObject] = Counter()  # by the tasks that are not sent
         self._futures: dict[object, Future[Any]] = {}
         """Of kept objects: that of its producer, or of the constant itself."""
@@ -75,6 +94,11 @@ class OwnRun(Run):
                     given._consumers += 1
                     self._uses[given] += 1
             self._unsent.extend(tasks)
+            self._unsent_count += len(tasks)
+            if not self._is_detached:  # which has to send everything now
+                producers = [task.inputs[place]._producer for task in tasks for place in task._streams]
+                unsent = [producer for producer in producers if self.pending.get(producer) == NOT_SENT]
+                self._silent.update([producer for producer in unsent if producer._is_generator])
         numbers = self._send()
         if self._is_detached and self._error is None:
             self._add_manifest(tasks, numbers, dataobjs)
@@ -104,6 +128,8 @@ class OwnRun(Run):
         with self._sending, self._job.bunch():
             while self._unsent and self._error is None and self._in_flight() < room:
                 task = self._unsent.popleft()
+                if self._is_held(task):
+                    continue
                 try:
                     numbers.append(self._add(task))
                 except (SwarmError, TypeError, ValueError) as error:
@@ -115,14 +141,38 @@ class OwnRun(Run):
         return numbers
 
     def _in_flight(self) -> int:
-        return len(self.pending) - len(self._unsent)
+        return len(self.pending) - self._unsent_count
+
+    def _is_held(self, task: Task) -> bool:
+        """Put a task aside if it has to wait for the beginning of a stream, or for one that does."""
+        for place, given in enumerate(task.inputs if self._silent or self._held else ()):
+            producer = given._producer
+            is_silent = producer in self._silent and place in task._streams
+            if is_silent or self.pending.get(producer) == NOT_SENT:
+                self._held.setdefault(producer, []).append(task)
+                return True
+        return False
+
+    def _on_heard(self, producer: Task) -> None:
+        """Send the readers of a stream that has begun, or whose producer has finished."""
+        with self._sending:
+            self._begun.discard(producer)
+            if producer._end is None:
+                self._begun.add(producer)
+            self._silent.discard(producer)
+            self._unsent.extendleft(reversed(self._held.pop(producer, ())))
+            self._send()
 
     def _add(self, task: Task) -> int:
         """Submit a task and return its number."""
-        is_function = task.task_type == "py/"
-        sources = [self._source(given, is_function and not place) for place, given in enumerate(task.inputs)]
-        call = call_of(run_task, (_description(task), sources), {}, _options(task, self._node_tags))
-        future = self._job.submit(call)
+        live = {
+            place: self._shared_outputs(task.inputs[place])
+            for place in task._streams
+            if task.inputs[place]._producer in self._begun
+        }
+        sources = [_LIVE if place in live else self._source(given) for place, given in enumerate(task.inputs)]
+        arguments = (_description(task), sources, live, task in self._silent)
+        future = self._job.submit(call_of(run_task, arguments, {}, _options(task, self._node_tags)))
         for given in task.inputs:
             self._uses[given] -= 1
             if not self._uses[given]:
@@ -133,17 +183,25 @@ class OwnRun(Run):
             if output in self._uses or output.is_kept():
                 self._futures[output] = future
         self.pending[task] = future.task
+        self._unsent_count -= 1
+        self._unsent.extendleft(reversed(self._held.pop(task, ())))
+        if task in self._silent:
+            _on_first_item(future, functools.partial(self._on_heard, task))
         future.add_done_callback(functools.partial(self._on_done, task))
         return future.task
 
-    def _source(self, dataobj: DataObject, in_memory: bool) -> tuple[object, object, int]:
+    def _shared_outputs(self, dataobj: DataObject) -> tuple[object, object]:
+        future = self._futures[dataobj]
+        return self._job.share(future), self._job.share(future[1])
+
+    def _source(self, dataobj: DataObject) -> tuple[object, object, int]:
         """Return an input as `run_task` takes it."""
         if dataobj._producer is not None:
             future = self._futures[dataobj]
-            return swarm.as_file(future[dataobj._position + 1]), future, dataobj._position
+            return FileOf(future[dataobj._position + 1], None), future, dataobj._position
         if dataobj not in self._futures:
             self._futures[dataobj] = self._job.put(dataobj._data)
-        return self._futures[dataobj] if in_memory else swarm.as_file(self._futures[dataobj]), None, 0
+        return FileOf(self._futures[dataobj], None), None, 0
 
     def _on_done(self, task: Task, future: Future[Any]) -> None:
         if self._error is not None:
@@ -159,7 +217,9 @@ class OwnRun(Run):
                 self._fail(f"{lost}{error}", task if isinstance(error, TaskFailed) else None)
             return
         self._finish(task, end)
-        if self._unsent and not self._is_detached and self._in_flight() <= IN_FLIGHT_MAX * 3 // 4:
+        if task._is_generator:
+            self._on_heard(task)
+        elif self._unsent and not self._is_detached and self._in_flight() <= IN_FLIGHT_MAX * 3 // 4:
             self._send()
 
     def _record_submit(self, tasks: list[Task], dataobjs: list[DataObject]) -> None:
@@ -196,6 +256,19 @@ class OwnRun(Run):
         self._futures[future] = future
         with contextlib.suppress(TimeoutError):  # then the mesh has the tasks, whatever happens to the client
             future.result(ACCEPT_TIMEOUT_S)
+
+
+def _on_first_item(future: Future[Any], callback: Callable[[], None]) -> None:
+    """Call back once, when a task has told an item."""
+    waiting = [callback]
+
+    def on_item(_item: object) -> None:
+        if waiting:
+            future.job.call_back(waiting.pop())
+            future.job.close_feed(feed)
+
+    feed = ItemFeed(future.task, on_item)
+    future.job.open_feed(feed)
 
 
 @functools.lru_cache(maxsize=64)

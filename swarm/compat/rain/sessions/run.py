@@ -30,7 +30,8 @@ DataObject = Any
 POLL_S: Final = 0.25
 DISCARD_TIMEOUT_S: Final = 5.0
 UNFIT_S: Final = 1.0
-"""How long no governor fits a task before the user is warned."""
+"""How long no governor fits a task before the user is told."""
+_LOST: Final = ("suspect", "dead")
 _UNFIT: Final = re.compile(r"^waiting: no node can run|cores; no node has more than")
 
 
@@ -102,7 +103,7 @@ class Run(ABC):
         self.end(cancel)
 
     def wait_until(self, is_done: Callable[[], bool]) -> None:
-        """Wait for a condition on the finished tasks; raises as `check`."""
+        """Wait for a condition on the finished tasks; raises as `check`, and for a task that fits nowhere."""
         unfit_since, warned = time.monotonic(), ""
         while True:
             reason = self.refresh()
@@ -112,7 +113,9 @@ class Run(ABC):
             if not _UNFIT.search(reason):
                 unfit_since = time.monotonic()
             elif reason != warned and time.monotonic() - unfit_since >= UNFIT_S:
-                warned = reason  # no error: a governor that fits may still join
+                if not any([node["slots"] and node["state"] in _LOST for node in self._mesh.nodes()]):
+                    raise RainException(f"{reason.removeprefix('waiting: ')}; start a governor that fits")
+                warned = reason  # no error: the governor that fits may come back
                 warnings.warn(reason, RainWarning, stacklevel=_level_of_program())
         self.check()
 
