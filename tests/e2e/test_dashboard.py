@@ -59,7 +59,10 @@ def gated_job(site, gates, names, name="gated"):
     graph = nx.DiGraph()
     for one in names:
         graph.add_node(
-            one, task=swarm.program(["sh", "-c", GATED, one, str(gates)], stream=True, outputs=["out.txt"])
+            one,
+            task=swarm.program(
+                ["sh", "-c", GATED, one, str(gates)], stream=True, outputs=["out.txt"], name=one
+            ),
         )
     site.mesh.run_graph(graph, name=name)
     return wait_for(lambda: [job["job"] for job in site.mesh.jobs() if job["name"] == name])[0]
