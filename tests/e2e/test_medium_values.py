@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import random
+import time
 
 import swarm
 
@@ -33,3 +34,17 @@ def test_medium_values_travel_together_and_arrive_right():
             sum(data) for data, _ in expected
         ]
         assert requests == ["put_batch"]
+
+
+def test_gather_fetches_results_while_it_waits_for_others(tmp_path):
+    def wait_for(path):
+        while not path.exists():
+            time.sleep(0.01)
+
+    with swarm.local(nodes=1, cores=2) as mesh:
+        transport = mesh.engine._transport
+        fetch_batch = transport.fetch_batch
+        transport.fetch_batch = lambda *args: (tmp_path / "go").touch() or fetch_batch(*args)
+        last = mesh.options(timeout_s=120).submit(wait_for, tmp_path / "go")
+        made = mesh.map(lambda number: bytes([number]) * 900_000, range(6))
+        assert mesh.gather([last, *made]) == [None, *[bytes([number]) * 900_000 for number in range(6)]]

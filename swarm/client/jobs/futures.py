@@ -49,6 +49,9 @@ ALL_COMPLETED: Final = "ALL_COMPLETED"
 FETCH_GRACE_S: Final = 30.0
 """A timeout is for the task: the download of its result gets at least so long."""
 
+_AHEAD_BYTES: Final = 4 * 1024 * 1024
+"""Of results that `gather` fetches together before all tasks have ended."""
+
 _lock = threading.Lock()
 _held: Final[set[BaseFuture[Any]]] = set()
 """Futures with callbacks that have not run: their results are wanted, whoever else holds them."""
@@ -651,21 +654,37 @@ def wait(
 
 
 def _wait_for_all(futures: list[Future[T]], timeout: float | None) -> None:
-    """Wait until all have results, or raise the first error; this thread is woken only once for that."""
-    ended: SimpleQueue[SwarmError | None] = SimpleQueue()
+    """Wait until all have results, or raise the first error.
+
+    This thread is woken only once for that. Without a timeout it is also woken whenever a batch of medium
+    results is ready, and fetches it while the other tasks run.
+    """
+    ended: SimpleQueue[SwarmError | list[BaseFuture[T]] | None] = SimpleQueue()
     left = itertools.count(len(futures) - 1, -1)
+    ready: list[BaseFuture[T]] = []
+    ready_bytes, is_over = 0, False
 
     def count(future: BaseFuture[T]) -> None:
+        nonlocal ready, ready_bytes, is_over
         error = future.failure()
         if error is not None or not next(left):
+            is_over = True
             ended.put(error)
+        elif timeout is None and (output := future.unfetched()) and output.size <= _AHEAD_BYTES:
+            ready.append(future)
+            ready_bytes += output.size
+            if ready_bytes >= _AHEAD_BYTES:
+                ended.put(ready)
+                ready, ready_bytes = [], 0
 
     try:
         for future in futures:
             future.add_waker(count)
-        if ended.empty():
+        if not is_over:
             step_aside()
-        error = ended.get(timeout=None if timeout is None else min(max(0.0, timeout), threading.TIMEOUT_MAX))
+        wait_s = None if timeout is None else min(max(0.0, timeout), threading.TIMEOUT_MAX)
+        while isinstance(error := ended.get(timeout=wait_s), list):
+            _fetch_ahead(itertools.takewhile(lambda _: not is_over, error))
     except Empty:
         distinct = set(futures)
         pending = sum([not future.done() for future in distinct])
@@ -675,6 +694,13 @@ def _wait_for_all(futures: list[Future[T]], timeout: float | None) -> None:
             future.remove_waker(count)
     if error is not None:
         raise error.with_traceback(None)
+
+
+def _fetch_ahead(futures: Iterable[BaseFuture[Any]]) -> None:
+    with contextlib.suppress(SwarmError, TimeoutError):  # whoever reads the result is told
+        for future in futures:
+            if output := future.unfetched():
+                future.supply(output, future.job.fetch_blocking(future.task, future.output, FETCH_GRACE_S))
 
 
 def gather(futures: Iterable[Future[T]], timeout: float | None = None) -> list[T]:
