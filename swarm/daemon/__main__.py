@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import sys
 
-from swarm.daemon.gc_tuning import loading
+from swarm.daemon.lean_imports import load_libraries
 
 if __name__ == "__main__":
-    with loading():
-        from swarm.daemon.daemon import main
+    load_libraries()
+    from swarm.daemon.daemon import main
+
     sys.exit(main(sys.argv[1:]))
