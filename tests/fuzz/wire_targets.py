@@ -6,6 +6,8 @@ from collections.abc import Callable
 from typing import Any
 
 from sims.mesh.observer import CLIENT, MESSAGE, PACKET
+from swarm.channels.endpoint import Endpoint
+from swarm.channels.switch import Switch
 from swarm.client.connection.session import Session
 from swarm.core.effects import SendToClient
 from swarm.core.errors import DecodeError, RemoteProtocolError
@@ -22,11 +24,18 @@ from swarm.home.json_text import to_json
 from swarm.net.streams.websocket import split_batch_untrusted
 from swarm.node import Node
 from swarm.node.config import NodeConfig
+from swarm.wire.channel_frames import ABSENT, ATTACH, header_untrusted, is_channel_frame, pack_header
 from swarm.wire.checkpoint import checkpoint_untrusted, scope_untrusted
 from swarm.wire.codec import Body, Stamp, pack, pack_frame, unpack_frame_untrusted, unpack_untrusted
 from swarm.wire.executor_frames import DONE, FAILED, OUTPUT, READY, ExecutorFrameReader, pack_executor_frame
 from swarm.wire.facts import completion_untrusted, failure_untrusted, outputs_untrusted
-from swarm.wire.job_part import data_output_untrusted, data_payload, job_part_untrusted
+from swarm.wire.job_part import (
+    TaskOptions,
+    data_output_untrusted,
+    data_payload,
+    job_part_untrusted,
+    options_untrusted,
+)
 from swarm.wire.live import ItemReader, pack_item, pack_progress, progress_untrusted
 from swarm.wire.messages import CLIENT_CALL, CLIENT_REPLY
 from swarm.wire.orders import (
@@ -47,6 +56,26 @@ SOURCE = ("10.0.0.2", 7117)
 WAYS = (PACKET, MESSAGE, CLIENT, "executor")
 STEPS_MAX = 12
 SCOPE = [3, 20, [1, 2], [15, 20], [0, 10]]
+
+
+def _channel_frames(_traffic: Traffic) -> list[bytes]:
+    route = (JOB, ME, bytes(len(JOB)), ONE, 7, 1)
+    return [pack_header(kind, 0, 0, route, 1, 0, 3) + b"abc" for kind in range(ATTACH, ABSENT + 1)]
+
+
+def _endpoint() -> Act:
+    def act(frame: bytes) -> None:
+        endpoint, switch = Endpoint(JOB, 1), Switch(ME)
+        endpoint.send(endpoint.peer(bytes(len(JOB)), 0.0), 0, 0, 0, [b"message"], 0.0)
+        for now in (1.0, 2.0):
+            if is_channel_frame(frame):
+                switch.route(1, frame)
+            endpoint.receive(frame, now)
+            endpoint.handle_deadline(now)
+        endpoint.check_invariants()
+        switch.check_invariants()
+
+    return act
 
 
 def _listed(decoder: Callable[[list[object]], object]) -> Callable[[], Act]:
@@ -287,6 +316,15 @@ WIRE_TARGETS = [
     ),
     Target("failure", _listed(failure_untrusted), lambda _: [pack(FAILURE[6])], MSGPACK, (DecodeError,)),
     Target("assignment", _listed(assignment_untrusted), lambda _: [pack(ORDER)], MSGPACK, (DecodeError,)),
+    Target(
+        "options",
+        _listed(options_untrusted),
+        lambda _: [pack(TaskOptions().to_wire())],
+        MSGPACK,
+        (DecodeError,),
+    ),
+    Target("channel header", plain(header_untrusted), _channel_frames, MSGPACK, (DecodeError,)),
+    Target("channel frame", _endpoint, _channel_frames, MSGPACK, ()),
     Target(
         "resources",
         _listed(resources_untrusted),

@@ -160,6 +160,7 @@ VALID: dict[int, list[Any]] = {
     messages.CLIENT_WATCH: [1, JOB, True],
     messages.CLIENT_CALL: [1, "job", {"job": JOB}],
     messages.CLIENT_UNWATCH: [JOB],
+    messages.CHANNEL_FRAME: [bytes([2]) + bytes(120)],
     messages.CLIENT_RELEASE: [JOB, [1]],
     messages.HELLO: [b"rumour", b"digest..", True, 1, 1, False],
     messages.PING: [1, ME, b"digest..", [b"rumour"]],
