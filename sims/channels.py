@@ -146,14 +146,16 @@ class ChannelWorld:
         return party
 
     def _follow_executors(self) -> None:
-        pids, runs = [client.job for client in self._clients], {}
+        pids = [client.job for client in self._clients]
+        runs: dict[tuple[int, int, int], Party] = {}
         for host in self.cluster.hosts:
             for executor in [] if host.node is None else host.executors.values():
                 if executor.queue and executor.queue[0].job in pids:
                     key = (host.index, host.epoch, executor.queue[0].handle)
-                    runs[key] = self._runs.pop(key, None) or self._new_party(executor.queue[0].job, False)
-                    if runs[key].session < 0:
-                        self._attach(runs[key], host.index)
+                    if key not in self._runs:
+                        self._runs[key] = self._new_party(executor.queue[0].job, False)
+                        self._attach(self._runs[key], host.index)
+                    runs[key] = self._runs.pop(key)
         for party in self._runs.values():
             if party in self._living:
                 self.end(party)

@@ -157,8 +157,11 @@ class Endpoint:
 
     def set_links(self, links: list[NodeId], now: float) -> None:
         """Take the nodes that it is attached to; the first carries what is for other nodes."""
+        gone = [node for node in self._links if node not in links]
         self._links, self._home = links, links[0] if links else NO_NODE
         for peer in self.peers.values():
+            if peer.node in gone:
+                self.look_again(peer, now)
             if not peer.fate:
                 self._probe(peer, now)  # frames may have gone with a link, or be overtaken on a new one
 

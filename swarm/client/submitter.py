@@ -11,6 +11,7 @@ from swarm.client.connection.engine import Engine
 from swarm.client.jobs.builder import JobBuilder
 from swarm.client.jobs.futures import BaseFuture
 from swarm.client.processes.options import PROCESS_OPTIONS
+from swarm.client.specs.options import OPTION_NAMES
 from swarm.client.specs.snapshots import Batch, LazyBatch, Snapshots
 from swarm.client.specs.tasks import Call, Preset, Program, split_options
 from swarm.core.errors import ConfigError, LocalProtocolError
@@ -68,6 +69,11 @@ class Submitter(Generic[F]):
     def __init__(self, target: Target[F], chosen: Mapping[str, Any]) -> None:
         self._target: Final = target
         self._chosen: Final = dict(chosen)
+        for key in chosen.keys() - OPTION_NAMES - PROCESS_OPTIONS:
+            known = f"{', '.join(sorted(OPTION_NAMES))}; for spawn() and actor() also "
+            raise ConfigError(
+                f"unknown option {key!r}; known are {known}{', '.join(sorted(PROCESS_OPTIONS))}"
+            )
         self._not_for_tasks: Final = sorted(PROCESS_OPTIONS & chosen.keys())
         self._split: Final = split_options({key: chosen[key] for key in chosen if key not in PROCESS_OPTIONS})
 

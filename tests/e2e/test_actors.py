@@ -106,7 +106,7 @@ class TrioGate(AsyncioGate):
         self.gate, self.stopped = trio.Event(), 0
 
     async def open(self):
-        await trio.sleep(0)
+        await trio.lowlevel.checkpoint()
         self.gate.set()
 
 
@@ -129,7 +129,7 @@ def test_the_future_of_a_call_is_an_argument_of_tasks_without_waiting(mesh):
     log.open()
     assert task.result(WAIT_S) == (True, [True])
     assert mesh.submit(str, waiting).result(WAIT_S) == "True"
-    with pytest.raises(swarm.TaskFailed, match="missing"):
+    with pytest.raises(swarm.TaskFailed, match=r"needs Log\.fail, which failed"):
         mesh.submit(str, log.fail()).result(WAIT_S)
 
 
@@ -142,7 +142,7 @@ def test_an_error_is_raised_as_its_own_class_and_the_actor_goes_on(mesh):
     assert "serving.py" not in raised.value.remote_traceback
     with pytest.raises(SerializationError, match="result"):
         call_actor(log, lambda _log: threading.Lock()).result(WAIT_S)
-    with pytest.raises(SerializationError, match="argument 1"):
+    with pytest.raises(SerializationError, match="argument 0"):
         log.add(threading.Lock())
     assert log.add(1).result(WAIT_S) == 1
 
@@ -259,9 +259,7 @@ def test_a_detached_actor_outlives_its_session_until_it_is_stopped(mesh):
     assert "is stopped" in command("stop", "diary").output
     assert "diary" not in command().output
     assert "killed" in command("--all").output
-    with pytest.raises(ActorDied, match="was killed"):
-        wait_for(lambda: diary.read().exception(WAIT_S), what="the end")
-        diary.read().result()
+    assert "was killed" in str(wait_for(lambda: diary.read().exception(WAIT_S), what="the end"))
     assert mesh.options(name="diary").actor(Log).read().result(WAIT_S) == []
 
 

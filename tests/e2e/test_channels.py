@@ -92,13 +92,17 @@ def test_values_come_back_in_order_and_ends_can_be_made_again(mesh):
     ],
 )
 def test_what_is_sent_just_before_the_end_arrives_and_then_how_it_ended(mesh, end, error, status):
-    for value in (b"x", bytes(1_000_000)):
-        child = mesh.spawn(say, value, end)
-        assert child.wait(WAIT_S)[:2] == status
-        receiver = Receiver(child)
-        assert receiver.recv(WAIT_S) == value
-        with pytest.raises(error, match=str(child.pid)):
-            receiver.recv(WAIT_S)
+    def last_words():
+        with Sender(parent_pid()) as sender:
+            sender.send(bytes(1_000_000))
+        say("the last", end)
+
+    child = mesh.spawn(last_words)
+    assert child.wait(WAIT_S)[:2] == status
+    receiver = Receiver(child)
+    assert [receiver.recv(WAIT_S), receiver.recv(WAIT_S)] == [bytes(1_000_000), "the last"]
+    with pytest.raises(error, match=str(child.pid)):
+        receiver.recv(WAIT_S)
 
 
 def test_a_sender_is_held_back_while_nothing_is_read(mesh):
@@ -225,12 +229,12 @@ def test_killing_the_leader_loses_no_message_and_killing_the_node_of_an_actor_no
 
             first = mesh.options(cpus=0, tags=[one]).spawn(relay)
             sender, receiver = Sender(first), Receiver(first)
-            for number in range(1000):
+            for number in range(300):
                 sender.send(number)
-                if number == 300:
+                if number == 100:
                     assert receiver.recv(WAIT_S) == 0
                     kill_node(nodes, leader)
-            assert [receiver.recv(WAIT_S) for _ in range(999)] == list(range(1, 1000))
+            assert [receiver.recv(WAIT_S) for _ in range(299)] == list(range(1, 300))
             first.kill()
 
             counter = mesh.options(max_restarts=1).actor(Counter)

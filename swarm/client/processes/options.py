@@ -59,7 +59,10 @@ class ProcessOptions:
         self.gets_existing: Final = _flag(chosen, "get_if_exists")
         self.outlives_task: Final = _flag(chosen, "outlives_task")
         self.namespace: Final = checked_text(str(chosen.get("namespace") or ""), "the namespace")
-        self.meta: Final = dict(chosen.get("meta") or {})
+        meta = chosen.get("meta") or {}
+        if not isinstance(meta, Mapping):
+            raise ConfigError(f"meta is a mapping of plain values, not {meta!r}")
+        self.meta: Final = dict(meta)
         packed(self.meta, "meta")
         rest = {key: value for key, value in chosen.items() if key not in PROCESS_OPTIONS}
         cpus = split_options({"cpus": rest.get("cpus", 0 if is_actor else PROCESS_CPUS)})[2].cpus

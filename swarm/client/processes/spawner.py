@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import contextlib
+import inspect
 import time
 from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING, Any, Final, final
+from types import MethodType
+from typing import Any, Final, final
 
 from swarm.client.errors import Refused
 from swarm.client.jobs.graphs import new_job
@@ -17,7 +19,7 @@ from swarm.client.processes.handles import ActorHandle, Interface, methods_of
 from swarm.client.processes.mailbox import Site
 from swarm.client.processes.options import ProcessOptions
 from swarm.client.processes.pids import Pid, pid_bytes
-from swarm.client.processes.process import ASK_S, Process, ask
+from swarm.client.processes.process import ASK_S, OpenMesh, Process, ask
 from swarm.client.processes.running import run_process
 from swarm.client.processes.serving import async_methods, serve_actor
 from swarm.client.specs.signatures import check_call
@@ -26,9 +28,6 @@ from swarm.core.ids import short
 from swarm.serialization.serialize import function_name
 from swarm.wire import processes as words
 from swarm.wire.channel_frames import REPLIES
-
-if TYPE_CHECKING:
-    from swarm.client.mesh import Mesh
 
 ASYNC_CONCURRENCY: Final = 1000
 CLOSE_S: Final = 5.0
@@ -39,7 +38,7 @@ _PAUSE_S: Final = 0.02
 class Spawner:
     """Does the work of the methods of `Mesh` about processes and actors, which document it."""
 
-    def __init__(self, mesh: Mesh, site: Site) -> None:
+    def __init__(self, mesh: OpenMesh, site: Site) -> None:
         self._mesh, self._site = mesh, site
         self._followed: dict[bytes, Process] = {}
         self._jobs: dict[bytes, ClientJob] = {}  # started here, and not ended
@@ -78,7 +77,10 @@ class Spawner:
         if not isinstance(kind, type):
             raise TypeError(f"{kind!r} is no class; actor(Class, *args) takes a class and makes the instance")
         options = ProcessOptions(chosen, is_actor=True)
-        check_call(kind, args, kwargs)
+        try:
+            check_call(MethodType(inspect.getattr_static(kind, "__init__"), kind), args, kwargs)
+        except TypeError as error:
+            raise TypeError(f"{kind.__name__}.{error}") from None
         concurrency = options.max_concurrency or (ASYNC_CONCURRENCY if async_methods(kind) else 1)
         interface = Interface(kind.__name__, methods_of(kind), options.call_retries, concurrency)
         job = self._new_job(options, {"kind": "actor", "class": kind.__name__, "calls": list(interface)})

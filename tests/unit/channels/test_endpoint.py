@@ -166,7 +166,7 @@ def test_an_idle_channel_is_probed_once_a_minute():
     wire, frames = Wire(), []
     wire.send(b"x")
     wire.run(5)
-    wire.loses = lambda frame: frames.append(frame)
+    wire.loses = frames.append
     wire.run(600, step_s=1.0)
     assert 10 <= len(frames) <= 44
 
