@@ -136,8 +136,7 @@ class Daemon:
         driver, credentials = parts.driver, parts.keys.tls
         self.pool = parts.make_pool()
         self.links = PeerLinks(credentials, driver.receive_message, driver.on_peer_lost)
-        opened = parts.inputs.on_session_opened
-        on_session = (opened, driver.receive_client, driver.on_client_closed)
+        on_session = (parts.inputs.on_session_opened, driver.receive_client, driver.on_client_closed)
         self.sessions = Sessions(*on_session)
         self.channels = ChannelLinks(parts.key.node_id, *on_session)
         self.object_client = ObjectClient(credentials, parts.node.gossip.addresses_of)

@@ -11,7 +11,7 @@ from typing import Final
 
 META_KEY: Final = "process"
 
-ADMIT: Final = "admit"
+ADMIT: Final = "admit_process"
 BEGIN: Final = "begin"
 ANNOUNCE: Final = "announce"
 FIND: Final = "process"

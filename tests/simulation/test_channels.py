@@ -6,6 +6,7 @@ import pytest
 
 from sims.channels import ChannelWorld
 from sims.cluster import simple_cluster
+from swarm.exec.worker.pause import DRAINING, GOES_ON
 from swarm.wire.processes import FIND, LIST
 
 
@@ -157,3 +158,16 @@ def test_a_program_is_lost_when_it_has_gone_and_not_while_it_is_only_silent():
     world._living.append(program)
     world.end(program)
     assert world.run(12.0, lambda: watcher.fates == [(program.pid, "unknown")])
+
+
+def test_a_node_that_leaves_hands_over_the_processes_that_may_restart():
+    world, leader, (one, two) = world_of(3, "leave")
+    world.cluster.hold_back(leader, "its owner uses it", GOES_ON)
+    world.cluster.hold_back(two, "its owner uses it", GOES_ON)
+    world.run(3.0)
+    service, once = world.spawn("service", one, max_restarts=-1), world.spawn("once", one)
+    assert started(world, service).host == started(world, once).host == one
+    world.cluster.hold_back(two, "", GOES_ON)
+    world.cluster.hold_back(one, DRAINING, GOES_ON)
+    assert world.run(10.0, lambda: [run.host for run in world.runs_of(service)] == [two])
+    assert [run.host for run in world.runs_of(once)] == [one]

@@ -206,6 +206,8 @@ class Scheduler:
                 self.custody.note_members(now)
                 self.results.note_members(self.jobs, now)
                 self.archivist.note_members(b"", now)
+            if worker.is_draining:
+                self._touch([key[0] for key, options in worker.demands.items() if options.is_process])
             if is_new:
                 self._ask_report(node, now)
         elif known is not None:
@@ -567,7 +569,9 @@ class Scheduler:
         if job.parent:
             job.inherit(self.jobs)
         heed_task_intents(job, self._records, self.dispatcher)
-        self._directory.hold(job, self.lost_clients.is_any_lost() or not self.dispatcher.has_all_reports())
+        if META_KEY in job.meta:
+            may_return = self.lost_clients.is_any_lost() or not self.dispatcher.has_all_reports()
+            self._directory.steer(job, self.dispatcher.workers, may_return)
         if take_end(job, self._records):
             self.custody.withhold(job, now)
         take_suspension(job, self._records, self.lost_clients.has_stopped(job.job))

@@ -88,14 +88,24 @@ class Directory:
             self._programs[pid] = (sender, now + PROGRAM_S)
         return True, None
 
-    def hold(self, job: Job, may_return: bool) -> None:
-        """Keep a process that has no restarts left from being given out, and fail it unless it may return."""
+    def steer(self, job: Job, workers: dict[NodeId, Worker], may_return: bool) -> None:
+        """Move a process off a node that leaves, if it may restart; else never give it out again.
+
+        Args:
+            job: any.
+            workers: the nodes that are there.
+            may_return: whether a node that is out of sight may still run it; if not, it has failed.
+        """
         task = task_of(job)
-        if task is None or task.state != READY or not self._is_spent(job):
+        if task is None:
             return
-        task.not_before = math.inf
-        if not may_return:
-            job.fail(task, Failure(ERROR_NODE, "", words.NODE_LOST, "", b""))
+        if not self._is_spent(job):
+            if any([node in workers and workers[node].is_draining for node in task.running.values()]):
+                job.take_back(task)
+        elif task.state == READY:
+            task.not_before = math.inf
+            if not may_return:
+                job.fail(task, Failure(ERROR_NODE, "", words.NODE_LOST, "", b""))
 
     def _sweep(self, now: float) -> None:
         if now >= self._swept_at + words.ANNOUNCE_S:
