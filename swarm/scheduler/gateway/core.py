@@ -75,8 +75,9 @@ LEADER_OPS: Final = (
 )
 OWN_OPS: Final = ("status", "nodes")
 AGAIN_S: Final = 0.3
-GROUP_S: Final = 0.025
-"""How long a part, or news without completions, wait for company when others came just before."""
+GROUP_S: Final = 0.1
+"""How long a part waits for company when another came just before; each commit holds up all that follows."""
+PROGRESS_PAUSE_S: Final = 0.025
 GROUPED_BYTES_MAX: Final = 64 * 1024
 GROUP_COUNT_MAX: Final = 32
 
@@ -412,7 +413,7 @@ class Gateway:
             return
         self._timers.cancel(_TIMER_PROGRESS, job)
         if has_completions(fields):
-            self._progress_waits_until = now + GROUP_S
+            self._progress_waits_until = now + PROGRESS_PAUSE_S
         self._send_update(job, fields)
 
     def _send_update(self, job: JobId, fields: list[object]) -> None:

@@ -3,7 +3,7 @@
 import pytest
 
 from swarm.core.effects import Persist
-from swarm.scheduler.gateway.core import GROUP_COUNT_MAX, GROUP_S
+from swarm.scheduler.gateway.core import GROUP_COUNT_MAX, GROUP_S, PROGRESS_PAUSE_S
 from swarm.scheduler.records.job_facts import NEWS_PART
 from swarm.wire.messages import CLIENT_SUBMIT, CLIENT_UPDATE, CLIENT_WATCH, JOB_UPDATE, RECORD_GIVE
 from tests.unit.scheduler.gateway.test_core import GatewayEnv
@@ -90,5 +90,5 @@ def test_mere_progress_behind_a_result_waits_and_is_not_lost():
     for number, fields in enumerate(news, 1):
         env.receive(JOB_UPDATE, [*fields, [number, 0]])
     assert env.take_frames(CLIENT_UPDATE) == [news[0], news[1], news[3]]
-    env.wait(GROUP_S)
+    env.wait(PROGRESS_PAUSE_S)
     assert env.take_frames(CLIENT_UPDATE) == [news[5]]
