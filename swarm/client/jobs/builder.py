@@ -25,8 +25,8 @@ from swarm.client.jobs.nested_tasks import inner_tasks
 from swarm.client.specs.large_calls import dump_large_call
 from swarm.client.specs.options import in_environment, make_options, pinned_to_python
 from swarm.client.specs.parts import (
-    PART_BYTES_MAX,
     PART_TASKS_MAX,
+    PART_UPLOAD_BYTES_MAX,
     TASK_WEIGHT,
     UNBOUNDED,
     Data,
@@ -527,7 +527,7 @@ class JobBuilder:
         index = self._append(pending)
         if not is_inline and self._found is None:
             self._uploads.append(Upload(index, data.data, data.encoding, output.digest))
-            if self._pending_bytes - pending.size <= PART_BYTES_MAX < self._pending_bytes:
+            if self._pending_bytes - pending.size <= PART_UPLOAD_BYTES_MAX < self._pending_bytes:
                 self.hurry()  # the network works while the rest of a map is pickled
         if is_kept is False and is_inline:
             self._data[data.key] = index

@@ -10,7 +10,9 @@ from swarm.wire.job_part import TaskOptions, TaskSpec
 from swarm.wire.messages import KIND_DATA
 
 PART_TASKS_MAX: Final = 50_000
-PART_BYTES_MAX: Final = 8 * 1024 * 1024
+PART_BYTES_MAX: Final = 1024 * 1024
+"""Each node copies a part several times, and no task of it starts before that."""
+PART_UPLOAD_BYTES_MAX: Final = 8 * 1024 * 1024
 TASK_WEIGHT: Final = 2000
 """Bytes that a task takes in the memory of the leader besides its payload, about."""
 UNBOUNDED: Final = 2**62
@@ -157,7 +159,7 @@ def bounded_count(pending: list[PendingTask], room: int = UNBOUNDED) -> int:
     """Return how many of the pending tasks fit into one part, and into a weight of `room`."""
     size, uploaded, has_work = 0, 0, False
     for count, task in enumerate(pending):
-        if uploaded > PART_BYTES_MAX and pending[count - 1].kind != KIND_DATA:
+        if uploaded > PART_UPLOAD_BYTES_MAX and pending[count - 1].kind != KIND_DATA:
             return count  # no task begins before all uploads of its part have arrived
         uploaded += task.size - len(task.payload)
         size += len(task.payload) + 8 * len(task.inputs)
