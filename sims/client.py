@@ -10,7 +10,7 @@ from sims.cluster import Cluster
 from swarm.core.ids import JOB_ID_SIZE, NO_BALLOT, JobId
 from swarm.wire.codec import Body, Stamp, pack, pack_frame, unpack_frame_untrusted
 from swarm.wire.facts import Completion, completion_untrusted
-from swarm.wire.job_part import JobPart, TaskOptions, TaskSpec
+from swarm.wire.job_part import Hints, JobPart, TaskOptions, TaskSpec
 from swarm.wire.messages import (
     CLIENT_ACCEPTED,
     CLIENT_CALL,
@@ -41,6 +41,7 @@ def simulated_task(
     fails: bool = False,
     is_random: bool = False,
     waits: bool = False,
+    hints: Hints | None = None,
 ) -> TaskSpec:
     """Return a task that takes `seconds` on a simulated executor and makes outputs of these sizes.
 
@@ -54,9 +55,10 @@ def simulated_task(
         fails: whether it ends with an error of its own.
         is_random: whether every run of it makes other outputs.
         waits: whether it waits for other tasks when its work is done, for half as long.
+        hints: what its submitter expects of it.
     """
     payload = pack([seconds, sizes, fails, is_random, *([True] if waits else [])])
-    return TaskSpec(KIND_PROGRAM, name, -1, payload, inputs, len(sizes), options, is_kept)
+    return TaskSpec(KIND_PROGRAM, name, -1, payload, inputs, len(sizes), options, is_kept, hints)
 
 
 @final

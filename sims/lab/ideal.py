@@ -8,6 +8,7 @@ simulated distributed environments", J. Supercomputing 2022), by which placement
 2. As soon as an input object of an assigned task exists anywhere, the worker queues its download, once for
    each object, with the highest priority of the tasks that need it, and before all others if at that instant
    all inputs of the task exist. So inputs come while cores are busy with other tasks.
+   A policy may also queue a download without assigning the task yet.
 3. Downloads begin in order of priority, always from the worker that made the object. "maxmin": at most 4 at
    once for each worker, of these at most 2 from one source. "simple": no limit.
 4. A task whose inputs are all on its worker is ready to begin. Such tasks wait in order of priority; whenever
@@ -23,6 +24,7 @@ filled; then tasks that wait for those objects on the same worker; then the poli
 
 from __future__ import annotations
 
+import math
 from typing import Final, final
 
 from sims.lab.policy import (
@@ -30,6 +32,8 @@ from sims.lab.policy import (
     READY,
     RUNNING,
     Assignment,
+    Decision,
+    Download,
     Policy,
     PolicyError,
     View,
@@ -134,6 +138,8 @@ class IdealRun:
         self._ended_s: Final = [-1.0] * len(graph)
         self._left = len(graph)
         self._order = 0
+        self._wake_s = math.inf
+        self._ordered: Final[dict[tuple[int, int], bool]] = {}
         self._last_decision_s = -1.0
         self._decisions_now = 0
         self._is_decision_planned = False
@@ -158,7 +164,7 @@ class IdealRun:
                 view.new_ready.append(task)
         self._request_decision(0.0)
         while self._left:
-            now = min(self._engine.next_time(), self._flows.next_end())
+            now = min(self._engine.next_time(), self._flows.next_end(), self._wake_s)
             if now == float("inf"):
                 self._complain()
             self._step(now)
@@ -176,7 +182,7 @@ class IdealRun:
             self._decisions_now = 0
         view.now = now
         ended: list[int] = []
-        decided: list[list[Assignment | Withdrawal]] = []
+        decided: list[list[Decision]] = []
         is_asked = False
         while self._engine.next_time() <= now:
             event = self._engine.pop()
@@ -198,7 +204,8 @@ class IdealRun:
             is_withdrawn = self._apply(decisions) or is_withdrawn
         if is_asked:
             self._decide()
-        elif view.new_ready or view.new_ended or is_withdrawn:
+        elif view.new_ready or view.new_ended or is_withdrawn or self._wake_s <= now:
+            self._wake_s = math.inf
             self._request_decision(now)
 
     # Tasks
@@ -298,6 +305,17 @@ class IdealRun:
             view.coming[worker][item] = True
             downloads.append(entry)
 
+    def _order_download(self, worker: int, item: int) -> None:
+        """Queue a download that the policy has asked for, behind those of tasks."""
+        view = self._view
+        if worker in view.holders[item]:
+            return
+        self._ordered[(worker, item)] = True
+        if item not in view.coming[worker]:
+            self._order += 1
+            view.coming[worker][item] = True
+            self._queues[worker].downloads.append((1, math.inf, self._order, item))
+
     def _start_downloads(self, worker: int) -> None:
         """Begin queued downloads of a worker as far as the limits allow, in order of priority."""
         queue = self._queues[worker]
@@ -340,6 +358,9 @@ class IdealRun:
             queue.from_source[self._view.worker_of[self._graph.producers[item]]] -= 1
             del self._view.coming[worker][item]
             self._view.holders[item][worker] = True
+            self._view.new_copies.append((worker, item))
+            if self._ordered.pop((worker, item), False):
+                self._wake_s = now
             concerned[worker] = True
             self._note_arrival(worker, item, arrived)
         self._enter(arrived)
@@ -377,6 +398,8 @@ class IdealRun:
         decided: object = ask(self._name, self._policy.decide, view)
         view.new_ready = []
         view.new_ended = []
+        view.new_copies = []
+        self._wake_s = max(float(getattr(self._policy, "wake_s", math.inf)), view.now)
         if not isinstance(decided, list):
             raise PolicyError(f"policy {self._name}: decide() returned {decided!r}, it must return a list")
         decisions = [check_decision(item, view, self._name) for item in decided]
@@ -387,7 +410,7 @@ class IdealRun:
         else:
             self._apply(decisions)
 
-    def _apply(self, decisions: list[Assignment | Withdrawal]) -> bool:
+    def _apply(self, decisions: list[Decision]) -> bool:
         """Carry out decisions: all enter their workers' lists before the first begins.
 
         Returns:
@@ -398,6 +421,10 @@ class IdealRun:
         arrived: dict[int, bool] = {}
         is_withdrawn = False
         for decision in decisions:
+            if isinstance(decision, Download):
+                self._order_download(decision.worker, decision.item)
+                changed[decision.worker] = True
+                continue
             task = decision.task
             if view.states[task] >= RUNNING:
                 self._stale += 1
@@ -443,7 +470,7 @@ class IdealRun:
                 needless[item] = True
         left: list[tuple[int, float, int, int]] = []
         for entry in queue.downloads:
-            if entry[3] in needless:
+            if entry[3] in needless and (worker, entry[3]) not in self._ordered:
                 del view.coming[worker][entry[3]]
             else:
                 left.append(entry)

@@ -38,7 +38,7 @@ class MeshOutcome:
     Attributes:
         makespan_s: when the last task ended on its executor.
         told_s: when the client knew that the job was done.
-        formed_s: how long the mesh took to form before.
+        formed_s: how long the mesh took to form before, and to run earlier jobs.
         began_s, ended_s, workers: of the last run of each task.
         attempts: runs given out; more than tasks when some ran twice or were taken back.
         packets, packet_bytes: datagrams sent by all nodes meanwhile, and their payload.
@@ -79,6 +79,7 @@ def run_on_mesh(
     settings: NodeSettings | None = None,
     network: NetworkConfig | None = None,
     limit_s: float = 0.0,
+    has_hints: bool = False,
 ) -> MeshOutcome:
     """Run a problem's graph as one job on a mesh with one node for each worker.
 
@@ -89,11 +90,22 @@ def run_on_mesh(
         network: latency, loss and sharing; a wired LAN that is shared as the problem says when left out.
             Rates are those of the workers.
         limit_s: how long the job may take; 0 for twenty times what its work or its longest path asks for.
+        has_hints: whether tasks tell their true run times and sizes.
 
     Raises:
         ConfigError: the problem has factors by task and worker, which hosts do not know.
         PolicyError: the mesh did not form, or the job did not end in time or failed.
     """
+    return run_again(form_mesh(problem, seed, settings, network), problem, seed, limit_s, has_hints)
+
+
+def form_mesh(
+    problem: Problem,
+    seed: str = "0",
+    settings: NodeSettings | None = None,
+    network: NetworkConfig | None = None,
+) -> Cluster:
+    """Return a formed mesh for :func:`run_again`; arguments and errors as of :func:`run_on_mesh`."""
     if problem.factors:
         raise ConfigError("hosts have a speed, and no factors by task; use a problem without factors")
     if problem.links_bytes_s:
@@ -102,25 +114,34 @@ def run_on_mesh(
     cluster = _cluster_of(problem, seed, settings, config)
     for index in range(len(cluster.hosts)):
         cluster.start(index)
-    formed_s = cluster.wait_converged(FORM_LIMIT_S)
-    if formed_s < 0:
+    if cluster.wait_converged(FORM_LIMIT_S) < 0:
         raise PolicyError(f"the mesh did not form within {FORM_LIMIT_S:g} s")
+    return cluster
+
+
+def run_again(
+    cluster: Cluster, problem: Problem, seed: str, limit_s: float = 0.0, has_hints: bool = False
+) -> MeshOutcome:
+    """Run a problem's graph on a mesh, with a seed that no earlier run had; see :func:`run_on_mesh`."""
     runs = _Runs(len(problem.graph))
     cluster.observers.append(runs)
     begin_s = cluster.engine.now
     packets, packet_bytes = cluster.network.packets, cluster.network.bytes
     stream_bytes = sum(cluster.network.stream_bytes)
-    client = SimulatedClient(cluster, f"{seed}:{problem.graph.name}", job_part_of_graph(problem.graph), 0)
+    client = SimulatedClient(
+        cluster, f"{seed}:{problem.graph.name}", job_part_of_graph(problem.graph, has_hints=has_hints), 0
+    )
     if not client.wait_final(limit_s or _limit_s(problem), _STEP_S) or client.state != "done":
         raise PolicyError(
             f"{problem.graph.name}: the job is {client.state or 'not accepted'} after "
             f"{cluster.engine.now - begin_s:g} s, {client.counts[1]} of {len(problem.graph)} tasks done "
             f"{client.reason}"
         )
+    cluster.observers.remove(runs)
     return MeshOutcome(
         makespan_s=max(runs.ended_s) - begin_s,
         told_s=cluster.engine.now - begin_s,
-        formed_s=formed_s,
+        formed_s=begin_s,
         began_s=[when - begin_s for when in runs.began_s],
         ended_s=[when - begin_s for when in runs.ended_s],
         workers=runs.workers,

@@ -9,7 +9,7 @@ from typing import Final
 
 from sims.lab.dynamic import ListPolicy, PairPolicy
 from sims.lab.policy import Policy, PolicyError
-from sims.lab.static import Cpop, Heft, Peft
+from sims.lab.static import Cpop, Heft, OnePortHeft, Peft
 from sims.lab.swarm_policy import SwarmPlacement
 from sims.lab.transfer import GreedyTransfer, RandomStatic, Single, WorkStealing
 from sims.lab.user_code import load_name
@@ -19,6 +19,7 @@ POLICIES: Final[Mapping[str, Callable[[], Policy]]] = {
     "single": Single,
     "random": RandomStatic,
     "heft": Heft,
+    "heft1p": OnePortHeft,
     "cpop": Cpop,
     "peft": Peft,
     "blevel": lambda: ListPolicy("blevel"),

@@ -3,7 +3,8 @@
 A policy is any object with a method ``decide(view) -> list[Assignment]``; it may have ``begin(view, rng)``
 too. Both see the same view, which follows the run. ``decide`` is called once at the start and then after
 every instant in which a task ended or became ready (or as seldom as the problem says). The list may also have
-:class:`Withdrawal` objects, for tasks that shall wait without a worker. A smallest one::
+:class:`Withdrawal` objects, for tasks that shall wait without a worker, and :class:`Download` objects. A
+policy with an attribute ``wake_s`` is also called at the time that this has after a call. A smallest one::
 
     from sims.lab.policy import Assignment
 
@@ -17,7 +18,7 @@ In a file ``mine.py`` it is called ``"mine.py:First"`` (see `sims.lab.policies`)
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import Final, Protocol, final
+from typing import Final, Protocol, TypeAlias, final
 
 from sims.lab.problem import Problem, Worker
 from sims.lab.user_code import told
@@ -76,10 +77,34 @@ class Withdrawal:
         return f"Withdrawal(task={self.task})"
 
 
+@final
+class Download:
+    """A decision: a worker fetches an object now, as it would for a task that was assigned to it.
+
+    The policy is asked again when the object has arrived.
+
+    Attributes:
+        item: an object that exists.
+        worker: its number.
+    """
+
+    def __init__(self, item: int, worker: int) -> None:
+        if type(item) is not int or type(worker) is not int:
+            raise PolicyError(f"a download names an object and a worker by number, not {item!r}, {worker!r}")
+        self.item: Final = item
+        self.worker: Final = worker
+
+    def __repr__(self) -> str:
+        return f"Download(item={self.item}, worker={self.worker})"
+
+
+Decision: TypeAlias = Assignment | Withdrawal | Download
+
+
 class Policy(Protocol):
     """What decides where tasks run."""
 
-    def decide(self, view: View) -> Sequence[Assignment | Withdrawal]:
+    def decide(self, view: View) -> Sequence[Decision]:
         """Return a list of new decisions; a task that has not begun may be assigned again, elsewhere."""
 
 
@@ -100,6 +125,7 @@ class View:
         workers: what they are.
         new_ready: tasks that became ready since the last decision, rising.
         new_ended: tasks that ended since then, rising.
+        new_copies: (worker, object) of the downloads that ended since then.
         states: WAITING, READY, RUNNING or ENDED, by task.
         worker_of: where a task was assigned to, -1 when to no worker, by task.
         began_s: when a task began, by task; meaningful from RUNNING on.
@@ -121,6 +147,7 @@ class View:
         self.workers: Final[Sequence[Worker]] = problem.workers
         self.new_ready: list[int] = []
         self.new_ended: list[int] = []
+        self.new_copies: list[tuple[int, int]] = []
         self.states: Final = [WAITING] * len(graph)
         self.worker_of: Final = [-1] * len(graph)
         self.began_s: Final = [0.0] * len(graph)
@@ -186,12 +213,17 @@ def ask(policy: str, method: Callable[..., object], *arguments: object) -> objec
         raise PolicyError(f"policy {policy}: {name}() failed: {told(error)}") from error
 
 
-def check_decision(decision: object, view: View, policy: str) -> Assignment | Withdrawal:
+def check_decision(decision: object, view: View, policy: str) -> Decision:
     """Return a decision of a policy if it is possible.
 
     Raises:
         PolicyError: names the policy, the task and the worker.
     """
+    if isinstance(decision, Download):
+        exists = 0 <= decision.item < len(view.holders) and bool(view.holders[decision.item])
+        if not exists or not 0 <= decision.worker < len(view.workers):
+            raise PolicyError(f"policy {policy}: {decision!r} names an object or worker that does not exist")
+        return decision
     if not isinstance(decision, (Assignment, Withdrawal)):
         raise PolicyError(f"policy {policy}: decide() returned {decision!r}, it must return Assignments")
     task = decision.task

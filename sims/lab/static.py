@@ -43,11 +43,19 @@ class StaticPlan:
             if source != worker:
                 there_s += size / view.rate_bytes_s(source, worker)
             arrival_s = max(arrival_s, there_s)
+        return self.free_s(task, worker, arrival_s)
+
+    def free_s(self, task: int, worker: int, arrival_s: float) -> float:
+        """Return the earliest time, not before `arrival_s`, at which a worker has the cores for a task."""
+        view = self._view
         return self._timelines[worker].earliest_s(arrival_s, view.run_s(task, worker), view.graph.cpus[task])
 
     def put(self, task: int, worker: int) -> None:
         """Plan a task on a worker as early as it can begin there."""
-        begin_s = self.begin_s(task, worker)
+        self.put_at(task, worker, self.begin_s(task, worker))
+
+    def put_at(self, task: int, worker: int, begin_s: float) -> None:
+        """Plan a task on a worker from a time on."""
         end_s = begin_s + self._view.run_s(task, worker)
         self._timelines[worker].reserve(begin_s, end_s, self._view.graph.cpus[task])
         self.workers[task] = worker
@@ -112,6 +120,62 @@ class Heft(StaticPolicy):
         for task in by_falling(ranks):
             plan.put_earliest(task)
         return ranks
+
+
+@final
+class OnePortHeft(StaticPolicy):
+    """HEFT that books each transfer on the sender's and on the receiver's port, one at a time.
+
+    Source: Sinnen, Sousa, "Communication contention in task scheduling" (2005).
+    """
+
+    def make(self, plan: StaticPlan, view: View) -> list[float]:
+        ranks = upward_ranks_s(view)
+        ports = _Ports(plan, view)
+        for task in by_falling(ranks):
+            best, best_s = -1, 0.0
+            for worker in view.fitting(task):
+                begin_s = plan.free_s(task, worker, ports.arrival_s(task, worker, False))
+                if best < 0 or begin_s + view.run_s(task, worker) < best_s:
+                    best, best_s = worker, begin_s + view.run_s(task, worker)
+            plan.put_at(task, best, plan.free_s(task, best, ports.arrival_s(task, best, True)))
+        return ranks
+
+
+class _Ports:
+    """When the workers send and receive."""
+
+    def __init__(self, plan: StaticPlan, view: View) -> None:
+        self._plan: Final = plan
+        self._view: Final = view
+        self._ups: Final = [Timeline(1) for _ in view.workers]
+        self._downs: Final = [Timeline(1) for _ in view.workers]
+        self._arrivals_s: Final[dict[tuple[int, int], float]] = {}
+
+    def arrival_s(self, task: int, worker: int, is_final: bool) -> float:
+        """Return when a worker would have all inputs of a task; `is_final` keeps their transfers booked."""
+        plan, graph = self._plan, self._view.graph
+        booked: list[tuple[Timeline, float, float]] = []
+        latest_s = 0.0
+        for item in sorted(graph.inputs[task], key=lambda item: plan.ends_s[graph.producers[item]]):
+            source, there_s = plan.workers[graph.producers[item]], plan.ends_s[graph.producers[item]]
+            if (item, worker) in self._arrivals_s:
+                there_s = self._arrivals_s[(item, worker)]
+            elif source != worker and graph.sizes_bytes[item]:
+                took_s = graph.sizes_bytes[item] / self._view.rate_bytes_s(source, worker)
+                up, down = self._ups[source], self._downs[worker]
+                while (begin_s := down.earliest_s(up.earliest_s(there_s, took_s, 1), took_s, 1)) > there_s:
+                    there_s = begin_s
+                there_s += took_s
+                for port in (up, down):
+                    port.reserve(begin_s, there_s, 1)
+                    booked.append((port, begin_s, there_s))
+                if is_final:
+                    self._arrivals_s[(item, worker)] = there_s
+            latest_s = max(latest_s, there_s)
+        for port, begin_s, end_s in [] if is_final else booked:
+            port.reserve(begin_s, end_s, -1)
+        return latest_s
 
 
 @final

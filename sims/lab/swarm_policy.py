@@ -1,17 +1,18 @@
 """swarm's own placement as a policy: the leader's real job table and dispatcher, without the protocol.
 
-The dispatcher of `swarm.scheduler.placement.dispatch` decides here as it does for a leader: it learns run
-times from the tasks that ended and knows nothing of the others, gives work ahead, keeps short queues and
-takes back what has not begun. Only messages are missing: completions take no time, orders and the answers to
-those that take tasks back only the `delay_s` of the problem.
+The dispatcher of `swarm.scheduler.placement.dispatch` decides here as it does for a leader, and is woken when
+it asks to be. It is told what other policies are told: the run times and sizes of the problem's `imode`, as
+hints, and the rates of the workers, as if it had measured them. Only messages are missing: completions take
+no time, orders and the answers to those that take tasks back only the `delay_s` of the problem.
 """
 
 from __future__ import annotations
 
+import math
 from hashlib import blake2b
 from typing import Final, final
 
-from sims.lab.policy import RUNNING, Assignment, View, Withdrawal
+from sims.lab.policy import RUNNING, Assignment, Decision, Download, View, Withdrawal
 from sims.workload.convert import job_part_of_graph
 from swarm.core.effects import Message
 from swarm.core.ids import DIGEST_SIZE, JOB_ID_SIZE, NODE_ID_SIZE, JobId, NodeId
@@ -22,11 +23,12 @@ from swarm.scheduler.jobs.task_states import Task
 from swarm.scheduler.leader.outcomes import take_success
 from swarm.scheduler.leader.reports import take_retracted
 from swarm.scheduler.placement.dispatch import Dispatcher
+from swarm.scheduler.planning.experience import Experience
 from swarm.scheduler.recovery.early_reports import Pending
 from swarm.wire.codec import Body
 from swarm.wire.facts import Completion, Output, digest_of_inputs
-from swarm.wire.messages import ASSIGN, CANCEL_ATTEMPTS, ENCODING_RAW, RETRACT
-from swarm.wire.orders import assignment_untrusted, attempts_untrusted
+from swarm.wire.messages import ASSIGN, CANCEL_ATTEMPTS, ENCODING_RAW, OBJECT_WANTED, RETRACT
+from swarm.wire.orders import assignment_untrusted, attempts_untrusted, wanted_objects_untrusted
 
 _JOB: Final = bytes(JOB_ID_SIZE)
 _ROUNDS_MAX: Final = 64
@@ -38,9 +40,17 @@ class SwarmPlacement:
 
     Args:
         config: settings of the scheduler; the bandwidth that the view tells replaces its own.
+        is_told: False withholds hints and rates: it knows only what it measures. Like a leader, it keeps that
+            for the next run.
+
+    Attributes:
+        wake_s: when it has to decide although nothing has happened.
     """
 
-    def __init__(self, config: SchedulerConfig | None = None) -> None:
+    def __init__(self, config: SchedulerConfig | None = None, is_told: bool = True) -> None:
+        self._is_told: Final = is_told
+        self._experience: Experience | None = None
+        self.wake_s = math.inf
         self._config: Final = config
         self._dispatcher = Dispatcher(SchedulerConfig())
         self._job = Job(_JOB, 0, 0.0)
@@ -53,7 +63,9 @@ class SwarmPlacement:
         given = self._config
         if given is None:
             given = SchedulerConfig(bandwidth_bytes_s=view.bandwidth_bytes_s)
-        self._dispatcher = Dispatcher(given)
+        if self._is_told or self._experience is None:
+            self._experience = Experience(given)
+        self._dispatcher = Dispatcher(given, self._experience)
         self._job = Job(_JOB, 0, 0.0)
         self._numbers = {}
         self._given = 0
@@ -63,21 +75,39 @@ class SwarmPlacement:
             self._numbers[node] = number
             worker = self._dispatcher.update_worker(node, {"cores": machine.cpus, "speed": machine.speed})
             worker.has_reported = True
-        self._job.add_part(0, job_part_of_graph(view.graph), self._dispatcher.estimates)
+            if self._is_told:
+                self._experience.links.set_rate(node, True, float(machine.up_bytes_s))
+                self._experience.links.set_rate(node, False, float(machine.down_bytes_s))
+        self._job.add_part(
+            0, job_part_of_graph(view.graph, has_hints=self._is_told), self._dispatcher.estimates
+        )
 
-    def decide(self, view: View) -> list[Assignment | Withdrawal]:
+    def decide(self, view: View) -> list[Decision]:
         """Report what ended, let the dispatcher place, and carry out what it orders."""
+        dispatcher = self._dispatcher
+        dispatcher.now = view.now
+        for number, item in view.new_copies:
+            self._report_copy(view, number.to_bytes(NODE_ID_SIZE, "big"), item)
         for task in view.new_ended:
             self._report(view, self._job.tasks[task])
         self._answer_retractions(view)
-        chosen: dict[int, Assignment | Withdrawal] = {}
+        chosen: dict[int, Decision] = {}
+        downloads: list[Decision] = []
         for _ in range(_ROUNDS_MAX):
-            self._dispatcher.place([self._job], view.now)
-            self._dispatcher.steal(view.now)
-            self._take_orders(view, chosen)
+            dispatcher.wake_delayed(view.now)
+            dispatcher.place([self._job], view.now)
+            dispatcher.steal(view.now)
+            self._take_orders(view, chosen, downloads)
             if not self._answer_retractions(view):
                 break
-        return list(chosen.values())
+        times_s = [entry[0] for entry in dispatcher.delayed] + [entry[0] for entry in self._retractions]
+        self.wake_s = min([dispatcher.planner.wake_at, *times_s])
+        return [*chosen.values(), *downloads]
+
+    def _report_copy(self, view: View, node: NodeId, item: int) -> None:
+        producer, output = view.graph.reference(item)
+        self._dispatcher.planner.transfers.end(node, (_JOB, producer, output), True, view.now)
+        self._job.tasks[producer].note_copy(node, output)
 
     def _report(self, view: View, task: Task) -> None:
         """Tell the dispatcher that a task ended where it was assigned."""
@@ -100,11 +130,8 @@ class SwarmPlacement:
         )
         self._dispatcher.end_attempt(node, (_JOB, task.index, attempt))
         take_success(self._job, task, completion, self._dispatcher, True)
-        for item in view.graph.inputs[task.index]:
-            producer, output = view.graph.reference(item)
-            self._job.tasks[producer].note_copy(node, output)
 
-    def _take_orders(self, view: View, chosen: dict[int, Assignment | Withdrawal]) -> None:
+    def _take_orders(self, view: View, chosen: dict[int, Decision], downloads: list[Decision]) -> None:
         """Turn the dispatcher's orders into decisions; the last one about a task counts."""
         for effect in self._dispatcher.take_effects():
             if not isinstance(effect, Message):
@@ -118,6 +145,9 @@ class SwarmPlacement:
                     chosen[order.task] = Assignment(
                         order.task, self._numbers[effect.peer], -float(self._given)
                     )
+            elif effect.kind == OBJECT_WANTED:
+                for (_, task, output), _ in wanted_objects_untrusted(rows):
+                    downloads.append(Download(view.graph.outputs[task][output], self._numbers[effect.peer]))
             elif effect.kind == RETRACT:
                 for _, task, _ in self._not_begun(view, effect.peer, rows):
                     chosen[task] = Withdrawal(task)

@@ -44,6 +44,9 @@ class Timeline:
         last = self._cut(end_s)
         for place in range(first, last):
             self._used[place] += cpus
+        for place in (last, first):  # else bookings that were taken back make every search longer
+            if place > 0 and self._used[place] == self._used[place - 1]:
+                del self._times[place], self._used[place]
 
     def _cut(self, time_s: float) -> int:
         """Return the place of the piece that begins at a time, cutting a piece if need be."""

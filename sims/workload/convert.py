@@ -10,7 +10,7 @@ from sims.client import simulated_task
 from sims.workload.generators import Costs
 from sims.workload.graph import AMOUNT, NUMBER_MAX, GraphBuilder, TaskGraph
 from swarm.core.errors import GraphError
-from swarm.wire.job_part import JobPart, TaskOptions, TaskSpec
+from swarm.wire.job_part import Hints, JobPart, TaskOptions, TaskSpec
 
 if TYPE_CHECKING:
     import networkx
@@ -96,7 +96,9 @@ def networkx_of_graph(graph: TaskGraph) -> networkx.DiGraph[int]:
     return result
 
 
-def job_part_of_graph(graph: TaskGraph, durations_s: list[float] | None = None) -> JobPart:
+def job_part_of_graph(
+    graph: TaskGraph, durations_s: list[float] | None = None, has_hints: bool = False
+) -> JobPart:
     """Return the part of a job that makes a simulated mesh run a graph.
 
     Every task holds its ``cpus``, takes its run time divided by the speed of its host, and makes objects
@@ -105,6 +107,7 @@ def job_part_of_graph(graph: TaskGraph, durations_s: list[float] | None = None) 
     Args:
         graph: what is run.
         durations_s: other run times (for example with noise), by task; the true ones when left out.
+        has_hints: whether tasks tell the run times and sizes of `graph` as `expected_s` and `expected_bytes`.
     """
     seconds = graph.durations_s if durations_s is None else durations_s
     options: dict[float, TaskOptions] = {}
@@ -114,14 +117,17 @@ def job_part_of_graph(graph: TaskGraph, durations_s: list[float] | None = None) 
         for item in graph.inputs[task]:
             inputs.extend(graph.reference(item))
         cpus = float(graph.cpus[task])
+        sizes = [graph.sizes_bytes[item] for item in graph.outputs[task]] or [0]
+        hints = Hints(float(graph.durations_s[task]), tuple(sizes)) if has_hints else None
         tasks.append(
             simulated_task(
                 graph.task_names[task],
                 seconds[task],
-                [graph.sizes_bytes[item] for item in graph.outputs[task]] or [0],
+                sizes,
                 inputs,
                 is_kept=not any(graph.consumers[item] for item in graph.outputs[task]),
                 options=options.setdefault(cpus, TaskOptions(cpus=cpus)),
+                hints=hints,
             )
         )
     return JobPart(0, {"name": graph.name}, tasks)

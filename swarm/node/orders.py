@@ -68,7 +68,8 @@ def obey(
         core.quarantine = (ballot, body.take_text())
         return []
     if kind == OBJECT_WANTED:
-        return _fetch(core, leader, wanted_objects_untrusted(body.take_list()), now)
+        wanted = wanted_objects_untrusted(body.take_list())
+        return _fetch(core, leader, wanted, body.has_more() and body.take_bool(), now)
     if kind == OBJECT_KEEP:
         return _keep(core, leader, copies_untrusted(core.node_id, body))
     attempts = attempts_untrusted(body.take_list())
@@ -83,9 +84,9 @@ def obey(
 
 
 def _fetch(
-    core: ExecCore, leader: NodeId, wanted: list[tuple[ObjectName, InputRef]], now: float
+    core: ExecCore, leader: NodeId, wanted: list[tuple[ObjectName, InputRef]], is_ahead: bool, now: float
 ) -> list[Effect]:
-    here = [name for name, ref in wanted if core.fetch_object(name, ref, True, now)]
+    here = [name for name, ref in wanted if core.fetch_object(name, ref, not is_ahead, now)]
     return [Message(leader, OBJECT_COPIED, [copy_rows(core, here)])] if here else []
 
 

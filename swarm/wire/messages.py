@@ -157,6 +157,10 @@ TASKS_BESIDE: Final = 105
 OBJECT_KEPT: Final = 107
 """[list of [job, task, output, digest]]: these are on my disk, as OBJECT_KEEP asked"""
 
+ESTIMATES: Final = 115
+"""[list of [name, runs, seconds, bytes], list of [node, pace, up_bytes_s, down_bytes_s]] from the leader to
+the nodes that may lead next: what it has measured; bytes are -1 and rates 0 where unknown"""
+
 # Who takes which kinds: orders are fenced, the rest is facts and news
 
 REPORTS_TO_LEADER: Final = (
@@ -172,6 +176,7 @@ REPORTS_TO_LEADER: Final = (
     JOB_RELEASE,
     REPORTS_LOST,
     TASKS_BESIDE,
+    ESTIMATES,  # to who may become one
 )
 NEWS_FROM_LEADER: Final = (JOB_UPDATE, ANSWER, WATCHED_OUTPUT)
 
@@ -210,8 +215,9 @@ CHANNEL_FRAME: Final = 120
 # Streams between nodes: more orders
 
 OBJECT_WANTED: Final = 103
-"""[list of [job, input]] an order: fetch these results, named as inputs of assignments are, and say so
-(OBJECT_COPIED)"""
+"""[list of [job, input], is_ahead: bool] an order: fetch these results, named as inputs of assignments are,
+and say so (OBJECT_COPIED). `is_ahead` may be missing: they are for tasks to come, and may go when the store
+needs room"""
 
 QUARANTINED: Final = 104
 """[reason: str] an order: say that this is why you run nothing; "" when you may again"""

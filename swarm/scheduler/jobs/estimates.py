@@ -22,6 +22,7 @@ from swarm.wire.facts import Output
 WEIGHT: Final = 0.2
 """Of the latest run in the means of a name. A family is more varied, so its means are longer."""
 FAMILY_WEIGHT: Final = 0.05
+TRUST: Final = 0.25
 NAMES_MAX: Final = 10_000
 NODES_MAX: Final = 2_000
 COMPARED_MIN_S: Final = 0.05
@@ -67,7 +68,7 @@ class Profile:
 
 @final
 class Bias:
-    """How the truth compares with hints; it starts from one hint that was right."""
+    """How the truth compares with hints; it starts from a small share of a hint that was right."""
 
     def __init__(self) -> None:
         self._hinted: Final = Mean(FAMILY_WEIGHT)
@@ -76,8 +77,8 @@ class Bias:
     def add(self, hinted: float, true: float) -> None:
         """Take a hint and how it turned out."""
         if not self._hinted.count:
-            self._hinted.add(hinted)
-            self._true.add(hinted)
+            self._hinted.add(TRUST * hinted)
+            self._true.add(TRUST * hinted)
         self._hinted.add(hinted)
         self._true.add(true)
 
@@ -113,7 +114,7 @@ class Estimates:
 
     Attributes:
         profiles: by name.
-        families: by a name with "#" for each number.
+        families: by :func:`family_of`.
         paces: node -> logarithm of its real speed relative to the one that it tells.
         changed: names whose profiles changed since somebody last emptied this.
     """
@@ -167,7 +168,7 @@ class Estimates:
 
     def observe(self, name: str, duration_s: float, speed: float, size_bytes: float = -1.0) -> Profile:
         """Take a run on a node of speed `speed` > 0, and the mean size of its outputs; return the family."""
-        profile = self.profile(name)
+        profile = self._profile(name)
         family = profile.family
         assert family is not None, "a name has a family"
         profile.seconds.add(duration_s * speed)
@@ -180,15 +181,15 @@ class Estimates:
 
     def observe_run(
         self, task: Task, node: NodeId, speed: float, duration_s: float, outputs: list[Output]
-    ) -> bool:
-        """Take a success on a node whose speed is believed to be `speed`; return whether paces changed."""
+    ) -> NodeId:
+        """Take a success on a node of the believed `speed`; return the node it was compared with, if any."""
         total_bytes = 0
         for output in outputs:
             total_bytes += output.size
         family = self.observe(task.spec.name, duration_s, speed, total_bytes / max(len(outputs), 1))
         hints = task.spec.hints
         if hints is None and duration_s < COMPARED_MIN_S:
-            return False
+            return b""
         trend = family.trend = family.trend or Trend()
         unit_s = 1.0
         if hints is not None and hints.duration_s >= 0:
@@ -198,17 +199,31 @@ class Estimates:
             hinted = sum([hints.size_bytes(number) for number in range(len(outputs))])
             trend.size_bytes.add(float(hinted), float(total_bytes))
         if duration_s < COMPARED_MIN_S or unit_s <= 0:
-            return False
+            return b""
         return self._compare(trend, node, math.log(duration_s * speed / unit_s) - self.paces.get(node, 0.0))
 
-    def profile(self, name: str) -> Profile:
+    def adopt(self, name: str, count: int, duration_s: float, size_bytes: float) -> None:
+        """Take the means of so many runs that another leader has measured; a size of -1 is none."""
+        self.observe(name, duration_s, 1.0, size_bytes)
+        profile = self.profiles[name]
+        profile.seconds.count, profile.seconds.value = max(count, 1), duration_s
+        if size_bytes >= 0:
+            profile.size_bytes.count, profile.size_bytes.value = max(count, 1), size_bytes
+
+    def set_pace(self, node: NodeId, logarithm: float) -> None:
+        """Take a node's entry of `paces`."""
+        if node not in self.paces and len(self.paces) >= NODES_MAX:
+            del self.paces[next(iter(self.paces))]
+        self.paces[node] = max(-PACE_MAX, min(logarithm, PACE_MAX))
+
+    def _profile(self, name: str) -> Profile:
         """Return the profile of a name, a new one if it has none; the oldest half makes room for it."""
         profile = self.profiles.get(name)
         if profile is None:
             if len(self.profiles) >= NAMES_MAX or len(self.families) >= NAMES_MAX:
                 self.profiles, self.families = _newer_half(self.profiles), _newer_half(self.families)
                 self.changed = {one: True for one in self.changed if one in self.profiles}
-            stem = _NUMBERS.sub("#", name)
+            stem = family_of(name)
             if stem not in self.families:
                 self.families[stem] = Profile(FAMILY_WEIGHT, None)
             profile = self.profiles[name] = Profile(WEIGHT, self.families[stem])
@@ -217,30 +232,35 @@ class Estimates:
     def _find(self, name: str) -> Profile | None:
         profile = self.profiles.get(name)
         if profile is None and self.families:
-            return self.families.get(_NUMBERS.sub("#", name))
+            return self.families.get(family_of(name))
         return profile
 
     def _trend(self, name: str) -> Trend | None:
         profile = self._find(name)
         return None if profile is None else (profile.family or profile).trend
 
-    def _compare(self, trend: Trend, node: NodeId, logarithm: float) -> bool:
-        """Take the logarithm of a run time at the speed that its node tells; return whether paces changed."""
+    def _compare(self, trend: Trend, node: NodeId, logarithm: float) -> NodeId:
+        """Take the logarithm of a run time at the speed that its node tells; see `observe_run`."""
         other = trend.latest_node
         if node in trend.latest:
             trend.spread.add(abs(logarithm - trend.latest[node]))
-        elif len(trend.latest) >= NODES_MAX or len(self.paces) >= NODES_MAX:
-            trend.latest, self.paces = {}, {}
+        elif len(trend.latest) >= NODES_MAX:
+            trend.latest = {}
         trend.latest[node], trend.latest_node = logarithm, node
         if other == node or other not in trend.latest or trend.spread.count < 3:
-            return False
+            return b""
         mine, theirs = self.paces.get(node, 0.0), self.paces.get(other, 0.0)
         slower = (logarithm + mine) - (trend.latest[other] + theirs)
         noise = trend.spread.value / STEADY
         step = max(-1.0, min(slower, 1.0)) * PACE_GAIN / (1.0 + noise * noise * noise * noise)
-        self.paces[node] = max(-PACE_MAX, min(mine - step, PACE_MAX))
-        self.paces[other] = max(-PACE_MAX, min(theirs + step, PACE_MAX))
-        return True
+        self.set_pace(node, mine - step)
+        self.set_pace(other, theirs + step)
+        return other
+
+
+def family_of(name: str) -> str:
+    """Return a name with "#" for each number."""
+    return _NUMBERS.sub("#", name)
 
 
 def _newer_half(profiles: dict[str, Profile]) -> dict[str, Profile]:

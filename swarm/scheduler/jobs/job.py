@@ -4,7 +4,7 @@ Everything here is recomputed from parts and completions by whoever leads; nothi
 states and their changes are drawn in `task_states`. Invariants, checked by `invariants.py`:
 
 J1 A task's `waiting_count` is the number of its producers that are not DONE.
-J2 READY means `waiting_count` is 0; a READY task is in its heap, unless it is suspended.
+J2 READY means `waiting_count` is 0; a READY task is in its heap, unless it is suspended, delayed or planned.
 J3 `consumers_left` is the number of a task's dependents that are not final.
 J4 A DONE task has outputs, unless released; a success counts only while its inputs' digests equal the
    winners' (promise P3; `outdated` sees to that when a winner is replaced).
@@ -64,6 +64,7 @@ class Job:
         has_speculative: whether some of its tasks may get a second copy.
         lacking: READY tasks that wait for such data -> which.
         ready: per class, a heap of (-rank, index); stale entries are skipped when popped.
+        planned_kinds: classes of the READY tasks that a plan holds; those are in no heap meanwhile.
         is_in_order: whether ready tasks start in the order of their submission: all ranks stay 0.
         caller: the run of a function that submits it, None for others; it ends with that.
         account: whose share of the mesh it uses: its submitter's, or that of the job whose task submitted it.
@@ -116,6 +117,7 @@ class Job:
         self.classes: dict[TaskOptions, int] = {}
         self.gathered: dict[TaskOptions, bool] = {}
         self.ready: list[list[tuple[float, int]]] = []
+        self.planned_kinds: dict[int, bool] = {}
         self.priority, self.ready_count = 0, 0
         self.suspended_tasks: dict[int, bool] = {}
         self.done, self.failed, self.cancelled, self.running, self.data = 0, 0, 0, 0, 0

@@ -72,6 +72,7 @@ class Task:
         spare_attempt: the attempt that was started beside one that was slow, 0 for none.
         why, why_node, why_s, why_bytes: why it was given to its node, or is held back while READY; see
             `swarm.scheduler.placement.decisions`.
+        is_unplanned: whether plans leave it out, because its node is better chosen when it is given out.
         avoided: nodes from which others could not get the outputs; it runs elsewhere while it fits elsewhere.
         failed_on: nodes on which it failed; it is tried on others first.
         failed_builds: nodes that could not build its environment.
@@ -114,7 +115,7 @@ class Task:
         self.others: list[tuple[NodeId, int, list[bytes]]] | None = None
         self.lost: tuple[NodeId, int, list[bytes]] | None = None
         self.is_replaced = False
-        self.is_outdated = False
+        self.is_outdated = self.is_unplanned = False
         self.retractions, self.spare_attempt = 0, 0
         self.why, self.why_node, self.why_s, self.why_bytes = 0, b"", 0.0, 0
         self.avoided: dict[NodeId, bool] | None = None

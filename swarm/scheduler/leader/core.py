@@ -95,6 +95,7 @@ from swarm.wire.messages import (
     ANSWER,
     ASK,
     COMPLETIONS,
+    ESTIMATES,
     INTENT_CANCEL,
     INVENTORY,
     JOB_FORGET,
@@ -202,6 +203,7 @@ class Scheduler:
             is_new = node not in self.dispatcher.workers
             was_barred = known is not None and known.copies_nothing
             worker = self.dispatcher.update_worker(node, facts)
+            worker.is_leader = node == self._me
             if is_new or worker.is_draining or (was_barred and not worker.copies_nothing):
                 self.custody.note_members(now)
                 self.results.note_members(self.jobs, now)
@@ -301,6 +303,7 @@ class Scheduler:
     def _take_checkpoint(self, job: Job, now: float) -> None:
         """Let the other parts of the scheduler forget the tasks that a checkpoint took out of a job."""
         self.dispatcher.cancel_stopped(job)
+        self.dispatcher.planner.forget_job(job.job, now)
         self.results.forget_job(job.job)
         self.results.note_job(job, now)
         for index in [index for index in job.early if job.tasks[index].state == READY]:
@@ -343,6 +346,7 @@ class Scheduler:
             take_failure(job, task, completion, completion.failure, self.dispatcher, self._config, now)
 
     def _take_success(self, job: Job, task: Task, completion: Completion, is_live: bool, now: float) -> None:
+        self.dispatcher.now = now
         was_unsure, was_done = task.is_unsure, task.state == DONE
         self.quarantine.on_success(job.job, task, completion.node, self.dispatcher, now)
         doubtful = take_success(job, task, completion, self.dispatcher, is_live)
@@ -365,7 +369,7 @@ class Scheduler:
 
         So is what comes when this node leads no more: whoever follows another leader says it to that one.
         """
-        if not self.is_leading:
+        if not self.is_leading and kind != ESTIMATES:
             self.counts["late"] += 1
             return
         try:
@@ -384,8 +388,7 @@ class Scheduler:
             take_output(self.jobs, self.watches, sender, body)
             self._logs.note_output(now)
         elif kind == OBJECT_COPIED:
-            self._note_found(copies_untrusted(sender, body), now)
-            self.results.note_copies(now)
+            self._take_copies(copies_untrusted(sender, body), now)
         elif kind == OBJECT_KEPT:
             kept = copies_untrusted(sender, body)
             self._touch(self.safekeeping.take_kept(kept, self.jobs, now))
@@ -402,10 +405,18 @@ class Scheduler:
         else:
             self._receive_wish(sender, kind, body, now)
 
+    def _take_copies(self, copies: list[Found], now: float) -> None:
+        for row in copies:
+            self.dispatcher.planner.transfers.end(row.node, (row.job, row.task, row.output), True, now)
+        self._note_found(copies, now)
+        self.results.note_copies(now)
+
     def _receive_wish(self, sender: NodeId, kind: int, body: Body, now: float) -> None:
-        """Take what clients of a node want."""
+        """Take what clients of a node want, and what the leader has measured."""
         if kind == WATCH:
             self._take_watch(sender, body.take_id(JOB_ID_SIZE), body.take_bool(), now)
+        elif kind == ESTIMATES:
+            self.dispatcher.experience.take(body)
         elif kind == JOB_RELEASE:
             self._touch(take_release(self.jobs, self.pending, body))
         elif kind == ASK:
@@ -608,6 +619,8 @@ class Scheduler:
             self.custody.handle_deadline(self.jobs, self.dispatcher.workers, self.is_collecting, now)
         self.quarantine.handle_deadline(self.dispatcher.workers, now)
         self._stragglers.handle_deadline(now)
+        if self.dispatcher.experience.due_at <= now:
+            self._effects.extend(self.dispatcher.experience.tell(self.dispatcher.workers, self._me))
         if self.results.next_deadline() <= now:
             self.results.handle_deadline(self.jobs, self.dispatcher.workers, now)
         self._touch(self.safekeeping.take_due(now))
@@ -671,8 +684,6 @@ class Scheduler:
         if self._doubtful:
             self._settle_doubts(now, True)
         earliest = self.dispatcher.wake_delayed(now)
-        if earliest < math.inf:
-            self._timers.set(TIMER_DELAYED, b"", earliest)
         self._settle_jobs(now)
         self.watches.tell_owed(self.jobs)
         if self._records.has_fresh():
@@ -680,11 +691,15 @@ class Scheduler:
         jobs = list(self.jobs.values())
         self.dispatcher.place(jobs, now)
         self._stragglers.look(now)
+        self.dispatcher.experience.look(now)
         for job in jobs:
             self._end_uncalled(job, now)
             if job.changed:
                 self.watches.tell_news(job)
         self.dispatcher.steal(now)
+        earliest = min(earliest, self.dispatcher.planner.wake_at)
+        if earliest < math.inf:
+            self._timers.set(TIMER_DELAYED, b"", earliest)
         for entry in self.dispatcher.delayed:
             if entry[0] < earliest:
                 earliest = entry[0]
@@ -727,8 +742,9 @@ class Scheduler:
         self.is_leading = False
         self.is_collecting = False
         self.jobs = {}
-        self.dispatcher = Dispatcher(self._config)
+        self.dispatcher = Dispatcher(self._config, self.dispatcher.experience)
         self._stragglers = Stragglers(self._config, self.dispatcher)
+        self.dispatcher.experience.stop_telling()
         before, self.watches = self.watches, Watches(self._config.output_bytes_max)
         for job_id in before.printed_jobs():
             if self._records.record(job_id) is not None:
@@ -1055,6 +1071,7 @@ class Scheduler:
             first = second
         second = min(self.quarantine.next_deadline(), self._surplus.look_at)
         second = min(second, self._logs.due_at, self.archivist.due_at, self._stragglers.due_at)
+        second = min(second, self.dispatcher.experience.due_at)
         return second if second < first else first
 
     def has_effects(self) -> bool:

@@ -51,6 +51,7 @@ def take_success(
     doubtful: list[Task] = []
     for index in won:
         winner = job.tasks[index]
+        dispatcher.planner.note_done(job, winner, 1.0 if worker is None else worker.speed, dispatcher.now)
         if winner.is_replaced:
             outdate_descendants(job, winner)
         dispatcher.recall_stray(job, winner, maker if winner is task else b"")

@@ -167,10 +167,11 @@ def take_lost(
     for row in rows:
         entry = Body([row]).take_body()
         job = jobs.get(entry.take_id(JOB_ID_SIZE))
-        index, _, holder = entry.take_int(), entry.take_int(), entry.take_id(NODE_ID_SIZE)
+        index, output, holder = entry.take_int(), entry.take_int(), entry.take_id(NODE_ID_SIZE)
         if job is None or index not in job.tasks:
             continue
         touched.append((job, index))
+        dispatcher.planner.transfers.end(sender, (job.job, index, output), False, now)
         task = job.tasks[index]
         if holder != sender and holder in dispatcher.workers:
             task.avoid(holder)

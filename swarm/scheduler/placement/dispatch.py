@@ -1,10 +1,10 @@
 """Giving tasks to nodes: one pass per batch of events, orders in batches, and taking work back.
 
-A pass fills the windows of all nodes (`workers`), job by job in the order of `shares`.
-A task may be followed on the
-same node by the dependent that waits for it alone (run-ahead): a chain then runs at the speed of one
-node's pipes. When a node stands idle and nothing is ready, the longest queue gives back what it has
-not started.
+A pass fills the windows of all nodes (`workers`), job by job in the order of `shares`. Tasks for which
+the choice of a node matters follow a plan (`swarm.scheduler.planning`); the others go to a node with room
+(`node_choice`). A task may be followed on the same node by the dependent that waits for it alone (run-ahead):
+a chain then runs at the speed of one node's pipes. When a node stands idle and nothing is ready, the longest
+queue gives back what it has not started.
 """
 
 from __future__ import annotations
@@ -15,7 +15,6 @@ from typing import Final
 from swarm.core.effects import Effect, Message, Notify
 from swarm.core.ids import AttemptKey, JobId, NodeId, short
 from swarm.scheduler.config import SchedulerConfig
-from swarm.scheduler.jobs.estimates import Estimates
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_graph import give_up_outputs
 from swarm.scheduler.jobs.task_states import ASSIGNED, READY, Task
@@ -33,10 +32,12 @@ from swarm.scheduler.placement.node_choice import (
 from swarm.scheduler.placement.node_deaths import why_spared
 from swarm.scheduler.placement.shares import Shares
 from swarm.scheduler.placement.workers import RUNS_NOTHING, Worker
+from swarm.scheduler.planning.experience import Experience
+from swarm.scheduler.planning.planner import Course, Planner
 from swarm.wire.batches import BYTES_MAX, cut_rows, weight_of
 from swarm.wire.facts import Completion
 from swarm.wire.job_part import TaskOptions
-from swarm.wire.messages import ASSIGN, CANCEL_ATTEMPTS, OBJECT_GIVE, RELEASE_OBJECTS, RETRACT
+from swarm.wire.messages import ASSIGN, CANCEL_ATTEMPTS, OBJECT_GIVE, OBJECT_WANTED, RELEASE_OBJECTS, RETRACT
 from swarm.wire.orders import brought_rows
 
 ORDER_BATCH: Final = 1000
@@ -54,10 +55,13 @@ CONFINED_MAX: Final = 100
 class Dispatcher:
     """The nodes, the estimates and the orders not sent yet."""
 
-    def __init__(self, config: SchedulerConfig) -> None:
+    def __init__(self, config: SchedulerConfig, experience: Experience | None = None) -> None:
+        """Make one that starts from what earlier leaders have measured, or from nothing."""
         self._config = config
         self.workers: dict[NodeId, Worker] = {}
-        self.estimates = Estimates(config.default_duration_s, config.overhead_s)
+        self.experience: Final = experience or Experience(config)
+        self.estimates: Final = self.experience.estimates
+        self.planner: Final = Planner(config, self.estimates, self.experience.links)
         self.delayed: list[tuple[float, Job, Task]] = []
         self.given = 0
         self.now = 0.0
@@ -91,6 +95,8 @@ class Dispatcher:
         self._fitting = {}
         for orders in (self._assign, self._bring, self._cancel, self._release):
             orders.pop(node, None)
+        self.planner.fetcher.orders.pop(node, None)
+        self.planner.transfers.forget_node(node, self.now)
         return self.workers.pop(node, None)
 
     def note_cut(self, one: NodeId, two: NodeId, now: float) -> None:
@@ -127,12 +133,12 @@ class Dispatcher:
         """Learn from a success."""
         worker = self.workers.get(completion.node)
         speed = 1.0 if worker is None else worker.speed
-        estimates = self.estimates
-        if estimates.observe_run(
-            task, completion.node, speed, completion.duration_s, completion.outputs or []
-        ):
-            for other in self.workers.values():
-                other.set_pace(estimates.pace(other.node))
+        outputs = completion.outputs or []
+        other = self.estimates.observe_run(task, completion.node, speed, completion.duration_s, outputs)
+        if other and worker is not None:
+            worker.set_pace(self.estimates.pace(worker.node))
+            if other in self.workers:
+                self.workers[other].set_pace(self.estimates.pace(other))
 
     # A pass
 
@@ -143,13 +149,31 @@ class Dispatcher:
             if job.stall and not job.ready_count and not job.is_suspended:
                 self._note_stall(job, "")
         shares = self.shares
+        self.planner.begin(jobs, self.workers, now)
         shares.begin(jobs, self.workers, now)
         while (served := shares.next_job()) is not None:
             shares.end_turn(self._place_some(served, shares.most, now))
         for node, attempts in shares.finish(now).items():
             self.retract(node, attempts)
+        self.planner.finish(now)
 
     def _place_some(self, job: Job, most: int, now: float) -> int:
+        course = self.planner.prepare(job, now)
+        placed = self._place_unplanned(course, most, now)
+        while placed < most and course.plan is not None:
+            chosen = self.planner.next_task(course, now)
+            if chosen is not None and self.nesting.admitting(job, chosen[0], [chosen[1]]):
+                self._start(job, chosen[0], chosen[1], True)
+                placed += 1
+            elif self.planner.release(course, None if chosen is None else chosen[0]):
+                placed += self._place_unplanned(course, most - placed, now)
+            else:
+                break
+        return placed
+
+    def _place_unplanned(self, course: Course, most: int, now: float) -> int:
+        """Hand the READY tasks in a job's heaps to its plan, or give them out; return how many of these."""
+        job = course.job
         placed = 0
         stall = ""
         for options, klass in job.classes.items():
@@ -160,7 +184,7 @@ class Dispatcher:
                 workers = [worker for worker in self.workers.values() if worker.is_open_to(options)]
                 self._fitting[options] = workers
             if workers:
-                placed += self._place_class(job, klass, workers, most - placed, now)
+                placed += self._place_class(course, klass, workers, most - placed, now)
                 continue
             task = job.pop_ready(klass)  # what the heap has may have ended
             if task is not None:
@@ -169,34 +193,30 @@ class Dispatcher:
         self._note_stall(job, stall or why_lacking(job) or self._why_spared(job, now) or _why_suspended(job))
         return placed
 
-    def _place_class(self, job: Job, klass: int, workers: list[Worker], most: int, now: float) -> int:
+    def _place_class(self, course: Course, klass: int, workers: list[Worker], most: int, now: float) -> int:
         """Give out READY tasks of one kind to nodes that fit; return how many, `most` at most."""
+        job, planner = course.job, self.planner
         placed = 0
         confined = 0
         while placed < most:
             task = job.pop_ready(klass)
             if task is None:
                 break
-            if job.suspended_tasks and task.index in job.suspended_tasks:
-                continue  # it is pushed back when it may go on
-            if task.not_before > now:
-                if task.node_deaths:
-                    self._spared[job.job] = task
-                self.delayed.append((task.not_before, job, task))
+            if self._is_put_off(job, task, workers, now) or planner.holds(course, task, now):
                 continue
-            if job.has_brought and self._lacks_data(job, task, now):
-                continue
-            if task.avoided is not None and _is_freed(job, task, workers, now):
-                continue
+            if planner.wants(course, task, now):
+                job.push_back(task)
+                if planner.plan(course, task, now):
+                    continue
+                break
             able = without_failed_builds(task, workers, now) if task.spec.options.environment else workers
+            able = planner.measuring(course, task, able, now)
             admitting = self.nesting.admitting(job, task, able)
             worker = choose_worker(job, task, admitting, self.estimates, self._config, now)
             worker = worker or self.nesting.lender(job, task, able)
             if worker is not None:
-                self.shares.note_given(task.spec.options)
-                task.why = WHY_EARLIEST if len(able) > 1 else WHY_ONLY_FIT
-                self.give(job, task, worker, False)
-                self._run_ahead(job, task, worker)
+                task.why = WHY_EARLIEST if len(workers) > 1 else WHY_ONLY_FIT
+                self._start(job, task, worker, False)
                 placed += 1
             elif confined < CONFINED_MAX and self._has_room(task, able):
                 # The nodes that get its inputs are full, others are not.
@@ -207,6 +227,26 @@ class Dispatcher:
                 job.push_back(task)
                 break
         return placed
+
+    def _is_put_off(self, job: Job, task: Task, workers: list[Worker], now: float) -> bool:
+        """Let a task wait outside its heap that cannot run anywhere now; return whether it does."""
+        if job.suspended_tasks and task.index in job.suspended_tasks:
+            return True  # it is pushed back when it may go on
+        if task.not_before > now:
+            if task.node_deaths:
+                self._spared[job.job] = task
+            self.delayed.append((task.not_before, job, task))
+            return True
+        if job.has_brought and self._lacks_data(job, task, now):
+            return True
+        return task.avoided is not None and _is_freed(job, task, workers, now)
+
+    def _start(self, job: Job, task: Task, worker: Worker, is_planned: bool) -> None:
+        self.shares.note_given(task.spec.options)
+        self.give(job, task, worker, False)
+        if is_planned:  # other nodes may be idle on purpose
+            worker.loose.pop((job.job, task.index, task.attempts), None)
+        self._run_ahead(job, task, worker)
 
     def _why_spared(self, job: Job, now: float) -> str:
         task = self._spared.get(job.job)
@@ -271,6 +311,9 @@ class Dispatcher:
         is_fixed = is_ahead or task.retractions >= RETRACTIONS_MAX
         estimate_s = self.estimates.task_s(task)
         worker.give((job.job, task.index, attempt), spec.options, estimate_s, is_fixed, self.now)
+        if not self.estimates.is_measured(task):
+            worker.guessed[(job.job, task.index, attempt)] = True
+        self.planner.note_given(job, task)
         is_lent = worker.memory > worker.memory_bytes  # see `nesting`
         order = make_assignment(job, task, attempt, worker.node, is_lent)
         if weight_of(order.to_wire()) > BYTES_MAX:
@@ -287,6 +330,8 @@ class Dispatcher:
             follower = choose_ahead(job, task, worker, self._config)
             if follower is None or follower.spec.options.resources:
                 break  # units would be held for it before it can start
+            if not self.planner.lets_follow(job, task, follower, worker):
+                return
             estimate_s = self.estimates.task_s(follower)
             if not self.estimates.is_measured(follower) or not worker.has_room(
                 follower.spec.options, estimate_s, True, self._config
@@ -304,6 +349,7 @@ class Dispatcher:
                 self.cancel(job, task.index, attempt, node)
         self.delayed = [entry for entry in self.delayed if entry[1] is not job]
         self._spared.pop(job.job, None)
+        self.planner.forget_job(job.job, self.now)
 
     def wake_delayed(self, now: float) -> float:
         """Make tasks whose back-off is over ready again; return when the next one is due."""
@@ -420,7 +466,7 @@ class Dispatcher:
     def has_effects(self) -> bool:
         """Return whether `take_effects` would return any."""
         orders = len(self._cancel) + len(self._bring) + len(self._assign) + len(self._release)
-        return orders + len(self._effects) > 0
+        return orders + len(self._effects) + len(self.planner.fetcher.orders) > 0
 
     def take_effects(self) -> list[Effect]:
         """Return and clear the effects and the orders gathered since the last time."""
@@ -429,6 +475,9 @@ class Dispatcher:
         _flush(self._cancel, CANCEL_ATTEMPTS, effects)
         _flush(self._bring, OBJECT_GIVE, effects)
         _flush(self._assign, ASSIGN, effects)
+        for node, rows in self.planner.fetcher.orders.items():
+            effects.extend([Message(node, OBJECT_WANTED, [batch, True]) for batch in cut_rows(rows)])
+        self.planner.fetcher.orders.clear()
         _flush(self._release, RELEASE_OBJECTS, effects)
         return effects
 

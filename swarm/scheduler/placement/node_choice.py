@@ -25,6 +25,8 @@ NODE_FAULT_PAUSE_S: Final = 10.0
 node."""
 RETURNS_MAX: Final = 4
 """So often a task comes back from nodes before it goes where others of its kind meet, if they do."""
+ROUND_TRIP_S: Final = 0.001
+"""What an order and its report take, unless the node is the leader's own."""
 AHEAD_MOVE_S: Final = 0.02
 """What copying finished inputs may cost a task that follows another one: the round trip it is spared."""
 
@@ -123,6 +125,7 @@ def _earliest(
             continue
         run_s = estimate_s / worker.next_speed(options.cpus)
         finish = _start_delay_s(worker, options.cpus) + run_s * (1.0 + worker.reluctance)
+        finish += 0.0 if worker.is_leader else ROUND_TRIP_S
         finish += missing_bytes(job, task, worker.node) / config.bandwidth_bytes_s
         if options.is_process:  # it never finishes: spread the shares, then the number
             finish = (worker.process_cpus + worker.processes / PROCESSES_MAX) / worker.cores
@@ -216,6 +219,13 @@ def confining_inputs(job: Job, task: Task, workers: list[Worker], now: float) ->
         if is_remade and (not fewest or len(lacking) < len(fewest)):
             fewest = lacking
     return fewest
+
+
+def is_within_reach(job: Job, task: Task, worker: Worker, now: float) -> bool:
+    """Return whether a node gets all inputs of a READY task, as far as is known."""
+    if job.has_brought and lacking_data(job, task) >= 0:
+        return False
+    return not (worker.copies_nothing or worker.cut_from) or not _out_of_reach(job, task, worker, now)
 
 
 def _out_of_reach(job: Job, task: Task, worker: Worker, now: float) -> list[Task]:

@@ -349,5 +349,7 @@ def _ready_kinds(job: Job) -> list[TaskOptions]:
     """Return the options of a job's tasks that wait for cores."""
     if not job.ready_count:
         return []
-    kinds = [options for options, klass in job.classes.items() if job.ready[klass]]
+    kinds = [
+        options for options, klass in job.classes.items() if job.ready[klass] or klass in job.planned_kinds
+    ]
     return [options for options in kinds if options.cpus and not options.is_process]

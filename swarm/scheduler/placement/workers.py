@@ -52,6 +52,7 @@ class Worker:
         resources: units that it has, by name.
         given: attempt -> estimated seconds, for what it was given and has not reported.
         since: when each of them began, as far as is known.
+        guessed: those of them of whose duration nothing was known.
         loose: those of them that may be taken back, oldest first.
         backlog_s: sum of the estimates, scaled by speed.
         cpus: cores that the given tasks occupy together; each takes whole ones.
@@ -72,6 +73,7 @@ class Worker:
         asked_at: when it was asked.
         ask_at: when it is asked again, while it has not reported.
         is_legacy: whether its inventory showed a release that knows no checkpoints.
+        is_leader: whether it is the leader's own node.
         is_draining: whether it is about to leave.
         has_left: whether it said goodbye: no task has taken it down.
         held: why its owner lets it run nothing now, "" when it may; its objects stay available.
@@ -113,6 +115,7 @@ class Worker:
         self.demands: dict[AttemptKey, TaskOptions] = {}
         self.since: dict[AttemptKey, float] = {}
         self.loose: dict[AttemptKey, bool] = {}
+        self.guessed: dict[AttemptKey, bool] = {}
         self.backlog_s = 0.0
         self.cpus = 0.0
         self.scripts = 0
@@ -127,7 +130,7 @@ class Worker:
         self.cancelled: dict[AttemptKey, bool] = {}
         self.asked_at = 0.0
         self.ask_at = 0.0
-        self.is_draining, self.has_left, self.is_legacy = False, False, False
+        self.is_draining = self.has_left = self.is_legacy = self.is_leader = False
         self.held = ""
         self.copies_nothing = False
         self.retract_open = False
@@ -402,6 +405,8 @@ class Worker:
             return
         options = self.demands.pop(attempt)
         del self.since[attempt]
+        if self.guessed:
+            self.guessed.pop(attempt, None)
         if options.is_process:
             self._count_processes(-1, -options.cpus)
         self.memory -= options.memory_bytes

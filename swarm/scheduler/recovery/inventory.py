@@ -158,6 +158,8 @@ def _adopt_attempt(job: Job, row: Found, dispatcher: Dispatcher) -> None:
     job.adopt(task, row.attempt, row.node, task.waiting_count > 0)
     estimate_s = dispatcher.estimates.task_s(task)
     worker.give(row.key(), task.spec.options, estimate_s, task.waiting_count > 0, dispatcher.now - row.ran_s)
+    if not dispatcher.estimates.is_measured(task):
+        worker.guessed[row.key()] = True
     if row.is_beside:
         worker.set_beside(row.key())
 

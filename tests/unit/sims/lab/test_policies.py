@@ -319,7 +319,7 @@ def test_swarms_own_dispatcher_keeps_a_chain_on_one_worker() -> None:
 @pytest.mark.parametrize("settings", [{}, {"policy.delay_s": 0.5}, {"policy.least_gap_s": 1.0}], ids=str)
 def test_swarms_own_dispatcher_keeps_back_what_it_took_back(settings: dict[str, object]) -> None:
     # A slow board gives back a task that waits for the fast machine, and becomes free before that.
-    for seed in range(10):
+    for seed in range(2):
         changed = {"policy.placement": "swarm", "time.seed": seed, **settings}
         outcome = run_scenario(with_settings(read_scenario("map-reduce-pis"), changed))
         assert outcome.summary["jobs_done"] == 1

@@ -1,0 +1,109 @@
+"""What leaders have measured, and how it outlives them.
+
+Every node keeps its experience whether it leads or not. A leader sends what has changed to the few nodes that
+are the fittest to lead next. Losing it costs a job some speed and nothing else, so it is neither
+acknowledged nor written to disk.
+"""
+
+from __future__ import annotations
+
+import math
+from typing import Final, final
+
+from swarm.core.effects import Effect, Message
+from swarm.core.errors import DecodeError
+from swarm.core.ids import NODE_ID_SIZE, NodeId
+from swarm.scheduler.config import SchedulerConfig
+from swarm.scheduler.jobs.estimates import Estimates
+from swarm.scheduler.placement.workers import Worker
+from swarm.scheduler.planning.links import Links
+from swarm.wire.batches import cut_rows
+from swarm.wire.codec import Body
+from swarm.wire.messages import ESTIMATES
+
+HEIRS: Final = 4
+TELL_AFTER_S: Final = 2.0
+"""Changes are gathered for so long."""
+NAMES_TOLD_MAX: Final = 2_000
+"""Of more names, the latest are told: some 80 kB."""
+FIGURE_MAX: Final = 1e18
+
+
+@final
+class Experience:
+    """Estimates of tasks, nodes and links.
+
+    Attributes:
+        due_at: when `tell` is to be called.
+    """
+
+    def __init__(self, config: SchedulerConfig) -> None:
+        self.estimates: Final = Estimates(config.default_duration_s, config.overhead_s)
+        self.links: Final = Links(config.bandwidth_bytes_s)
+        self.due_at = math.inf
+        self._heirs: list[Worker] = []
+
+    def look(self, now: float) -> None:
+        """See after a pass whether there is something to tell."""
+        if self.due_at == math.inf and (self.estimates.changed or self.links.has_changed):
+            self.due_at = now + TELL_AFTER_S
+
+    def stop_telling(self) -> None:
+        """Take that this node leads no more."""
+        self.due_at, self._heirs = math.inf, []
+
+    def tell(self, workers: dict[NodeId, Worker], me: NodeId) -> list[Effect]:
+        """Return the messages that bring the heirs up to date; one that is new is told everything."""
+        others = [
+            one for one in workers.values() if one.node != me and one.has_reported and not one.is_legacy
+        ]
+        heirs = sorted(others, key=_by_fitness)[:HEIRS]
+        estimates, links = self.estimates, self.links
+        nodes: list[object] = [
+            [node, estimates.paces.get(node, 0.0), links.up.get(node, 0.0), links.down.get(node, 0.0)]
+            for node in workers
+            if node in estimates.paces or node in links.up or node in links.down
+        ]
+        effects: list[Effect] = []
+        for heir in heirs:
+            names = list(estimates.changed) if heir in self._heirs else list(estimates.profiles)
+            batches = cut_rows([self._row(name) for name in names[-NAMES_TOLD_MAX:]]) or [[]]
+            effects.extend([Message(heir.node, ESTIMATES, [rows, nodes]) for rows in batches])
+        self.due_at, self._heirs = math.inf, heirs
+        estimates.changed, links.has_changed = {}, False
+        return effects
+
+    def _row(self, name: str) -> object:
+        profile = self.estimates.profiles[name]
+        size_bytes = profile.size_bytes.value if profile.size_bytes.count else -1.0
+        return [name, profile.seconds.count, profile.seconds.value, size_bytes]
+
+    def take(self, body: Body) -> None:
+        """Take an ESTIMATES.
+
+        Raises:
+            DecodeError: a row is malformed; those before it have been taken.
+        """
+        for row in body.take_list():
+            entry = Body([row]).take_body()
+            name, count = entry.take_text(), entry.take_index()
+            self.estimates.adopt(name, count, _figure(entry, 0.0), _figure(entry, -1.0))
+        for row in body.take_list():
+            entry = Body([row]).take_body()
+            node = entry.take_id(NODE_ID_SIZE)
+            self.estimates.set_pace(node, _figure(entry, -FIGURE_MAX))
+            for is_up in [True, False]:
+                rate_bytes_s = _figure(entry, 0.0)
+                if rate_bytes_s > 0:
+                    self.links.set_rate(node, is_up, rate_bytes_s)
+
+
+def _figure(body: Body, least: float) -> float:
+    value = body.take_number()
+    if not least <= value <= FIGURE_MAX:
+        raise DecodeError(f"an estimate of {value}")
+    return value
+
+
+def _by_fitness(worker: Worker) -> int:
+    return -worker.fitness

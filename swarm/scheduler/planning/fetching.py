@@ -1,0 +1,127 @@
+"""Fetching ahead: ordering the transfers of a plan, the most urgent first, as the links have room."""
+
+from __future__ import annotations
+
+import heapq
+import math
+from typing import Final, final
+
+from swarm.core.ids import NodeId, ObjectName
+from swarm.scheduler.jobs.task_states import Task
+from swarm.scheduler.planning.plan import Lane, Need, Plan
+from swarm.scheduler.planning.transfers import Flight, Transfers
+from swarm.wire.orders import InputRef
+
+PASSED_MAX: Final = 16
+"""So many wanted objects whose senders are busy are passed over for a later one."""
+TRIAL_MIN_BYTES: Final = 2_000_000
+TRIAL_MAX_S: Final = 30.0
+"""Bounds of an object that is copied to measure a link: its size, and its time at the assumed rate."""
+
+
+@final
+class Fetcher:
+    """Orders transfers.
+
+    Attributes:
+        orders: node -> rows of an OBJECT_WANTED, until somebody takes them.
+    """
+
+    def __init__(self, transfers: Transfers) -> None:
+        self._transfers: Final = transfers
+        self._tried: Final[dict[NodeId, bool]] = {}
+        self._trial: tuple[NodeId, ObjectName] | None = None
+        self.orders: Final[dict[NodeId, list[object]]] = {}
+
+    def fetch(self, plan: Plan, now: float) -> None:
+        """Begin the transfers that can begin."""
+        lanes = [lane for lane in plan.fetching.values() if lane.wanted and lane.worker.has_reported]
+        plan.fetching = {}
+        while lanes:
+            lanes.sort(key=_urgency)
+            lanes = [lane for lane in lanes if self._fetch_one(lane, now) and lane.wanted]
+
+    def _fetch_one(self, lane: Lane, now: float) -> bool:
+        transfers, node = self._transfers, lane.worker.node
+        passed: list[tuple[float, int, Need]] = []
+        has_begun = False
+        while lane.wanted and len(passed) < PASSED_MAX and not has_begun:
+            needed_at, _, need = lane.wanted[0]
+            flight = transfers.find(node, need.name)
+            if flight is not None:
+                flight.needed_at = min(flight.needed_at, needed_at)
+            elif need.step.is_open and need.is_lacking() and _may_fetch(lane, need.source, now):
+                if not transfers.can_receive(node, needed_at):
+                    break
+                if not transfers.can_send(next(iter(need.source.holders)), node, needed_at):
+                    passed.append(heapq.heappop(lane.wanted))
+                    continue
+                self._begin(node, need.source, need.name, now).needed_at = needed_at
+                has_begun = True
+            if (
+                not has_begun
+                and need.step.is_open
+                and need.is_lacking()
+                and (flight is None or flight.is_overdue)
+            ):
+                transfers.stirred[node] = True  # its step does not wait for it
+            need.is_ordered = True
+            heapq.heappop(lane.wanted)
+        for entry in passed:
+            heapq.heappush(lane.wanted, entry)
+        return has_begun
+
+    def try_link(self, plan: Plan, now: float) -> None:
+        """Copy the input of a waiting task to an idle node whose link has never been measured.
+
+        A link that is assumed to be too slow would otherwise never be used, and never turn out to be fast.
+        """
+        transfers = self._transfers
+        if self._trial is not None and transfers.find(self._trial[0], self._trial[1]) is not None:
+            return
+        best: Lane | None = None
+        for node, lane in plan.lanes.items():
+            is_new = (
+                node not in transfers.links.down
+                and node not in self._tried
+                and not transfers.flights.get(node)
+            )
+            if is_new and not lane.steps and lane.power > (0.0 if best is None else best.power):
+                best = lane
+        if best is None or not plan.held:
+            return
+        task, node = next(iter(plan.held.values())).task, best.worker.node
+        for position in range(0, min(len(task.spec.inputs), 2 * PASSED_MAX), 2):
+            source, output = plan.job.tasks[task.spec.inputs[position]], task.spec.inputs[position + 1]
+            if source.outputs is None or source.is_at(node, output) or not _may_fetch(best, source, now):
+                continue
+            size_bytes, holder = source.outputs[output].size, next(iter(source.holders))
+            is_fit = TRIAL_MIN_BYTES <= size_bytes <= TRIAL_MAX_S * transfers.links.assumed_bytes_s
+            if (
+                is_fit
+                and not best.worker.why_unfit(task.spec.options)
+                and transfers.can_send(holder, node, math.inf)
+            ):
+                name = (plan.job.job, source.index, output)
+                self._tried[node], self._trial = True, (node, name)
+                self._begin(node, source, name, now)
+                return
+
+    def _begin(self, node: NodeId, source: Task, name: ObjectName, now: float) -> Flight:
+        assert source.outputs is not None, "only what is made is fetched"
+        made, holders = source.outputs[name[2]], list(source.holders)
+        ref = InputRef(name[1], name[2], made.digest, made.size, made.encoding, None, holders)
+        self.orders.setdefault(node, []).append([name[0], ref.to_wire()])
+        return self._transfers.begin(holders[0], node, name, made.size, now)
+
+
+def _may_fetch(lane: Lane, source: Task, now: float) -> bool:
+    """Return whether nothing is known that would make a fetch from the first holder fail."""
+    worker = lane.worker
+    if not source.holders or source.is_released or worker.copies_nothing:
+        return False
+    return worker.cut_from.get(next(iter(source.holders)), now) <= now
+
+
+def _urgency(lane: Lane) -> float:
+    return lane.wanted[0][0]

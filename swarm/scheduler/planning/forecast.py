@@ -1,0 +1,140 @@
+"""What is expected of the tasks of one job, guesses included, and which of them can be planned."""
+
+from __future__ import annotations
+
+from typing import Final, final
+
+from swarm.core.resources import whole_cores
+from swarm.scheduler.jobs.estimates import Estimates, family_of
+from swarm.scheduler.jobs.job import Job
+from swarm.scheduler.jobs.task_states import Task
+from swarm.scheduler.placement.workers import Worker
+from swarm.wire.job_part import TaskOptions
+
+LARGE_BYTES: Final = 256 * 1024
+"""A smaller object travels in about the time of an order, so it does not count."""
+GUESS_BYTES: Final = 4e6
+"""The size of an output while no task of the job has ended."""
+GUESS_MAX_S: Final = 30.0
+"""Tasks that have not ended raise the guess for those that wait to this at most. What is expected of the
+former goes on growing, so in the end nothing waits for them."""
+PILOTS: Final = 2
+PILOT_FAMILIES_MAX: Final = 16
+RETRACTIONS_MAX: Final = 2
+
+
+@final
+class Forecast:
+    """Estimates, and for tasks without any the means of what the job has done so far.
+
+    Attributes:
+        count: tasks that have ended.
+        has_erred: whether a plan of the job has proved wrong.
+    """
+
+    def __init__(self, job: Job, estimates: Estimates) -> None:
+        self.job: Final = job
+        self.estimates: Final = estimates
+        self.count = 0
+        self._total_s = 0.0
+        self._outputs, self._total_bytes = 0, 0.0
+        self._running_s = 0.0
+        self.has_erred = False
+        self._pilots: Final[dict[str, list[int]]] = {}
+
+    def note_done(self, task: Task, speed: float) -> None:
+        """Take a task that has ended on a node of some speed."""
+        self.count += 1
+        self._total_s += task.duration_s * speed
+        if task.dependents and task.outputs is not None:
+            for output in task.outputs:
+                self._outputs += 1
+                self._total_bytes += output.size
+
+    def revise(self, workers: list[Worker], now: float) -> None:
+        """Take how long the tasks have run of which nothing was known: they take at least that."""
+        longest_s = 0.0
+        for worker in workers:
+            for key in worker.guessed:
+                if key[0] == self.job.job:
+                    longest_s = max(longest_s, (now - worker.since[key]) * worker.speed)
+        self._running_s = min(2 * longest_s, GUESS_MAX_S)
+
+    def is_pilot(self, task: Task) -> bool:
+        """Return whether a READY task should go first, to show what the tasks of its family are like."""
+        if not self.has_erred or not task.dependents:
+            return False
+        family = family_of(task.spec.name)
+        if family not in self._pilots:
+            if self.estimates.is_known(task.spec.name) or len(self._pilots) >= PILOT_FAMILIES_MAX:
+                return False
+            self._pilots[family] = []
+        pilots = self._pilots[family]
+        if len(pilots) < PILOTS and task.index not in pilots:
+            pilots.append(task.index)
+        return task.index in pilots
+
+    def mean_s(self) -> float:
+        """Return the mean duration of the tasks that have ended, 0 if none has."""
+        return self._total_s / max(self.count, 1)
+
+    def duration_s(self, task: Task) -> float:
+        """Return how long a task is expected to run on a node of speed 1."""
+        duration_s = self.estimates.task_s(task)
+        return (
+            duration_s
+            if self.estimates.is_measured(task)
+            else max(duration_s, self.mean_s(), self._running_s)
+        )
+
+    def output_bytes(self, task: Task, output: int) -> float:
+        """Return the true or expected size of an output."""
+        size_bytes = self.estimates.output_bytes(task, output)
+        if size_bytes >= 0:
+            return size_bytes
+        return self._total_bytes / self._outputs if self._outputs else GUESS_BYTES
+
+    def total_bytes(self, task: Task) -> float:
+        """Return the same for all outputs of a task."""
+        total_bytes = 0.0
+        for output in range(task.spec.output_count):
+            total_bytes += self.output_bytes(task, output)
+        return total_bytes
+
+
+def is_usable(worker: Worker) -> bool:
+    """Return whether tasks may be planned for a node."""
+    is_there = worker.has_reported and not worker.is_draining
+    return is_there and worker.slots > 0 and not worker.held and not worker.quarantine
+
+
+def can_be_planned(job: Job, task: Task, now: float) -> bool:
+    """Return whether a task needs cores for a while and nothing else, and has had no trouble.
+
+    All others are left to `swarm.scheduler.placement.node_choice`, which knows what to do about trouble.
+    """
+    options = task.spec.options
+    if not options.cpus or options.resources or options.is_process or task.is_unplanned:
+        return False
+    if task.failed_on is not None or task.avoided is not None or task.failed_builds is not None:
+        return False
+    if task.not_before > now or task.node_deaths or task.retractions > RETRACTIONS_MAX:
+        return False
+    return job.caller is None and not job.gathered and task.index not in job.suspended_tasks
+
+
+def width_of(options: TaskOptions, worker: Worker) -> float:
+    """Return the cores that a task takes of a node, or as many as its share of the memory comes to."""
+    width = whole_cores(options.cpus)
+    if 0 < options.memory_bytes <= worker.memory_bytes:
+        return max(width, worker.slots * options.memory_bytes / worker.memory_bytes)
+    return width
+
+
+def width_on(options: TaskOptions, worker: Worker, now: float) -> float:
+    """Return :func:`width_of`, or 0 if such a task is not to be planned for the node."""
+    if not is_usable(worker) or worker.why_unfit(options):
+        return 0.0
+    width = width_of(options, worker)
+    has_failed = worker.failed_builds.get(options.environment, now) > now
+    return 0.0 if has_failed or width > worker.slots else width

@@ -1,0 +1,85 @@
+"""How fast each node sends and receives, learned from the transfers that the leader has ordered.
+
+A transfer is as fast as the slower of its two ends allows, and shares each end with others. What it achieved
+is therefore a lower bound for both ends. It lowers an estimate only when neither end explains it, even with
+its sharing counted, and then the one that came closest.
+"""
+
+from __future__ import annotations
+
+import math
+from typing import Final, final
+
+from swarm.core.ids import NodeId
+
+ASYMMETRY: Final = 2.0
+"""The direction of a link that was not measured is taken to be so much slower than the one that was."""
+LOWERING_MIN_S: Final = 0.25
+"""A shorter transfer may have spent most of its time on opening a connection."""
+RATE_MIN_BYTES_S: Final = 1e3
+RATE_MAX_BYTES_S: Final = 1e11
+NODES_MAX: Final = 2_000
+
+
+@final
+class Links:
+    """The rates of all nodes.
+
+    Attributes:
+        assumed_bytes_s: of a link that has carried nothing yet.
+        up, down: node -> bytes per second, as far as measured.
+        has_changed: since somebody last cleared it.
+    """
+
+    def __init__(self, assumed_bytes_s: float) -> None:
+        self.assumed_bytes_s = assumed_bytes_s
+        self.up: Final[dict[NodeId, float]] = {}
+        self.down: Final[dict[NodeId, float]] = {}
+        self.has_changed = False
+
+    def rate_bytes_s(self, node: NodeId, is_up: bool) -> float:
+        """Return how fast a node sends, or receives."""
+        rate = (self.up if is_up else self.down).get(node, 0.0)
+        if rate > 0:
+            return rate
+        other = (self.down if is_up else self.up).get(node, self.assumed_bytes_s)
+        return max(other / ASYMMETRY, min(other, self.assumed_bytes_s))
+
+    def between_bytes_s(self, source: NodeId, target: NodeId) -> float:
+        """Return the rate of a transfer that has both links to itself."""
+        return min(self.rate_bytes_s(source, True), self.rate_bytes_s(target, False))
+
+    def set_rate(self, node: NodeId, is_up: bool, rate_bytes_s: float) -> None:
+        """Take how fast a node sends, or receives."""
+        rates = self.up if is_up else self.down
+        if node not in rates and len(rates) >= NODES_MAX:
+            del rates[next(iter(rates))]
+        rates[node] = max(RATE_MIN_BYTES_S, min(rate_bytes_s, RATE_MAX_BYTES_S))
+        self.has_changed = True
+
+    def note_throughput(self, node: NodeId, is_up: bool, rate_bytes_s: float) -> None:
+        """Take a rate that one direction of a link has reached."""
+        self.set_rate(node, is_up, max(rate_bytes_s, self.rate_bytes_s(node, is_up)))
+
+    def note_transfer(
+        self, source: NodeId, target: NodeId, size_bytes: int, up_s: float, down_s: float
+    ) -> None:
+        """Take a transfer that had the sender's link for `up_s` and the receiver's for `down_s`.
+
+        A second that it shared with another transfer counts half.
+        """
+        if max(up_s, down_s) < LOWERING_MIN_S or min(up_s, down_s) <= 0:
+            return
+        up_excess = self.rate_bytes_s(source, True) * up_s / size_bytes
+        down_excess = self.rate_bytes_s(target, False) * down_s / size_bytes
+        if 1.0 < up_excess <= down_excess:
+            self._lower(source, True, up_excess)
+        if 1.0 < down_excess <= up_excess:
+            self._lower(target, False, down_excess)
+
+    def _lower(self, node: NodeId, is_up: bool, excess: float) -> None:
+        """Replace an assumption; meet a measurement half way."""
+        is_measured = node in (self.up if is_up else self.down)
+        self.set_rate(
+            node, is_up, self.rate_bytes_s(node, is_up) / (math.sqrt(excess) if is_measured else excess)
+        )

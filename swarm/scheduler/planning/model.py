@@ -1,0 +1,123 @@
+"""What the planner works on: nodes, tasks and objects, reduced to their estimates. Times count from now.
+
+The attributes named as *working state* belong to the schedule that is being made and start anew with each.
+"""
+
+from __future__ import annotations
+
+from typing import Final, final
+
+from swarm.scheduler.planning.timelines import Cores, Port
+
+
+@final
+class Host:
+    """A node.
+
+    Attributes:
+        number: its position in the model.
+        slots: cores for tasks; 0 for a node that only holds objects.
+        speed: durations are divided by it.
+        up_bytes_s, down_bytes_s: rates of its link.
+        reluctance: share of a task's run time that counts against it beyond that time (battery).
+        busy: (until when, cores) of what it has been given.
+        sending_s, receiving_s: until when transfers under way take its link.
+        cores, up, down, work_s, held_bytes, bound_s, start_s, sent_s: working state.
+    """
+
+    def __init__(
+        self, number: int, slots: float, speed: float, up_bytes_s: float, down_bytes_s: float
+    ) -> None:
+        self.number: Final = number
+        self.slots: Final = slots
+        self.speed: Final = speed
+        self.up_bytes_s: Final = up_bytes_s
+        self.down_bytes_s: Final = down_bytes_s
+        self.reluctance = 0.0
+        self.busy: Final[list[tuple[float, float]]] = []
+        self.sending_s, self.receiving_s = 0.0, 0.0
+        self.cores, self.up, self.down = Cores(slots), Port(0.0), Port(0.0)
+        self.work_s, self.held_bytes, self.bound_s, self.start_s, self.sent_s = 0.0, 0.0, 0.0, 0.0, 0.0
+
+    def reset(self) -> None:
+        """Forget all that was planned."""
+        self.cores, self.up, self.down = Cores(self.slots), Port(self.sending_s), Port(self.receiving_s)
+        self.work_s = 0.0
+        for until_s, width in self.busy:
+            self.cores.book(0.0, until_s, width)
+            self.work_s += until_s * width
+
+
+@final
+class Item:
+    """An object that is large enough for its transfer to count.
+
+    Attributes:
+        task, output: which one.
+        size_bytes: measured or expected.
+        origin: the node that has it or is making it, None while its task is to be planned.
+        copies: node -> when it is there, without any planned transfer.
+        users: the planned tasks that need it.
+        source, made_s, arrivals: working state; who sends it, from when, and `copies` with planned ones.
+    """
+
+    def __init__(self, task: int, output: int, size_bytes: float, origin: Host | None, made_s: float) -> None:
+        self.task: Final = task
+        self.output: Final = output
+        self.size_bytes: Final = size_bytes
+        self.origin: Final = origin
+        self.copies: Final[dict[int, float]] = {} if origin is None else {origin.number: made_s}
+        self.users: Final[list[Work]] = []
+        self.source = origin
+        self.made_s = made_s
+        self.arrivals: dict[int, float] = {}
+
+
+@final
+class Work:
+    """A task to be planned.
+
+    Attributes:
+        number: its position in the model, behind all that it needs.
+        task: its index in the job.
+        duration_s: on a node of speed 1.
+        widths: cores that it takes, by node; 0 where it cannot run.
+        ready_s: when the running tasks that it needs end.
+        tail_s: the longest path behind it through tasks that are not in the model.
+        output_bytes: what tasks that are not in the model need of it.
+        previous: the node that the last plan chose, -1 for none; `previous_s`: the start that it chose.
+        parents, children, inputs, outputs: its edges in the model.
+        rank_s, host, start_s, end_s, anchor, anchor_bytes: working state; `anchor` has its largest input.
+    """
+
+    def __init__(self, number: int, task: int, duration_s: float, widths: list[float]) -> None:
+        self.number: Final = number
+        self.task: Final = task
+        self.duration_s: Final = duration_s
+        self.widths: Final = widths
+        self.ready_s, self.tail_s, self.output_bytes = 0.0, 0.0, 0.0
+        self.previous, self.previous_s = -1, 0.0
+        self.parents: Final[list[Work]] = []
+        self.children: Final[list[Work]] = []
+        self.inputs: Final[list[Item]] = []
+        self.outputs: Final[list[Item]] = []
+        self.rank_s, self.start_s, self.end_s = 0.0, 0.0, 0.0
+        self.host, self.anchor = -1, -1
+        self.anchor_bytes = 0.0
+
+
+@final
+class Model:
+    """The next tasks of a job on the present mesh.
+
+    Attributes:
+        is_whole: whether it has all tasks of the job that are still to be given out.
+        edge_count: of all works together.
+    """
+
+    def __init__(self) -> None:
+        self.hosts: Final[list[Host]] = []
+        self.works: Final[list[Work]] = []
+        self.items: Final[list[Item]] = []
+        self.is_whole = True
+        self.edge_count = 0

@@ -1,0 +1,75 @@
+"""Orders in which tasks are planned; each has parents before their children."""
+
+from __future__ import annotations
+
+from swarm.scheduler.planning.model import Model, Work
+
+
+def by_rank(model: Model, speed: float, byte_s: float) -> list[Work]:
+    """Return the works by falling upward rank: the longest path from their start to the end of the job.
+
+    Source: Topcuoglu, Hariri, Wu (2002), equation 5.
+
+    Args:
+        model: whose works get their `rank_s`.
+        speed: of the node that tasks are taken to run on.
+        byte_s: seconds that a byte takes along an edge.
+    """
+    for work in reversed(model.works):
+        longest_s = work.tail_s
+        for child in work.children:
+            longest_s = max(longest_s, child.rank_s)
+        for item in work.outputs:
+            for user in item.users:
+                longest_s = max(longest_s, user.rank_s + item.size_bytes * byte_s)
+        work.rank_s = longest_s + work.duration_s / speed
+    return sorted(model.works, key=_falling_rank)
+
+
+def depth_first(ranked: list[Work]) -> list[Work]:
+    """Return the works so that each follows closely on those that it needs, which keeps them together.
+
+    Args:
+        ranked: by falling rank; what the first of them leads to comes first.
+    """
+    order: list[Work] = []
+    is_seen = [False] * len(ranked)
+    for root in ranked:
+        if is_seen[root.number]:
+            continue
+        last = root
+        while last.children:
+            last = min(last.children, key=_falling_rank)
+        _add_with_ancestors(last, is_seen, order)
+    return order
+
+
+def as_before(model: Model) -> list[Work]:
+    """Return the works in the order of their starts in the last plan; new ones follow."""
+    latest_s = max([work.previous_s for work in model.works])
+    for work in model.works:
+        work.start_s = work.previous_s if work.previous >= 0 else latest_s
+        for parent in work.parents:
+            work.start_s = max(work.start_s, parent.start_s)
+    return sorted(model.works, key=_start)
+
+
+def _add_with_ancestors(last: Work, is_seen: list[bool], order: list[Work]) -> None:
+    stack = [(last, False)]
+    while stack:
+        work, has_parents = stack.pop()
+        if has_parents:
+            order.append(work)
+        elif not is_seen[work.number]:
+            is_seen[work.number] = True
+            stack.append((work, True))
+            for parent in sorted(work.parents, key=_falling_rank)[::-1]:
+                stack.append((parent, False))
+
+
+def _falling_rank(work: Work) -> float:
+    return -work.rank_s
+
+
+def _start(work: Work) -> float:
+    return work.start_s

@@ -1,0 +1,251 @@
+"""A schedule being followed: a queue of steps for each node, and the objects that they need there.
+
+Tasks stay at the leader until they can start, so a plan can be replaced at any time at no cost but the copies
+made for it. The order of a queue is kept as far as it matters: a step may pass earlier ones that cannot start
+yet, unless it would keep the cores from a more urgent one (conservative backfilling).
+"""
+
+from __future__ import annotations
+
+import heapq
+import math
+from typing import Final, final
+
+from swarm.core.ids import NodeId, ObjectName
+from swarm.core.resources import whole_cores
+from swarm.scheduler.jobs.job import Job
+from swarm.scheduler.jobs.task_states import DONE, READY, Task
+from swarm.scheduler.placement.decisions import WHY_AWAITS_INPUTS, WHY_AWAITS_NODE
+from swarm.scheduler.placement.workers import Worker
+from swarm.scheduler.planning.forecast import LARGE_BYTES, Forecast, is_usable
+from swarm.scheduler.planning.list_scheduling import Schedule
+from swarm.scheduler.planning.survey import Survey
+
+DRIFT: Final = 0.03
+"""A plan is out of date when something is off by this share of the time that it still covers."""
+
+
+@final
+class Step:
+    """A task of a plan.
+
+    Attributes:
+        lane: where it is to run.
+        start_at, run_s: when, and for how long.
+        rank_s: its urgency.
+        needs: its large inputs that are made, and that the node lacked when last seen.
+        is_held: whether it is READY and out of the job's heaps.
+        is_open: whether it is still to be given out.
+    """
+
+    def __init__(self, task: Task, lane: Lane, start_at: float, run_s: float, rank_s: float) -> None:
+        self.task: Final = task
+        self.lane: Final = lane
+        self.start_at = start_at
+        self.run_s: Final = run_s
+        self.rank_s: Final = rank_s
+        self.width: Final = whole_cores(task.spec.options.cpus)
+        self.needs: Final[list[Need]] = []
+        self.is_held, self.is_open = False, True
+
+
+@final
+class Need:
+    """An input of a step; `is_ordered` once its transfer was begun."""
+
+    def __init__(self, step: Step, source: Task, name: ObjectName) -> None:
+        self.step: Final = step
+        self.source: Final = source
+        self.name: Final = name
+        self.size_bytes = 0
+        self.is_ordered = False
+
+    def is_lacking(self) -> bool:
+        """Return whether the object exists, and the step's node would have to fetch it."""
+        source = self.source
+        if source.state != DONE or not source.holders:
+            return False
+        return not source.is_at(self.step.lane.worker.node, self.name[2])
+
+
+@final
+class Lane:
+    """What a plan has for one node.
+
+    Attributes:
+        steps: open ones, by start.
+        wanted: a heap of the inputs to fetch, by the start of their steps.
+        power: cores times speed of the node when the plan was made; 0 if it was not usable.
+        work_s: core seconds of the steps.
+        is_used: whether it has had any step.
+        has_news: whether a step may be able to start; False once a look has found none.
+        seen_cpus, wake_at: that may also change when other cores than these are in use, and at this time.
+    """
+
+    def __init__(self, worker: Worker) -> None:
+        self.worker: Final = worker
+        self.steps: Final[list[Step]] = []
+        self.wanted: Final[list[tuple[float, int, Need]]] = []
+        self.power: Final = power_of(worker)
+        self.work_s = 0.0
+        self.is_used, self.has_news = False, True
+        self.seen_cpus, self.wake_at = 0.0, math.inf
+
+
+@final
+class Plan:
+    """See the module's text.
+
+    Attributes:
+        lanes: by node.
+        steps: the open ones by task.
+        held: those of them that are held, in the order in which they became so.
+        fetching: the lanes that may be able to begin a transfer.
+        size: how many steps it began with.
+        made_at, end_at: when it was made, and when its last task ends.
+        is_whole, is_uncertain: see `Model` and `Survey`.
+        has_data: whether it has large objects.
+        error_s: the most by which anything has been off.
+    """
+
+    def __init__(self, forecast: Forecast, survey: Survey, schedule: Schedule, now: float) -> None:
+        self._forecast: Final = forecast
+        self.job: Final[Job] = forecast.job
+        lanes = [Lane(worker) for worker in survey.workers]
+        self.lanes: Final[dict[NodeId, Lane]] = {lane.worker.node: lane for lane in lanes}
+        self.steps: Final[dict[int, Step]] = {}
+        self.held: Final[dict[int, Step]] = {}
+        self.fetching: dict[NodeId, Lane] = {}
+        self.size: Final = len(survey.tasks)
+        self.made_at: Final = now
+        self.end_at: Final = now + max(schedule.ends_s)
+        self.is_whole: Final = survey.model.is_whole
+        self.is_uncertain: Final = survey.is_uncertain
+        self.has_data: Final = len(survey.model.items) > 0
+        self.error_s = 0.0
+        self._needs: Final[dict[int, list[Need]]] = {}
+        self._ends_at: Final = {index: now + left_s for index, left_s in survey.ends_s.items()}
+        self._sizes: Final = {(item.task, item.output): item.size_bytes for item in survey.model.items}
+        self._count = 0
+        for work in survey.model.works:
+            number = work.number
+            start_s, end_s = schedule.starts_s[number], schedule.ends_s[number]
+            step = Step(
+                survey.tasks[number],
+                lanes[schedule.hosts[number]],
+                now + start_s,
+                end_s - start_s,
+                work.rank_s,
+            )
+            self._add(step)
+        for lane in lanes:
+            lane.steps.sort(key=_start)
+        for index in survey.taken:
+            self.hold(self.steps[index])
+
+    def _add(self, step: Step) -> None:
+        task = step.task
+        step.lane.steps.append(step)
+        step.lane.is_used = True
+        step.lane.work_s += step.run_s * step.width
+        self.steps[task.index] = step
+        self._ends_at[task.index] = step.start_at + step.run_s
+        inputs = task.spec.inputs
+        for position in range(0, len(inputs), 2):
+            source = self.job.tasks[inputs[position]]
+            need = Need(step, source, (self.job.job, source.index, inputs[position + 1]))
+            if source.state == DONE:
+                self._want(need)
+            else:
+                self._needs.setdefault(source.index, []).append(need)
+
+    def _want(self, need: Need) -> None:
+        outputs, step = need.source.outputs, need.step
+        need.size_bytes = 0 if outputs is None or need.name[2] >= len(outputs) else outputs[need.name[2]].size
+        if need.size_bytes >= LARGE_BYTES and need.is_lacking():
+            self._count += 1
+            step.needs.append(need)
+            heapq.heappush(step.lane.wanted, (step.start_at, self._count, need))
+            self.fetching[step.lane.worker.node] = step.lane
+
+    def hold(self, step: Step) -> None:
+        """Take that the task of a step is READY, and was taken out of its heap."""
+        task = step.task
+        if not step.is_held:
+            step.is_held = step.lane.has_news = True
+            self.held[task.index] = step
+            self.job.planned_kinds[task.klass] = True
+            lacking = sum([need.size_bytes for need in step.needs if need.is_lacking()])
+            if self.has_data and not lacking and self._forecast.is_pilot(task):
+                steps = step.lane.steps
+                step.start_at = steps[0].start_at
+                steps.remove(step)
+                steps.insert(0, step)
+            task.why, task.why_node = WHY_AWAITS_INPUTS if lacking else WHY_AWAITS_NODE, step.lane.worker.node
+            task.why_s, task.why_bytes = step.start_at, lacking
+
+    def close(self, step: Step) -> None:
+        """Take a step out; its task goes back into its heap if it is still READY."""
+        step.is_open = False
+        step.lane.steps.remove(step)
+        step.lane.work_s -= step.run_s * step.width
+        step.lane.has_news = True
+        del self.steps[step.task.index]
+        if self.held.pop(step.task.index, None) is not None:
+            self._let_go(step.task)
+            if not self.held:
+                self.job.planned_kinds = {}
+
+    def drop(self) -> None:
+        """Put all held tasks back into their heaps; the plan is not to be used afterwards."""
+        for step in self.held.values():
+            self._let_go(step.task)
+        self.job.planned_kinds = {}
+
+    def _let_go(self, task: Task) -> None:
+        if task.state == READY and self.job.tasks.get(task.index) is task:
+            task.why = 0
+            self.job.push_back(task)
+
+    def note_done(self, task: Task, byte_s: float, now: float) -> None:
+        """Take that a task has ended on a node that sends a byte in `byte_s`."""
+        self.error_s = max(self.error_s, abs(now - self._ends_at.pop(task.index, now)))
+        for need in self._needs.pop(task.index, []):
+            step = need.step
+            if step.is_open:
+                step.lane.has_news = True
+                self._want(need)
+                surprise_bytes = need.size_bytes - self._sizes.get((task.index, need.name[2]), 0.0)
+                self.error_s = max(self.error_s, abs(surprise_bytes) * byte_s)
+
+    def note_lateness(self, now: float) -> None:
+        """Take how long the steps have waited beyond their starts."""
+        for lane in self.lanes.values():
+            lane.has_news = True
+            if lane.steps:
+                self.error_s = max(self.error_s, now - lane.steps[0].start_at)
+
+    def is_out_of_date(self, now: float) -> bool:
+        """Return whether things have gone so differently that another plan may be better."""
+        return self.error_s > DRIFT * (self.end_at - now)
+
+    def fits(self, workers: dict[NodeId, Worker]) -> bool:
+        """Return whether the nodes are those that it was made for, and about as strong."""
+        if len(workers) != len(self.lanes):
+            return False
+        for worker in workers.values():
+            lane = self.lanes.get(worker.node)
+            if lane is None or lane.worker is not worker:
+                return False
+            if not math.isclose(power_of(worker), lane.power, rel_tol=0.2):
+                return False
+        return True
+
+
+def power_of(worker: Worker) -> float:
+    """Return how much work a node does in a second, 0 if nothing is to be planned for it."""
+    return worker.slots * worker.speed if is_usable(worker) else 0.0
+
+
+def _start(step: Step) -> tuple[float, float]:
+    return (step.start_at, -step.rank_s)

@@ -1,0 +1,431 @@
+"""Which jobs are planned, and when they are planned again.
+
+A task is planned if the choice of its node matters: it has large inputs or outputs, or it is long and the
+mesh has cores to spare. All other tasks go to whichever node has room, at no cost for planning.
+
+A job is planned again when its plan is used up, when the nodes change, and when things go differently than
+planned. The last is paid for from a *credit* that grows with each task given out and with time, so planning
+takes a bounded effort per task and a small share of the leader's time.
+"""
+
+from __future__ import annotations
+
+import math
+from typing import Final, final
+
+from swarm.core.ids import JobId, NodeId
+from swarm.scheduler.config import SchedulerConfig
+from swarm.scheduler.jobs.estimates import Estimates
+from swarm.scheduler.jobs.job import Job
+from swarm.scheduler.jobs.task_states import Task
+from swarm.scheduler.placement.decisions import (
+    WHY_AWAITS_MEASUREMENT,
+    WHY_IDLE_NODE,
+    WHY_INPUTS_THERE,
+    WHY_PLANNED,
+)
+from swarm.scheduler.placement.node_choice import is_within_reach
+from swarm.scheduler.placement.workers import Worker
+from swarm.scheduler.planning.fetching import Fetcher
+from swarm.scheduler.planning.following import Follower
+from swarm.scheduler.planning.forecast import LARGE_BYTES, Forecast, can_be_planned, is_usable, width_on
+from swarm.scheduler.planning.links import Links
+from swarm.scheduler.planning.plan import Plan, power_of
+from swarm.scheduler.planning.search import Search, effort_of
+from swarm.scheduler.planning.survey import WHOLE_MAX, Survey
+from swarm.scheduler.planning.transfers import Transfers
+
+LONG_S: Final = 0.25
+"""A shorter task is not worth a plan, unless it has large inputs or outputs."""
+MEASURING_S: Final = 0.25
+"""For so long the first tasks of a job, if nothing is known of them, run on the best node alone."""
+EQUAL: Final = 0.75
+"""That is left out if the weakest node has this share of the best one's power."""
+ONE_HOST_BYTES_S: Final = 400e6
+"""The assumed rate of a link while all nodes are on one machine."""
+
+CREDIT_MAX: Final = 12_000.0
+"""In the unit of `swarm.scheduler.planning.search.effort_of`; a job begins with it."""
+CREDIT_PER_TASK: Final = 0.5
+CREDIT_PER_JOB: Final = 12_000.0
+"""Spread over the tasks of a job, so that a small job can be planned often."""
+CREDIT_PER_S: Final = 50.0
+REVISION_SCHEDULES: Final = 4
+"""So many schedules are compared when a job is planned again."""
+STIR_S: Final = 0.001
+LOOK_MIN_S: Final = 0.1
+LOOKS: Final = 50
+"""How often a plan is checked for lateness in the time that it covers."""
+
+
+@final
+class Course:
+    """The planning of one job.
+
+    Attributes:
+        plan: None while there is none.
+        credit, credited_at: effort that it may take, as of when.
+        effort: what its last schedule took, 0 before the first.
+        look_at: when it has to be looked at although nothing has happened.
+        measuring_until: when its first tasks may leave the best node; -1 before one has waited for that.
+        is_wanted: whether a task waits for the next plan.
+    """
+
+    def __init__(self, job: Job, estimates: Estimates, now: float) -> None:
+        self.job: Final = job
+        self.forecast: Final = Forecast(job, estimates)
+        self.search: Final = Search()
+        self.plan: Plan | None = None
+        self.began_at: Final = now
+        self.credit, self.credited_at, self.effort = CREDIT_MAX, now, 0.0
+        self.look_at, self.measuring_until = math.inf, -1.0
+        self.is_wanted = False
+
+
+@final
+class Planner:
+    """See the module's text. A pass is `begin`, `prepare` and `next_task` for each job's turn, `finish`."""
+
+    def __init__(self, config: SchedulerConfig, estimates: Estimates, links: Links) -> None:
+        self._config: Final = config
+        self._estimates: Final = estimates
+        self.transfers: Final = Transfers(links)
+        self.fetcher: Final = Fetcher(self.transfers)
+        self.follower: Final = Follower(config, self.transfers)
+        self.courses: Final[dict[JobId, Course]] = {}
+        self._planned: Final[dict[JobId, Course]] = {}
+        self._workers: dict[NodeId, Worker] = {}
+        self._waiting_jobs = 0
+        self._usable = -1
+        self._is_one_host, self._has_probe = False, False
+        self.wake_at = math.inf
+
+    # Events
+
+    def note_given(self, job: Job, task: Task) -> None:
+        """Take that a task was given to a node, by whatever choice."""
+        course = self._planned.get(job.job)
+        if course is not None and course.plan is not None and task.index in course.plan.steps:
+            course.plan.close(course.plan.steps[task.index])
+            course.credit += CREDIT_PER_TASK + CREDIT_PER_JOB / max(job.work_count, 1)
+
+    def note_done(self, job: Job, task: Task, speed: float, now: float) -> None:
+        """Take that a task is DONE, by a run on a node of some speed."""
+        course = self.courses.get(job.job)
+        if course is not None:
+            course.forecast.note_done(task, speed)
+            if course.plan is not None:
+                course.plan.note_done(task, 1.0 / self.transfers.links.rate_bytes_s(task.ran_on, True), now)
+
+    def forget_job(self, job: JobId, now: float) -> None:
+        """Forget a job that has ended or is gone."""
+        course = self.courses.pop(job, None)
+        if course is not None and course.effort:
+            self._drop(course)
+            self.transfers.forget_job(job, now)
+        self._planned.pop(job, None)
+
+    # A pass
+
+    def begin(self, jobs: list[Job], workers: dict[NodeId, Worker], now: float) -> None:
+        """Begin a pass."""
+        self._workers, self._usable, self._waiting_jobs = workers, -1, 0
+        self.wake_at = math.inf
+        for job in jobs:
+            if job.ready_count and not job.is_suspended and not job.verdict:
+                self._waiting_jobs += 1
+        if self.transfers.due_at <= now:
+            self.transfers.expire(now)
+        self._heed_transfers()
+        for course in list(self._planned.values()):
+            self._revise(course, now)
+
+    def prepare(self, job: Job, now: float) -> Course:
+        """Return the course of a job whose turn it is."""
+        course = self.courses.get(job.job)
+        if course is None or course.job is not job:
+            course = self.courses[job.job] = Course(job, self._estimates, now)
+        return course
+
+    def holds(self, course: Course, task: Task, now: float) -> bool:
+        """Return whether the plan takes a READY task that has come out of its heap."""
+        plan = course.plan
+        if plan is None or task.index not in plan.steps:
+            return False
+        step = plan.steps[task.index]
+        if not is_within_reach(course.job, task, step.lane.worker, now):
+            task.is_unplanned = True
+            plan.close(step)
+            return step.is_held  # then it is back in its heap
+        plan.hold(step)
+        return True
+
+    def wants(self, course: Course, task: Task, now: float) -> bool:
+        """Return whether a READY task that is in no plan should wait for one."""
+        forecast = course.forecast
+        if not (task.spec.inputs or task.dependents) and course.job.ready_count > WHOLE_MAX:
+            return False
+        if self._count_usable() < 2:
+            return False
+        if not self._has_data(forecast, task):
+            if self._estimates.is_measured(task):
+                is_long = self._estimates.task_s(task) >= LONG_S
+            else:
+                is_long = forecast.mean_s() >= LONG_S or (
+                    len(task.dependents) > 0 and 0 <= course.measuring_until <= now
+                )
+            if not is_long or self._is_contended(course.job):
+                return False
+        return can_be_planned(course.job, task, now) and self._has_choice(task, now)
+
+    def measuring(self, course: Course, task: Task, workers: list[Worker], now: float) -> list[Worker]:
+        """Return those of some nodes that an unplanned task may go to at present.
+
+        A task that takes no time and leaves gigabytes on a slow node does harm that no later choice undoes.
+        """
+        if not task.dependents or 0 <= course.measuring_until <= now or self._estimates.is_measured(task):
+            return workers
+        if self._is_contended(course.job) or self._is_one_host or not can_be_planned(course.job, task, now):
+            return workers
+        best = max(workers, key=power_of)
+        weakest = min([worker.slots * worker.speed for worker in workers])
+        if weakest >= EQUAL * power_of(best) or not is_within_reach(course.job, task, best, now):
+            return workers
+        if course.measuring_until < 0:
+            course.measuring_until = now + MEASURING_S
+        self.wake_at = min(self.wake_at, course.measuring_until)
+        task.why = WHY_AWAITS_MEASUREMENT
+        return [best] if best.cpus + task.spec.options.cpus <= best.slots else []
+
+    def plan(self, course: Course, task: Task, now: float) -> bool:
+        """Plan a job for a task that `wants` it and is in its heap, now or later; return whether now."""
+        plan = course.plan
+        is_free = plan is None or 4 * len(plan.steps) <= plan.size or self._has_run_dry(plan)
+        if is_free or (plan is not None and plan.is_whole and self._can_afford(course, now)):
+            self._replan(course, now)
+            plan = course.plan
+            task.is_unplanned = plan is None or (plan.is_whole and task.index not in plan.steps)
+            return True
+        course.is_wanted = True
+        return False
+
+    def lets_follow(self, job: Job, task: Task, follower: Task, worker: Worker) -> bool:
+        """Return whether the plan, if any, lets a task be given to a node ahead of time, behind another."""
+        course = self._planned.get(job.job)
+        step = None if course is None or course.plan is None else course.plan.steps.get(follower.index)
+        if step is None:
+            return True
+        is_short = max(step.run_s, self._estimates.task_s(task) / worker.speed) <= self._config.window_s
+        return is_short and step.lane.worker is worker
+
+    def next_task(self, course: Course, now: float) -> tuple[Task, Worker] | None:
+        """Return a planned task that can start now and its node, None when there is none."""
+        plan = course.plan
+        if plan is None:
+            return None
+        for lane in plan.lanes.values():
+            has_news = lane.has_news or lane.seen_cpus != lane.worker.cpus or lane.wake_at <= now
+            step = self.follower.next_step(plan, lane, now) if has_news else None
+            if step is not None:
+                task = step.task
+                task.why_bytes = _made_there_bytes(course.job, task, lane.worker.node)
+                task.why = WHY_INPUTS_THERE if task.why_bytes >= LARGE_BYTES else WHY_PLANNED
+                task.why_node, task.why_s = lane.worker.node, step.run_s
+                return (task, lane.worker)
+        if plan.held and (plan.is_uncertain or plan.error_s > self._config.window_s):
+            stolen = self.follower.steal(plan, course.forecast, now)
+            if stolen is not None:
+                stolen[0].task.why = WHY_IDLE_NODE
+                return (stolen[0].task, stolen[1])
+        return None
+
+    def release(self, course: Course, refused: Task | None) -> bool:
+        """Put a task back into its heap for good that its node may never take; return whether there was one.
+
+        That is one which `next_task` has just returned in vain, or one for which other jobs leave too few
+        cores.
+        """
+        step, self.follower.blocked = self.follower.blocked, None
+        plan = course.plan
+        if plan is not None and refused is not None:
+            step = plan.steps[refused.index]
+        if step is None or plan is None or plan.steps.get(step.task.index) is not step:
+            return False
+        if refused is None and self._waiting_jobs < 2 and step.lane.worker.reserved is None:
+            return False
+        step.task.is_unplanned = True
+        plan.close(step)
+        return True
+
+    def finish(self, now: float) -> None:
+        """End a pass: order transfers, and set `wake_at`."""
+        wake_at = self.wake_at
+        for course in self._planned.values():
+            plan = course.plan
+            if plan is not None and not course.job.is_suspended:
+                self.fetcher.fetch(plan, now)
+                if plan.has_data and len(self.transfers.links.down) < len(plan.lanes):
+                    self.fetcher.try_link(plan, now)
+                wake_at = min(wake_at, course.look_at)
+                for lane in plan.lanes.values():
+                    if now < lane.wake_at < wake_at:
+                        wake_at = lane.wake_at
+        self.wake_at = now + STIR_S if self.transfers.stirred else min(wake_at, self.transfers.due_at)
+
+    def _heed_transfers(self) -> None:
+        stirred = self.transfers.stirred
+        if not stirred:
+            return
+        self.transfers.stirred = {}
+        for course in self._planned.values():
+            plan = course.plan
+            for node in stirred:
+                if plan is not None and node in plan.lanes:
+                    plan.lanes[node].has_news = True
+                    plan.fetching[node] = plan.lanes[node]
+
+    # Planning
+
+    def _revise(self, course: Course, now: float) -> None:
+        """Drop a plan that is of no use any more, or replace one that is out of date."""
+        plan, job = course.plan, course.job
+        if job.verdict:
+            self.forget_job(job.job, now)
+        elif (
+            plan is None
+            or not plan.steps
+            or job.is_suspended
+            or (not plan.has_data and self._is_contended(job))
+        ):
+            self._drop(course)
+        elif not plan.fits(self._workers):
+            self._replan(course, now)
+        else:
+            is_due = course.look_at <= now
+            if is_due:
+                plan.note_lateness(now)
+                self._look_later(course, plan, now)
+            is_stale = plan.is_out_of_date(now) or (is_due and (plan.is_uncertain or course.is_wanted))
+            if is_stale and self._can_afford(course, now):
+                self._replan(course, now)
+
+    def _can_afford(self, course: Course, now: float) -> bool:
+        course.credit = min(course.credit + CREDIT_PER_S * (now - course.credited_at), CREDIT_MAX)
+        course.credited_at = now
+        return course.credit >= REVISION_SCHEDULES * course.effort
+
+    def _replan(self, course: Course, now: float) -> None:
+        before = course.plan
+        if before is not None and before.error_s > LONG_S:
+            course.forecast.has_erred = True
+        self._drop(course)
+        if self._count_usable() < 2:
+            return
+        survey = Survey(course.forecast, self._workers, self.transfers, now)
+        model = survey.model
+        if not model.works:
+            return
+        self._add_other_plans(survey)
+        for work in model.works:
+            step = None if before is None else before.steps.get(work.task)
+            if step is not None and step.lane.worker.node in survey.hosts:
+                number = survey.hosts[step.lane.worker.node].number
+                work.previous, work.previous_s = number if work.widths[number] else -1, step.start_at
+        self._can_afford(course, now)
+        is_first = not course.effort or before is None
+        course.effort = effort_of(model)
+        allowed = course.credit if is_first else min(course.credit, REVISION_SCHEDULES * course.effort)
+        course.plan = Plan(course.forecast, survey, course.search.run(model, allowed), now)
+        course.credit = max(0.0, course.credit - course.search.effort)
+        self._planned[course.job.job] = course
+        self._look_later(course, course.plan, now)
+
+    def _add_other_plans(self, survey: Survey) -> None:
+        """Count each node as taken by other jobs' plans for as long as it would be shared with them."""
+        own_s = sum([work.duration_s for work in survey.model.works])
+        for course in self._planned.values():
+            for node, lane in ({} if course.plan is None else course.plan.lanes).items():
+                host = survey.hosts.get(node)
+                if host is not None and host.slots and lane.steps:
+                    host.busy.append((min(lane.work_s, own_s / host.speed) / host.slots, host.slots))
+                    survey.is_uncertain = True
+
+    def _drop(self, course: Course) -> None:
+        if course.plan is not None:
+            course.plan.drop()
+        course.plan, course.is_wanted = None, False
+        self._planned.pop(course.job.job, None)
+
+    def _look_later(self, course: Course, plan: Plan, now: float) -> None:
+        pause_s = max((plan.end_at - now) / LOOKS, (now - plan.end_at) / 2)
+        if plan.is_uncertain or course.is_wanted:
+            pause_s = min(pause_s, max(now - course.began_at, 1.0))
+        course.look_at = now + max(pause_s, LOOK_MIN_S)
+
+    def _has_run_dry(self, plan: Plan) -> bool:
+        """Return whether half of a plan is used up, and a node that it used has nothing left to do."""
+        if 2 * len(plan.steps) <= plan.size:
+            for lane in plan.lanes.values():
+                if lane.is_used and not lane.steps and lane.worker.cpus < lane.worker.slots:
+                    return True
+        return False
+
+    # What is worth a plan
+
+    def _count_usable(self) -> int:
+        """Return how many nodes plans may use; the first call of a pass looks at all."""
+        if self._usable < 0:
+            self._usable, self._is_one_host, self._has_probe = 0, True, False
+            host = b""
+            for worker in self._workers.values():
+                self._usable += 1 if is_usable(worker) else 0
+                self._has_probe = self._has_probe or (worker.is_probed and worker.quarantine != "")
+                self._is_one_host = self._is_one_host and host in (b"", worker.host)
+                host = worker.host
+            assumed_bytes_s = self._config.bandwidth_bytes_s
+            self.transfers.links.assumed_bytes_s = ONE_HOST_BYTES_S if self._is_one_host else assumed_bytes_s
+        return self._usable
+
+    def _is_contended(self, job: Job) -> bool:
+        """Return whether every core should be busy, or tasks should start in the order of their heaps."""
+        self._count_usable()
+        return self._waiting_jobs > 1 or job.ready_count > WHOLE_MAX or job.is_in_order or self._has_probe
+
+    def _has_data(self, forecast: Forecast, task: Task) -> bool:
+        """Return whether a task has a large input that some node lacks, or a large output that is needed."""
+        inputs = task.spec.inputs
+        for position in range(0, len(inputs), 2):
+            source, output = forecast.job.tasks[inputs[position]], inputs[position + 1]
+            if (
+                self._estimates.output_bytes(source, output) >= LARGE_BYTES
+                and len(source.holders) < self._usable
+            ):
+                return True
+        if task.dependents:
+            for output in range(task.spec.output_count):
+                if self._estimates.output_bytes(task, output) >= LARGE_BYTES:
+                    return True
+        return False
+
+    def _has_choice(self, task: Task, now: float) -> bool:
+        """Return whether a plan could put a task on more than one node."""
+        count = 0
+        for worker in self._workers.values():
+            count += 1 if width_on(task.spec.options, worker, now) > 0 else 0
+            if count > 1:
+                return True
+        return False
+
+
+def _made_there_bytes(job: Job, task: Task, node: NodeId) -> int:
+    total = 0
+    inputs = task.spec.inputs
+    for position in range(0, len(inputs), 2):
+        source = job.tasks[inputs[position]]
+        if (
+            source.ran_on == node
+            and source.outputs is not None
+            and inputs[position + 1] < len(source.outputs)
+        ):
+            total += source.outputs[inputs[position + 1]].size
+    return total

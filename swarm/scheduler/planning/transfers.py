@@ -1,0 +1,214 @@
+"""The transfers that the leader has ordered ahead of tasks, and which further ones the links have room for.
+
+A transfer begins when more urgent ones leave room on the sender's and on the receiver's link. So an object
+that is needed first does not share a link with all that are needed later. Each transfer that ends is a
+measurement (`links`). None has to end: the task of one that is overdue is given out, and its node fetches the
+object as it does for any task, with all that follows when that fails.
+"""
+
+from __future__ import annotations
+
+import math
+from typing import Final, final
+
+from swarm.core.ids import JobId, NodeId, ObjectName
+from swarm.scheduler.planning.links import Links
+
+FULL: Final = 0.9
+"""Share of a link's rate from which on it has no room."""
+QUEUE_S: Final = 0.1
+"""A link also has room while its transfers take less than this, which hides the round trip to the leader."""
+RECEIVING_MAX: Final = 6
+"""Transfers to one node at a time: fewer than a node fetches at once, so that none waits there."""
+PATIENCE: Final = 8.0
+PATIENCE_S: Final = 2.0
+"""A transfer is overdue after so many times its expected duration, and so many seconds more."""
+FORGOTTEN_AFTER: Final = 20.0
+"""After so many times that it is not waited for as a measurement either."""
+
+
+@final
+class Direction:
+    """One direction of a node's link.
+
+    Attributes:
+        flights: under way and not overdue.
+        waiting: nodes that want to fetch from it and found no room.
+        clock_s: the time that each transfer has had of it, counted from some moment up to `clock_at`.
+        busy_since, busy_bytes: since when it has been in use without a break, and what has arrived since.
+    """
+
+    def __init__(self, node: NodeId, is_up: bool) -> None:
+        self.node: Final = node
+        self.is_up: Final = is_up
+        self.flights: Final[list[Flight]] = []
+        self.waiting: dict[NodeId, bool] = {}
+        self.clock_s, self.clock_at = 0.0, 0.0
+        self.busy_since, self.busy_bytes = 0.0, 0
+
+    def advance(self, now: float) -> None:
+        """Bring the clock up to date; to be called before `flights` changes."""
+        if not self.flights:
+            self.busy_since, self.busy_bytes = now, 0
+        self.clock_s += (now - self.clock_at) / max(len(self.flights), 1)
+        self.clock_at = now
+
+
+@final
+class Flight:
+    """A transfer under way; `needed_at` is when a task needs it, `due_at` when it is given up."""
+
+    def __init__(
+        self, up: Direction, down: Direction, size_bytes: int, rate_bytes_s: float, now: float
+    ) -> None:
+        self.up: Final = up
+        self.down: Final = down
+        self.size_bytes: Final = size_bytes
+        self.rate_bytes_s: Final = rate_bytes_s
+        self.began_at: Final = now
+        self.up_clock_s: Final = up.clock_s
+        self.down_clock_s: Final = down.clock_s
+        self.needed_at = math.inf
+        self.due_at = now + PATIENCE * size_bytes / rate_bytes_s + PATIENCE_S
+        self.is_overdue = False
+
+
+@final
+class Transfers:
+    """See the module's text.
+
+    Attributes:
+        flights: by the receiving node and the object.
+        carrying: the same by the object alone.
+        stirred: nodes for which a transfer has ended, or may begin now, since somebody last emptied this.
+        due_at: no transfer becomes overdue before.
+    """
+
+    def __init__(self, links: Links) -> None:
+        self.links: Final = links
+        self.flights: Final[dict[NodeId, dict[ObjectName, Flight]]] = {}
+        self.carrying: Final[dict[ObjectName, list[Flight]]] = {}
+        self.stirred: dict[NodeId, bool] = {}
+        self.due_at = math.inf
+        self._ups: Final[dict[NodeId, Direction]] = {}
+        self._downs: Final[dict[NodeId, Direction]] = {}
+
+    def find(self, target: NodeId, name: ObjectName) -> Flight | None:
+        """Return the transfer of an object to a node, None if there is none."""
+        flights = self.flights.get(target)
+        return None if flights is None else flights.get(name)
+
+    def can_receive(self, target: NodeId, needed_at: float) -> bool:
+        """Return whether a node's link has room for an object that is needed at some time."""
+        down = self._downs.get(target)
+        return down is None or (len(down.flights) < RECEIVING_MAX and self._has_room(down, needed_at))
+
+    def can_send(self, source: NodeId, target: NodeId, needed_at: float) -> bool:
+        """Return the same of the sender's link; if it has none, `target` is stirred when that may change."""
+        up = self._ups.get(source)
+        if up is None or self._has_room(up, needed_at):
+            return True
+        up.waiting[target] = True
+        return False
+
+    def _has_room(self, direction: Direction, needed_at: float) -> bool:
+        rate_bytes_s, queued_s = 0.0, 0.0
+        for flight in direction.flights:
+            if flight.needed_at <= needed_at:
+                rate_bytes_s += flight.rate_bytes_s
+                queued_s += flight.size_bytes / flight.rate_bytes_s
+        if queued_s < QUEUE_S:
+            return True
+        return rate_bytes_s < FULL * self.links.rate_bytes_s(direction.node, direction.is_up)
+
+    def begin(self, source: NodeId, target: NodeId, name: ObjectName, size_bytes: int, now: float) -> Flight:
+        """Take that a node was told to fetch an object."""
+        if source not in self._ups:
+            self._ups[source] = Direction(source, True)
+        if target not in self._downs:
+            self._downs[target] = Direction(target, False)
+        up, down = self._ups[source], self._downs[target]
+        up.advance(now)
+        down.advance(now)
+        flight = Flight(up, down, size_bytes, self.links.between_bytes_s(source, target), now)
+        up.flights.append(flight)
+        down.flights.append(flight)
+        self.flights.setdefault(target, {})[name] = flight
+        self.carrying.setdefault(name, []).append(flight)
+        self.due_at = min(self.due_at, flight.due_at)
+        return flight
+
+    def end(self, target: NodeId, name: ObjectName, has_arrived: bool, now: float) -> None:
+        """Take that a node has an object now, or could not get it, whether it was told to fetch it or not."""
+        self.stirred[target] = True
+        flight = self.find(target, name)
+        if flight is None:
+            return
+        del self.flights[target][name]
+        self.carrying[name].remove(flight)
+        if not self.carrying[name]:
+            del self.carrying[name]
+        self._leave(flight, now)
+        if has_arrived and now > flight.began_at:
+            self._measure(flight, now)
+
+    def _measure(self, flight: Flight, now: float) -> None:
+        up, down, size_bytes, took_s = flight.up, flight.down, flight.size_bytes, now - flight.began_at
+        up_s = took_s if flight.is_overdue else up.clock_s - flight.up_clock_s
+        down_s = took_s if flight.is_overdue else down.clock_s - flight.down_clock_s
+        self.links.note_transfer(up.node, down.node, size_bytes, up_s, down_s)
+        for direction in [] if flight.is_overdue else [up, down]:
+            direction.busy_bytes += size_bytes
+            rate_bytes_s = max(size_bytes / took_s, direction.busy_bytes / (now - direction.busy_since))
+            self.links.note_throughput(direction.node, direction.is_up, rate_bytes_s)
+
+    def _leave(self, flight: Flight, now: float) -> None:
+        if flight.is_overdue:
+            return
+        for direction in [flight.up, flight.down]:
+            direction.advance(now)
+            direction.flights.remove(flight)
+        self.stirred[flight.down.node] = True
+        self.stirred.update(flight.up.waiting)
+        flight.up.waiting = {}
+
+    def expire(self, now: float) -> None:
+        """Stop waiting for the transfers that are overdue."""
+        self.due_at = math.inf
+        for target, flights in self.flights.items():
+            for name, flight in list(flights.items()):
+                if flight.due_at <= now and flight.is_overdue:
+                    self.end(target, name, False, now)
+                    continue
+                if flight.due_at <= now:
+                    self._leave(flight, now)
+                    flight.is_overdue = True
+                    flight.due_at = now + FORGOTTEN_AFTER * (now - flight.began_at)
+                self.due_at = min(self.due_at, flight.due_at)
+
+    def left_s(self, flight: Flight, direction: Direction, now: float) -> float:
+        """Return for how long a transfer is still expected to take one of its links, were it alone there."""
+        up, down = flight.up, flight.down
+        up.advance(now)
+        down.advance(now)
+        sent_bytes = min(
+            (up.clock_s - flight.up_clock_s) * self.links.rate_bytes_s(up.node, True),
+            (down.clock_s - flight.down_clock_s) * self.links.rate_bytes_s(down.node, False),
+        )
+        left_bytes = max(flight.size_bytes - sent_bytes, 0.05 * flight.size_bytes)
+        return left_bytes / self.links.rate_bytes_s(direction.node, direction.is_up)
+
+    def forget_job(self, job: JobId, now: float) -> None:
+        """Forget the transfers of a job that is gone."""
+        for target, flights in self.flights.items():
+            for name in [name for name in flights if name[0] == job]:
+                self.end(target, name, False, now)
+
+    def forget_node(self, node: NodeId, now: float) -> None:
+        """Forget the transfers from and to a node that is gone."""
+        for target, flights in self.flights.items():
+            for name in [name for name, flight in flights.items() if node in (target, flight.up.node)]:
+                self.end(target, name, False, now)
+        self.flights.pop(node, None)
+        self._ups.pop(node, None)
+        self._downs.pop(node, None)

@@ -1,0 +1,149 @@
+"""A leader follows a plan: it waits for data and fast nodes, fetches ahead, and never waits for ever."""
+
+from __future__ import annotations
+
+import pytest
+
+from swarm.core.resources import PROCESS_TAG
+from swarm.scheduler.placement.decisions import WHY_AWAITS_INPUTS, WHY_AWAITS_NODE, WHY_INPUTS_THERE
+from swarm.wire.facts import Completion, Output, digest_of_inputs
+from swarm.wire.job_part import Hints, TaskOptions, TaskSpec
+from swarm.wire.messages import COMPLETIONS, ESTIMATES, KIND_PROGRAM, OBJECT_COPIED, OBJECT_WANTED
+from tests.unit.scheduler.scheduler_builder import JOB, ME, ONE, part
+from tests.unit.scheduler.scheduler_env import SchedulerEnv
+
+DIGEST = bytes(16)
+OTHER_JOB = b"o" * len(JOB)
+
+
+def step(name, seconds=None, size=0, inputs=(), options=None):
+    hints = None if seconds is None else Hints(float(seconds), (size,))
+    flat = [number for source in inputs for number in (source, 0)]
+    return TaskSpec(KIND_PROGRAM, name, -1, b"", flat, 1, options or TaskOptions(), True, hints)
+
+
+def finish(env, given, seconds, size=0):
+    env.wait(seconds)
+    order = given.order
+    outputs = [Output(DIGEST, size, 0, None if size else b"")]
+    inputs = digest_of_inputs([DIGEST] * len(order.inputs))
+    done = Completion(order.task, order.attempt, given.node, inputs, float(seconds), outputs, None)
+    env.receive(given.node, COMPLETIONS, [[[order.job, done.to_wire()]]])
+
+
+def mesh(**facts_of_one):
+    env = SchedulerEnv(2)
+    env.join(ONE, **facts_of_one)
+    for worker in env.core.dispatcher.workers.values():
+        worker.is_legacy = False
+    return env
+
+
+def fan_out(env, size, seconds):
+    """Let ME make an object that two tasks need; return the one of them that starts there."""
+    env.submit(part(step("make", 1, size), *[step("use", seconds, inputs=[0]) for _ in range(2)]))
+    (maker,) = env.take_given(1, ME)
+    finish(env, maker, 1, size)
+    return env.take_given(1)[0]
+
+
+def test_a_task_waits_for_the_busy_node_that_has_its_large_input():
+    env = mesh()
+    first = fan_out(env, 10**10, 5)
+    waiting = env.task(3 - first.order.task)
+    assert (first.node, env.task(first.order.task).why) == (ME, WHY_INPUTS_THERE)
+    assert (waiting.why, waiting.why_node) == (WHY_AWAITS_NODE, ME)
+    finish(env, first, 5)
+    assert env.take_given(1)[0].node == ME
+    assert env.take(OBJECT_WANTED) == []
+
+
+def test_an_input_is_fetched_ahead_and_measures_the_link():
+    env = mesh()
+    first = fan_out(env, 10**8, 100)
+    assert env.task(3 - first.order.task).why == WHY_AWAITS_INPUTS
+    assert len(env.take(OBJECT_WANTED, ONE)) == 1
+    env.wait(2.0)
+    env.receive(ONE, OBJECT_COPIED, [[[JOB, 0, 0, DIGEST]]])
+    assert env.take_given(1)[0].node == ONE
+    assert env.core.dispatcher.experience.links.between_bytes_s(ME, ONE) == pytest.approx(5e7)
+
+
+def test_a_fetch_that_is_never_answered_holds_up_nothing_for_ever():
+    env = mesh()
+    fan_out(env, 10**7, 100)
+    env.wait(30.0)
+    assert env.take_given(1)[0].node == ONE
+
+
+@pytest.mark.parametrize("lost", [ME, ONE])
+def test_a_node_that_goes_during_a_fetch_leaves_the_job_to_the_other(lost):
+    env = mesh()
+    first = fan_out(env, 10**8, 100)
+    env.lose(lost)
+    running = env.take_given(1) if lost == ME else [first]
+    while running:
+        finish(env, running[0], 1, 0 if running[0].order.task else 10**8)
+        running = env.take_given()
+    assert env.states() == ["done"] * 3
+
+
+def test_a_slow_node_stays_idle_when_waiting_is_sooner():
+    env = mesh(speed=0.2)
+    env.submit(part(step("a", 10), step("a", 10)))
+    (first,) = env.take_given(1)
+    finish(env, first, 10)
+    assert [first.node, env.take_given(1)[0].node] == [ME, ME]
+
+
+def test_a_task_that_never_ends_keeps_no_other_waiting():
+    env = mesh(speed=0.2)
+    env.submit(part(step("a", 10), step("a", 10)))
+    env.take_given(1)
+    env.wait(300.0)
+    assert env.take_given(1)[0].node == ONE
+
+
+@pytest.mark.parametrize("tags", [(), (PROCESS_TAG,)])
+def test_nothing_waits_for_a_task_of_another_job_whose_end_is_unknown(tags):
+    env = mesh(speed=0.2)
+    env.submit(part(step("server", options=TaskOptions(tags=tags))), job=OTHER_JOB)
+    assert env.take_given(1)[0].node == ME
+    env.submit(part(step("a", 10)))
+    assert env.take_given(1)[0].node == ONE
+
+
+def test_the_first_unknown_tasks_run_on_the_best_node_for_a_moment():
+    env = mesh(speed=0.6)
+    env.submit(part(*[step("load") for _ in range(8)], step("join", inputs=range(8))))
+    env.take_given(1, ME)
+    env.take_given(0)
+    env.wait(5.0)
+    env.take_given(1, ONE)
+
+
+@pytest.mark.parametrize("hinted_s", [None, 10])
+@pytest.mark.parametrize("facts", [{"charging": False}, {"strain": "too hot"}])
+def test_at_equal_finish_a_cool_node_on_mains_power_is_chosen(facts, hinted_s):
+    env = mesh()
+    env.join(ME, **facts)
+    env.submit(part(step("a", hinted_s)))
+    assert env.take_given(1)[0].node == ONE
+
+
+def test_the_next_leader_knows_what_this_one_has_measured():
+    env = mesh()
+    first = fan_out(env, 10**8, 100)
+    env.wait(2.0)
+    env.receive(ONE, OBJECT_COPIED, [[[JOB, 0, 0, DIGEST]]])
+    finish(env, first, 40)
+    env.wait(5.0)
+    heir = SchedulerEnv(1)
+    heir.core.follow(0.0)
+    for body in env.take(ESTIMATES, ONE):
+        heir.receive(ME, ESTIMATES, body)
+    heir.receive(ME, ESTIMATES, [[["use", 1, -5.0, 0.0]], []])
+    heir.lead()
+    assert heir.core.counts["malformed"] == 1
+    assert heir.core.dispatcher.estimates.duration_s("use") == pytest.approx(40, abs=0.01)
+    assert heir.core.dispatcher.experience.links.between_bytes_s(ME, ONE) == pytest.approx(5e7)
