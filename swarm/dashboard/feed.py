@@ -152,7 +152,7 @@ def busy_slots(node: Row) -> int | None:
     """Return the slots of a node that tasks hold, None when it does not say."""
     if node["slots"] is None or node["slots_free"] is None:
         return None
-    return max(0, math.ceil(node["slots"]) - int(node["slots_free"]))
+    return max(0, math.ceil(float(node["slots"])) - int(node["slots_free"]))
 
 
 def _share(part: float | None, whole: float | None) -> float | None:

@@ -48,7 +48,7 @@ def site(browser):
         leader = nodes[wait_for(lambda: agreed_leader(list(nodes.values())))]
         process, url = start_dashboard(host, "--home", str(leader.home.root))
         with swarm.connect(home=leader.home.root) as mesh:
-            yield SimpleNamespace(host=host, nodes=nodes, leader=leader, url=url, mesh=mesh)
+            yield SimpleNamespace(host=host, nodes=nodes, leader=leader, url=url, mesh=mesh, jobs=[])
         process.send_signal(signal.SIGINT)
         code, _, errors = finished(process)
         assert (code, errors.splitlines()[1:]) == (0, [])
@@ -64,7 +64,7 @@ def gated_job(site, gates, names, name="gated"):
                 ["sh", "-c", GATED, one, str(gates)], stream=True, outputs=["out.txt"], name=one
             ),
         )
-    site.mesh.run_graph(graph, name=name)
+    site.jobs.append(site.mesh.run_graph(graph, name=name))  # dropping it would free its results
     return wait_for(lambda: [job["job"] for job in site.mesh.jobs() if job["name"] == name])[0]
 
 

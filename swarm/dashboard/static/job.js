@@ -25,12 +25,22 @@ export function wish([job, panel = "timeline", task]) {
   return { topic: "job", job, panel, ...more[panel] };
 }
 
-export function view([, panel = "timeline", task]) {
-  const { job, failures } = store.topic ?? {};
+/** Return the job with its newest counts. Those of the view come every second, also when the job is large. */
+function newest(id) {
+  const detailed = store.topic?.job;
+  const live = store.view.jobs.find((row) => row.job === (detailed?.job ?? id));
+  if (!detailed) return live && { ...live, groups: [] };
+  const isNewer = live && isActive(detailed) && live.wall_s > detailed.wall_s + 1;
+  return { ...detailed, ...(isNewer && live), left_s: (isNewer ? null : detailed.left_s) ?? live?.left_s };
+}
+
+export function view([id, panel = "timeline", task]) {
+  const job = newest(id);
+  const failures = store.topic?.failures ?? [];
   const back = h("a.back", { href: "#/jobs" }, "Jobs");
   if (!job) return [back, topicError() || waiting()];
   const tab = ([name, label]) => h("a", { href: `${jobLink(job)}/${name}`, "aria-current": (name === panel || `${panel}s` === name) && "page" }, label);
-  const isHere = panel === "task" ? store.topic.task?.task === Number(task) : store.topic.panel === panel;
+  const isHere = panel === "task" ? store.topic?.task?.task === Number(task) : store.topic?.panel === panel;
   const draw = { timeline: plot, graph: plot, tasks: taskList, logs: () => log(true), results, task: taskDetail }[panel];
   return [
     back,
@@ -42,7 +52,7 @@ export function view([, panel = "timeline", task]) {
     h("section.card.summary", { class: job.groups.length > 1 && "split" }, totals(job), job.groups.length > 1 && groups(job)),
     panel !== "task" && failures.length > 0 && h(".stack", failures.map((row, index) => failure(job, row, index === 0 && panel === "timeline"))),
     h("nav.tabs", { key: "panels", "aria-label": "Panels" }, Object.entries(PANELS).map(tab)),
-    h("section", { key: `${panel}/${task}` }, isHere && draw ? draw(job) : waiting()),
+    h("section", { key: `${panel}/${task}`, "aria-label": PANELS[panel], "aria-busy": String(!isHere) }, isHere && draw ? draw(job) : !store.topic?.error && waiting()),
   ];
 }
 
@@ -66,8 +76,7 @@ function actions(job) {
 function totals(job) {
   const { total, done, failed, running } = job.tasks;
   const rest = Math.max(0, total - done - failed - running);
-  const left = timeLeft(job) ?? timeLeft(store.view.jobs.find((row) => row.job === job.job) ?? {});
-  const times = [job.wall_s != null && `${isActive(job) ? "" : "took "}${format.duration(job.wall_s)}`, left];
+  const times = [job.wall_s != null && `${isActive(job) ? "" : "took "}${format.duration(job.wall_s)}`, timeLeft(job)];
   return h(".totals",
     h("p.pair",
       h("strong.large", `${Math.floor((100 * done) / (total || 1))}%`),
@@ -78,7 +87,7 @@ function totals(job) {
       fact("Done", format.count(done)), fact("Running", format.count(running)),
       fact(isActive(job) ? "Waiting" : "Not run", format.count(rest)),
       fact("Failed", h("span", { class: failed > 0 && "bad" }, format.count(failed)))),
-    job.reason && !store.topic.failures.length && h("p", { class: job.state === "failed" ? "bad" : "warning" }, job.reason));
+    job.reason && !store.topic?.failures?.length && h("p", { class: job.state === "failed" ? "bad" : "warning" }, job.reason));
 }
 
 function groups(job) {
@@ -137,8 +146,8 @@ function taskDetail(job) {
     h("dl.card.facts.sheet",
       fact("Name in commands", h("code", `${task.name}#${task.number}`)), fact("Node", task.node || "none"), fact("Attempts", task.attempts),
       task.duration_s > 0 && fact("Time", format.duration(task.duration_s)),
-      task.progress != null && fact("Progress", `${format.percent(task.progress)} ${task.doing}`),
-      task.why && fact("Why", task.why)),
+      task.progress != null && fact("Progress", `${format.percent(task.progress)} ${task.doing}`)),
+    task.why && task.why !== task.error && h("p.note", task.why),
     task.error && h(".card.failure", h("p.bad", task.error), task.traceback && h("pre.traceback", { tabindex: 0 }, task.traceback)),
     task.notes && h("pre.traceback", task.notes),
     log(false),

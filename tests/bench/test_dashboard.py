@@ -1,0 +1,137 @@
+"""What watching costs: a node's processor time, a bag's speed, and the page's response during a large job.
+
+The dashboard and the browser run on the same machine as the two nodes, so their work slows the bag too.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import statistics
+import threading
+import time
+from types import SimpleNamespace
+
+import pytest
+
+import swarm
+from swarm.client.local import LocalNodes
+from tests.dashboards import chromium, opened, start_dashboard
+from tests.mesh_processes import Host, cpu_seconds, wait_for
+
+IDLE_S = 20.0
+ROUNDS = 24
+BAG = 10_000
+LARGE_JOB = 100_000
+PANELS = ("Graph", "Tasks", "Logs", "Timeline")
+OBSERVE = """() => {
+    window.seen = {blocked: [0], moved: []};
+    new PerformanceObserver(list => seen.blocked.push(...list.getEntries().map(one => one.duration)))
+        .observe({type: "longtask"});
+    new MutationObserver(() => seen.moved.push(performance.now()))
+        .observe(document.querySelector(".totals .progress"), {attributeFilter: ["aria-valuenow"]});
+}"""
+
+pytestmark = [pytest.mark.bench, pytest.mark.timeout(900)]
+
+
+@contextlib.contextmanager
+def watched_mesh():
+    """Give two nodes of one core, a client, a dashboard and a page that shows nothing yet."""
+    nodes = LocalNodes(2, 1)
+    with chromium() as browser, contextlib.ExitStack() as stack:
+        stack.callback(nodes.stop)
+        nodes.start()
+        host = stack.enter_context(contextlib.closing(Host()))
+        process, url = start_dashboard(host, "--home", str(nodes.homes[0].root))
+        mesh = stack.enter_context(swarm.connect(home=nodes.homes[0].root))
+        page = stack.enter_context(opened(browser, "about:blank"))
+        mesh.gather(mesh.map(abs, range(1000)))
+        pids = [int(ready["pid"]) for ready in nodes.ready]
+        yield SimpleNamespace(mesh=mesh, page=page, url=url, pids=[*pids, process.pid])
+
+
+@pytest.fixture(scope="module")
+def site():
+    with watched_mesh() as made:
+        yield made
+
+
+def watch(site, is_on):
+    site.page.goto(site.url if is_on else "about:blank")
+    if is_on:
+        site.page.get_by_role("article").first.wait_for()
+
+
+def core_shares(site, is_watched, seconds):
+    """Return the percent of a core that each node and the dashboard use."""
+    watch(site, is_watched)
+    time.sleep(2)
+    before = [cpu_seconds(pid) for pid in site.pids]
+    time.sleep(seconds)
+    return [100 * (cpu_seconds(pid) - spent) / seconds for pid, spent in zip(site.pids, before, strict=True)]
+
+
+def bag_ratios(site, rounds):
+    """Return watched by unwatched time for each round; the order alternates."""
+    ratios = []
+    for number in range(rounds):
+        seconds = {}
+        for is_watched in (True, False) if number % 2 else (False, True):
+            if is_watched != site.page.url.startswith("http"):
+                watch(site, is_watched)
+                time.sleep(0.3)  # loading the page is not watching
+            began = time.perf_counter()
+            site.mesh.gather([site.mesh.submit(abs, index) for index in range(BAG)])
+            seconds[is_watched] = time.perf_counter() - began
+        ratios.append(seconds[True] / seconds[False])
+    return ratios
+
+
+def large_job_response(site):
+    """Return seconds: of each change of the panel, of the longest block, and between two updates at most."""
+    page, switches = site.page, []
+    with site.mesh.open_job("large") as job:
+        tasks = [swarm.task(abs, index) for index in range(LARGE_JOB)]
+        work = threading.Thread(target=lambda: site.mesh.gather([job.submit(task) for task in tasks]))
+        work.start()
+        [identity] = wait_for(lambda: [row["job"] for row in site.mesh.jobs() if row["name"] == "large"])
+        page.goto(f"{site.url}#/jobs/{identity}")
+        page.locator(".plot svg").wait_for()
+        page.evaluate(OBSERVE)
+        while work.is_alive():
+            name = PANELS[len(switches) % len(PANELS)]
+            began = time.perf_counter()
+            page.get_by_role("link", name=name, exact=True).click()
+            page.locator(f'section[aria-label="{name}"][aria-busy="false"]').wait_for(state="attached")
+            switches.append(time.perf_counter() - began)
+            work.join(2)
+        seen = page.evaluate("seen")
+    gaps = [later - earlier for earlier, later in zip(seen["moved"], seen["moved"][1:], strict=False)]
+    return switches, max(seen["blocked"]) / 1000, max(gaps) / 1000
+
+
+def test_watching_costs_a_node_under_one_percent_of_a_core(site, capsys):
+    alone, watched = core_shares(site, False, IDLE_S), core_shares(site, True, IDLE_S)
+    with capsys.disabled():
+        for name, before, after in zip(
+            ("attached node", "other node", "dashboard"), alone, watched, strict=True
+        ):
+            print(f"\n{name}: {before:.2f} % of a core unwatched, {after:.2f} % watched", end="")
+    assert max(watched[0] - alone[0], watched[1] - alone[1]) < 1
+
+
+def test_watching_slows_the_bag_by_under_five_percent(site, capsys):
+    low, median, high = statistics.quantiles(bag_ratios(site, ROUNDS))
+    with capsys.disabled():
+        print(f"\nwatched / unwatched: median {median:.3f}, quartiles {low:.2f} to {high:.2f}")
+    assert median < 1.05
+
+
+def test_the_page_responds_during_a_large_job(site, capsys):
+    switches, blocked_s, gap_s = large_job_response(site)
+    with capsys.disabled():
+        print(f"\n{len(switches)} changes of panel: median {statistics.median(switches):.2f} s,", end=" ")
+        print(f"longest {max(switches):.2f} s; longest block {blocked_s:.3f} s; longest pause {gap_s:.1f} s")
+    assert blocked_s < 0.5
+    assert statistics.median(switches) < 2
+    assert gap_s < 5
