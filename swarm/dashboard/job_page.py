@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import itertools
 import threading
+import time
 from typing import Any, Final, final
 
 from swarm.client.monitor import Row
@@ -20,6 +21,8 @@ LOG_ROWS_MAX: Final = 500
 LOG_SIZE_MAX: Final = 128 * 1024
 CAPTURED_TASKS_MAX: Final = 1000
 """In a larger job, standard output that is a result shows only with its task: finding it is slow."""
+QUICK_TASKS_MAX: Final = 5000
+REUSED_S: Final = 15.0
 WIDTHS: Final = (320, 2400)
 _FIRST_STATES: Final = ("failed", "running")
 
@@ -33,16 +36,22 @@ class JobPage:
         self._job = job
         self._model = JobModel(job)
         self._lock = threading.Lock()
+        self._refreshed_at = 0.0
         self._failures: dict[int, Row] = {}
 
-    def read(self, wish: Row) -> Row:
+    def read(self, wish: Row, is_awaited: bool) -> Row:
         """Return the job as it is now, with the ``panel`` or the ``task`` that a page wishes for.
+
+        While somebody awaits the answer to a click, a large job is shown as it was.
 
         Raises:
             SwarmError, TimeoutError: the mesh does not know the job, or does not answer.
         """
         with self._lock:
-            model = self._model.refresh(self._feed.call)
+            model, age_s = self._model, time.monotonic() - self._refreshed_at
+            if not (is_awaited and len(model.tasks) > QUICK_TASKS_MAX and age_s < REUSED_S):
+                model.refresh(self._feed.call)
+                self._refreshed_at = time.monotonic()
             panel = field(wish, "panel", "")
             shown = {"job": model.to_json(), "failures": self._first_failures(), "panel": panel}
             if (task := field(wish, "task", NO_TASK)) != NO_TASK:

@@ -8,9 +8,10 @@ whenever the answer changes, until its next wish. So only what somebody looks at
 from __future__ import annotations
 
 import functools
+import itertools
 import time
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import Final, final
 
 import trio
@@ -86,7 +87,7 @@ class Topics:
         feed = self._feed
         readers: dict[str, Reader] = {
             "jobs": lambda: (listed_jobs(feed.view, field(wish, "search", ""), field(wish, "state", "")), 1),
-            "job": lambda: self._job(wish),
+            "job": functools.partial(self._job, wish, itertools.count()),
             "actors": lambda: ({"actors": feed.call("processes", {})}, 2),
             "events": lambda: (read_events(feed.monitor, feed.view), 3),
             "node": lambda: ({"processes": feed.monitor.ask_node(field(wish, "node", ""), "processes")}, 5),
@@ -94,8 +95,8 @@ class Topics:
         }
         return readers.get(field(wish, "topic", ""))
 
-    def _job(self, wish: Row) -> tuple[Row, float]:
-        shown = self._job_page(field(wish, "job", "")).read(wish)
+    def _job(self, wish: Row, reads: Iterator[int]) -> tuple[Row, float]:
+        shown = self._job_page(field(wish, "job", "")).read(wish, is_awaited=next(reads) == 0)
         return shown, 1 if shown["job"]["state"] in ACTIVE else PAUSE_MAX_S
 
     def _runs(self, cursors: dict[int, int]) -> tuple[Row, float]:

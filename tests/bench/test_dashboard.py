@@ -47,7 +47,9 @@ def watched_mesh():
         page = stack.enter_context(opened(browser, "about:blank"))
         mesh.gather(mesh.map(abs, range(1000)))
         pids = [int(ready["pid"]) for ready in nodes.ready]
-        yield SimpleNamespace(mesh=mesh, page=page, url=url, pids=[*pids, process.pid])
+        yield SimpleNamespace(
+            mesh=mesh, home=nodes.homes[0].root, page=page, url=url, pids=[*pids, process.pid]
+        )
 
 
 @pytest.fixture(scope="module")
@@ -90,9 +92,8 @@ def bag_ratios(site, rounds):
 def large_job_response(site):
     """Return seconds: of each change of the panel, of the longest block, and between two updates at most."""
     page, switches = site.page, []
-    with site.mesh.open_job("large") as job:
-        tasks = [swarm.task(abs, index) for index in range(LARGE_JOB)]
-        work = threading.Thread(target=lambda: site.mesh.gather([job.submit(task) for task in tasks]))
+    with swarm.connect(home=site.home, name="large") as mesh:
+        work = threading.Thread(target=lambda: mesh.gather(mesh.map(abs, range(LARGE_JOB))))
         work.start()
         [identity] = wait_for(lambda: [row["job"] for row in site.mesh.jobs() if row["name"] == "large"])
         page.goto(f"{site.url}#/jobs/{identity}")
