@@ -5,13 +5,13 @@ from __future__ import annotations
 import gc
 from typing import Final
 
-FULL_PASS_RARER: Final = 20
+FULL_PASS_EVERY: Final = 200
 """Passes over all objects took a quarter of the time in which a new leader heard of 30,000 tasks."""
 
 
 def calm_collector() -> None:
-    """Leave out for good what was made at the start, and look at old objects seldom; young ones as before."""
-    gc.collect()
+    """Leave out for good what was made so far, and look at old objects seldom; young ones as before."""
+    gc.collect(0)
     gc.freeze()
     young, middle, old = gc.get_threshold()
-    gc.set_threshold(young, middle, FULL_PASS_RARER * old)
+    gc.set_threshold(young, middle, old and FULL_PASS_EVERY)

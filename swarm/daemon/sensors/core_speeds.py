@@ -27,7 +27,7 @@ REFERENCE_LOOPS_PER_S: Final = 20_000_000.0
 
 _MACHINE: Final = Path("/sys/devices/system/cpu")
 _SAID: Final = ("cpu_capacity", "cpufreq/cpuinfo_max_freq")
-_LOOPS: Final = 100_000
+_LOOPS: Final = 20_000
 
 
 class CoreSpeeds(NamedTuple):
@@ -50,7 +50,7 @@ class CoreSpeeds(NamedTuple):
 
 
 def measure_core() -> float:
-    """Return how fast this interpreter runs here, 1.0 for the reference; takes about 20 ms.
+    """Return how fast this interpreter runs here, 1.0 for the reference; takes about 5 ms there.
 
     The best of five short runs, so that a neighbour's burst does not count.
     """

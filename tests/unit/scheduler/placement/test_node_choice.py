@@ -17,6 +17,7 @@ from swarm.scheduler.placement.node_choice import (
 )
 from swarm.scheduler.placement.workers import CUT_S, Worker
 from swarm.wire.job_part import TaskOptions
+from swarm.wire.messages import COMPLETIONS
 from swarm.wire.orders import InputRef
 from tests.unit.scheduler.scheduler_builder import (
     JOB,
@@ -33,7 +34,7 @@ from tests.unit.scheduler.scheduler_builder import (
     part,
     task,
 )
-from tests.unit.scheduler.scheduler_env import facts_of
+from tests.unit.scheduler.scheduler_env import SchedulerEnv, facts_of
 
 NOW = 5.0
 CONFIG = SchedulerConfig(bandwidth_bytes_s=1e6, window_s=10.0)
@@ -390,3 +391,17 @@ def test_where_the_inputs_are_to_be_had_counts_more_than_who_gets_the_outputs() 
     assert choose(build, 1, [one, two]) == TWO
     two.note_cut(ONE, NOW)
     assert choose(build, 1, [one, two]) == ONE
+
+
+@pytest.mark.parametrize(("duration_s", "node"), [(0.0001, ME), (0.1, ONE)])
+def test_a_lone_tiny_task_stays_with_the_leader(duration_s: float, node: bytes) -> None:
+    env = SchedulerEnv(nodes=0)
+    env.join(ME)
+    env.join(ONE, speed=1.2)
+    for number in range(6):
+        env.submit(part(task(), first=number), number=number, total=0)
+        (given,) = env.take_given(1)
+        done = env.completion_of(given).to_wire()
+        done[4] = duration_s
+        env.receive(given.node, COMPLETIONS, [[[JOB, done]]])
+    assert given.node == node
