@@ -260,3 +260,14 @@ def test_any_mix_of_jobs_ends_and_no_task_goes_to_and_fro(seed: int) -> None:
     jobs = mesh.env.core.jobs.values()
     assert [job.verdict for job in jobs] == ["done"] * 5
     assert mesh.recalled <= sum(job.done for job in jobs)
+
+
+@pytest.mark.parametrize("count", [3, 5, 40])
+def test_a_second_user_whose_task_is_known_to_be_long_takes_the_next_free_slot_too(count: int) -> None:
+    mesh = Mesh(3, 1)
+    mesh.env.core.dispatcher.estimates.observe("b", 10.0, 1.0)
+    mesh.submit("a", count, 10.0, submitter="ann")
+    mesh.run(1.0)
+    mesh.submit("b", 1, 10.0, submitter="bob")
+    mesh.run(9.05)
+    assert mesh.starts == ["b"]
