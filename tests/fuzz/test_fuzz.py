@@ -211,7 +211,6 @@ PRIVATE = {
     ("block_fetch.py", "_range_untrusted"): "block-answers",
     ("executor_frames.py", "_frame_untrusted"): "executor-frames",
     ("facts.py", "_output_untrusted"): "outputs",
-    ("job_part.py", "_options_untrusted"): "job-part",
     ("job_part.py", "_task_untrusted"): "job-part",
     ("orders.py", "_input_untrusted"): "assignment",
     ("external_frames.py", "_frame_untrusted"): "own-frames",

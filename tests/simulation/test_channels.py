@@ -7,7 +7,7 @@ import pytest
 from sims.channels import ChannelWorld
 from sims.cluster import simple_cluster
 from swarm.exec.worker.pause import DRAINING, GOES_ON
-from swarm.wire.processes import FIND, LIST
+from swarm.wire.processes import FIND, LIST, NODE_LOST
 
 
 def world_of(count, seed):
@@ -105,7 +105,7 @@ def test_a_start_is_counted_although_it_died_with_the_leader():
     world.cluster.start(leader)
     world.run(20.0)
     assert world.runs_of(pid) == []
-    assert answer(world, world.program("asker", one), FIND, pid=pid)["state"] == "lost"
+    assert answer(world, world.program("asker", one), FIND, pid=pid)["reason"] == NODE_LOST
 
 
 @pytest.mark.parametrize("max_restarts", [0, -1])
@@ -171,3 +171,14 @@ def test_a_node_that_leaves_hands_over_the_processes_that_may_restart():
     world.cluster.hold_back(one, DRAINING, GOES_ON)
     assert world.run(10.0, lambda: [run.host for run in world.runs_of(service)] == [two])
     assert [run.host for run in world.runs_of(once)] == [one]
+
+
+def test_a_killed_process_is_still_killed_for_the_next_leader():
+    world, leader, (one, _) = world_of(3, "killed")
+    pid, asker = world.spawn("actor", one), world.program("asker", one)
+    started(world, pid)
+    answer(world, asker, "cancel", job=pid)
+    world.run(2.0)
+    world.cluster.leave(leader, is_for_good=True)
+    world.run(10.0)
+    assert answer(world, asker, FIND, pid=pid)["state"] == "killed"

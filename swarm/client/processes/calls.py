@@ -308,7 +308,8 @@ class ActorCalls:
             return self._death(future, _FATES.get(fate, "has failed"))
         failure = failure_untrusted(row["failure"])
         what = f"{failure.type_name}: {failure.message}" if failure.type_name else failure.message
-        error = self._death(future, f"has failed on {row['node']}: {what}")
+        where = f" on {row['node']}" if row["node"] else ""
+        error = self._death(future, f"has failed{where}: {what}")
         error.node, error.remote_traceback = row["node"] or "", failure.traceback
         error.__cause__ = load_exception(failure.pickled)
         return error

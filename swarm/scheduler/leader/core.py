@@ -580,12 +580,12 @@ class Scheduler:
         if job.parent:
             job.inherit(self.jobs)
         heed_task_intents(job, self._records, self.dispatcher)
-        if META_KEY in job.meta:
-            may_return = self.lost_clients.is_any_lost() or not self.dispatcher.has_all_reports()
-            self._directory.steer(job, self.dispatcher.workers, may_return)
         if take_end(job, self._records):
             self.custody.withhold(job, now)
         take_suspension(job, self._records, self.lost_clients.has_stopped(job.job))
+        if META_KEY in job.meta:
+            may_return = self.lost_clients.is_any_lost() or not self.dispatcher.has_all_reports()
+            self._directory.steer(job, self.dispatcher.workers, may_return)
 
     # Time
 

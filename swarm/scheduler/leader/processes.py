@@ -97,7 +97,7 @@ class Directory:
             may_return: whether a node that is out of sight may still run it; if not, it has failed.
         """
         task = task_of(job)
-        if task is None:
+        if task is None or job.verdict:
             return
         if not self._is_spent(job):
             if any([node in workers and workers[node].is_draining for node in task.running.values()]):
@@ -222,8 +222,7 @@ class Directory:
         if task.state == DONE or job.verdict == VERDICT_DONE:
             return words.EXITED
         if task.state == FAILED:
-            is_lost = task.failure is not None and task.failure.message == words.NODE_LOST
-            return words.LOST if is_lost else words.FAILED
+            return words.FAILED
         record = self._records.record(job.job)
         if job.verdict or job.is_cancelled or (record is not None and record.is_cancelled):
             return words.KILLED
