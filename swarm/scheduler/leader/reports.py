@@ -158,6 +158,7 @@ def take_lost(
     its inputs and goes on. A holder that is there may be one that only opens connections itself: what is
     made anew is made elsewhere, if it fits elsewhere. What a client brought is never made anew, nor is
     anything of a job that has ended; there, and where it is about to, only the holder's own word counts.
+    Nor is anything made anew for a fetch ahead: its task can still go to the holder.
 
     Raises:
         DecodeError: a row is malformed; those before it have been taken.
@@ -171,8 +172,11 @@ def take_lost(
         if job is None or index not in job.tasks:
             continue
         touched.append((job, index))
-        dispatcher.planner.transfers.end(sender, (job.job, index, output), False, now)
         task = job.tasks[index]
+        if _is_only_ahead(job, task, output, dispatcher, sender, now) and holder != sender:
+            if not task.is_released:
+                dispatcher.note_cut(sender, holder, now)
+            continue
         if holder != sender and holder in dispatcher.workers:
             task.avoid(holder)
             dispatcher.note_cut(sender, holder, now)
@@ -187,6 +191,16 @@ def take_lost(
                     _pause_if_often_back(dependent, now)
     dispatcher.retract(sender, list(waiting))
     return touched
+
+
+def _is_only_ahead(
+    job: Job, task: Task, output: int, dispatcher: Dispatcher, node: NodeId, now: float
+) -> bool:
+    """End a transfer that failed; return whether it was ordered ahead, and no attempt there waits for it."""
+    transfers, name = dispatcher.planner.transfers, (job.job, task.index, output)
+    is_ahead = transfers.find(node, name) is not None
+    transfers.end(node, name, False, now)
+    return is_ahead and not any([node in job.tasks[index].running.values() for index in task.dependents])
 
 
 def take_output(jobs: dict[JobId, Job], watches: Watches, sender: NodeId, body: Body) -> None:

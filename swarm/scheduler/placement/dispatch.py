@@ -316,11 +316,12 @@ class Dispatcher:
         self.planner.note_given(job, task)
         is_lent = worker.memory > worker.memory_bytes  # see `nesting`
         order = make_assignment(job, task, attempt, worker.node, is_lent)
-        if weight_of(order.to_wire()) > BYTES_MAX:
+        row = order.to_wire()
+        if weight_of(row) > BYTES_MAX:
             # Its inputs would not fit into a message: they go ahead by themselves, and it finds them there.
             self._bring.setdefault(worker.node, []).extend(brought_rows(order))
-            order = make_assignment(job, task, attempt, worker.node, is_lent)
-        self._assign.setdefault(worker.node, []).append(order.to_wire())
+            row = make_assignment(job, task, attempt, worker.node, is_lent).to_wire()
+        self._assign.setdefault(worker.node, []).append(row)
         self.given += 1
 
     def _run_ahead(self, job: Job, task: Task, worker: Worker) -> None:

@@ -39,9 +39,9 @@ class Fetcher:
         plan.fetching = {}
         while lanes:
             lanes.sort(key=_urgency)
-            lanes = [lane for lane in lanes if self._fetch_one(lane, now) and lane.wanted]
+            lanes = [lane for lane in lanes if self._fetch_one(plan, lane, now) and lane.wanted]
 
-    def _fetch_one(self, lane: Lane, now: float) -> bool:
+    def _fetch_one(self, plan: Plan, lane: Lane, now: float) -> bool:
         transfers, node = self._transfers, lane.worker.node
         passed: list[tuple[float, int, Need]] = []
         has_begun = False
@@ -50,7 +50,7 @@ class Fetcher:
             flight = transfers.find(node, need.name)
             if flight is not None:
                 flight.needed_at = min(flight.needed_at, needed_at)
-            elif need.step.is_open and need.is_lacking() and _may_fetch(lane, need.source, now):
+            elif need.step.is_open and need.is_lacking() and _may_fetch(plan, lane, need.source, now):
                 if not transfers.can_receive(node, needed_at):
                     break
                 if not transfers.can_send(next(iter(need.source.holders)), node, needed_at):
@@ -93,7 +93,11 @@ class Fetcher:
         task, node = next(iter(plan.held.values())).task, best.worker.node
         for position in range(0, min(len(task.spec.inputs), 2 * PASSED_MAX), 2):
             source, output = plan.job.tasks[task.spec.inputs[position]], task.spec.inputs[position + 1]
-            if source.outputs is None or source.is_at(node, output) or not _may_fetch(best, source, now):
+            if (
+                source.outputs is None
+                or source.is_at(node, output)
+                or not _may_fetch(plan, best, source, now)
+            ):
                 continue
             size_bytes, holder = source.outputs[output].size, next(iter(source.holders))
             is_fit = TRIAL_MIN_BYTES <= size_bytes <= TRIAL_MAX_S * transfers.links.assumed_bytes_s
@@ -115,12 +119,13 @@ class Fetcher:
         return self._transfers.begin(holders[0], node, name, made.size, now)
 
 
-def _may_fetch(lane: Lane, source: Task, now: float) -> bool:
+def _may_fetch(plan: Plan, lane: Lane, source: Task, now: float) -> bool:
     """Return whether nothing is known that would make a fetch from the first holder fail."""
     worker = lane.worker
     if not source.holders or source.is_released or worker.copies_nothing:
         return False
-    return worker.cut_from.get(next(iter(source.holders)), now) <= now
+    holder = next(iter(source.holders))
+    return holder in plan.lanes and worker.cut_from.get(holder, now) <= now
 
 
 def _urgency(lane: Lane) -> float:

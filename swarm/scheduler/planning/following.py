@@ -49,6 +49,7 @@ class Follower:
             task = step.task
             if task.state != WAITING and not self._is_valid(plan, step, now):
                 plan.close(step)
+                self._transfers.stirred[worker.node] = True  # another pass finds the task in its heap
                 continue
             if task.state == READY and self._has_inputs(step):
                 if not worker.has_room(task.spec.options, step.run_s * worker.speed, True, self._config):

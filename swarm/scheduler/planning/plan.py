@@ -23,6 +23,8 @@ from swarm.scheduler.planning.survey import Survey
 
 DRIFT: Final = 0.03
 """A plan is out of date when something is off by this share of the time that it still covers."""
+POWER_DRIFT: Final = 0.2
+"""It is replaced at once when the power of a node has changed by this share."""
 
 
 @final
@@ -77,7 +79,6 @@ class Lane:
         wanted: a heap of the inputs to fetch, by the start of their steps.
         power: cores times speed of the node when the plan was made; 0 if it was not usable.
         work_s: core seconds of the steps.
-        is_used: whether it has had any step.
         has_news: whether a step may be able to start; False once a look has found none.
         seen_cpus, wake_at: that may also change when other cores than these are in use, and at this time.
     """
@@ -88,7 +89,7 @@ class Lane:
         self.wanted: Final[list[tuple[float, int, Need]]] = []
         self.power: Final = power_of(worker)
         self.work_s = 0.0
-        self.is_used, self.has_news = False, True
+        self.has_news = True
         self.seen_cpus, self.wake_at = 0.0, math.inf
 
 
@@ -146,7 +147,6 @@ class Plan:
     def _add(self, step: Step) -> None:
         task = step.task
         step.lane.steps.append(step)
-        step.lane.is_used = True
         step.lane.work_s += step.run_s * step.width
         self.steps[task.index] = step
         self._ends_at[task.index] = step.start_at + step.run_s
@@ -229,6 +229,13 @@ class Plan:
         """Return whether things have gone so differently that another plan may be better."""
         return self.error_s > DRIFT * (self.end_at - now)
 
+    def has_idle_lane(self) -> bool:
+        """Return whether some node has a free core and no step."""
+        for lane in self.lanes.values():
+            if not lane.steps and lane.power > 0 and lane.worker.cpus < lane.worker.slots:
+                return True
+        return False
+
     def fits(self, workers: dict[NodeId, Worker]) -> bool:
         """Return whether the nodes are those that it was made for, and about as strong."""
         if len(workers) != len(self.lanes):
@@ -237,7 +244,7 @@ class Plan:
             lane = self.lanes.get(worker.node)
             if lane is None or lane.worker is not worker:
                 return False
-            if not math.isclose(power_of(worker), lane.power, rel_tol=0.2):
+            if abs(power_of(worker) - lane.power) > POWER_DRIFT * lane.power:
                 return False
         return True
 

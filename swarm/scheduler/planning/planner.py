@@ -68,7 +68,6 @@ class Course:
         effort: what its last schedule took, 0 before the first.
         look_at: when it has to be looked at although nothing has happened.
         measuring_until: when its first tasks may leave the best node; -1 before one has waited for that.
-        is_wanted: whether a task waits for the next plan.
     """
 
     def __init__(self, job: Job, estimates: Estimates, now: float) -> None:
@@ -79,7 +78,6 @@ class Course:
         self.began_at: Final = now
         self.credit, self.credited_at, self.effort = CREDIT_MAX, now, 0.0
         self.look_at, self.measuring_until = math.inf, -1.0
-        self.is_wanted = False
 
 
 @final
@@ -198,16 +196,18 @@ class Planner:
         return [best] if best.cpus + task.spec.options.cpus <= best.slots else []
 
     def plan(self, course: Course, task: Task, now: float) -> bool:
-        """Plan a job for a task that `wants` it and is in its heap, now or later; return whether now."""
+        """Plan a job for a task that `wants` it and is in its heap; return False if the task has to wait."""
         plan = course.plan
-        is_free = plan is None or 4 * len(plan.steps) <= plan.size or self._has_run_dry(plan)
-        if is_free or (plan is not None and plan.is_whole and self._can_afford(course, now)):
-            self._replan(course, now)
-            plan = course.plan
-            task.is_unplanned = plan is None or (plan.is_whole and task.index not in plan.steps)
-            return True
-        course.is_wanted = True
-        return False
+        if plan is not None and 4 * len(plan.steps) > plan.size:
+            is_idle = plan.has_idle_lane()
+            is_worth_it = (is_idle or plan.is_whole) and self._can_afford(course, 1, now)
+            if not is_worth_it and not (is_idle and 2 * len(plan.steps) <= plan.size):
+                task.is_unplanned = is_idle and not self._has_data(course.forecast, task)
+                return task.is_unplanned
+        self._replan(course, now)
+        plan = course.plan
+        task.is_unplanned = plan is None or (plan.is_whole and task.index not in plan.steps)
+        return True
 
     def lets_follow(self, job: Job, task: Task, follower: Task, worker: Worker) -> bool:
         """Return whether the plan, if any, lets a task be given to a node ahead of time, behind another."""
@@ -305,14 +305,14 @@ class Planner:
             if is_due:
                 plan.note_lateness(now)
                 self._look_later(course, plan, now)
-            is_stale = plan.is_out_of_date(now) or (is_due and (plan.is_uncertain or course.is_wanted))
-            if is_stale and self._can_afford(course, now):
+            is_stale = plan.is_out_of_date(now) or (is_due and plan.is_uncertain)
+            if is_stale and self._can_afford(course, REVISION_SCHEDULES, now):
                 self._replan(course, now)
 
-    def _can_afford(self, course: Course, now: float) -> bool:
+    def _can_afford(self, course: Course, schedules: int, now: float) -> bool:
         course.credit = min(course.credit + CREDIT_PER_S * (now - course.credited_at), CREDIT_MAX)
         course.credited_at = now
-        return course.credit >= REVISION_SCHEDULES * course.effort
+        return course.credit >= schedules * course.effort
 
     def _replan(self, course: Course, now: float) -> None:
         before = course.plan
@@ -331,7 +331,7 @@ class Planner:
             if step is not None and step.lane.worker.node in survey.hosts:
                 number = survey.hosts[step.lane.worker.node].number
                 work.previous, work.previous_s = number if work.widths[number] else -1, step.start_at
-        self._can_afford(course, now)
+        self._can_afford(course, 0, now)
         is_first = not course.effort or before is None
         course.effort = effort_of(model)
         allowed = course.credit if is_first else min(course.credit, REVISION_SCHEDULES * course.effort)
@@ -353,22 +353,14 @@ class Planner:
     def _drop(self, course: Course) -> None:
         if course.plan is not None:
             course.plan.drop()
-        course.plan, course.is_wanted = None, False
+        course.plan = None
         self._planned.pop(course.job.job, None)
 
     def _look_later(self, course: Course, plan: Plan, now: float) -> None:
         pause_s = max((plan.end_at - now) / LOOKS, (now - plan.end_at) / 2)
-        if plan.is_uncertain or course.is_wanted:
+        if plan.is_uncertain:
             pause_s = min(pause_s, max(now - course.began_at, 1.0))
         course.look_at = now + max(pause_s, LOOK_MIN_S)
-
-    def _has_run_dry(self, plan: Plan) -> bool:
-        """Return whether half of a plan is used up, and a node that it used has nothing left to do."""
-        if 2 * len(plan.steps) <= plan.size:
-            for lane in plan.lanes.values():
-                if lane.is_used and not lane.steps and lane.worker.cpus < lane.worker.slots:
-                    return True
-        return False
 
     # What is worth a plan
 

@@ -30,6 +30,7 @@ WHOLE_MAX: Final = 2_000
 """A job with no more tasks left is planned to its end."""
 HORIZON: Final = 1_000
 """Of a larger job, so many tasks are planned at a time."""
+READY_SHARE: Final = 0.1
 EDGES_MAX: Final = 30_000
 OVERRUN: Final = 0.5
 """A task that has outlasted its estimate is expected to need this share of its run time so far, again."""
@@ -137,7 +138,9 @@ class Survey:
         self._take_ready(refused)
         while self._frontier:
             task = job.tasks[heapq.heappop(self._frontier)[1]]
-            if len(model.works) >= self._limit or model.edge_count >= EDGES_MAX:
+            # A long chain must not keep all that is ready and less urgent out of the plan.
+            share = 1.0 if task.index in self.taken or model.is_whole else 1.0 - READY_SHARE
+            if len(model.works) >= share * self._limit or model.edge_count >= share * EDGES_MAX:
                 model.is_whole = False
                 refused.append(task)
             elif not self._add_work(task):

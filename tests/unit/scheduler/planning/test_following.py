@@ -6,6 +6,7 @@ import pytest
 
 from swarm.core.resources import PROCESS_TAG
 from swarm.scheduler.placement.decisions import WHY_AWAITS_INPUTS, WHY_AWAITS_NODE, WHY_INPUTS_THERE
+from swarm.scheduler.planning.survey import WHOLE_MAX
 from swarm.wire.facts import Completion, Output, digest_of_inputs
 from swarm.wire.job_part import Hints, TaskOptions, TaskSpec
 from swarm.wire.messages import COMPLETIONS, ESTIMATES, KIND_PROGRAM, OBJECT_COPIED, OBJECT_WANTED
@@ -147,3 +148,20 @@ def test_the_next_leader_knows_what_this_one_has_measured():
     assert heir.core.counts["malformed"] == 1
     assert heir.core.dispatcher.estimates.duration_s("use") == pytest.approx(40, abs=0.01)
     assert heir.core.dispatcher.experience.links.between_bytes_s(ME, ONE) == pytest.approx(5e7)
+
+
+def test_a_fetch_ahead_that_fails_has_nothing_made_again():
+    env = mesh()
+    first = fan_out(env, 10**8, 100)
+    env.lost(ONE, 0, ME)
+    finish(env, first, 2)
+    env.wait(0.2)
+    (second,) = env.take_given(1)
+    assert (second.node, second.order.task) == (ME, 3 - first.order.task)
+
+
+def test_a_chain_longer_than_a_plan_leaves_room_for_other_tasks():
+    env = mesh()
+    chain = [step("link", 10, inputs=[at - 1] if at else []) for at in range(WHOLE_MAX + 1)]
+    env.submit(part(*chain, step("aside", 1)))
+    assert sorted(given.order.name for given in env.take_given(2)) == ["aside", "link"]
