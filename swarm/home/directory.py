@@ -58,6 +58,7 @@ class Home:
         recording: inputs of the node, when asked for.
         login: the invitation that `swarm login` keeps, in a home without a node.
         guests: a small home without the secret: for functions, and for scripts on a node that isolates tasks.
+        handled: for which tasks the commands of `swarm results --exec` have run.
         marcopolo_secret: what tokens of MarcoPolo's local port are made with, when that is served.
     """
 
@@ -81,6 +82,7 @@ class Home:
         self.login: Final = root / "login"
         self.guests: Final = root / "guests"
         self.recording: Final = root / "recording"
+        self.handled: Final = root / "handled"
         self.marcopolo_secret: Final = root / "marcopolo.secret"
 
     def create(self) -> None:

@@ -63,6 +63,36 @@ def test_map_prints_in_input_order_and_goes_on_past_a_failure(laptop):
     assert err == "a b | note\n$(id); x | note\nü | note\n"
 
 
+def test_results_are_handled_as_they_come_and_once_across_restarts(laptop):
+    gate = laptop.folder / "gate"
+    script = f'[ "$1" = late ] && until [ -e {gate} ]; do sleep 0.1; done; echo "$1" | tee f; [ "$1" != bad ]'
+    items = "$(touch pwned) x\nbad\nstop\nlate\n"
+    job = laptop.run("map", "--detach", "--", "sh", "-c", script, "sh", "{}", stdin=items)[0].strip()
+    handler = (
+        '[ "$SWARM_TASK_NAME" != stop ] || [ -e go ] || exit 3; [ "$SWARM_TASK_NAME" != stop ] || touch gate;'
+        'echo "$SWARM_TASK_NAME|$SWARM_TASK_STATE|$(cat)|$(ls {} | xargs)|$SWARM_TASK_ERROR" >> handled.txt'
+    )
+    words = ("results", job, "--follow", "--home", "assimilator", "--exec", handler)
+    assert "exited with 3 for task 'stop'" in laptop.run(*words, code=1)[1]
+    (laptop.folder / "go").touch()
+    assert f"job {job} has failed" in laptop.run(*words, code=1)[1]
+    assert "skipping 4 tasks" in laptop.run(*words, code=1)[1]
+    lines = sorted((laptop.folder / "handled.txt").read_text().splitlines())
+    assert lines == [
+        "$(touch pwned) x|done|$(touch pwned) x|f stdout|",
+        "bad|failed|||program 'sh' exited with 1",
+        "late|done|late|f stdout|",
+        "stop|done|stop|f stdout|",
+    ]
+    assert not (laptop.folder / "pwned").exists()
+    laptop.run(*words, "--restart", "--save", "followed", code=1)
+    assert sorted((laptop.folder / "handled.txt").read_text().splitlines()) == sorted(lines * 2)
+    assert laptop.files("followed")["late/f"] == b"late\n"
+    rows = [json.loads(line) for line in laptop.run("results", job, "-f", "--json", code=1)[0].splitlines()]
+    assert [(row["name"], row["state"]) for row in rows][1:3] == [("bad", "failed"), ("stop", "done")]
+    assert laptop.run("results", job, "-f", code=1)[0] == "$(touch pwned) x\nstop\nlate\n"
+
+
 def test_map_can_stop_at_the_first_failure_and_names_a_file_that_was_not_sent(laptop):
     (laptop.folder / "forgotten.txt").touch()
     words = ("--range", "1-50", "--fail-fast", "--json", "--", "cat", "forgotten.txt", "{}")

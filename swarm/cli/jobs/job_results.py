@@ -8,7 +8,7 @@ from itertools import groupby
 from typing import TYPE_CHECKING, Any, Final
 
 from swarm.cli.jobs.follow import ASK_TIMEOUT_S
-from swarm.cli.shared import complain, size_text
+from swarm.cli.shared import complain, size_text, to_json
 from swarm.cli.text import printable
 
 if TYPE_CHECKING:
@@ -114,6 +114,19 @@ def _result(job: bytes, row: dict[str, Any], order: int) -> Result:
         row["encoding"],
         row["data"],
     )
+
+
+def described(result: Result, value: object) -> dict[str, object]:
+    """Return a result with its value as ``--json`` shows it."""
+    return {
+        "task": result.order,
+        "output": result.output,
+        "name": result.name,
+        "role": result.role,
+        "path": result.path,
+        "size": result.size,
+        "value": to_json(value),
+    }
 
 
 def is_text(data: bytes) -> bool:

@@ -58,6 +58,18 @@ class ResultFolder:
     def __init__(self, root: Path) -> None:
         self.root: Final = root
         self._taken: dict[str, int] = {}
+        self._folders: dict[int, Path] = {}
+
+    def folder_of(self, index: int, name: str) -> Path:
+        """Return the folder of a task; it is not made."""
+        if index not in self._folders:
+            self._folders[index] = self.root / self._unique(file_name(name))
+        return self._folders[index]
+
+    def reserve(self, names: dict[int, str]) -> None:
+        """Choose the folders of tasks by index, so that they do not depend on which task ends first."""
+        for index in sorted(names) if len(names) > len(self._folders) else []:
+            self.folder_of(index, names[index])
 
     def save(self, results: list[Result]) -> None:
         """Write the fetched results of one task.
@@ -69,7 +81,7 @@ class ResultFolder:
         from swarm.serialization.directories import read_directory, unpack_directory
         from swarm.wire.messages import ENCODING_DIRECTORY, ENCODING_RAW
 
-        folder = self.root / self._unique(file_name(results[0].name))
+        folder = self.folder_of(results[0].order, results[0].name)
         with writing_into(self.root, "--save"):
             paths = {result.path for result in results}
             for result in sorted(results, key=lambda one: one.role == STDOUT):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 from pathlib import Path
 from typing import Final
 
@@ -9,10 +10,10 @@ import click
 
 from swarm.cli.jobs.delivery import Delivery
 from swarm.cli.jobs.follow import asker
-from swarm.cli.jobs.job_results import CREATED, FILE, list_results
+from swarm.cli.jobs.job_results import CREATED, FILE, described, list_results
 from swarm.cli.jobs.result_files import save_options
 from swarm.cli.jobs.task_names import job_details
-from swarm.cli.shared import complain, connect, json_option, mesh_options, print_json, to_json
+from swarm.cli.shared import complain, connect, json_option, mesh_options, print_json
 from swarm.cli.text import counted
 
 _WHY_NO_RESULTS: Final = {
@@ -31,19 +32,36 @@ _WHY_SOME_RESULTS: Final = {
 @click.command("results")
 @click.argument("identity", metavar="ID")
 @click.argument("task", required=False)
+@click.option("-f", "--follow", is_flag=True, help="Deliver each task when it ends, until the job has ended.")
+@click.option("--exec", "command", metavar="COMMAND", help="Run this shell command once for each ended task.")
+@click.option("--restart", is_flag=True, help="With --exec: also handle the tasks that were handled before.")
 @save_options
 @mesh_options
 @json_option
 def results_command(
     identity: str,
     task: str | None,
+    follow: bool,
+    command: str | None,
+    restart: bool,
     save: Path | None,
     output: Path | None,
     home: Path | None,
     mesh: str,
     as_json: bool,
 ) -> int:
-    """Show or save the results of a job, or of one TASK."""
+    """Show or save the results of a job, or of one TASK.
+
+    The command of --exec gets the task's output on standard input, and the variables SWARM_TASK_NAME,
+    SWARM_TASK_STATE, SWARM_TASK_ERROR and SWARM_RESULT_DIR; {} also stands for that directory, which holds
+    the task's files. Running the same command again for the same job continues where it stopped.
+    """
+    if restart and command is None:
+        raise click.UsageError("--restart applies only to --exec")
+    if follow or command is not None:
+        if task is not None or output is not None:
+            raise click.UsageError("--follow and --exec take neither a TASK nor -o; use --save DIR for files")
+        return _stream(identity, command, restart, follow, save, home, mesh, as_json)
     delivery = Delivery(save, output, as_json, is_quiet=save is not None or output is not None)
     with connect(home, mesh, "swarm results") as opened:
         state, tasks = list_results(opened, identity)
@@ -56,7 +74,8 @@ def results_command(
         if task is None and state != "running":
             delivery.report_fetched(opened, tasks)
     if as_json:
-        print_json({"job": identity, "state": state, "results": _described(delivery)})
+        rows = [described(result, value) for pairs in delivery.values for result, value in pairs]
+        print_json({"job": identity, "state": state, "results": rows})
         return 1 if delivery.lost else 0
     if task is not None and not tasks:
         complain(f"task {task!r} has no results; see `swarm job {identity}`")
@@ -71,17 +90,30 @@ def results_command(
     return 1 if delivery.lost else 0
 
 
-def _described(delivery: Delivery) -> list[dict[str, object]]:
-    return [
-        {
-            "task": result.order,
-            "output": result.output,
-            "name": result.name,
-            "role": result.role,
-            "path": result.path,
-            "size": result.size,
-            "value": to_json(value),
-        }
-        for task in delivery.values
-        for result, value in task
-    ]
+def _stream(
+    identity: str,
+    command: str | None,
+    restart: bool,
+    follow: bool,
+    save: Path | None,
+    home: Path | None,
+    mesh: str,
+    as_json: bool,
+) -> int:
+    from swarm.cli.jobs.ended_tasks import EndedTasks
+    from swarm.cli.jobs.result_handler import ResultHandler
+    from swarm.cli.jobs.result_stream import stream_results
+    from swarm.home.directory import Home, default_home
+
+    if command is not None and not command.strip():
+        raise click.UsageError("--exec needs a command, such as --exec 'cat >> all.txt'")
+    if command is not None and as_json:
+        raise click.UsageError("--json cannot be combined with --exec, which prints what its command prints")
+    with connect(home, mesh, "swarm results") as opened, contextlib.ExitStack() as stack:
+        tasks, handler = EndedTasks(opened, identity), None
+        if command is not None:
+            handler = ResultHandler(command, tasks.job, Home(home or default_home()).handled)
+            stack.callback(handler.close)
+            if restart:
+                handler.forget()
+        return stream_results(opened, tasks, handler, save, as_json, follow)
