@@ -103,7 +103,7 @@ function heading(node) {
 function activity(node) {
   if (!node.why_idle) return h("span.working", "Working");
   const isOrdinary = node.reason === "idle" || node.state === "left";
-  const text = node.state === "alive" ? `Idle: ${node.why_idle}` : node.why_idle[0].toUpperCase() + node.why_idle.slice(1);
+  const text = { suspect: "Does not answer", dead: "Stopped answering", left: "Left the mesh" }[node.state] ?? `Idle: ${node.why_idle}`;
   return h("span", { class: isOrdinary ? "muted" : node.state === "dead" ? "bad" : "warning", title: text }, text);
 }
 
@@ -168,7 +168,7 @@ const ifPresent = (cell) => (node) => isPresent(node) && orUnknown(cell(node));
 const withMeter = (share) => share == null ? null : h("span.pair", meter(share, "violet"), format.percent(share));
 
 const COLUMNS = [
-  { title: "Node", sort: (node) => node.name, cell: (node) => [h("span.pair", heading(node)), node.why_idle && h("p.narrow.line", activity(node))] },
+  { title: "Node", sort: (node) => node.name, cell: (node) => [h("span.pair", heading(node)), node.state === "alive" && node.why_idle && h("p.narrow.line", activity(node))] },
   { title: "Activity", class: "wide cut", sort: (node) => node.why_idle, cell: activity },
   { title: "Slots", sort: busyOf, cell: ifPresent((node) => slots(node, 0)) },
   {
