@@ -58,6 +58,7 @@ COMMANDS: Final = {
     "map": ("swarm.cli.submit.map", "Run a command for each of many files, numbers or lines."),
     "run": ("swarm.cli.run", "Run a command on selected nodes now."),
     "cp": ("swarm.cli.deploy.copy", "Copy files to selected nodes."),
+    "deploy": ("swarm.cli.deploy.program", "Run a Constellation program."),
     "rain": ("swarm.compat.rain.cluster.cli", "Start and stop clusters for Rain programs."),
 }
 """Where each command lives, and what `swarm --help` says of it without importing it."""

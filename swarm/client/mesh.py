@@ -80,7 +80,7 @@ class Mesh(MeshBase[Future[Any]]):
             leave_out_folder(script_folder())
         self._closer = 0
         self._open_jobs: dict[ClientJob, bool] = {}
-        self._loans = Loans(self)
+        self._loans = Loans(self, self.engine)
         self.is_private = False
         self._site = Site(lambda: (cast(NetTransport, transport).reach, self.engine.addresses()))
         self._spawner = Spawner(self, self._site)

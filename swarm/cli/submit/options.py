@@ -72,13 +72,24 @@ def job_options(command: C) -> C:
             metavar="NAME=UNITS",
             help="Resource to reserve for each task, e.g. gpu=1. Repeatable.",
         ),
+        environment_options,
+        mesh_options,
+        json_option,
+    ]
+    for option in reversed(options):
+        command = option(command)
+    return command
+
+
+def environment_options(command: C) -> C:
+    """Add ``--requirements``, ``--working-dir`` and ``--env``."""
+    path = click.Path(path_type=Path)
+    options = [
         click.option("--requirements", type=path, help="Install the packages in this pip requirements file."),
         click.option("--working-dir", type=path, help="Upload this folder as the working directory."),
         click.option(
             "--env", multiple=True, metavar="KEY=VALUE", help="Set an environment variable. Repeatable."
         ),
-        mesh_options,
-        json_option,
     ]
     for option in reversed(options):
         command = option(command)
@@ -102,14 +113,15 @@ def task_options(given: dict[str, Any]) -> dict[str, Any]:
         "disk": given["disk"],
         "tags": given["tag"] or None,
         "resources": given["resource"] or None,
-        "environment": _environment(given),
+        "environment": environment_in(given),
     }
     options = {key: value for key, value in named.items() if value is not None}
     make_options(**options)
     return options
 
 
-def _environment(given: dict[str, Any]) -> dict[str, Any] | None:
+def environment_in(given: dict[str, Any]) -> dict[str, Any] | None:
+    """Return the environment that the options of `environment_options` describe."""
     variables = dict([word.partition("=")[::2] for word in given["env"]])
     wrong = [word for word in given["env"] if word.find("=") < 1]
     if wrong:

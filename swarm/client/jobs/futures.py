@@ -290,6 +290,13 @@ class BaseFuture(Reference, Generic[T]):
             return self._outcome
         return None
 
+    def unload(self) -> None:
+        """Drop the bytes of a large value that the mesh has too; they are fetched when they are read."""
+        with _lock:
+            outcome = self._outcome
+            if isinstance(outcome, Output) and outcome.size > INLINE_SIZE_MAX:
+                self._outcome = Output(outcome.digest, outcome.size, outcome.encoding, None)
+
     def supply(self, output: Output, data: bytes) -> None:
         """Take the bytes of a result before anybody asks for them, unless it was replaced meanwhile."""
         with _lock:

@@ -18,7 +18,6 @@ from typing import Any, Final, Protocol, final
 
 import trio
 
-from swarm.client.connection.engine import Engine
 from swarm.client.errors import CODE_NO_MESH, Refused
 from swarm.client.jobs.events import ItemFeed
 from swarm.client.jobs.futures import BaseFuture, Future
@@ -42,12 +41,14 @@ ASKED_MAX: Final = 1000
 _FAILED: Final = " failed"
 
 
-class Borrower(Owner, Protocol):
-    """What borrowing needs of a mesh."""
+class Connection(Protocol):
+    """What borrowing needs of a mesh's engine."""
 
-    @property
-    def engine(self) -> Engine:
-        """Asks the leader."""
+    async def call(self, op: str, args: dict[str, object]) -> Any:
+        """Return the leader's answer to a question."""
+
+    def follow_output(self, job: ClientJob) -> ClientJob:
+        """Follow a job with its output, and return what stands for it in this session."""
 
 
 def share(future: concurrent.futures.Future[Any], job: ClientJob) -> SharedFuture:
@@ -56,18 +57,25 @@ def share(future: concurrent.futures.Future[Any], job: ClientJob) -> SharedFutur
         if isinstance(future, Future) and isinstance(future.job, _BorrowedJob):
             return future.job.loan
         return _share_by_key(future, job)
-    known = future.outcome()
-    if isinstance(known, Output):
-        is_small = known.size <= ALONG_BYTES_MAX and known.data is not None
-        fields = (known.digest, known.size, known.encoding, known.data if is_small else None)
-    else:
-        is_small, fields = known is not None, None
-    if not is_small:
+    is_whole, known = travels_whole(future), future.outcome()
+    if not is_whole:
         if future.job.is_finished():
             return _share_by_key(future, job)
         future.job.shared[future.task, future.output] = future
-    name = future.job.task_name(future.task)
-    return SharedFuture(future.job.job, future.task, future.output, name, "", fields or future.failure())
+    shared = SharedFuture(future.job.job, future.task, future.output, future.job.task_name(future.task))
+    if isinstance(known, Output):
+        return shared._replace(
+            known=(known.digest, known.size, known.encoding, known.data if is_whole else None)
+        )
+    return shared._replace(known=known)
+
+
+def travels_whole(future: Future[Any]) -> bool:
+    """Return whether a task's future is done and so small that sharing it needs its job no more."""
+    known = future.outcome()
+    if isinstance(known, Output):
+        return known.size <= ALONG_BYTES_MAX and known.data is not None
+    return known is not None
 
 
 def is_task(future: Future[Any]) -> bool:
@@ -119,12 +127,12 @@ def _error_of(future: concurrent.futures.Future[Any]) -> SwarmError | None:
 class _BorrowedJob(ClientJob):
     """Stands for the job of one borrowed future."""
 
-    def __init__(self, shared: SharedFuture, mesh: Borrower) -> None:
+    def __init__(self, shared: SharedFuture, mesh: Owner, engine: Connection) -> None:
         super().__init__(shared.job, {}, mesh)
         self.loan: Final = shared
         self.task = shared.task
         self._followed: ClientJob | None = None
-        self._mesh = mesh
+        self._mesh, self._engine = mesh, engine
 
     def task_name(self, task: int) -> str:
         return self.loan.name
@@ -140,7 +148,7 @@ class _BorrowedJob(ClientJob):
 
         def open_here() -> None:
             if not self.loan.key:
-                self._followed = self._mesh.engine.follow_output(ClientJob(self.job, {}, self._mesh))
+                self._followed = self._engine.follow_output(ClientJob(self.job, {}, self._mesh))
                 self._followed.news.open(feed)
 
         self._mesh.in_session(open_here)
@@ -156,14 +164,14 @@ class _BorrowedJob(ClientJob):
 class Loans:
     """The borrowed futures of one mesh that are not done."""
 
-    def __init__(self, mesh: Borrower) -> None:
-        self._mesh = mesh
+    def __init__(self, mesh: Owner, engine: Connection) -> None:
+        self._mesh, self._engine = mesh, engine
         self._pending: dict[JobId, weakref.WeakKeyDictionary[BaseFuture[Any], _BorrowedJob]] = {}
         self._pauses: dict[JobId, trio.CancelScope] = {}
 
     def borrow(self, shared: SharedFuture) -> Future[Any]:
         """Return a future that is settled when the shared one is; from any thread."""
-        job = _BorrowedJob(shared, self._mesh)
+        job = _BorrowedJob(shared, self._mesh, self._engine)
         future: Future[Any] = Future(job, shared.task, shared.output)
         if shared.known is None:
             self._mesh.in_session(lambda: self._add(future, job))
@@ -214,7 +222,7 @@ class Loans:
                 "names": [job.loan.key + ending for job in keyed for ending in ("", _FAILED)],
                 "first": min([job.task for job in keyed], default=0),
             }
-            answer = await self._mesh.engine.call("outcomes", question)
+            answer = await self._engine.call("outcomes", question)
             rows = dict(answer["outcomes"])
             for future, job in asked:
                 outcome = await self._outcome(job, rows, answer)

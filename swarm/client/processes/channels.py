@@ -10,7 +10,7 @@ import contextlib
 import functools
 import time
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator
-from typing import Any, Final, Self, final
+from typing import Any, Final, Self
 
 from swarm.channels.endpoint import Peer
 from swarm.channels.streams import ACK_BYTES, WINDOW, Bytes, Outgoing
@@ -103,7 +103,6 @@ class _End:
         return PeerLost(f"process {self.pid} {_LOSSES.get(fate, how)}")
 
 
-@final
 class Sender(_End):
     """The sending end of the channel to a pid. Any value that a task could return can be sent.
 
@@ -167,7 +166,6 @@ class Sender(_End):
         return peer.outgoing[MESSAGES], self._post.send(peer, MESSAGES, encoding, 0, parts)
 
 
-@final
 class Receiver(_End):
     """The receiving end of the channel from a pid. Iterating over it ends when the sender has exited.
 

@@ -84,6 +84,7 @@ def call_actor(
     args: Sequence[Any] = (),
     kwargs: Mapping[str, Any] | None = None,
     retries: int | None = None,
+    name: str = "",
 ) -> Future[Any]:
     """Call a method of an actor and return the future of its result; never waits.
 
@@ -92,6 +93,7 @@ def call_actor(
         method: its name, or a function that gets the instance as its first argument.
         args, kwargs: its arguments. Futures anywhere inside them are replaced by their results.
         retries: in place of the actor's `call_retries`.
+        name: what messages call the method.
 
     Raises:
         SerializationError: an argument cannot travel; nothing was sent.
@@ -102,7 +104,7 @@ def call_actor(
     if calls is None or (calls.post.error is not None and handle._swarm_mailbox is None):
         caller = (handle._swarm_mailbox or current_mailbox()).caller
         calls = handle._swarm_calls = caller.calls_to(handle._swarm_pid.bytes, label, concurrency)
-    name = f"{label}.{method if isinstance(method, str) else function_name(method)}"
+    name = f"{label}.{name or (method if isinstance(method, str) else function_name(method))}"
     payload, inputs = dump_arguments(method, tuple(args), dict(kwargs or {}))
     return calls.start(name, CALL, payload, inputs, call_retries if retries is None else retries)
 

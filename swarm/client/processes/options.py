@@ -10,6 +10,7 @@ from swarm.client.specs.options import of_process
 from swarm.client.specs.sendable import checked_text, packed
 from swarm.client.specs.tasks import split_options
 from swarm.core.errors import ConfigError
+from swarm.core.ids import JOB_ID_SIZE, parse_short
 from swarm.wire.processes import RESTARTS_MAX
 
 ACTOR_OPTIONS: Final = frozenset({"call_retries", "max_concurrency"})
@@ -19,7 +20,7 @@ PROCESS_OPTIONS: Final = ACTOR_OPTIONS | {
     "max_restarts",
     "meta",
     "namespace",
-    "outlives_task",
+    "owner",
 }
 PROCESS_CPUS: Final = 1 / 16
 CPU_STEPS: Final = 65_536
@@ -57,7 +58,7 @@ class ProcessOptions:
         self.max_concurrency: Final = _count(chosen, "max_concurrency", 0, 1, CONCURRENCY_MAX)
         self.is_detached: Final = _flag(chosen, "detached")
         self.gets_existing: Final = _flag(chosen, "get_if_exists")
-        self.outlives_task: Final = _flag(chosen, "outlives_task")
+        self.owner: Final = _job(chosen.get("owner"))
         self.namespace: Final = checked_text(str(chosen.get("namespace") or ""), "the namespace")
         meta = chosen.get("meta") or {}
         if not isinstance(meta, Mapping):
@@ -81,6 +82,13 @@ def _count(chosen: Mapping[str, Any], key: str, default: int, least: int, most: 
         span = f"from 0 to {most}, or -1 for no limit" if least < 0 else f"from {least} to {most}"
         raise ConfigError(f"{key} is a whole number {span}, not {value!r}")
     return value
+
+
+def _job(given: object) -> bytes:
+    try:
+        return parse_short(str(given), JOB_ID_SIZE) if given else b""
+    except ValueError:
+        raise ConfigError(f"owner is the whole id of a job or a process, not {given!r}") from None
 
 
 def _flag(chosen: Mapping[str, Any], key: str) -> bool:

@@ -120,7 +120,8 @@ class Spawner:
 
     def close(self, cancel: bool) -> None:
         """Wait for the calls to actors that end with the session, unless `cancel`; then end those."""
-        owned = {pid: job for pid, job in self._jobs.copy().items() if job.meta["session"]}
+        jobs = self._jobs.copy().items()
+        owned = {pid: job for pid, job in jobs if job.meta["session"] and "owner" not in job.meta}
         if owned and not cancel:
             mailbox = self._site.mailbox()
             with mailbox.post.changed:
@@ -147,7 +148,10 @@ class Spawner:
         about |= {"name": options.name or None, "namespace": options.namespace, "meta": options.meta}
         about |= {"max_restarts": options.max_restarts, "created": time.time()}
         about["parent"] = self._site.mailbox().pid.bytes
-        more = {**({} if options.is_detached or options.outlives_task else caller()), words.META_KEY: about}
+        more = {**({} if options.is_detached else caller()), words.META_KEY: about}
+        if options.owner and not options.is_detached:
+            more.pop("caller", None)
+            more["owner"] = options.owner
         name = options.name or str(about["class"])
         return new_job(self._mesh, name, is_session=not options.is_detached, on_error="fail", more=more)
 
@@ -176,7 +180,7 @@ class Spawner:
             job.on_change.append(self._on_change)
             self._jobs[job.job] = job
             self._mesh.start_job(job)
-            if options.is_detached:
+            if options.is_detached or options.owner:
                 self._mesh.wait_accepted(job)  # from here on it does not need this program
         return holder
 

@@ -1,0 +1,96 @@
+"""The nodes of the mesh and their resources, as Ray describes them."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Mapping
+from typing import Any
+
+from swarm.compat.ray import session
+from swarm.compat.ray.options import NODE_PREFIX
+
+NODE_ID_LABEL = "ray.io/node-id"
+
+
+def nodes() -> list[dict[str, Any]]:
+    """Return a description of each node, dead ones included."""
+    return [
+        {
+            "NodeID": row["id"],
+            "Alive": row["state"] == "alive",
+            "alive": row["state"] == "alive",
+            "NodeName": row["name"],
+            "NodeManagerHostname": row["name"],
+            "NodeManagerAddress": host_of(row),
+            "Resources": total_of(row),
+            "Labels": labels_of(row),
+        }
+        for row in session.mesh().nodes()
+    ]
+
+
+def cluster_resources() -> dict[str, float]:
+    """Return the resources of all living nodes together."""
+    return _sum(map(total_of, living()))
+
+
+def available_resources() -> dict[str, float]:
+    """Return the resources that no task or actor holds; what tasks hold is known a few seconds late."""
+    free = unreserved()
+    for row in living():
+        if row["slots_free"] is not None and "CPU" in free.get(row["id"], {}):
+            free[row["id"]]["CPU"] = min(free[row["id"]]["CPU"], float(row["slots_free"]))
+    return {name: amount for name, amount in _sum(free.values()).items() if amount > 0}
+
+
+def unreserved() -> dict[str, dict[str, float]]:
+    """Return by node id the cores and memory that no process holds, and the free units of other resources."""
+    processes, free = session.living_processes(), {}
+    for row in living():
+        own = [process for process in processes if process["node"] == row["name"]]
+        cpus = (row["slots"] or 0) - sum([process["cpus"] for process in own])
+        memory = (row["memory"] or 0) - sum([process["memory_bytes"] for process in own])
+        free[row["id"]] = _resources(row, cpus, memory, {**row["resources"], **row["resources_free"]})
+    return free
+
+
+def living() -> list[dict[str, Any]]:
+    """Return swarm's rows of the living nodes."""
+    return [row for row in session.mesh().nodes() if row["state"] == "alive"]
+
+
+def own_node() -> dict[str, Any]:
+    """Return the row of the node that runs this task, or that this driver is connected to."""
+    own = session.mesh().status()["node"]
+    return next(row for row in session.mesh().nodes() if row["id"] == own)
+
+
+def host_of(row: Mapping[str, Any]) -> str:
+    """Return the IP address of a node."""
+    return str(row["address"]).rpartition(":")[0].strip("[]")
+
+
+def labels_of(row: Mapping[str, Any]) -> dict[str, str]:
+    """Return the tags of a node as labels."""
+    pairs = [tag.partition("=") for tag in row["tags"]]
+    return {**{key: value for key, _, value in pairs}, NODE_ID_LABEL: row["id"]}
+
+
+def total_of(row: Mapping[str, Any]) -> dict[str, float]:
+    """Return the resources of a node."""
+    return _resources(row, row["slots"], row["memory"], row["resources"])
+
+
+def _resources(
+    row: Mapping[str, Any], cpus: float | None, memory: int | None, units: Mapping[str, int]
+) -> dict[str, float]:
+    named = {"GPU" if name == "gpu" else name: count for name, count in units.items()}
+    found = {"CPU": cpus, "memory": memory, NODE_PREFIX + host_of(row): 1, **named}
+    return {name: float(amount) for name, amount in found.items() if amount}
+
+
+def _sum(parts: Iterable[dict[str, float]]) -> dict[str, float]:
+    total: Counter[str] = Counter()
+    for part in parts:
+        total.update(part)
+    return dict(total)

@@ -1,0 +1,308 @@
+"""Placement groups: bundles of resources that are reserved together.
+
+A group is an actor. It chooses a node for each bundle and starts an idle process there that holds the
+bundle's resources. Tasks and actors of the group are pinned to that node and reserve nothing themselves.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import itertools
+import os
+import threading
+import time
+from collections.abc import Mapping
+from typing import TYPE_CHECKING, Any, Final, final
+
+from swarm.client.processes.errors import ChannelError, NameTaken, NoCapacity, UnknownActor
+from swarm.client.stderr import say
+from swarm.compat.ray import cluster, session
+from swarm.compat.ray.exceptions import RayActorError, TaskPlacementGroupRemoved, unsupported
+from swarm.compat.ray.object_ref import ObjectRef
+from swarm.compat.ray.objects import wait
+from swarm.compat.ray.options import reservation_of
+from swarm.exec.ipc.variables import CUDA_VARIABLE
+
+if TYPE_CHECKING:
+    from swarm import processes
+
+Bundle = dict[str, float]
+Place = tuple[str, dict[str, str]]
+"""The id of a bundle's node, and the environment variables that name its GPUs."""
+
+STRATEGIES: Final = ("PACK", "SPREAD", "STRICT_PACK", "STRICT_SPREAD")
+LOOK_S: Final = 0.5
+PATIENCE_S: Final = 30.0
+"""How long some bundles are held while others wait for tasks to end; another group may be doing the same."""
+_NAMESPACE: Final = "placement groups of "
+_turns: Final = itertools.count()
+
+
+@final
+class PlacementGroupID(str):
+    """The id of a group: the pid of its actor."""
+
+    __slots__ = ()
+
+    def hex(self) -> str:
+        """Return it as plain text."""
+        return str(self)
+
+
+@final
+class PlacementGroup:
+    """A handle of a group; it can be pickled.
+
+    Attributes:
+        id: names it.
+        bundle_specs: the resources of its bundles.
+    """
+
+    def __init__(
+        self, actor: processes.ActorHandle, bundles: list[Bundle], places: list[Place] | None = None
+    ) -> None:
+        from swarm.processes import pid_of  # executors do without the client if they can
+
+        self.id: Final = PlacementGroupID(pid_of(actor))
+        self.bundle_specs: Final = bundles
+        self._actor, self._places = actor, places
+        self._ready: ObjectRef[PlacementGroup] | None = None
+
+    @property
+    def bundle_count(self) -> int:
+        """How many bundles it has."""
+        return len(self.bundle_specs)
+
+    def ready(self) -> ObjectRef[PlacementGroup]:
+        """Return a reference that is ready when all bundles are reserved."""
+        if self._ready is None:
+            self._ready = ObjectRef(self._actor.reserved())
+        return self._ready
+
+    def wait(self, timeout_seconds: float = 30) -> bool:
+        """Return whether all bundles are reserved within some seconds."""
+        ready, _ = wait([self.ready()], timeout=timeout_seconds)
+        return bool(ready) and self.ready().source().exception() is None
+
+    def choose_bundle(self, index: int, demand: Bundle) -> int:
+        """Return the bundle for a task or actor; for index -1 those that are large enough take turns.
+
+        Raises:
+            ValueError: there is no such bundle.
+        """
+        if not -1 <= index < self.bundle_count:
+            raise ValueError(
+                f"placement group bundle index {index} is invalid. Valid are -1 to {self.bundle_count - 1}."
+            )
+        allowed = range(self.bundle_count) if index < 0 else [index]
+        fitting = [number for number in allowed if _fits(demand, self.bundle_specs[number])]
+        if not fitting:
+            raise ValueError(
+                f"Cannot schedule with the placement group because the resource request {demand} "
+                f"cannot fit into any of the bundles {[self.bundle_specs[number] for number in allowed]}."
+            )
+        return fitting[next(_turns) % len(fitting)]
+
+    def place_of(self, index: int) -> Place:
+        """Return where a bundle is, waiting until the group is ready."""
+        if self._places is None:
+            try:
+                self._places = self.ready().value()._places
+            except RayActorError:
+                raise TaskPlacementGroupRemoved(f"the placement group {self.id} was removed") from None
+        assert self._places is not None, "a group that is ready has its places"
+        return self._places[index]
+
+    def __reduce__(self) -> Any:
+        return PlacementGroup, (self._actor, self.bundle_specs, self._places)
+
+    def __eq__(self, other: object) -> bool:
+        return isinstance(other, PlacementGroup) and other.id == self.id
+
+    def __hash__(self) -> int:
+        return hash(self.id)
+
+
+def placement_group(
+    bundles: Any,
+    strategy: str | None = None,
+    name: str = "",
+    lifetime: str | None = None,
+    **others: Any,
+) -> PlacementGroup:
+    """Begin to reserve bundles of resources, all or none; a group that does not fit stays pending.
+
+    Args:
+        bundles: such as ``[{"CPU": 2}, {"CPU": 1, "GPU": 1}]``.
+        strategy: PACK (the default) and SPREAD prefer few or many nodes; the STRICT_ forms insist.
+        name: for `get_placement_group`.
+        lifetime: "detached" lets it outlive the driver.
+        others: not supported.
+
+    Raises:
+        ValueError: names the faulty argument, or the name is taken.
+    """
+    for key in [key for key, value in others.items() if value is not None]:
+        raise unsupported(f"placement_group({key}=...)")
+    strategy = strategy or "PACK"
+    if strategy not in STRATEGIES:
+        raise ValueError(
+            f"Invalid placement group strategy {strategy!r}. Supported strategies are: {STRATEGIES}."
+        )
+    if lifetime not in (None, "detached"):
+        raise ValueError(f"Placement group `lifetime` must be either None or 'detached', not {lifetime!r}.")
+    if not isinstance(bundles, list) or not bundles or not all(map(_is_bundle, bundles)):
+        raise ValueError(
+            f"Bundles must be a non-empty list of non-empty resource dictionaries, not {bundles!r}."
+        )
+    scope = session.scope()
+    bundles = [{key: float(amount) for key, amount in bundle.items() if amount} for bundle in bundles]
+    chosen: dict[str, Any] = {"detached": True} if lifetime else {"owner": scope.owner()}
+    chosen.update(
+        name=name,
+        namespace=_NAMESPACE + scope.context.namespace,
+        meta={"bundles": bundles, "strategy": strategy},
+    )
+    context = scope.context._replace(installer=None, runtime_env={}, group=None)
+    try:
+        actor = (
+            session.mesh().options(**chosen, environment={}).actor(Reservation, context, bundles, strategy)
+        )
+    except NameTaken:
+        raise ValueError(
+            f"Failed to create placement group because the name {name!r} already exists."
+        ) from None
+    return PlacementGroup(actor, bundles)
+
+
+def remove_placement_group(placement_group: PlacementGroup) -> None:
+    """Free the bundles of a group and kill its actors."""
+    members = [
+        row["pid"] for row in session.living_processes() if row["meta"].get("ray_group") == placement_group.id
+    ]
+    for which in (placement_group._actor, *members):
+        with contextlib.suppress(UnknownActor):
+            session.mesh().kill(which)
+    placement_group._places = placement_group._ready = None
+
+
+def get_placement_group(placement_group_name: str) -> PlacementGroup:
+    """Return the group with a name in this namespace; ValueError if there is none."""
+    mesh = session.mesh()
+    with contextlib.suppress(UnknownActor):
+        if placement_group_name:
+            actor = mesh.get_actor(placement_group_name, _NAMESPACE + session.scope().context.namespace)
+            return PlacementGroup(actor, mesh.process(actor).info()["meta"]["bundles"])
+    raise ValueError(f"Failed to look up placement group with name: {placement_group_name}")
+
+
+def get_current_placement_group() -> PlacementGroup | None:
+    """Return the group that this task or actor runs in, None for none."""
+    membership = session.scope().context.group
+    return None if membership is None else membership[0]
+
+
+def placement_group_table(placement_group: PlacementGroup | None = None) -> dict[str, Any]:
+    """Return the bundles, nodes and state (PENDING, CREATED or REMOVED) of a group, or of all by id."""
+    rows, ids = session.mesh().processes(), {row["name"]: row["id"] for row in cluster.living()}
+    table: dict[str, Any] = {}
+    for row in [row for row in rows if row["namespace"].startswith(_NAMESPACE)]:
+        bundles = dict(enumerate(row["meta"]["bundles"]))
+        holders = [one for one in rows if one["parent"] == row["pid"] and one["state"] == "running"]
+        nodes = {one["meta"]["bundle"]: ids.get(one["node"], "") for one in holders}
+        state = "CREATED" if len(nodes) == len(bundles) else "PENDING"
+        table[row["pid"]] = {
+            "placement_group_id": row["pid"],
+            "name": row["name"] or "",
+            "bundles": bundles,
+            "bundles_to_node_id": {index: nodes.get(index, "") for index in bundles},
+            "strategy": row["meta"]["strategy"],
+            "state": state if row["state"] in ("waiting", "running") else "REMOVED",
+        }
+    return table if placement_group is None else table.get(placement_group.id, {"state": "REMOVED"})
+
+
+def plan(bundles: list[Bundle], strategy: str, free: Mapping[str, Bundle]) -> list[str] | None:
+    """Return a node for each bundle, given what is free by node; None if this finds no way.
+
+    The bundles that the fewest nodes can take choose first, and of those the largest.
+    """
+    if strategy in ("PACK", "STRICT_PACK"):
+        whole = {name: sum([bundle.get(name, 0) for bundle in bundles]) for one in bundles for name in one}
+        for node in free:
+            if _fits(whole, free[node]):
+                return [node] * len(bundles)
+        if strategy == "STRICT_PACK":
+            return None
+    left, chosen = {node: dict(amounts) for node, amounts in free.items()}, [""] * len(bundles)
+    choice = [
+        (sum([_fits(one, amounts) for amounts in left.values()]), -one.get("CPU", 0)) for one in bundles
+    ]
+    for index in sorted(range(len(bundles)), key=choice.__getitem__):
+        nodes = [node for node in left if _fits(bundles[index], left[node])]
+        nodes = [node for node in nodes if strategy != "STRICT_SPREAD" or node not in chosen]
+        if not nodes:
+            return None
+        chosen[index] = (max if strategy == "PACK" else min)(nodes, key=chosen.count)
+        for name, amount in bundles[index].items():
+            left[chosen[index]][name] -= amount
+    return chosen
+
+
+@final
+class Reservation:
+    """The actor that a group is; its constructor returns once all bundles are held."""
+
+    def __init__(self, context: session.Context, bundles: list[Bundle], strategy: str) -> None:
+        session.enter(context, "actor")
+        self._bundles, self._places, is_told = bundles, None, False
+        while self._places is None:
+            nodes = plan(bundles, strategy, free := cluster.unreserved())
+            if nodes is not None:
+                self._places = self._hold(nodes)
+                continue
+            if not is_told:
+                is_told = True
+                say(
+                    f"the placement group is pending: "
+                    f"{bundles} do not fit as {strategy} on {len(free)} nodes\n"
+                )
+            time.sleep(LOOK_S)
+
+    def reserved(self) -> PlacementGroup:
+        """Return the group, with its places."""
+        from swarm.processes import current_actor
+
+        return PlacementGroup(current_actor(), self._bundles, self._places)
+
+    def _hold(self, nodes: list[str]) -> list[Place] | None:
+        from swarm.processes import Receiver
+
+        holders: list[processes.Process] = []
+        try:
+            for index, (node, bundle) in enumerate(zip(nodes, self._bundles, strict=True)):
+                chosen = {**reservation_of(bundle), "tags": [f"id={node}"], "meta": {"bundle": index}}
+                holders.append(session.mesh().options(**chosen).spawn(bundle_of_placement_group))
+            return [(node, Receiver(one).recv(PATIENCE_S)) for node, one in zip(nodes, holders, strict=True)]
+        except (NoCapacity, ChannelError, TimeoutError):
+            for holder in holders:
+                holder.kill()
+            time.sleep(LOOK_S)
+            return None
+
+
+def bundle_of_placement_group() -> None:
+    """Hold a bundle's resources, after telling the group which GPUs they are."""
+    from swarm.processes import Sender, parent_pid
+
+    Sender(parent_pid()).send({CUDA_VARIABLE: os.environ.get(CUDA_VARIABLE, "")})
+    threading.Event().wait()
+
+
+def _fits(demand: Bundle, amounts: Bundle) -> bool:
+    return all([amount <= amounts.get(name, 0) + 1e-9 for name, amount in demand.items()])
+
+
+def _is_bundle(bundle: object) -> bool:
+    amounts = list(bundle.values()) if isinstance(bundle, dict) else []
+    return all([isinstance(amount, (int, float)) and amount >= 0 for amount in amounts]) and any(amounts)
