@@ -184,11 +184,12 @@ async function start(event) {
 function runCard(run, index) {
   const going = run.targets.some(isGoing);
   const isOpen = toggled.get(run.number) ?? (going || index === 0);
+  const files = run.files.length > 2 ? `${run.files[0]} and ${run.files.length - 1} more` : run.files.join(", ");
   const states = run.targets.map((target) => target.state);
   const census = [...new Set(states)].map((state) => `${states.filter((one) => one === state).length} ${state}`);
   return h("article.card.run", { key: run.number },
     h("header",
-      button([run.files.length > 0 && `${run.files.join(", ")}${run.command && " → "}`, h("code", run.command)],
+      button([run.files.length > 0 && `${files}${run.command && " → "}`, h("code", run.command)],
         change(() => toggled.set(run.number, !isOpen)), { class: "disclose line grow", "aria-expanded": String(isOpen), title: run.command }),
       h("span.muted.census", census.join(", "), ` · ${format.clock(run.time)}`),
       going ? button("Stop", () => act("stop", { run: run.number }), { class: "small danger" })

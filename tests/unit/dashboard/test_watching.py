@@ -8,6 +8,7 @@ from dataclasses import replace
 import pytest
 
 from swarm.client.monitor import why_idle, with_rates, with_sample
+from swarm.core.errors import ConnectFailed, ConnectionLost
 from swarm.daemon.sensors.counters import busiest_processes, read_counters
 from swarm.dashboard import feed
 from swarm.dashboard.certificate import keep_certificate, server_context
@@ -139,6 +140,29 @@ def test_history_has_ten_minutes_and_time_left_follows_the_recent_pace(monkeypat
         assert watching.history[-1]["time"] > 1e9 + second
     assert 600 <= len(watching.history) < 1000
     assert watching.view.jobs[0]["left_s"] == pytest.approx(100)
+
+
+def test_a_mesh_that_was_away_for_long_is_connected_again():
+    class Ended(GeneratedMesh):
+        def look(self):
+            raise ConnectionLost("the session has ended")
+
+        def close(self, cancel):
+            pass
+
+    def reconnect():
+        if not returned:
+            raise ConnectFailed("no node can be reached")
+        return returned[0]
+
+    ended, returned = Ended(1), []
+    watching = feed.Feed(ended, reconnect)
+    watching.monitor = ended
+    assert watching._look().problem == "no node can be reached"
+    returned.append(GeneratedMesh(1))
+    watching._look()
+    assert watching.mesh is returned[0]
+    assert watching.monitor is not ended
 
 
 def test_the_certificate_stays_until_a_name_is_new(tmp_path):
