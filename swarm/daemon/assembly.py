@@ -14,11 +14,12 @@ import sys
 import time
 from collections.abc import Sequence
 from dataclasses import replace
-from typing import Final, final
+from typing import Final, cast, final
 
 from swarm.core.effects import Persist
 from swarm.core.errors import DecodeError
 from swarm.core.ids import Address, ObjectName
+from swarm.core.machines import machine_tags
 from swarm.core.quorums import STRICT
 from swarm.core.rng import Rng
 from swarm.daemon.api.services import make_registry, service_facts
@@ -42,13 +43,14 @@ from swarm.daemon.storage.result_keeper import ResultKeeper
 from swarm.daemon.storage.store_quota import StoreRoom
 from swarm.election.config import ElectionConfig
 from swarm.election.voters.ledger import LEDGER_KEY, LEDGER_TABLE, founding_row
-from swarm.exec.ipc.variables import FREE_MIN_VARIABLE, NODE_VARIABLE, STORE_MAX_VARIABLE
+from swarm.exec.ipc.variables import FREE_MIN_VARIABLE, NODE_VARIABLE, STORE_MAX_VARIABLE, TRAITS_VARIABLE
 from swarm.exec.isolation.android import EXECUTOR_IDLE_S, SCRIPT_COUNT_MAX, is_android
 from swarm.exec.pool.executors import ExecutorPool
 from swarm.exec.worker.config import ExecConfig
 from swarm.gossip.config import GossipConfig
 from swarm.home.clock import SystemClock, Watch
 from swarm.home.directory import Home, HomeLock, default_home
+from swarm.home.json_text import to_json
 from swarm.home.logs import Log
 from swarm.home.members_file import MembersFile
 from swarm.home.mesh_file import MeshChoice, choose_mesh
@@ -62,6 +64,7 @@ from swarm.node import Node
 from swarm.node.capacity import IDLE
 from swarm.node.config import NodeConfig
 from swarm.node.facts import merged
+from swarm.node.views import own_facts
 from swarm.registry.registry import Registry
 from swarm.scheduler.config import SchedulerConfig
 from swarm.wire.codec import pack, unpack_untrusted
@@ -200,6 +203,7 @@ class Assembly:
         if tags is not None and is_on_mains(readings):  # from the start, so that it costs no rumour
             facts = {**facts, "tags": [MAINS_TAG, *self.settings.tags]}
             config = replace(config, facts=facts)
+        self._traits = _traits(config)
         recorder = None
         if self.settings.record:
             about = _recorded(config)
@@ -278,6 +282,7 @@ class Assembly:
                 STORE_MAX_VARIABLE: str(settings.store_bytes_max),
                 FREE_MIN_VARIABLE: str(settings.limits.free_bytes_min),
                 NODE_VARIABLE: settings.name,
+                TRAITS_VARIABLE: self._traits,
             },
             self.starts.on_ready,
             self.starts.on_exit,
@@ -339,6 +344,13 @@ def merge_rows(rows: list[Row], writes: Sequence[Persist]) -> list[Row]:
     written = {(write.table, write.key): write.value for write in writes}
     kept = [row for row in rows if (row[0], row[1]) not in written]
     return kept + [(table, key, value) for (table, key), value in written.items()]
+
+
+def _traits(config: NodeConfig) -> str:
+    """Return the value of `TRAITS_VARIABLE`."""
+    facts = own_facts(config)
+    tags = [*cast("list[str]", facts["tags"]), *machine_tags(facts)]
+    return to_json([tags, {**dict(config.resources), "cores": config.cores, "memory": config.memory_bytes}])
 
 
 def _recorded(config: NodeConfig) -> dict[str, object]:

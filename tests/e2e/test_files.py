@@ -8,6 +8,7 @@ import re
 
 import pytest
 
+from swarm.daemon.sensors.host import own_architecture
 from swarm.wire.messages import INLINE_SIZE_MAX
 from tests.leaks import without_leaks
 from tests.mesh_processes import Host, agreed_leader, finished, free_port, wait_for
@@ -91,6 +92,23 @@ def test_results_are_handled_as_they_come_and_once_across_restarts(laptop):
     rows = [json.loads(line) for line in laptop.run("results", job, "-f", "--json", code=1)[0].splitlines()]
     assert [(row["name"], row["state"]) for row in rows][1:3] == [("bad", "failed"), ("stop", "done")]
     assert laptop.run("results", job, "-f", code=1)[0] == "$(touch pwned) x\nstop\nlate\n"
+
+
+def test_a_node_runs_the_first_variant_that_fits_it_or_says_that_none_does(laptop):
+    (laptop.folder / "mine.sh").write_text("#!/bin/sh\necho mine $MODE $(cat shared)\n")
+    variants = {
+        "arch=s390x": {"command": ["false"]},
+        f"arch={own_architecture()}, cores>=3": {"command": ["false"]},
+        "node=attic gpu >= 1, memory>=1M": {"inputs": {"run": "file:mine.sh"}, "env": {"MODE": "gpu"}},
+        "*": {"command": ["false"]},
+    }
+    task = {"id": "a", "command": ["./run"], "inputs": {"shared": "text:both"}, "variants": variants}
+    assert laptop.run("submit", laptop.workflow("variants.json", task))[0] == "mine gpu both\n"
+    task["variants"] = {"arch=s390x": {}, "arch=armv6": {}}
+    job = laptop.run("submit", "--detach", laptop.workflow("none.json", task))[0].strip()
+    said = f"no variant for it (arch={own_architecture()} os=linux), only for arch=s390x or arch=armv6l"
+    wait_for(lambda: said in json.loads(laptop.run("job", job, "--json")[0])["reason"], 60.0, "the reason")
+    laptop.run("cancel", job)
 
 
 def test_map_can_stop_at_the_first_failure_and_names_a_file_that_was_not_sent(laptop):

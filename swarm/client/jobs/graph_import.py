@@ -48,6 +48,7 @@ WORKFLOW_KEYS: Final = (
     "env",
     "shell",
     "write",
+    "variants",
     "cpus",
     "memory",
     "disk",
@@ -79,7 +80,7 @@ NAME_SIZE_MAX: Final = 1_000
 
 _NAMED_MAX: Final = 8
 _ONLY_FOR: Final = {
-    "command": ("inputs", "outputs", "stdin", "env", "shell", "write"),
+    "command": ("inputs", "outputs", "stdin", "env", "shell", "write", "variants"),
     "call": ("args", "kwargs"),
 }
 _DOTTED_KEY: Final = 'in TOML, a key with a dot needs quotes: "data.txt" = …'
@@ -340,6 +341,7 @@ def _check_workflow_task(key: str, task: Mapping[str, Any]) -> None:
             f"task {key!r} has either 'command' (a program) or 'call' (module:function), exactly one"
         )
     _check_command(key, task)
+    _check_variants(key, task)
     _check_call(key, task)
     other = "call" if "command" in task else "command"
     for name in _ONLY_FOR[other]:
@@ -395,6 +397,20 @@ def _check_command(key: str, task: Mapping[str, object]) -> None:
         )
 
 
+def _check_variants(key: str, task: Mapping[str, Any]) -> None:
+    variants = task.get("variants") or {}
+    if not isinstance(variants, Mapping) or not all(isinstance(one, Mapping) for one in variants.values()):
+        raise GraphError(
+            f"task {key!r}: 'variants' is a table of tables such as"
+            f' {{ "arch=aarch64" = {{ command = ["./arm"] }} }}, not {excerpt(variants)}'
+        )
+    for condition, variant in variants.items():
+        _refuse_unknown_key(
+            f"the variant {condition!r} of task {key!r}", variant, ("command", "inputs", "env")
+        )
+        _check_workflow_task(key, {"command": task.get("command"), "shell": task.get("shell"), **variant})
+
+
 def _check_call(key: str, task: Mapping[str, object]) -> None:
     call, executor = task.get("call", "a:b"), task.get("executor")
     if executor is None:
@@ -416,6 +432,8 @@ def _check_call(key: str, task: Mapping[str, object]) -> None:
 def _workflow_needs(key: str, task: Mapping[str, Any]) -> list[str]:
     needs = [str(needed) for needed in task.get("needs", ())]
     sources = list(task.get("inputs", {}).values())
+    for variant in (task.get("variants") or {}).values():
+        sources.extend(variant.get("inputs", {}).values())
     if "stdin" in task:
         sources.append(task["stdin"])
     for source in sources:

@@ -284,8 +284,19 @@ def _of_command(attributes: Mapping[str, Any], folder: Path, options: dict[str, 
         env=attributes.get("env"),
         shell=bool(attributes.get("shell", False)),
         write=list(attributes.get("write", ())),
+        variants=_variants(attributes["variants"], folder, key) if attributes.get("variants") else None,
         **options,
     )
+
+
+def _variants(variants: Mapping[str, Any], folder: Path, key: str) -> dict[str, Any]:
+    found: dict[str, Any] = {}
+    for condition, variant in variants.items():
+        inputs = {path: _source(value, folder, key) for path, value in variant.get("inputs", {}).items()}
+        found[condition] = {"inputs": inputs, "env": variant.get("env")}
+        if "command" in variant:
+            found[condition]["argv"] = variant["command"]
+    return found
 
 
 def _of_replay(attributes: Mapping[str, Any], options: dict[str, Any]) -> Call:

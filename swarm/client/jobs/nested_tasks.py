@@ -37,5 +37,6 @@ def inner_tasks(task: Call | Program, jobs: list[FutureJob]) -> list[Call | Prog
 def arguments_of(task: Call | Program) -> list[object]:
     """Return everything that may be or hold a reference in a task not yet submitted."""
     if isinstance(task, Program):
-        return [*task.argv, *task.inputs.values(), task.stdin, task.executor]
+        varying = [one for variant in task.variants for one in (*variant.argv, *variant.inputs.values())]
+        return [*task.argv, *task.inputs.values(), task.stdin, task.executor, *varying]
     return [*task.args, *task.kwargs.values()]

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from posixpath import normpath
 from typing import Final
 
@@ -11,6 +11,7 @@ from swarm.client.specs.parts import Data
 from swarm.client.specs.sendable import packed
 from swarm.client.specs.tasks import Program
 from swarm.core.machines import ARCH_TAG, needed_tag
+from swarm.core.variants import BETWEEN, VARIANTS_TAG
 from swarm.serialization.serialize import Reference
 from swarm.wire.job_part import TaskOptions
 from swarm.wire.messages import ENCODING_RAW, KIND_FOREIGN, KIND_PROGRAM
@@ -39,9 +40,10 @@ def order_of(program: Program, position: Position) -> tuple[int, bytes, tuple[st
     def indexed(value: bytes | Reference) -> int:
         return position(value if isinstance(value, Reference) else Data(value, ENCODING_RAW))
 
-    argv: list[object] = [
-        word if isinstance(word, str) else {"input": indexed(word)} for word in program.argv
-    ]
+    def words(argv: Sequence[str | bytes | Reference]) -> list[object]:
+        return [word if isinstance(word, str) else {"input": indexed(word)} for word in argv]
+
+    argv = words(program.argv)
     what = f"the program {program.name!r}"
     if program.executor is not None:
         executor = program.executor
@@ -68,6 +70,19 @@ def order_of(program: Program, position: Position) -> tuple[int, bytes, tuple[st
         order["created"] = created
     if program.writable:
         order["write"] = list(program.writable)
+    if program.variants:
+        order["variants"] = [
+            {
+                "condition": variant.condition,
+                "argv": words(variant.argv),
+                "inputs": {
+                    path: indexed(value) for path, value in {**program.inputs, **variant.inputs}.items()
+                },
+                "env": {**program.env, **variant.env},
+                "python": variant.argv[0] in ("python", "python3"),
+            }
+            for variant in program.variants
+        ]
     return KIND_PROGRAM, packed(order, what), program.output_names()
 
 
@@ -78,6 +93,8 @@ def options_of(program: Program) -> TaskOptions:
     architecture, name or id.
     """
     options, first = program.options, program.argv[0]
+    if program.variants:
+        return with_tag(options, VARIANTS_TAG + BETWEEN.join([one.condition for one in program.variants]))
     if program.executor is not None or program.shell or not isinstance(first, str) or "/" not in first:
         return options
     if any([tag.startswith(_CHOOSING) for tag in options.tags]):

@@ -16,6 +16,7 @@ from swarm.client.specs.options import KEYWORD_OPTIONS, OPTION_NAMES, make_optio
 from swarm.client.specs.parts import Data
 from swarm.client.specs.sendable import checked_text
 from swarm.client.specs.signatures import open_parameters
+from swarm.client.specs.variants import Variant, changes_by_condition
 from swarm.core.errors import ConfigError
 from swarm.serialization.serialize import FileOf, Reference, dump_value, function_name
 
@@ -113,6 +114,7 @@ class Program(_Work):
         writable: paths among the inputs that it may write to.
         executor: of an own executor, its name or a reference to its program: then the words are a method and
             its arguments. None for a program.
+        variants: what it is on different nodes, () when it is the same on all.
         future: of the submission, None before; it keeps the result wanted while the program is held.
     """
 
@@ -128,6 +130,7 @@ class Program(_Work):
         "outputs",
         "shell",
         "stdin",
+        "variants",
         "writable",
     )
 
@@ -144,7 +147,9 @@ class Program(_Work):
         name: str,
         writable: Sequence[str] = (),
         executor: str | Reference | None = None,
+        variants: Sequence[Variant] = (),
     ) -> None:
+        self.variants: Final = variants
         self.is_streamed: Final = is_streamed
         self.writable: Final = writable
         self.executor: Final = executor
@@ -191,6 +196,7 @@ class Program(_Work):
             self.name,
             self.writable,
             self.executor,
+            self.variants,
         )
 
     def output_names(self) -> tuple[str, ...]:
@@ -325,6 +331,7 @@ def program(
     shell: bool = False,
     stream: bool = False,
     write: Sequence[str] = (),
+    variants: Mapping[str, Sequence[str] | Mapping[str, Any]] | None = None,
     **options: Any,
 ) -> Program:
     """Return a run of an external program, to be submitted later or to be a graph's node.
@@ -346,6 +353,8 @@ def program(
         stream: standard output is shown while it runs, in the job's log, and is not the result.
         write: paths among the inputs that the program may write to, as copies of its own; the others are
             read-only.
+        variants: condition such as ``"arch=aarch64"``: another `argv`, or a mapping with `argv` and further
+            `inputs` and `env`. A node runs the first whose condition it meets; other nodes get no such task.
         options: cpus, memory, disk, retries, timeout_s, tags, name as for :func:`swarm.task`.
 
     Raises:
@@ -382,7 +391,20 @@ def program(
         checked,
         name or str(words[0]).rpartition("/")[2],
         tuple(write),
+        None,
+        () if variants is None else _variants(variants, argv, shell, content),
     )
+
+
+def _variants(
+    variants: object, argv: Sequence[str | Reference] | str, shell: bool, shared: dict[str, bytes | Reference]
+) -> list[Variant]:
+    found: list[Variant] = []
+    for condition, changes in changes_by_condition(variants):
+        own = program(**{"argv": argv, **changes}, shell=shell)
+        _check_paths({**shared, **own.inputs})
+        found.append(Variant(condition, own.argv, own.inputs, own.env))
+    return found
 
 
 def _split(line: str) -> list[str | Reference]:

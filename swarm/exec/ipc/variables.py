@@ -7,6 +7,9 @@ from typing import Final
 NODE_VARIABLE: Final = "SWARM_NODE"
 """In the environment of every task: the name of the node that runs it."""
 
+TRAITS_VARIABLE: Final = "SWARM_NODE_TRAITS"
+"""JSON: the node's tags, and its amounts by name, by which a program's variant is chosen."""
+
 PRIORITY_VARIABLE: Final = "SWARM_EXECUTOR_PRIORITY"
 """``normal`` leaves executors their priority, for machines that do nothing else and for tests on busy ones:
 at idle priority they stand still while others use every core."""

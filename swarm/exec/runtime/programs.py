@@ -9,7 +9,8 @@ A program's payload is a msgpack map; all keys but argv may be left out:
 * ``stdout``: the output that takes its standard output: 0 unless a file is output 0; None streams it;
 * ``created``: the output that takes all files which it created or changed, as a directory;
 * ``env``: variables besides the node's; ``shell``: argv[0] is a command line for the shell;
-  ``python``: argv[0] is replaced by the Python of this node.
+  ``python``: argv[0] is replaced by the Python of this node;
+* ``variants``: maps with a ``condition`` (`swarm.core.variants`), and keys that replace those above.
 
 A script's payload is a map with ``name``, ``source``, ``args``, ``env``, ``files`` (path to bytes) and
 ``created``.
@@ -20,6 +21,7 @@ attempt with the last it said. What it left running is killed.
 
 from __future__ import annotations
 
+import json
 import os
 import resource
 import selectors
@@ -32,6 +34,8 @@ from pathlib import Path, PurePosixPath
 from typing import IO, Any, Final
 
 from swarm.core.errors import DecodeError
+from swarm.core.variants import first_met, why_no_variant
+from swarm.exec.ipc.variables import TRAITS_VARIABLE
 from swarm.exec.isolation.killing import kill_children
 from swarm.exec.isolation.usage import children_of
 from swarm.exec.runtime.created_files import CreatedFiles
@@ -77,7 +81,7 @@ def run_program(
     Raises:
         AttemptFailed: it could not be started, ended badly, or did not make its outputs.
     """
-    order = _ProgramOrder(map_of(payload), output_count)
+    order = _ProgramOrder(_own_variant(map_of(payload)), output_count)
     files = InputFiles(inputs, folder)
     for path, index in order.inputs.items():
         files.put(index, path, path in order.writable)
@@ -203,6 +207,19 @@ class _ProgramOrder:
         for index in range(output_count):
             if index not in taken and (index > 0 or taken):
                 raise wrong(f"output {index} of program {self.label!r} is neither a file nor its stdout")
+
+
+def _own_variant(order: dict[str, Any]) -> dict[str, Any]:
+    variants = order.get("variants")
+    if variants is None:
+        return order
+    if not isinstance(variants, list) or not all([isinstance(variant, dict) for variant in variants]):
+        raise wrong("'variants' of a program is a list of maps")
+    conditions = [_text(variant, "condition", "") for variant in variants]
+    tags, amounts = json.loads(os.environ.get(TRAITS_VARIABLE, "[[], {}]"))
+    if why := why_no_variant(conditions, tags, amounts):
+        raise wrong(f"this node cannot run the program: {why}")
+    return {**order, **variants[first_met(conditions, tags, amounts)]}
 
 
 def map_of(payload: bytes) -> dict[str, Any]:

@@ -7,6 +7,7 @@ from typing import Final, final
 from swarm.core.ids import AttemptKey, NodeId
 from swarm.core.machines import TRANSFERS_TAG, machine_tags
 from swarm.core.resources import PROCESS_TAG, PROCESSES_MAX, RESOURCES, Resources, counts_in, whole_cores
+from swarm.core.variants import VARIANTS_TAG, conditions_in, why_no_variant
 from swarm.scheduler.config import SchedulerConfig
 from swarm.wire.job_part import TaskOptions
 
@@ -248,12 +249,22 @@ class Worker:
         for tag in options.tags:
             if tag == TRANSFERS_TAG and self.copies_nothing:
                 return "its owner lets it copy and download nothing now"
-            if tag not in self.tags and tag not in self.machine_tags and tag not in _OF_ALL_NODES:
+            if tag.startswith(VARIANTS_TAG):
+                if why := self._why_no_variant(tag):
+                    return why
+            elif tag not in self.tags and tag not in self.machine_tags and tag not in _OF_ALL_NODES:
                 return f"it has no tag {tag}"
         for name, count in options.resources:
             if self.resources.get(name, 0) < count:
                 return f"it has {self.resources.get(name, 0)} {name} of the {count} asked for"
         return ""
+
+    def _why_no_variant(self, tag: str) -> str:
+        if self.is_legacy:
+            return "it runs release 0.1.0, which knows no variants"
+        amounts = {name: float(count) for name, count in self.resources.items()}
+        amounts["cores"], amounts["memory"] = self.cores, float(self.memory_bytes)
+        return why_no_variant(conditions_in(tag), self.tags + self.machine_tags, amounts)
 
     def is_open_to(self, options: TaskOptions) -> bool:
         """Return whether it fits such a task and its owner lets it run some, be it full or not."""
