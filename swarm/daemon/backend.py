@@ -8,7 +8,7 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Callable
 from pathlib import Path
-from typing import Final, Protocol, final
+from typing import TYPE_CHECKING, Final, Protocol, final
 
 import trio
 
@@ -22,7 +22,6 @@ from swarm.daemon.storage.result_keeper import ResultKeeper
 from swarm.daemon.storage.store_quota import StoreRoom
 from swarm.exec.pool.executors import ExecutorPool
 from swarm.home.logs import Log
-from swarm.net.channel_links import ChannelLinks
 from swarm.net.object_files import open_in_store, sync_file
 from swarm.net.peers import PeerLinks
 from swarm.net.security.seal import Sealer
@@ -30,6 +29,10 @@ from swarm.net.session import Sessions
 from swarm.net.transfer.object_client import FetchFailed, ObjectClient
 from swarm.net.transfer.partial_downloads import delete_draft, has_place
 from swarm.net.udp import UdpEndpoint
+from swarm.wire.channel_frames import FIRST_LINK_SESSION, SWITCH_SESSION
+
+if TYPE_CHECKING:
+    from swarm.net.channel_links import ChannelLinks
 
 FETCH_COUNT_MAX: Final = 8
 """Objects copied at the same time; others wait their turn."""
@@ -79,7 +82,7 @@ class MeshWorld:
         room: StoreRoom,
         results: ResultKeeper,
         log: Log,
-        channels: ChannelLinks | None = None,
+        channels: Callable[[], ChannelLinks] | None = None,
         owner: Transfers | None = None,
         is_wanted: Callable[[ObjectName], bool] = lambda _name: True,
     ) -> None:
@@ -132,8 +135,8 @@ class MeshWorld:
         """Queue a frame for a session of the network or of the local API."""
         if self._api.owns(session):
             self._api.deliver(session, payload)
-        elif self._channels is not None and self._channels.owns(session):
-            self._channels.send_nowait(session, payload)
+        elif self._channels is not None and not SWITCH_SESSION < session < FIRST_LINK_SESSION:
+            self._channels().send_nowait(session, payload)
         else:
             self._sessions.send_nowait(session, payload)
 

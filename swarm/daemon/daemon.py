@@ -22,7 +22,7 @@ import time
 import traceback
 from collections.abc import Sequence
 from pathlib import Path
-from typing import Final, final
+from typing import TYPE_CHECKING, Final, final
 
 import trio
 
@@ -54,7 +54,6 @@ from swarm.home.logs import Log
 from swarm.home.mesh_file import MeshIsNear, keep_mesh
 from swarm.home.options import DaemonOptions, parse_arguments
 from swarm.home.start_report import StartReport, begin_again, first_error, read_invitation
-from swarm.net.channel_links import ChannelLinks
 from swarm.net.peers import PeerLinks
 from swarm.net.security.invitation import Invitation
 from swarm.net.server import Server
@@ -63,6 +62,9 @@ from swarm.net.transfer.object_client import ObjectClient
 from swarm.net.transfer.object_server import ObjectServer
 from swarm.net.udp import UdpEndpoint
 from swarm.version import __version__, is_compiled
+
+if TYPE_CHECKING:
+    from swarm.net.channel_links import ChannelLinks
 
 CODE_INTERRUPTED: Final = 130
 GOODBYE_TIMEOUT_S: Final = 7.0
@@ -131,14 +133,22 @@ class Daemon:
         self.is_renewing = False
         self._make_parts()
 
+    def channels(self) -> ChannelLinks:
+        """Return the links of channels; a node that no process talks through does not load their code."""
+        if self._channels is None:
+            from swarm.net.channel_links import ChannelLinks
+
+            self._channels = ChannelLinks(self._assembly.key.node_id, *self._on_session)
+        return self._channels
+
     def _make_parts(self) -> None:
         parts = self._assembly
         driver, credentials = parts.driver, parts.keys.tls
         self.pool = parts.make_pool()
         self.links = PeerLinks(credentials, driver.receive_message, driver.on_peer_lost)
-        on_session = (parts.inputs.on_session_opened, driver.receive_client, driver.on_client_closed)
-        self.sessions = Sessions(*on_session)
-        self.channels = ChannelLinks(parts.key.node_id, *on_session)
+        self._on_session = (parts.inputs.on_session_opened, driver.receive_client, driver.on_client_closed)
+        self.sessions = Sessions(*self._on_session)
+        self._channels: ChannelLinks | None = None
         self.object_client = ObjectClient(credentials, parts.node.gossip.addresses_of)
         self.services = ServiceParts(parts, self.object_client)
         self.object_server = ObjectServer(
@@ -255,7 +265,7 @@ class Daemon:
             "pairing": self.admission.statistics(),
             "peers": self.links.statistics(),
             "sessions": self.sessions.statistics(),
-            "channels": self.channels.statistics(),
+            "channels": {} if self._channels is None else self._channels.statistics(),
             "server": self.server.statistics(),
             "objects": self.object_server.statistics(),
             "fetches": self.object_client.statistics(),

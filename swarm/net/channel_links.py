@@ -19,10 +19,8 @@ from swarm.core.errors import ConnectionLost
 from swarm.core.ids import NodeId
 from swarm.net.streams.framed_tls import FramedTls, new_buffer
 from swarm.net.streams.websocket import TlsStream
-from swarm.wire.channel_frames import SWITCH_SESSION, is_channel_frame
+from swarm.wire.channel_frames import FIRST_LINK_SESSION, SWITCH_SESSION, is_channel_frame
 
-FIRST_SESSION: Final = 2**32
-"""Sessions of WebSockets are numbered from 1, and those of the local API from far above this."""
 LINK_COUNT_MAX: Final = 512
 UNSENT_BYTES_MAX: Final = 16 * 1024 * 1024
 
@@ -55,20 +53,16 @@ class ChannelLinks:
         self._switch: Final = Switch(node_id)
         self._on_open, self._on_frame, self._on_close = on_open, on_frame, on_close
         self._links: Final[dict[int, _Link]] = {}
-        self._next, self._buffer = FIRST_SESSION, new_buffer()
+        self._next, self._buffer = FIRST_LINK_SESSION, new_buffer()
         self._filled: list[_Link] = []
         self._counts: Final = {"opened": 0, "refused": 0, "frames": 0, "dropped": 0}
-
-    def owns(self, session: int) -> bool:
-        """Return whether what the node has for a session goes to :meth:`send_nowait`."""
-        return session == SWITCH_SESSION or session in self._links
 
     def send_nowait(self, session: int, payload: bytes) -> None:
         """Send a frame of the node to a link, or switch one that another node brought."""
         is_first = not self._filled
         if session == SWITCH_SESSION:
             self._route(session, payload)
-        else:
+        elif session in self._links:
             self._put(self._links[session], payload)
         if is_first and self._filled:  # all that the node has in this turn leaves together
             trio.lowlevel.current_trio_token().run_sync_soon(self._write)

@@ -13,13 +13,12 @@ import errno
 import resource
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 import trio
 
 from swarm.core.errors import RemoteProtocolError
 from swarm.core.ids import NodeId
-from swarm.net.channel_links import ChannelLinks
 from swarm.net.dial import keep_alive
 from swarm.net.handshakes import Handshake, Handshakes
 from swarm.net.peers import PeerLinks
@@ -35,6 +34,9 @@ from swarm.net.streams.websocket import (
     receive_upgrade_untrusted,
 )
 from swarm.net.transfer.object_server import ObjectServer
+
+if TYPE_CHECKING:
+    from swarm.net.channel_links import ChannelLinks
 
 UPGRADE_TIMEOUT_S: Final = 10.0
 CONNECTION_COUNT_MAX: Final = 1024
@@ -70,7 +72,7 @@ class Server:
         sessions: Sessions,
         objects: ObjectServer,
         keys: Callable[[WebSocket, NodeId], Awaitable[None]] | None = None,
-        channels: ChannelLinks | None = None,
+        channels: Callable[[], ChannelLinks] | None = None,
     ) -> None:
         """Prepare to serve on the TCP sockets of `sockets`, which stay the caller's to close.
 
@@ -81,7 +83,7 @@ class Server:
             sessions: gets those of clients.
             objects: gets HTTP.
             keys: gets the WebSockets of nodes that exchange keys, None when there is nothing to exchange.
-            channels: gets the links of channels, None when there are to be none.
+            channels: returns who gets the links of channels, None when there are to be none.
         """
         self._sockets: Final = sockets
         self._ring: Final = ring_of(credentials)
@@ -154,7 +156,7 @@ class Server:
                 self._counts["old_key"] += 1
             elif stream.selected_alpn_protocol() == ALPN_CHANNEL and self._channels is not None:
                 with self._closable(stream):
-                    await self._channels.serve(stream, role, identity)
+                    await self._channels().serve(stream, role, identity)
             else:
                 with self._closable(stream):
                     await self._objects.serve(stream)

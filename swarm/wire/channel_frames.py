@@ -47,6 +47,8 @@ PIECE_SIZE: Final = 64 * 1024 - 128
 """With its header and length a full piece just fills four records of TLS."""
 SWITCH_SESSION: Final = 0
 """The session to which a node sends the frames that other nodes bring for its switch."""
+FIRST_LINK_SESSION: Final = 2**32
+"""Sessions of WebSockets are numbered from 1, and those of the local API from far above this."""
 
 _IDS: Final = f"{JOB_ID_SIZE}s{NODE_ID_SIZE}s"
 _HEADER: Final = struct.Struct(f">BBB{_IDS}{_IDS}6Q")

@@ -236,10 +236,12 @@ def test_an_actor_that_exits_or_is_killed_does_not_restart(mesh):
 def test_a_detached_actor_outlives_its_session_until_it_is_stopped(mesh):
     invitation = mesh.nodes_started.invitation.to_text()
     with swarm.connect(mesh=invitation) as other:
-        other.options(name="diary", detached=True).actor(Log).add("sent as the session ends")
+        late = other.options(name="slow", detached=True).actor(Log).sleep(1.0, "sent as the session ends")
+        other.options(name="diary", detached=True).actor(Log).add(late)
         own = other.options(name="own").actor(Log)
         last = own.sleep(0.2, "waited for")
     assert last.result(0) == "waited for"
+    mesh.kill("slow")
     diary = mesh.get_actor("diary")
     assert diary.read().result(WAIT_S) == ["sent as the session ends"]
     assert mesh.options(name="diary", get_if_exists=True).actor(Log) == diary

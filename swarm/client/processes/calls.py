@@ -168,6 +168,10 @@ class ActorCalls:
             given.add_waker(self._on_input)
         return future
 
+    def is_holding(self) -> bool:
+        """Return whether calls wait here for futures among their arguments."""
+        return bool(self._held)
+
     def on_reply(self, event: Event) -> None:
         """Take what the actor says about a call."""
         future, kind = self.open.get(event.number), event.tag & ~ENCODING_MASK

@@ -20,7 +20,7 @@ from swarm.channels.endpoint import DELIVERED, Event
 from swarm.client.connection.locate import Reach, find_reach
 from swarm.client.processes.calls import CANCEL, CRASH, WANT, Caller
 from swarm.client.processes.pids import Pid
-from swarm.client.processes.post import Post
+from swarm.client.processes.post import LINGER_S, Post
 from swarm.core.ids import JOB_ID_SIZE, Address
 from swarm.wire.channel_frames import CALLS, MESSAGES, REPLIES
 from swarm.wire.codec import pack
@@ -59,6 +59,15 @@ class Mailbox:
         self.post.handlers.append(self._on_event)
         _posts.add(self.post)
         self.caller: Final = Caller(self.post, result_of_call)
+
+    def close(self, is_patient: bool = True, is_final: bool = True) -> None:
+        """Do what `Post.close` does; if `is_patient`, calls that wait for arguments are sent first."""
+        with self.post.changed:
+            busy = self.caller.busy.values()
+            self.post.changed.wait_for(
+                lambda: not any([one.is_holding() for one in busy]), is_patient * LINGER_S
+            )
+        self.post.close(is_patient, is_final)
 
     def _on_event(self, event: Event) -> None:
         if event.kind == DELIVERED and event.port == MESSAGES:
@@ -107,7 +116,7 @@ class Site:
         if self in open_sites:
             open_sites.remove(self)
         if self.own is not None and self.own.post.error is None:
-            self.own.post.close(is_patient)
+            self.own.close(is_patient)
             self.own.caller.callbacks.drain()
 
 

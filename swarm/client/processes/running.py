@@ -45,7 +45,7 @@ def run_process(parent: Pid, function: Callable[..., Any], /, *args: Any, **kwar
         raise AttemptFailed(crash_of(error, ERROR_TASK)) from None
     finally:
         if process_box:  # not in a child that the function has forked
-            mailbox.post.close(is_final=is_final)
+            mailbox.close(is_final=is_final)
 
 
 def crash_of(error: BaseException, kind: int) -> Failure:
