@@ -6,6 +6,7 @@ The dashboard and the browser run on the same machine as the two nodes, so their
 from __future__ import annotations
 
 import contextlib
+import os
 import statistics
 import threading
 import time
@@ -16,7 +17,7 @@ import pytest
 import swarm
 from swarm.client.local import LocalNodes
 from tests.dashboards import chromium, opened, start_dashboard
-from tests.mesh_processes import Host, cpu_seconds, wait_for
+from tests.mesh_processes import Host, cpu_seconds, descendants, wait_for
 
 IDLE_S = 20.0
 ROUNDS = 24
@@ -73,20 +74,36 @@ def core_shares(site, is_watched, seconds):
     return [100 * (cpu_seconds(pid) - spent) / seconds for pid, spent in zip(site.pids, before, strict=True)]
 
 
-def bag_ratios(site, rounds):
-    """Return watched by unwatched time for each round; the order alternates."""
-    ratios = []
+def spent_by(pids):
+    spent = {}
+    for pid in pids:
+        with contextlib.suppress(OSError):  # a browser's processes come and go
+            spent[pid] = cpu_seconds(pid)
+    return spent
+
+
+def run_bag(site):
+    """Return a bag's seconds, and the processor time of dashboard and browser relative to the work's."""
+    working = {os.getpid(), *site.pids[:2], *descendants(site.pids[0]), *descendants(site.pids[1])}
+    pids = working | set(descendants(os.getpid()))
+    before, began = spent_by(pids), time.perf_counter()
+    site.mesh.gather([site.mesh.submit(abs, index) for index in range(BAG)])
+    seconds = time.perf_counter() - began
+    used = {pid: spent - before[pid] for pid, spent in spent_by(before).items()}
+    work = sum([used.pop(pid, 0) for pid in working])
+    return seconds, sum(used.values()) / work
+
+
+def bag_rounds(site, rounds):
+    """Yield watched by unwatched time, and the watchers' share, for each round; the order alternates."""
     for number in range(rounds):
-        seconds = {}
+        runs = {}
         for is_watched in (True, False) if number % 2 else (False, True):
             if is_watched != site.page.url.startswith("http"):
                 watch(site, is_watched)
-                time.sleep(0.3)  # loading the page is not watching
-            began = time.perf_counter()
-            site.mesh.gather([site.mesh.submit(abs, index) for index in range(BAG)])
-            seconds[is_watched] = time.perf_counter() - began
-        ratios.append(seconds[True] / seconds[False])
-    return ratios
+                time.sleep(1.5)  # loading the page is not watching
+            runs[is_watched] = run_bag(site)
+        yield runs[True][0] / runs[False][0], runs[True][1]
 
 
 def large_job_response(site):
@@ -122,9 +139,11 @@ def test_watching_costs_a_node_under_one_percent_of_a_core(site, capsys):
 
 
 def test_watching_slows_the_bag_by_under_five_percent(site, capsys):
-    low, median, high = statistics.quantiles(bag_ratios(site, ROUNDS))
+    ratios, shares = zip(*bag_rounds(site, ROUNDS), strict=True)
+    low, median, high = statistics.quantiles(ratios)
     with capsys.disabled():
         print(f"\nwatched / unwatched: median {median:.3f}, quartiles {low:.2f} to {high:.2f}")
+        print(f"dashboard and browser add {statistics.median(shares):.1%} to the processor time")
     assert median < 1.05
 
 
