@@ -32,7 +32,7 @@ def step(seconds, size, *inputs):
     return made
 
 def run(tasks):
-    with swarm.connect(sys.argv[1]) as mesh:
+    with swarm.connect(mesh=sys.argv[1]) as mesh:
         made, began = [], time.time()
         for name, seconds, size, inputs in tasks:
             options = mesh.options(name=name, expected_s=seconds, expected_bytes=size)
