@@ -55,6 +55,7 @@ class Profile:
 
     Attributes:
         seconds, size_bytes: run time, and the size of one output.
+        square_bytes: the square of that size, of a family.
         family: of a name; None for a family.
         trend: of a family, once it has had a hint or a run that is long enough to compare.
     """
@@ -62,6 +63,7 @@ class Profile:
     def __init__(self, weight: float, family: Profile | None) -> None:
         self.seconds: Final = Mean(weight)
         self.size_bytes: Final = Mean(weight)
+        self.square_bytes: Final = Mean(weight)
         self.family: Final = family
         self.trend: Trend | None = None
 
@@ -160,7 +162,10 @@ class Estimates:
             trend = self._trend(task.spec.name)
             return hinted if trend is None else trend.size_bytes.corrected(hinted)
         profile = self._find(task.spec.name)
-        return -1.0 if profile is None or not profile.size_bytes.count else profile.size_bytes.value
+        if profile is None or not profile.size_bytes.count:
+            return -1.0
+        # Of a family the root mean square: one giant output on a slow link costs more than many small save.
+        return math.sqrt(profile.square_bytes.value) if profile.family is None else profile.size_bytes.value
 
     def pace(self, node: NodeId) -> float:
         """Return the real speed of a node relative to the one that it tells."""
@@ -176,6 +181,7 @@ class Estimates:
         if size_bytes >= 0:
             profile.size_bytes.add(size_bytes)
             family.size_bytes.add(size_bytes)
+            family.square_bytes.add(size_bytes * size_bytes)
         self.changed[name] = True
         return family
 

@@ -45,7 +45,7 @@ def test_names_that_differ_in_numbers_learn_from_each_other():
     estimates.observe_run(Task(0, spec("resize-1")), b"a", 1.0, 2.0, outputs(100, 300))
     estimates.observe_run(Task(0, spec("resize-2")), b"a", 1.0, 4.0, outputs(400, 400))
     assert [estimates.duration_s(f"resize-{number}") for number in (1, 2, 3)] == [2.0, 4.0, 3.0]
-    assert estimates.output_bytes(Task(0, spec("resize-9f3c2b1a77")), 0) == 300
+    assert estimates.output_bytes(Task(0, spec("resize-9f3c2b1a77")), 0) == pytest.approx(316, abs=1)
     assert not estimates.is_known("crop-1")
 
 
