@@ -16,6 +16,8 @@ from swarm.wire.processes import KILLED, LIVING, WAITING
 
 LOOK_S: Final = 0.05
 LOOK_MAX_S: Final = 0.5
+ROW_S: Final = 0.004
+"""The least pause for each process in the list, so that making it takes little of the leader's time."""
 STOP_S: Final = 10.0
 
 
@@ -47,13 +49,15 @@ class Monitor:
 
     def look(self) -> bool:
         """Tell what is new; return whether a process lives."""
-        rows = [row for row in self._mesh.processes() if row["meta"].get(META_KEY) == self.job]
+        listed = self._mesh.processes()
+        rows = [row for row in listed if row["meta"].get(META_KEY) == self.job]
         rows = [row for row in rows if row["pid"] not in self.hidden]
         # One that is killed before it was seen to run is left out: `try_spawn` has found no room for it.
         seen = [row for row in rows if row["pid"] in self._running or row["state"] not in (WAITING, KILLED)]
         fresh = {row["pid"]: row for row in seen if row["pid"] not in self._running}
         ended = [row["pid"] for row in seen if row["state"] not in LIVING]
         self._pause_s = LOOK_S if fresh or ended else min(1.2 * self._pause_s, LOOK_MAX_S)
+        self._pause_s = max(self._pause_s, ROW_S * len(listed))
         while fresh:
             self._follow(next(iter(fresh)), fresh)
         for pid in ended:

@@ -210,6 +210,16 @@ def available_memory_bytes(proc: Path = PROC) -> int:
     return _sum_of(_text(f"{proc}/meminfo"), ("MemAvailable:",))
 
 
+def container_rest_bytes(group: Path = Path("/sys/fs/cgroup")) -> int:
+    """Return what is left of a container's memory limit, counting idle page cache as free; -1 without one."""
+    limit, used = _text(f"{group}/memory.max").strip(), _text(f"{group}/memory.current").strip()
+    if not (limit.isdecimal() and used.isdecimal()):
+        return -1
+    rows = [line.split() for line in _text(f"{group}/memory.stat").splitlines()]
+    cached = sum([int(row[1]) for row in rows if row[0] == "inactive_file"])
+    return max(0, int(limit) - int(used) + cached)
+
+
 def folder_bytes(folder: Path, since: float = 0.0, unlocks: bool = False) -> int:
     """Return what the files and folders below a folder take on disk, links not followed.
 

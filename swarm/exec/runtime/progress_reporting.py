@@ -11,7 +11,7 @@ import time
 from typing import Final
 
 from swarm.exec.ipc.outbox import OUTPUT_DELAY_S, Outbox
-from swarm.exec.isolation.usage import available_memory_bytes
+from swarm.exec.isolation.usage import available_memory_bytes, container_rest_bytes
 from swarm.wire.executor_frames import BESIDE, OUTPUT, pack_executor_frame
 from swarm.wire.live import (
     NOTES_SIZE_MAX,
@@ -127,7 +127,8 @@ class Teller:
         handle = self._outbox.handle
         if handle != self._beside and os.getpid() == self._pid:
             self._beside = handle
-            is_short = 0 <= available_memory_bytes() < WAITING_REST_BYTES
+            rests = (available_memory_bytes(), container_rest_bytes())
+            is_short = any([0 <= rest < WAITING_REST_BYTES for rest in rests])
             self._outbox.put(pack_executor_frame([BESIDE, handle, is_short]))
             self._outbox.flush()
 
