@@ -9,9 +9,9 @@ from typing import Final, final
 from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.jobs.task_states import READY, WAITING
 from swarm.scheduler.placement.decisions import WHY_AWAITS_NODE
-from swarm.scheduler.placement.node_choice import is_within_reach, missing_bytes
+from swarm.scheduler.placement.node_choice import is_within_reach
 from swarm.scheduler.placement.workers import Worker
-from swarm.scheduler.planning.forecast import Forecast, can_be_planned
+from swarm.scheduler.planning.forecast import can_be_planned
 from swarm.scheduler.planning.plan import Lane, Plan, Step
 from swarm.scheduler.planning.transfers import Transfers
 
@@ -41,6 +41,7 @@ class Follower:
     def next_step(self, plan: Plan, lane: Lane, now: float) -> Step | None:
         """Return the step to give to a node now, None for none. Those that cannot run there are closed."""
         worker = lane.worker
+        plan.is_balanced = False
         lane.has_news, lane.seen_cpus, lane.wake_at = False, worker.cpus, math.inf
         if worker.cpus >= worker.slots and worker.backlog_s >= self._config.window_s * worker.cores:
             return None
@@ -105,7 +106,7 @@ class Follower:
                 return True
         return False
 
-    def steal(self, plan: Plan, forecast: Forecast, now: float) -> tuple[Step, Worker] | None:
+    def steal(self, plan: Plan, now: float) -> tuple[Step, Worker] | None:
         """Return a held step and an idle node that would finish it sooner than its own, None for none."""
         thieves = [
             lane.worker
@@ -117,11 +118,11 @@ class Follower:
         thieves.sort(key=_by_speed)
         for step in islice(plan.held.values(), LOOK_AHEAD):
             for thief in thieves[:THIEVES_MAX]:
-                if self._gains(plan, forecast, step, thief, now):
+                if self._gains(plan, step, thief, now):
                     return (step, thief)
         return None
 
-    def _gains(self, plan: Plan, forecast: Forecast, step: Step, thief: Worker, now: float) -> bool:
+    def _gains(self, plan: Plan, step: Step, thief: Worker, now: float) -> bool:
         task, owner, links = step.task, step.lane.worker, self._transfers.links
         if thief is owner or task.state != READY or thief.cpus + step.width > thief.slots:
             return False
@@ -135,9 +136,8 @@ class Follower:
         there_s = step.start_at - step.lane.steps[0].start_at + 1.5 * step.run_s
         if run_s >= there_s:
             return False
-        traffic_s = missing_bytes(plan.job, task, thief.node) / links.between_bytes_s(owner.node, thief.node)
-        if task.dependents:
-            traffic_s += forecast.total_bytes(task) / links.between_bytes_s(thief.node, owner.node)
+        traffic_s = step.input_bytes / links.between_bytes_s(owner.node, thief.node)
+        traffic_s += step.output_bytes / links.between_bytes_s(thief.node, owner.node)
         if traffic_s > STOLEN_TRAFFIC * run_s or run_s + traffic_s >= there_s:
             return False
         options = task.spec.options

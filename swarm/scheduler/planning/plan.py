@@ -35,6 +35,7 @@ class Step:
         lane: where it is to run.
         start_at, run_s: when, and for how long.
         rank_s: its urgency.
+        input_bytes, output_bytes: its large inputs, and what others need of it.
         needs: its large inputs that are made, and that the node lacked when last seen.
         is_held: whether it is READY and out of the job's heaps.
         is_open: whether it is still to be given out.
@@ -47,6 +48,7 @@ class Step:
         self.run_s: Final = run_s
         self.rank_s: Final = rank_s
         self.width: Final = whole_cores(task.spec.options.cpus)
+        self.input_bytes, self.output_bytes = 0.0, 0.0
         self.needs: Final[list[Need]] = []
         self.is_held, self.is_open = False, True
 
@@ -106,6 +108,7 @@ class Plan:
         made_at, end_at: when it was made, and when its last task ends.
         is_whole, is_uncertain: see `Model` and `Survey`.
         has_data: whether it has large objects.
+        is_balanced: whether no idle node has a step to take over, and no lane has had news since.
         error_s: the most by which anything has been off.
     """
 
@@ -123,6 +126,7 @@ class Plan:
         self.is_whole: Final = survey.model.is_whole
         self.is_uncertain: Final = survey.is_uncertain
         self.has_data: Final = len(survey.model.items) > 0
+        self.is_balanced = False
         self.error_s = 0.0
         self._needs: Final[dict[int, list[Need]]] = {}
         self._ends_at: Final = {index: now + left_s for index, left_s in survey.ends_s.items()}
@@ -138,6 +142,11 @@ class Plan:
                 end_s - start_s,
                 work.rank_s,
             )
+            step.output_bytes = work.output_bytes
+            for item in work.outputs:
+                step.output_bytes += item.size_bytes
+            for item in work.inputs:
+                step.input_bytes += item.size_bytes
             self._add(step)
         for lane in lanes:
             lane.steps.sort(key=_start)

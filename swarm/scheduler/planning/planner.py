@@ -232,8 +232,9 @@ class Planner:
                 task.why = WHY_INPUTS_THERE if task.why_bytes >= LARGE_BYTES else WHY_PLANNED
                 task.why_node, task.why_s = lane.worker.node, step.run_s
                 return (task, lane.worker)
-        if plan.held and (plan.is_uncertain or plan.error_s > self._config.window_s):
-            stolen = self.follower.steal(plan, course.forecast, now)
+        if plan.held and not plan.is_balanced and (plan.is_uncertain or plan.error_s > self._config.window_s):
+            stolen = self.follower.steal(plan, now)
+            plan.is_balanced = stolen is None
             if stolen is not None:
                 stolen[0].task.why = WHY_IDLE_NODE
                 return (stolen[0].task, stolen[1])
