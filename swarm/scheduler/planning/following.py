@@ -12,7 +12,7 @@ from swarm.scheduler.placement.decisions import WHY_AWAITS_NODE
 from swarm.scheduler.placement.node_choice import is_within_reach
 from swarm.scheduler.placement.workers import Worker
 from swarm.scheduler.planning.forecast import can_be_planned
-from swarm.scheduler.planning.plan import Lane, Plan, Step
+from swarm.scheduler.planning.plan import DRIFT, Lane, Plan, Step
 from swarm.scheduler.planning.transfers import Transfers
 
 LOOK_AHEAD: Final = 32
@@ -133,7 +133,12 @@ class Follower:
         if own and own[0].rank_s > step.rank_s and own[0].start_at < now + run_s:
             if thief.cpus + step.width + own[0].width > thief.slots:
                 return False
-        there_s = step.start_at - step.lane.steps[0].start_at + 1.5 * step.run_s
+        # Its node has a core for the first step when planned or, if that is late, in half a run.
+        first_at = step.lane.steps[0].start_at
+        wait_s = (
+            0.5 * step.run_s if first_at < now - DRIFT * step.run_s else min(first_at - now, 0.5 * step.run_s)
+        )
+        there_s = wait_s + step.start_at - first_at + step.run_s
         if run_s >= there_s:
             return False
         traffic_s = step.input_bytes / links.between_bytes_s(owner.node, thief.node)
