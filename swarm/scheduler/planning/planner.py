@@ -343,7 +343,7 @@ class Planner:
 
     def _add_other_plans(self, survey: Survey) -> None:
         """Count each node as taken by other jobs' plans for as long as it would be shared with them."""
-        own_s = sum([work.duration_s for work in survey.model.works])
+        own_s = math.fsum([work.duration_s for work in survey.model.works])
         for course in self._planned.values():
             for node, lane in ({} if course.plan is None else course.plan.lanes).items():
                 host = survey.hosts.get(node)

@@ -7,6 +7,7 @@ order of tasks, in what they charge for transfers, and in how many of the best n
 
 from __future__ import annotations
 
+import math
 from typing import Final, final
 
 from swarm.scheduler.planning.list_scheduling import ListScheduler, Schedule
@@ -146,8 +147,10 @@ class _Orders:
     def _order(self, order: int) -> list[Work]:
         if order not in self._works:
             hosts = self.hosts
-            speed = sum([host.slots * host.speed for host in hosts]) / sum([host.slots for host in hosts])
-            byte_s = len(hosts) / sum([host.up_bytes_s for host in hosts])
+            speed = math.fsum([host.slots * host.speed for host in hosts]) / math.fsum(
+                [host.slots for host in hosts]
+            )
+            byte_s = len(hosts) / math.fsum([host.up_bytes_s for host in hosts])
             works = by_rank(self._model, speed, 0.0 if order == BY_RUN_TIME else byte_s)
             self._works[order] = depth_first(works) if order == DEPTH_FIRST else works
         return self._works[order]
