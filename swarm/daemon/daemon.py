@@ -473,7 +473,7 @@ class Daemon:
         }
 
     async def _answer_watcher(self, subject: str) -> object:
-        from swarm.daemon.api.watchers import answer_watcher  # most nodes are never watched
+        from swarm.daemon.watchers import answer_watcher  # most nodes are never watched
 
         return await answer_watcher(self._assembly, subject)
 
