@@ -102,7 +102,8 @@ def check_text(path: str, text: str) -> list[str]:
 
 def check_module_name(path: str) -> list[str]:
     """Complain about module names that say nothing."""
-    for part in Path(path).with_suffix("").parts:
+    # Programs import `ray.util`, so the adapter cannot choose that name; the files in it are checked.
+    for part in Path(path.replace("swarm/compat/ray/util/", "")).with_suffix("").parts:
         banned = BANNED_NAMES.intersection(part.lower().split("_"))
         if banned:
             return [f"{path}: {min(banned)!r} names nothing; name what is inside"]

@@ -9,7 +9,7 @@ import functools
 import inspect
 from typing import Any
 
-import cloudpickle
+import cloudpickle as cloudpickle
 
 from swarm.compat.ray import actor, exceptions, runtime_context, runtime_env, util
 from swarm.compat.ray.actor import ActorClass, get_actor, kill, method
@@ -31,7 +31,6 @@ __all__ = [
     "actor",
     "available_resources",
     "cancel",
-    "cloudpickle",
     "cluster_resources",
     "exceptions",
     "get",
