@@ -23,7 +23,7 @@ from sims.mesh.streams import Streams
 from sims.mesh.trace import Trace
 from sims.network import LOST, Network
 from swarm.core.effects import FetchObject
-from swarm.core.ids import NodeId, ObjectName
+from swarm.core.ids import NodeId, ObjectName, original_name
 from swarm.gossip.table.limits import TokenBucket
 
 DATAGRAM_SIZE_MAX: Final = 65507 - 40
@@ -235,7 +235,7 @@ class Carrier(Streams):
 
     def _has(self, index: int, name: ObjectName, digest: bytes) -> bool:
         holder = self.hosts[index]
-        held = holder.store.get(name)
+        held = holder.store.get(original_name(name))
         return holder.node is not None and held is not None and held[0] == digest
 
     def _end_fetch(self, now: float, fetch: Fetch) -> None:

@@ -36,6 +36,8 @@ JOB_ID_SIZE: Final = 10
 DIGEST_SIZE: Final = 16
 INDEX_MAX: Final = 2**31
 """Numbers of parts, tasks, outputs and attempts are smaller."""
+BORROWED_STEP: Final = 2**29
+"""Numbers of outputs from here on are borrowed; see `borrowed_output`."""
 DIGEST_ATTRIBUTE: Final = "user.swarm.digest"
 """Extended attribute in which the writer of an object's file leaves its digest, where there are any."""
 OBJECT_MODE: Final = 0o444
@@ -101,6 +103,21 @@ def object_path(name: ObjectName) -> str:
         job = short(name[0])
         _short_jobs[name[0]] = job
     return f"{job}.{name[1]}.{name[2]}"
+
+
+def borrowed_output(output: int, copy: int) -> int:
+    """Return the number under which a node has an output of another node's run, to compare it.
+
+    Args:
+        output: its own number.
+        copy: 0 or 1, for the two results that are compared.
+    """
+    return output + BORROWED_STEP * (copy + 1)
+
+
+def original_name(name: ObjectName) -> ObjectName:
+    """Return the name that an object has on its holder, be it borrowed or not."""
+    return name if name[2] < BORROWED_STEP else (name[0], name[1], name[2] % BORROWED_STEP)
 
 
 def parse_object_path(text: str) -> ObjectName:

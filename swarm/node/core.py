@@ -149,6 +149,7 @@ class Node:
         self.records.restore(rows)
         self.records.archived.wall_offset_s = config.wall_offset_s
         self.scheduler = Scheduler(config.scheduler, config.node_id, self.records)
+        self.scheduler.ledger.restore(rows)
         self.gateway = Gateway(config.scheduler, config.node_id, config.name, config.incarnation)
         self._own: Final[list[Effect]] = []
         self._router: Final = Router(
@@ -646,6 +647,7 @@ class Node:
         self._own.extend(give_back(self.exec, leader, self.election.ballot(), self._now))
         self._tell(leader)  # What has ended is not in the inventory, and would be given out again.
         self.records.offer(leader, known)
+        self.scheduler.ledger.send_all(leader)
         self._own.extend(self.records.take_effects())
         # A leader that believed this node dead has forgotten who watches here, and waits for the inventory.
         self.gateway.say_watches()
@@ -782,7 +784,8 @@ class Node:
     def node_rows(self) -> list[object]:
         """Return what `swarm nodes --json` shows, a row for each member."""
         leader = self.election.leader()
-        return [node_row(member, leader) for member in self.gossip.members()]
+        ledger = self.scheduler.ledger
+        return [node_row(member, leader, ledger.find(member.node_id)) for member in self.gossip.members()]
 
     def capacity(self) -> dict[str, object]:
         """Return what this node could do now, and the reason when it runs nothing; cheap in a large mesh."""

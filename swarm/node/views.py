@@ -15,6 +15,7 @@ from swarm.node.election import QUORUM
 from swarm.scheduler.leader.core import Scheduler
 from swarm.scheduler.leader.subscriptions import shown_state
 from swarm.scheduler.records.core import JobRecords
+from swarm.scheduler.validation.ledger import NodeRecord
 
 
 def count_states(members: list[Member]) -> dict[str, int]:
@@ -93,7 +94,7 @@ def own_capacity(facts: dict[str, object], core: ExecCore) -> dict[str, object]:
     return row
 
 
-def node_row(member: Member, leader: NodeId) -> dict[str, object]:
+def node_row(member: Member, leader: NodeId, record: NodeRecord | None = None) -> dict[str, object]:
     """Return one object of `swarm nodes --json`; facts that the member did not tell are None."""
     facts = member.facts
     address = address_text(address_for_others(member.addresses)) if member.addresses else ""
@@ -116,6 +117,7 @@ def node_row(member: Member, leader: NodeId) -> dict[str, object]:
         "services": facts.get("services", []),
         "services_more": facts.get("services_more", 0),
         **capacity_row(facts, is_there),
+        "record": (record or NodeRecord()).row(),
     }
 
 

@@ -9,8 +9,8 @@ is one part; a session that submits task by task adds one part for each bunch.
   on_error ("fail" or "continue"), priority (int, higher first); a later part of a session may have
   checkpoint (bytes, see `swarm.wire.checkpoint`) and no tasks;
 * ``options``: list of ``[cpus, memory_bytes, retries, timeout_s, tags, python, disk_bytes, replicas,
-  environment, resources, is_speculative, crashes_max]``; those from disk_bytes on may be missing; resources
-  are words such as ``gpu=1``;
+  environment, resources, is_speculative, crashes_max, validation]``; those from disk_bytes on may be
+  missing; resources are words such as ``gpu=1``; for validation see `swarm.wire.validation`;
 * ``names``: list of text;
 * ``tasks``: list of ``[kind, name, function, payload, inputs, output_count, option, is_kept]`` where name
   and option are indexes, function is 0 or 1 + the index of the DATA task that holds the callable, and
@@ -32,6 +32,7 @@ from swarm.wire.checkpoint import Checkpoint, checkpoint_untrusted
 from swarm.wire.codec import Body, pack, unpack_untrusted
 from swarm.wire.facts import Output, digest_of
 from swarm.wire.messages import KIND_DATA, KIND_FOREIGN, KIND_PYTHON
+from swarm.wire.validation import VALIDATION_TAG, Validation, validation_untrusted
 
 FORMAT: Final = 1
 HINT_MAX_S: Final = 1e9
@@ -81,6 +82,7 @@ class TaskOptions(Record):
         is_process: whether `PROCESS_TAG` is among its tags.
         is_speculative: whether a second copy may run beside an attempt that is slow.
         crashes_max: how many executors may die of it before it fails, 0 for the mesh's default.
+        validation: when its results count, None for the first one.
         hints: on their way from a client's options into a `TaskSpec`. They travel with the task, so options
             that were decoded have none, and tasks that differ only in hints are of one kind.
     """
@@ -100,6 +102,7 @@ class TaskOptions(Record):
         "retries",
         "tags",
         "timeout_s",
+        "validation",
     )
 
     def __init__(
@@ -117,8 +120,10 @@ class TaskOptions(Record):
         is_speculative: bool = False,
         crashes_max: int = 0,
         hints: Hints | None = None,
+        validation: Validation | None = None,
     ) -> None:
         self.hints: Final = hints
+        self.validation: Final = validation
         self.cpus: Final = cpus
         self.memory_bytes: Final = memory_bytes
         self.retries: Final = retries
@@ -147,6 +152,7 @@ class TaskOptions(Record):
             self.resources,
             self.is_speculative,
             self.crashes_max,
+            self.validation,
             self.hints,  # stays the last
         )
 
@@ -154,6 +160,8 @@ class TaskOptions(Record):
         """Return the layout described at the top of this module."""
         fields = list(self.fields()[:-1])
         fields[9] = resource_words(self.resources)
+        if self.validation is not None:
+            fields[4], fields[12] = [*self.tags, VALIDATION_TAG], list(self.validation.fields())
         while len(fields) > 9 and not fields[-1]:  # what later releases added is left out unless it is used
             fields.pop()
         return fields
@@ -292,6 +300,8 @@ def digest_of_task(spec: TaskSpec) -> bytes:
     ]
     if options.resources:
         wishes.append(resource_words(options.resources))
+    if options.validation is not None:
+        wishes.append(list(options.validation.fields()))
     what: list[object] = [spec.kind, spec.name, spec.function, spec.payload, spec.inputs, spec.output_count]
     return digest_of(pack([*what, *wishes]))
 
@@ -385,9 +395,11 @@ def options_untrusted(item: object) -> TaskOptions:
     resources = resources_untrusted(body.take_list()) if body.has_more() else ()
     is_speculative = body.take_bool() if body.has_more() else False
     crashes_max = body.take_index() if body.has_more() else 0
+    rules = body.take_any() if body.has_more() else None
+    validation = None if rules is None else validation_untrusted(Body([rules]).take_body())
     if replicas < 1:
         raise DecodeError(f"outputs are kept on at least one node, not {replicas}")
-    words = tuple(tags)
+    words = tuple([tag for tag in tags if validation is None or tag != VALIDATION_TAG])
     return TaskOptions(
         cpus,
         memory_bytes,
@@ -401,6 +413,7 @@ def options_untrusted(item: object) -> TaskOptions:
         resources,
         is_speculative,
         crashes_max,
+        validation=validation,
     )
 
 

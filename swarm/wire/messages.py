@@ -161,6 +161,10 @@ ESTIMATES: Final = 115
 """[list of [name, runs, seconds, bytes], list of [node, pace, up_bytes_s, down_bytes_s]] from the leader to
 the nodes that may lead next: what it has measured; bytes are -1 and rates 0 where unknown"""
 
+NODE_RECORDS: Final = 125
+"""[list of [node, version, valid, invalid, streak, strikes]] from the leader to all nodes, and from each to a
+new leader: what is recorded about nodes; the higher version counts"""
+
 # Who takes which kinds: orders are fenced, the rest is facts and news
 
 REPORTS_TO_LEADER: Final = (
@@ -177,6 +181,7 @@ REPORTS_TO_LEADER: Final = (
     REPORTS_LOST,
     TASKS_BESIDE,
     ESTIMATES,  # to who may become one
+    NODE_RECORDS,  # also from it
 )
 NEWS_FROM_LEADER: Final = (JOB_UPDATE, ANSWER, WATCHED_OUTPUT)
 
@@ -295,6 +300,8 @@ KIND_FOREIGN: Final = 4
 
 KIND_PROCESS: Final = 5
 """in assignments only: a KIND_PYTHON task that is a long-lived process, with an executor of its own"""
+KIND_COMPARISON: Final = 9
+"""in assignments only: compares two results of the task (`swarm.wire.validation`)"""
 
 # Encodings of objects
 
@@ -304,6 +311,8 @@ ENCODING_DIRECTORY: Final = 2
 """a tar of a directory's content (`swarm.serialization.directories`)"""
 ENCODING_BUFFERS: Final = 3
 """a pickle with its large buffers behind it, to be mapped (`swarm.serialization.buffers`)"""
+ENCODING_VERDICT: Final = 9
+"""of the output of a comparison, which is never an object (`swarm.wire.validation`)"""
 
 ENCODINGS: Final = (ENCODING_RAW, ENCODING_PICKLE, ENCODING_DIRECTORY, ENCODING_BUFFERS)
 

@@ -62,3 +62,12 @@ def strain_text(status: Mapping[str, object]) -> str:
     """Return why a machine should rather not lead, with a semicolon in front; "" as a rule."""
     strain = status.get("strain")
     return f"; should not lead: {strain}" if strain else ""
+
+
+def results_text(row: Mapping[str, object]) -> str:
+    """Return how the checked results of a node turned out, "" when none was checked."""
+    record = row.get("record")
+    if not isinstance(record, Mapping) or not (record["valid"] or record["invalid"]):
+        return ""
+    invalid = f", {record['invalid']} wrong" if record["invalid"] else ""
+    return f"{record['valid']} valid{invalid}{', trusted' if record['standing'] == 'trusted' else ''}"

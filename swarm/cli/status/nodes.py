@@ -17,7 +17,7 @@ from swarm.cli.shared import (
     size_text,
     to_json,
 )
-from swarm.cli.status.machines import battery_text, heat_text, known_text, resources_text
+from swarm.cli.status.machines import battery_text, heat_text, known_text, resources_text, results_text
 from swarm.cli.tables import print_table, wide_option
 
 _DETAILS = ("tags", "network", "heat", "arch", "python", "speed")
@@ -147,6 +147,7 @@ def _print_nodes(rows: list[dict[str, Any]], wide: bool) -> None:
         "tags",
         "resources",
         "services",
+        "results",
         "reason",
     )
     print_table(
@@ -171,6 +172,7 @@ def _print_nodes(rows: list[dict[str, Any]], wide: bool) -> None:
                 " ".join([str(tag) for tag in row.get("tags") or []]),
                 resources_text(row),
                 _services_text(row),
+                results_text(row),
                 row.get("reason"),
             )
             for row in rows
@@ -183,6 +185,7 @@ def _print_nodes(rows: list[dict[str, Any]], wide: bool) -> None:
             "memory",
             "load",
             "id",
+            "results",
             "reason",
             "free",
             "slots",

@@ -80,7 +80,9 @@ def _command(
 
     inputs = shared_inputs(given["shared"], words)
     outputs = {"files": CREATED}
-    is_live = not options.get("speculative")  # two copies would mix their standard output
+    is_live = not (
+        options.get("speculative") or options.get("quorum")
+    )  # two copies would mix their standard output
     built = program(
         words, inputs=inputs, outputs=outputs, stdin=piped_input(stdin), stream=is_live, **options
     )
@@ -97,6 +99,10 @@ def _script(words: tuple[str, ...], options: dict[str, Any], shows_output: bool)
     if options.get("speculative"):
         raise click.UsageError(
             "--speculative does not apply to a script; submit its tasks with mesh.options(speculative=True)"
+        )
+    if options.get("quorum"):
+        raise click.UsageError(
+            "--quorum does not apply to a script; submit its tasks with mesh.options(quorum=2)"
         )
     name = Path(words[0]).name
     payload = script_payload(Path(words[0]), list(words[1:]))

@@ -59,6 +59,7 @@ def job_options(command: C) -> C:
             help="Let an idle node run a second copy of a slow task; the first result wins. Only for tasks "
             "that are safe to run twice at once.",
         ),
+        _quorum_options,
         click.option("--timeout", type=Duration(), help="Time limit per task, e.g. 90s or 1h30m."),
         click.option("--cpus", type=click.FloatRange(min=0), help="CPU cores per task."),
         size_option("--memory", "Memory limit per task, e.g. 500M (MB) or 500Mi (MiB)."),
@@ -96,6 +97,64 @@ def environment_options(command: C) -> C:
     return command
 
 
+def _quorum_options(command: C) -> C:
+    options = [
+        click.option(
+            "--quorum",
+            metavar="N|adaptive",
+            help="Run each task on different nodes until N results agree; adaptive samples trusted nodes.",
+        ),
+        click.option(
+            "--copies", type=int, help="With --quorum: runs to start at first (default: the quorum)."
+        ),
+        click.option("--max-errors", type=int, help="With --quorum: runs of a task that may fail."),
+        click.option("--max-runs", type=int, help="With --quorum: fail a task after this many runs."),
+        click.option(
+            "--deadline", type=Duration(), help="With --quorum: start another run when one takes this long."
+        ),
+        click.option(
+            "--same-platform", is_flag=True, help="With --quorum: run all copies on one architecture and OS."
+        ),
+        click.option(
+            "--tolerance", type=float, help="With --quorum: let numbers differ by this fraction, e.g. 1e-9."
+        ),
+        click.option(
+            "--compare",
+            metavar="SCRIPT",
+            help="With --quorum: a script that exits with 0 if two results agree.",
+        ),
+        click.option(
+            "--init-script",
+            metavar="SCRIPT",
+            help="With --quorum: a script that exits with 0 if a result is valid.",
+        ),
+    ]
+    for option in reversed(options):
+        command = option(command)
+    return command
+
+
+def _redundancy(given: dict[str, Any]) -> dict[str, Any]:
+    quorum, tolerance = given["quorum"], given["tolerance"]
+    scripts = {
+        key: given[name] for key, name in (("script", "compare"), ("init", "init_script")) if given[name]
+    }
+    if scripts and tolerance is not None:
+        raise click.UsageError("--tolerance does not go with --compare or --init-script: give one")
+    named = {
+        "quorum": int(quorum) if quorum and quorum.isdecimal() and len(quorum) < 10 else quorum,
+        "copies": given["copies"],
+        "max_errors": given["max_errors"],
+        "max_runs": given["max_runs"],
+        "deadline_s": given["deadline"],
+        "same_platform": given["same_platform"] or None,
+        "compare": (scripts or None) if tolerance is None else {"rel_tol": tolerance},
+    }
+    if quorum is None and any([value is not None for value in named.values()]):
+        raise click.UsageError("the options of redundant runs need --quorum, for example --quorum 2")
+    return named
+
+
 def task_options(given: dict[str, Any]) -> dict[str, Any]:
     """Return what each task asks for, as keywords of `swarm.program`.
 
@@ -114,6 +173,7 @@ def task_options(given: dict[str, Any]) -> dict[str, Any]:
         "tags": given["tag"] or None,
         "resources": given["resource"] or None,
         "environment": environment_in(given),
+        **_redundancy(given),
     }
     options = {key: value for key, value in named.items() if value is not None}
     make_options(**options)

@@ -62,6 +62,7 @@ WORKFLOW_KEYS: Final = (
     "speculative",
     "expected_s",
     "expected_bytes",
+    *("quorum", "copies", "max_errors", "max_runs", "deadline_s", "same_platform", "compare"),
 )
 """The attributes of a workflow's task; anything else is a mistake and is said."""
 

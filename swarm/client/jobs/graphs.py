@@ -220,6 +220,8 @@ def _build(
     options = {**defaults, **{name: attributes[name] for name in WISHES if name in attributes}}
     if "environment" in attributes:
         options["environment"] = _anchored(attributes["environment"], folder)
+    if "compare" in attributes:
+        options["compare"] = _comparer(attributes["compare"], folder)
     options["name"] = str(attributes.get("name") or graph_task.key)
     if "command" in attributes:
         return _of_command(attributes, folder, options, str(graph_task.key))
@@ -432,6 +434,19 @@ def _anchored(environment: Any, folder: Path) -> Any:
     from swarm.client.specs.environments import anchored
 
     return anchored(environment, folder)
+
+
+def _comparer(compare: Any, folder: Path) -> Any:
+    """Return the option `compare` of a workflow with its function or scripts as the workflow means them."""
+    if isinstance(compare, str):
+        compare = {"script": compare}
+    if isinstance(compare, Mapping) and set(compare) == {"call"}:
+        return import_function(str(compare["call"]), folder)
+    if isinstance(compare, Mapping) and compare and set(compare) <= {"script", "init"}:
+        from swarm.validators import script
+
+        return script(compare.get("script"), compare.get("init"), folder=folder)
+    return compare
 
 
 def _list(value: Any) -> list[Any]:

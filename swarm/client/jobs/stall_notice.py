@@ -10,6 +10,8 @@ from swarm.client.stderr import say
 
 STALL_S: Final = 3.0
 """How long a job must stand still for the same reason before that is told."""
+_CERTAIN: Final = "waiting: a quorum of"
+"""Begins a reason that is told at once."""
 
 
 @final
@@ -31,7 +33,7 @@ class Standstill:
         now = time.monotonic()
         if reason != self._reason:
             self._reason, self._since = reason, now
-        if reason and reason != self._told and now - self._since >= STALL_S:
+        if reason and reason != self._told and (now - self._since >= STALL_S or reason.startswith(_CERTAIN)):
             self._told = reason
             say(f"swarm: {readable(reason)}\n")
             if self.sourceless and "Python" in reason:

@@ -6,7 +6,7 @@ import math
 from collections.abc import Mapping
 from typing import Any, Final, final
 
-from swarm.client.specs.options import of_process
+from swarm.client.specs.options import QUORUM_OPTIONS, of_process
 from swarm.client.specs.sendable import checked_text, packed
 from swarm.client.specs.tasks import split_options
 from swarm.core.errors import ConfigError
@@ -32,6 +32,7 @@ _NOT_FOR_PROCESSES: Final = {
     "outputs": "it has no result; send values on a channel",
     "replicas": "it has no result; send values on a channel",
     "speculative": "it never runs twice at once",
+    **dict.fromkeys(QUORUM_OPTIONS, "it has no result to compare"),
 }
 
 

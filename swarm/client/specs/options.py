@@ -14,8 +14,19 @@ from swarm.core.machines import usual_tag
 from swarm.core.resources import PROCESS_TAG, Resources, resources_of
 from swarm.core.sizes import size_of
 from swarm.core.tags import tag_of
+from swarm.serialization.serialize import PYTHON_VERSION
 from swarm.wire.job_part import HINT_MAX_S, Hints, TaskOptions
+from swarm.wire.validation import Validation
 
+QUORUM_OPTIONS: Final = (
+    "quorum",
+    "copies",
+    "max_errors",
+    "max_runs",
+    "deadline_s",
+    "same_platform",
+    "compare",
+)
 WISHES: Final = (
     "cpus",
     "memory",
@@ -31,6 +42,7 @@ WISHES: Final = (
     "crash_retries",
     "expected_s",
     "expected_bytes",
+    *QUORUM_OPTIONS,
 )
 """What :func:`make_options` takes."""
 OPTION_NAMES: Final = frozenset({*WISHES, "name", "outputs"})
@@ -108,6 +120,7 @@ def make_options(
     crash_retries: int | None = None,
     expected_s: float | str | None = None,
     expected_bytes: object = None,
+    **redundancy: object,
 ) -> TaskOptions:
     """Return checked options; equal arguments give the same object.
 
@@ -126,6 +139,7 @@ def make_options(
         crash_retries: further attempts after it has crashed its executor, 0 to 1000; None for two.
         expected_s: how long it will run on a node of speed 1, read as `timeout_s`; a hint for placement.
         expected_bytes: the size of each of its results, read as `memory`, or a list with one for each.
+        redundancy: `QUORUM_OPTIONS`; see `swarm.client.specs.quorums`.
 
     Raises:
         ConfigError: names the faulty value.
@@ -144,7 +158,7 @@ def make_options(
         )
     crashes = 0 if crash_retries is None else crash_retries + 1
     try:
-        return _options(
+        options = _options(
             cpus,
             memory,
             retries,
@@ -163,6 +177,24 @@ def make_options(
         raise ConfigError(
             f"options of a task are plain values, not {(cpus, memory, retries, timeout_s, replicas)}"
         ) from None
+    return _with_quorum(options, redundancy) if redundancy else options
+
+
+def _with_quorum(options: TaskOptions, redundancy: Mapping[str, object]) -> TaskOptions:
+    chosen = {key: value for key, value in redundancy.items() if value is not None}
+    for key in redundancy.keys() - set(QUORUM_OPTIONS):
+        raise ConfigError(f"unknown option {key!r}; known are {', '.join(sorted(OPTION_NAMES))}")
+    if not chosen:
+        return options
+    from swarm.client.specs.quorums import validation_of  # most programs name none
+
+    rules, sourceless = validation_of(chosen, options.retries)
+    if options.is_speculative:
+        raise ConfigError(
+            "speculative does not go with a quorum; use deadline_s or copies against slow nodes"
+        )
+    python = options.python or (PYTHON_VERSION if sourceless else "")
+    return _changed(options, python, options.environment, validation=rules)
 
 
 @lru_cache(maxsize=256, typed=True)  # else True passes once 1 has
@@ -268,7 +300,12 @@ def of_process(options: TaskOptions, retries: int) -> TaskOptions:
 
 
 def _changed(
-    options: TaskOptions, python: str, environment: bytes, more_tags: tuple[str, ...] = (), retries: int = 0
+    options: TaskOptions,
+    python: str,
+    environment: bytes,
+    more_tags: tuple[str, ...] = (),
+    retries: int = 0,
+    validation: Validation | None = None,
 ) -> TaskOptions:
     return TaskOptions(
         options.cpus,
@@ -284,4 +321,5 @@ def _changed(
         options.is_speculative,
         options.crashes_max,
         hints=options.hints,
+        validation=validation or options.validation,
     )

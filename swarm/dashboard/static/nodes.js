@@ -218,6 +218,8 @@ function detail(node) {
       fact("Clock", format.clock(node.time)), fact("Kernel", node.kernel), fact("Architecture", node.arch),
       fact("Python", node.python), fact("swarm", node.version), fact("ID", h("code", node.id.slice(0, 8))),
       fact("Tags", ownTags(node).length ? ownTags(node).map((tag) => h("span.chip", tag)) : "none"),
+      node.record?.valid + node.record?.invalid > 0
+        && fact("Checked results", `${node.record.valid} valid, ${node.record.invalid} wrong (${node.record.standing})`),
       fact("Services", node.services.length ? services(node) : "none"),
       resources.length > 0 && fact("Resources", resources.join(", "))),
     h(".charts",

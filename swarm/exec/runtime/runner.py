@@ -54,6 +54,7 @@ from swarm.wire.facts import Output
 from swarm.wire.messages import (
     ERROR_EXECUTOR_DIED,
     ERROR_NODE,
+    KIND_COMPARISON,
     KIND_FOREIGN,
     KIND_PROGRAM,
     KIND_PYTHON,
@@ -298,6 +299,10 @@ class Runner:
         folder = self._home / f"{stem}.{frame[1]}"
         folder.mkdir()
         try:
+            if kind == KIND_COMPARISON:
+                from swarm.exec.runtime.calls.comparisons import run_comparison  # few jobs have any
+
+                return run_comparison(payload, inputs, folder)
             if kind == KIND_PROGRAM:
                 return run_program(payload, inputs, output_count, folder, writer, self._say, settle)
             if kind == KIND_FOREIGN:

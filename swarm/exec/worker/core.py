@@ -38,7 +38,7 @@ import math
 from typing import Final, final
 
 from swarm.core.effects import Effect
-from swarm.core.ids import NO_BALLOT, Address, AttemptKey, Ballot, JobId, NodeId, ObjectName
+from swarm.core.ids import BORROWED_STEP, NO_BALLOT, Address, AttemptKey, Ballot, JobId, NodeId, ObjectName
 from swarm.core.resources import Resources
 from swarm.core.timers import Timers
 from swarm.exec.worker.blocked_tasks import Beside
@@ -64,7 +64,7 @@ from swarm.exec.worker.slots import Slots
 from swarm.exec.worker.states import ExecutorState, Run, RunState
 from swarm.objects.table import NODE_USER, ObjectTable
 from swarm.wire.facts import Completion, Failure, Output
-from swarm.wire.messages import KIND_PROCESS
+from swarm.wire.messages import KIND_COMPARISON, KIND_PROCESS
 from swarm.wire.orders import Assignment, InputRef
 
 
@@ -309,6 +309,8 @@ class ExecCore:
             self._dispatcher.drop_outputs(assignment)
             return
         self._counts.done += 1
+        if assignment.kind == KIND_COMPARISON:
+            return  # its output would take the place of the task's own
         for index in range(len(outputs)):
             self._table.store((assignment.job, assignment.task, index), outputs[index])
             if self._table.settled or self._table.displaced:
@@ -325,6 +327,8 @@ class ExecCore:
         self._runs.remove(run)
         for name in run.names:
             self._table.leave(name, run.order)
+            if name[2] >= BORROWED_STEP:
+                self._table.release(name)
 
     # Objects
 

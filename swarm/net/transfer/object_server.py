@@ -21,7 +21,7 @@ import h11
 import trio
 
 from swarm.core.errors import ConnectionLost
-from swarm.core.ids import ObjectName, parse_object_path
+from swarm.core.ids import ObjectName, object_path, original_name, parse_object_path
 from swarm.exec.ipc.store_quota import bound_of, store_size
 from swarm.net.object_files import (
     IncomingObject,
@@ -210,7 +210,7 @@ class ObjectServer:
         except ValueError as error:
             raise _Refused(400, str(error)[:200], "bad_requests") from None
         if request.method in (b"GET", b"HEAD"):
-            await self._get(http, request, path.removeprefix(_PREFIX).lower(), is_head=is_head)
+            await self._get(http, request, object_path(original_name(name)), is_head=is_head)
         elif request.method == b"PUT":
             await self._put(http, request, name, path.removeprefix(_PREFIX).lower())
         else:

@@ -62,6 +62,8 @@ class Job:
         gathered: options that only nodes fit which do not get each other's outputs: see `placement`.
         has_brought: whether some of its data was put into the stores of nodes, and may be out of reach.
         has_speculative: whether some of its tasks may get a second copy.
+        has_validation: whether some of its tasks have a quorum.
+        disagreement: why one of those cannot go on at present, "" when all can.
         lacking: READY tasks that wait for such data -> which.
         ready: per class, a heap of (-rank, index); stale entries are skipped when popped.
         planned_kinds: classes of the READY tasks that a plan holds; those are in no heap meanwhile.
@@ -123,8 +125,8 @@ class Job:
         self.done, self.failed, self.cancelled, self.running, self.data = 0, 0, 0, 0, 0
         self.attempts, self.duplicates, self.unsure = 0, 0, 0
         self.cpus_running = 0.0
-        self.verdict, self.reason, self.stall = "", "", ""
-        self.is_discarded = self.has_speculative = False
+        self.verdict, self.reason, self.stall, self.disagreement = "", "", "", ""
+        self.is_discarded = self.has_speculative = self.has_validation = False
         self.is_reloaded = self.is_suspended = self.is_withheld = self.is_safekeeping = False
         self.started_at: Final = now
         self.kept_bytes, self.ended_at, self.is_crowded_out = 0, 0.0, False
@@ -258,6 +260,7 @@ class Job:
         if klass == len(self.ready):
             self.ready.append([])
             self.has_speculative = self.has_speculative or options.is_speculative
+            self.has_validation = self.has_validation or options.validation is not None
         return klass
 
     def read_meta(self, meta: dict[str, object]) -> None:

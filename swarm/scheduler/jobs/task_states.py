@@ -16,6 +16,7 @@ from __future__ import annotations
 from typing import Final, final
 
 from swarm.core.ids import NODE_ID_SIZE, NodeId
+from swarm.scheduler.validation.tally import Tally
 from swarm.wire.facts import Completion, Failure, Output
 from swarm.wire.job_part import TaskSpec
 from swarm.wire.messages import KIND_DATA, KIND_SCRIPT
@@ -76,6 +77,7 @@ class Task:
         avoided: nodes from which others could not get the outputs; it runs elsewhere while it fits elsewhere.
         failed_on: nodes on which it failed; it is tried on others first.
         failed_builds: nodes that could not build its environment.
+        tally: the runs of a task with a quorum; None before the first, and for other tasks.
         is_unsure: whether accepted outputs of two attempts differed: it does not compute the same every time.
         others: (node, attempt, digests) of successes whose outputs differed from the winner's, None for none.
         lost: of the outputs that nobody has any more, so that it runs again: (node, attempt, digests).
@@ -121,6 +123,7 @@ class Task:
         self.avoided: dict[NodeId, bool] | None = None
         self.failed_on: dict[NodeId, bool] | None = None
         self.failed_builds: list[NodeId] | None = None
+        self.tally: Tally | None = None
 
     def is_final(self) -> bool:
         """Return whether nothing more is to be done for this task."""

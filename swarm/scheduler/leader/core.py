@@ -37,7 +37,7 @@ from swarm.scheduler.jobs.reruns import (
 from swarm.scheduler.jobs.task_states import DONE, READY, Task
 from swarm.scheduler.leader.intake import is_coming_back, take_end, take_intent, take_part
 from swarm.scheduler.leader.job_cleanup import ask_for_ends, crowded_out, finish_job, tell_end
-from swarm.scheduler.leader.outcomes import take_failure, take_success
+from swarm.scheduler.leader.outcomes import note_trouble, take_failure, take_success
 from swarm.scheduler.leader.processes import Directory
 from swarm.scheduler.leader.queries import CODE_FAILED, CODE_NO_MESH, answer_question, find_job, why_no_task
 from swarm.scheduler.leader.reports import (
@@ -89,18 +89,23 @@ from swarm.scheduler.replication.result_durability import Safekeeping
 from swarm.scheduler.replication.result_replicas import Results
 from swarm.scheduler.replication.surplus_copies import SurplusCopies
 from swarm.scheduler.replication.trimming import Trimming
+from swarm.scheduler.validation.ledger import Ledger
+from swarm.scheduler.validation.reputation import Reputation
+from swarm.scheduler.validation.validator import Validator
 from swarm.wire.codec import Body
 from swarm.wire.facts import Completion
 from swarm.wire.messages import (
     ANSWER,
     ASK,
     COMPLETIONS,
+    ERROR_CANCELLED,
     ESTIMATES,
     INTENT_CANCEL,
     INVENTORY,
     JOB_FORGET,
     JOB_RELEASE,
     KIND_DATA,
+    NODE_RECORDS,
     OBJECT_COPIED,
     OBJECT_KEPT,
     OBJECT_LOST,
@@ -157,6 +162,9 @@ class Scheduler:
         self._trimming = Trimming(config.replicas)
         self._surplus = SurplusCopies(config)
         self.quarantine = Quarantine(config)
+        self.ledger: Final = Ledger()
+        self._reputation = Reputation(self.ledger, self.dispatcher, self.quarantine)
+        self._validator = Validator(config, self.dispatcher, records, self._reputation, self.names)
         self.lost_clients = LostClients()
         self._directory = Directory(config, records, self.names)
         self._logs = LogReplicas(config, records)
@@ -324,6 +332,8 @@ class Scheduler:
             self.pending.hold(job_id, completion)
             return
         task = job.tasks.get(completion.task)
+        if task is not None and completion.node == CHOOSER and task.spec.options.validation is not None:
+            self._validator.take(job, task, completion, False, now)
         if task is None or completion.node == CHOOSER:
             return  # a faulty checkpoint calls it open, and has dropped its part; or it tells of no run
         self._touched[job_id] = True
@@ -337,6 +347,8 @@ class Scheduler:
         if is_overruled(job, task, self._records):
             job.stop(task, completion.attempt, completion.node)
             job.take_back(task)
+        elif job.has_validation and _is_vote(task, completion):
+            self._take_vote(job, task, completion, is_live, now)
         elif completion.failure is None:
             self._take_success(job, task, completion, is_live, now)
         else:
@@ -344,6 +356,31 @@ class Scheduler:
             if not completion.failure.is_failed_build():  # that node is still good for other environments
                 self.quarantine.on_failure(job_id, task, completion.node, kind, self.dispatcher, now)
             take_failure(job, task, completion, completion.failure, self.dispatcher, self._config, now)
+
+    def _take_vote(self, job: Job, task: Task, completion: Completion, is_live: bool, now: float) -> None:
+        """Take the end of an attempt of a task with a quorum; `_judge` draws the conclusions."""
+        failure, node = completion.failure, completion.node
+        if failure is None:
+            self.quarantine.on_success(job.job, task, node, self.dispatcher, now)
+        else:
+            note_trouble(task, node, failure, self.dispatcher, now)
+            if not failure.is_failed_build():
+                self.quarantine.on_failure(job.job, task, node, failure.kind, self.dispatcher, now)
+        if self._validator.take(job, task, completion, is_live, now):
+            self._take_success(job, task, completion, is_live, now)
+
+    def _judge(self, job: Job, now: float) -> None:
+        """Accept the results on which quorums agree, and then fail the tasks that will have none."""
+        tasks = self._validator.open_tasks(job)
+        for task in tasks:
+            winner = self._validator.choose_winner(job, task, now)
+            if winner is not None:
+                self._take_success(job, task, winner.completion, self._validator.is_held(winner), now)
+                self._validator.note_losers(task)
+        for task in tasks:
+            self._validator.give_up(job, task)
+        if any([task.is_final() for task in tasks]):
+            self._touched[job.job] = True
 
     def _take_success(self, job: Job, task: Task, completion: Completion, is_live: bool, now: float) -> None:
         self.dispatcher.now = now
@@ -369,7 +406,7 @@ class Scheduler:
 
         So is what comes when this node leads no more: whoever follows another leader says it to that one.
         """
-        if not self.is_leading and kind != ESTIMATES:
+        if not self.is_leading and kind not in (ESTIMATES, NODE_RECORDS):
             self.counts["late"] += 1
             return
         try:
@@ -417,6 +454,10 @@ class Scheduler:
             self._take_watch(sender, body.take_id(JOB_ID_SIZE), body.take_bool(), now)
         elif kind == ESTIMATES:
             self.dispatcher.experience.take(body)
+        elif kind == NODE_RECORDS:
+            self.ledger.take(body, self.is_leading, now)
+            if self.is_leading:
+                self._reputation.want_look(now)
         elif kind == JOB_RELEASE:
             self._touch(take_release(self.jobs, self.pending, body))
         elif kind == ASK:
@@ -521,6 +562,8 @@ class Scheduler:
         worker.has_reported, worker.is_legacy = True, not body.has_more()
         self._touch([job.job for job in self.jobs.values() if job.scope is not None or META_KEY in job.meta])
         self.lost_clients.find(sender)
+        self.ledger.send_all(sender)
+        self._reputation.want_look(now)
         self.custody.want_spread(now)
         self.results.note_members(self.jobs, now)
         self._timers.cancel(TIMER_REPORT, sender)
@@ -565,7 +608,7 @@ class Scheduler:
             return
         last: list[Completion] = []
         may_wait = job.has_speculative and not self._has_ended_before(job)
-        for completion in self._take_held(job):
+        for completion in self._take_votes_first(job, self._take_held(job), now):
             task = job.tasks.get(completion.task) if may_wait and completion.failure is not None else None
             if task is not None and task.runs_max() > 1:
                 last.append(completion)
@@ -574,6 +617,20 @@ class Scheduler:
         self._adopt(job_id)
         for completion in last:
             self._take_completion(job_id, completion, False, now)
+
+    def _take_votes_first(self, job: Job, held: list[Completion], now: float) -> list[Completion]:
+        """Of a job with quorums, take and judge all that may bring a result; return the other completions."""
+        if not job.has_validation:
+            return held
+        rest: list[Completion] = []
+        for completion in held:
+            task = job.tasks.get(completion.task)
+            if completion.failure is None or (task is not None and _is_vote(task, completion)):
+                self._take_completion(job.job, completion, False, now)
+            else:
+                rest.append(completion)
+        self._judge(job, now)
+        return rest
 
     def _take_orders(self, job: Job, now: float) -> None:
         """Take that a job was cancelled or suspended, or ended under an earlier leader."""
@@ -621,6 +678,7 @@ class Scheduler:
         self._stragglers.handle_deadline(now)
         if self.dispatcher.experience.due_at <= now:
             self._effects.extend(self.dispatcher.experience.tell(self.dispatcher.workers, self._me))
+        self._handle_validation_deadline(now)
         if self.results.next_deadline() <= now:
             self.results.handle_deadline(self.jobs, self.dispatcher.workers, now)
         self._touch(self.safekeeping.take_due(now))
@@ -630,6 +688,14 @@ class Scheduler:
             self.archivist.tick(now)
         if self._surplus.look_at <= now:
             self._effects.extend(self._surplus.look(self.jobs, self.dispatcher.workers, now))
+
+    def _handle_validation_deadline(self, now: float) -> None:
+        if self._validator.due_at <= now:
+            self._validator.due_at = math.inf  # the next pass serves
+        if self._reputation.due_at <= now and not self.is_collecting:
+            self._reputation.look(now)
+        if self.ledger.due_at <= now:
+            self.ledger.tell([node for node in self.dispatcher.workers if node != self._me])
 
     def _let_go(self, job: Job, now: float) -> None:
         """Have an ended job archived or forgotten."""
@@ -659,6 +725,7 @@ class Scheduler:
         self._trimming.forget_job(job_id)
         self.quarantine.forget_job(job_id)
         self._stragglers.forget_job(job_id)
+        self._validator.forget_job(job_id)
         self.lost_clients.forget_job(job_id)
         self._doubtful.pop(job_id, None)
         if not is_archived:
@@ -675,12 +742,7 @@ class Scheduler:
         if not self.is_leading or self.is_collecting or not (self.jobs or self._touched):
             return
         self.dispatcher.now = now
-        for job_id in list(self._touched):
-            if self.pending.has(job_id):
-                self._take_pending(job_id, now)
-            job = self.jobs.get(job_id)
-            if job is not None:
-                self._take_orders(job, now)
+        self._catch_up(now)
         if self._doubtful:
             self._settle_doubts(now, True)
         earliest = self.dispatcher.wake_delayed(now)
@@ -689,7 +751,10 @@ class Scheduler:
         if self._records.has_fresh():
             self.custody.want_spread(now)
         jobs = list(self.jobs.values())
+        self._validator.serve(self.jobs, now)
         self.dispatcher.place(jobs, now)
+        if self.dispatcher.redundancy.has_news:
+            self._validator.serve(self.jobs, now)
         self._stragglers.look(now)
         self.dispatcher.experience.look(now)
         for job in jobs:
@@ -704,6 +769,17 @@ class Scheduler:
             if entry[0] < earliest:
                 earliest = entry[0]
                 self._timers.set(TIMER_DELAYED, b"", earliest)
+
+    def _catch_up(self, now: float) -> None:
+        """Draw the conclusions from the facts and orders that have come since the last pass."""
+        for job_id in list(self.dispatcher.redundancy.open):
+            self._judge(self.jobs[job_id], now)
+        for job_id in list(self._touched):
+            if self.pending.has(job_id):
+                self._take_pending(job_id, now)
+            job = self.jobs.get(job_id)
+            if job is not None:
+                self._take_orders(job, now)
 
     def _settle_jobs(self, now: float) -> None:
         for job_id in self.custody.take_tellable():
@@ -756,6 +832,11 @@ class Scheduler:
         self._trimming = Trimming(self._config.replicas)
         self._surplus = SurplusCopies(self._config)
         self.quarantine = Quarantine(self._config)
+        self.ledger.tell([])
+        self._reputation = Reputation(self.ledger, self.dispatcher, self.quarantine)
+        self._validator = Validator(
+            self._config, self.dispatcher, self._records, self._reputation, self.names
+        )
         self.lost_clients = LostClients()
         self._directory = Directory(self._config, self._records, self.names)
         self._logs = LogReplicas(self._config, self._records)
@@ -999,6 +1080,7 @@ class Scheduler:
         self.archivist.take_losses(sender, rows, now)
         for job, task in take_lost(self.jobs, self.dispatcher, sender, rows, now):
             self._touched[job.job] = True
+            self._validator.take_loss(job, job.tasks[task], sender)
             self.results.note_lost(job, task, sender, now)
             self.safekeeping.note_lost(job.job, task, sender)
 
@@ -1072,13 +1154,15 @@ class Scheduler:
         second = min(self.quarantine.next_deadline(), self._surplus.look_at)
         second = min(second, self._logs.due_at, self.archivist.due_at, self._stragglers.due_at)
         second = min(second, self.dispatcher.experience.due_at)
+        second = min(second, self._validator.due_at, self.ledger.due_at)
+        second = second if self.is_collecting else min(second, self._reputation.due_at)
         return second if second < first else first
 
     def has_effects(self) -> bool:
         """Return whether `take_effects` would return any."""
         has_orders = self.dispatcher.has_effects() or self.results.has_effects()
         has_news = self.watches.has_effects() or self.quarantine.has_effects()
-        has_orders = has_orders or len(self.archivist.effects) > 0
+        has_orders = has_orders or len(self.archivist.effects) + len(self.ledger.effects) > 0
         return len(self._effects) > 0 or has_orders or has_news or self.safekeeping.has_effects()
 
     def take_effects(self) -> list[Effect]:
@@ -1091,8 +1175,16 @@ class Scheduler:
         effects.extend(self.quarantine.take_effects())
         effects.extend(self.archivist.effects)
         self.archivist.effects.clear()
+        effects.extend(self.ledger.effects)
+        self.ledger.effects.clear()
         effects.extend(self.watches.take_effects())
         return effects
+
+
+def _is_vote(task: Task, completion: Completion) -> bool:
+    """Return whether a completion belongs into the tally of its task."""
+    failure = completion.failure
+    return task.spec.options.validation is not None and (failure is None or failure.kind != ERROR_CANCELLED)
 
 
 def _needs_client(job: Job) -> bool:

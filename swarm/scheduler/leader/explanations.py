@@ -17,6 +17,7 @@ from swarm.scheduler.jobs.task_states import ASSIGNED, DONE, READY, WAITING, Tas
 from swarm.scheduler.placement import decisions
 from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.placement.workers import RUNS_NOTHING, Worker
+from swarm.scheduler.validation.verdicts import why_of
 from swarm.wire.job_part import TaskOptions
 
 _PLACED: Final = {
@@ -49,6 +50,8 @@ class Explainer:
 
     def why(self, task: Task) -> str:
         """Return one line about a task; "" when there is nothing to say, as of one that never ran."""
+        if task.tally is not None and task.state in (READY, ASSIGNED, DONE):
+            return why_of(task.tally, [self._name(node) for node in task.running.values()], self._names)
         if task.is_final() or self._job.verdict:
             has_run = task.state == DONE or any(task.ran_on)
             return _why_there(task) if has_run and not task.is_data else ""

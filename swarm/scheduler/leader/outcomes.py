@@ -85,11 +85,7 @@ def take_failure(
     job.stop(task, completion.attempt, completion.node)
     if task.is_final():
         return
-    if failure.is_failed_build() and completion.node in dispatcher.workers:
-        worker = dispatcher.workers[completion.node]
-        worker.avoid_environment(task.spec.options.environment, now, now + REBUILD_PAUSE_S)
-    if failure.is_refused_wait() and completion.node in dispatcher.workers:
-        dispatcher.nesting.note_refusal(dispatcher.workers[completion.node], now)
+    note_trouble(task, completion.node, failure, dispatcher, now)
     if failure.kind == ERROR_CANCELLED or (failure.kind == ERROR_FUNCTION and task.spec.options.is_process):
         is_over = True
     elif failure.is_failed_build() and _may_build_elsewhere(task, completion.node, config):
@@ -117,6 +113,15 @@ def take_failure(
         job.fail(task, job.details.fitted(failure))
     elif was_running:
         job.give_back(task, completion.attempt)
+
+
+def note_trouble(task: Task, node: NodeId, failure: Failure, dispatcher: Dispatcher, now: float) -> None:
+    """Take what a failure says about its node: it cannot build an environment, or has no room to wait."""
+    worker = dispatcher.workers.get(node)
+    if worker is not None and failure.is_failed_build():
+        worker.avoid_environment(task.spec.options.environment, now, now + REBUILD_PAUSE_S)
+    if worker is not None and failure.is_refused_wait():
+        dispatcher.nesting.note_refusal(worker, now)
 
 
 def _goes_on_elsewhere(task: Task, failure: Failure) -> bool:

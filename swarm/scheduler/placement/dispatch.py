@@ -30,10 +30,12 @@ from swarm.scheduler.placement.node_choice import (
     without_failed_builds,
 )
 from swarm.scheduler.placement.node_deaths import why_spared
+from swarm.scheduler.placement.redundancy import Redundancy, make_comparison, why_too_few
 from swarm.scheduler.placement.shares import Shares
 from swarm.scheduler.placement.workers import RUNS_NOTHING, Worker
 from swarm.scheduler.planning.experience import Experience
 from swarm.scheduler.planning.planner import Course, Planner
+from swarm.scheduler.validation.tally import Vote
 from swarm.wire.batches import BYTES_MAX, cut_rows, weight_of
 from swarm.wire.facts import Completion
 from swarm.wire.job_part import TaskOptions
@@ -73,6 +75,7 @@ class Dispatcher:
         self._spared: dict[JobId, Task] = {}
         self.shares: Final = Shares(config, self.estimates)
         self.nesting: Final = Nesting()
+        self.redundancy: Final = Redundancy(config)
         self._effects: list[Effect] = []
 
     # Nodes
@@ -183,13 +186,15 @@ class Dispatcher:
             if workers is None:
                 workers = [worker for worker in self.workers.values() if worker.is_open_to(options)]
                 self._fitting[options] = workers
-            if workers:
+            too_few = why_too_few(options, workers) if workers else ""
+            if workers and not too_few:
                 placed += self._place_class(course, klass, workers, most - placed, now)
                 continue
             task = job.pop_ready(klass)  # what the heap has may have ended
             if task is not None:
                 job.push_back(task)
-                stall = self._why_nothing_fits(task)
+                stall = too_few or self._why_nothing_fits(task)
+        stall = stall or job.disagreement
         self._note_stall(job, stall or why_lacking(job) or self._why_spared(job, now) or _why_suspended(job))
         return placed
 
@@ -211,6 +216,8 @@ class Dispatcher:
                 break
             able = without_failed_builds(task, workers, now) if task.spec.options.environment else workers
             able = planner.measuring(course, task, able, now)
+            if job.has_validation:
+                able = self.redundancy.for_first_run(job, task, able, now)
             admitting = self.nesting.admitting(job, task, able)
             worker = choose_worker(job, task, admitting, self.estimates, self._config, now)
             worker = worker or self.nesting.lender(job, task, able)
@@ -232,6 +239,9 @@ class Dispatcher:
         """Let a task wait outside its heap that cannot run anywhere now; return whether it does."""
         if job.suspended_tasks and task.index in job.suspended_tasks:
             return True  # it is pushed back when it may go on
+        if task.tally is not None:
+            self.redundancy.begin(job, task)
+            return True
         if task.not_before > now:
             if task.node_deaths:
                 self._spared[job.job] = task
@@ -314,6 +324,8 @@ class Dispatcher:
         if not self.estimates.is_measured(task):
             worker.guessed[(job.job, task.index, attempt)] = True
         self.planner.note_given(job, task)
+        if spec.options.validation is not None:
+            self.redundancy.note_given(job, task, worker, self.now)
         is_lent = worker.memory > worker.memory_bytes  # see `nesting`
         order = make_assignment(job, task, attempt, worker.node, is_lent)
         row = order.to_wire()
@@ -323,6 +335,16 @@ class Dispatcher:
             row = make_assignment(job, task, attempt, worker.node, is_lent).to_wire()
         self._assign.setdefault(worker.node, []).append(row)
         self.given += 1
+
+    def give_comparison(self, job: Job, task: Task, worker: Worker, votes: list[Vote]) -> int:
+        """Order a node to compare two results of a task; return the number of that attempt."""
+        attempt = job.start(task, worker.node, False)
+        worker.give(
+            (job.job, task.index, attempt), task.spec.options, self._config.overhead_s, True, self.now
+        )
+        order = make_comparison(job, task, attempt, worker.node, votes)
+        self._assign.setdefault(worker.node, []).append(order.to_wire())
+        return attempt
 
     def _run_ahead(self, job: Job, task: Task, worker: Worker) -> None:
         # What is made again may come out otherwise, and must not meet what was built on it before. Where

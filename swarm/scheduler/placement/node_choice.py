@@ -302,7 +302,7 @@ def choose_ahead(job: Job, task: Task, worker: Worker, config: SchedulerConfig) 
     # inputs for that, each time that one of them is given out, would take minutes when there are 100,000.
     if best is None or best.waiting_count > job.running or worker.why_unfit(best.spec.options):
         return None
-    if best.avoided is not None and worker.node in best.avoided:
+    if best.spec.options.validation is not None or (best.avoided is not None and worker.node in best.avoided):
         return None
     if best.spec.function >= 0 and not _is_coming(job.tasks[best.spec.function], worker):
         return None
@@ -318,7 +318,7 @@ def choose_ahead(job: Job, task: Task, worker: Worker, config: SchedulerConfig) 
 def _is_coming(source: Task, worker: Worker) -> bool:
     if source.state == DONE:
         return not source.is_released and is_available(source)
-    if source.state != ASSIGNED:
+    if source.state != ASSIGNED or source.tally is not None:  # a run with a quorum may lose
         return False
     for node in source.running.values():
         if node != worker.node:

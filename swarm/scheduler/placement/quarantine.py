@@ -11,7 +11,8 @@ nobody else fits, a quarantined node gets tasks as any other. Retries go to node
 failed, as long as one of those has room; and where as many tasks have failed in a row, a task that failed
 there waits for another node that fits.
 
-A new leader knows of no quarantine: it finds out anew.
+A new leader knows of no such quarantine: it finds out anew. Nodes are also quarantined for wrong results, for
+as long as `swarm.scheduler.validation.reputation` says.
 """
 
 from __future__ import annotations
@@ -52,7 +53,7 @@ class Quarantine:
         if worker is not None:
             worker.failing = 0
             worker.blames_tasks = False
-            if worker.quarantine:
+            if worker.quarantine and not worker.suspect_pause_s:
                 self._let_out(worker)
         if not self._failed:
             return
@@ -78,6 +79,20 @@ class Quarantine:
             worker.blames_tasks = worker.blames_tasks or kind not in (ERROR_NODE, ERROR_EXECUTOR_DIED)
             if worker.is_probed:
                 self._put_in(worker, self._config.quarantine_tasks, dispatcher, now)
+
+    def suspect(self, worker: Worker, reason: str, pause_s: float, dispatcher: Dispatcher) -> None:
+        """Quarantine a node for wrong results, until `acquit`; a success alone does not let it out."""
+        is_news = worker.quarantine != reason
+        worker.quarantine, worker.suspect_pause_s, worker.is_probed = reason, pause_s, False
+        self._timers.cancel(_TIMER_PROBE, worker.node)
+        if is_news:
+            dispatcher.retract(worker.node, list(worker.loose))
+            self._tell(worker, pause_s)
+
+    def acquit(self, worker: Worker) -> None:
+        """Let out a node that was suspected."""
+        worker.suspect_pause_s = 0.0
+        self._let_out(worker)
 
     def lose(self, node: NodeId) -> None:
         """Take that a node is gone; when it comes back it is another run of it."""

@@ -91,6 +91,9 @@ class Worker:
         blames_tasks: whether one of them was to blame itself, as the node says.
         quarantine: why it is given nothing, "" when it is (`swarm.scheduler.placement.quarantine`).
         is_probed: whether a quarantined node may be given one task.
+        is_trusted: whether its results are only sampled (`swarm.scheduler.validation.reputation`).
+        suspect_pause_s, probe_at: between two runs with a quorum while it is quarantined for wrong results,
+            0 otherwise; and when it may have the next.
         reserved: the kind of task that it is set aside for (`swarm.scheduler.placement.reservations`), None
             for any.
         lets_in_s: how long a task may take that it is given meanwhile.
@@ -145,7 +148,8 @@ class Worker:
         self.blames_tasks = False
         self.failed_builds: dict[bytes, float] = {}
         self.quarantine = ""
-        self.is_probed = False
+        self.is_probed, self.is_trusted = False, False
+        self.suspect_pause_s, self.probe_at = 0.0, 0.0
         self.reserved: TaskOptions | None = None
         self.lets_in_s = 0.0
         self.host: bytes = node

@@ -116,6 +116,8 @@ def can_be_planned(job: Job, task: Task, now: float) -> bool:
     options = task.spec.options
     if not options.cpus or options.resources or options.is_process or task.is_unplanned:
         return False
+    if job.has_validation:  # a plan knows one run of each task
+        return False
     if task.failed_on is not None or task.avoided is not None or task.failed_builds is not None:
         return False
     if task.not_before > now or task.node_deaths or task.retractions > RETRACTIONS_MAX:

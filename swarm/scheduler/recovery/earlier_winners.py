@@ -29,10 +29,13 @@ CHOOSER: Final = b"\xff" * NODE_ID_SIZE
 """Stands for the node in a fact that says which attempt won."""
 
 
-def choice_of(winner: Completion) -> Completion:
-    """Return the fact that an attempt has won; to a leader of 0.1.0 it is a failure that costs no retry."""
+def choice_of(winner: Completion, node: bytes = b"") -> Completion:
+    """Return the fact that an attempt has won; to a leader of 0.1.0 it is a failure that costs no retry.
+
+    With a quorum the `node` of the attempt is named too, in place of the digest of inputs.
+    """
     failure = Failure(ERROR_NODE, "", "this attempt won", "", b"")
-    return Completion(winner.task, winner.attempt, CHOOSER, b"", 0.0, None, failure)
+    return Completion(winner.task, winner.attempt, CHOOSER, node, 0.0, None, failure)
 
 
 def winners_first(

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final, final
 
-from swarm.core.ids import DIGEST_SIZE, JOB_ID_SIZE, AttemptKey, JobId, NodeId
+from swarm.core.ids import BORROWED_STEP, DIGEST_SIZE, JOB_ID_SIZE, AttemptKey, JobId, NodeId
 from swarm.core.records import Record
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_states import ASSIGNED, DONE, READY, WAITING, Task
@@ -80,7 +80,8 @@ def attempts_untrusted(node: NodeId, body: Body, is_beside: bool = False) -> lis
 
 def copies_untrusted(node: NodeId, body: Body) -> list[Found]:
     """Return the copies of objects that a node lists next in a body; raises DecodeError."""
-    return [Found.copy_untrusted(node, row) for row in body.take_list()]
+    copies = [Found.copy_untrusted(node, row) for row in body.take_list()]
+    return [row for row in copies if row.output < BORROWED_STEP]  # a node drops what it borrowed by itself
 
 
 def adopt_found(
@@ -137,7 +138,9 @@ def _adopt_attempt(job: Job, row: Found, dispatcher: Dispatcher) -> None:
         if row.is_beside:
             worker.set_beside(row.key())
         return
-    is_extra = 0 < len(task.running) < task.runs_max() and row.node not in task.running.values()
+    has_quorum = task.spec.options.validation is not None
+    has_room = has_quorum or len(task.running) < task.runs_max()
+    is_extra = has_room and len(task.running) > 0 and row.node not in task.running.values()
     if not is_extra and row.key() not in worker.cancelled and _has_done_more(task, row, dispatcher):
         for attempt, node in list(task.running.items()):
             dispatcher.cancel(job, row.task, attempt, node)
@@ -153,7 +156,9 @@ def _adopt_attempt(job: Job, row: Found, dispatcher: Dispatcher) -> None:
         dispatcher.cancel(job, row.task, row.attempt, row.node)
         return
     assert is_extra or task.state in (WAITING, READY), "an adoptable task waits or is ready"
-    if is_extra:
+    if has_quorum:
+        dispatcher.redundancy.begin(job, task)
+    elif is_extra:
         task.spare_attempt = max(row.attempt, *task.running)
     job.adopt(task, row.attempt, row.node, task.waiting_count > 0)
     estimate_s = dispatcher.estimates.task_s(task)

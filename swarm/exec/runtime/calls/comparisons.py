@@ -1,0 +1,129 @@
+"""Comparing two results of a task inside an executor; `swarm.wire.validation` has the layouts."""
+
+from __future__ import annotations
+
+import json
+import os
+import pickle
+import subprocess
+import sys
+from pathlib import Path
+from typing import Any, Final
+
+from swarm.exec.runtime.failures import AttemptFailed, node_failure, sendable
+from swarm.exec.runtime.files import InputFiles
+from swarm.exec.runtime.task_data import TaskInput
+from swarm.serialization.serialize import load_value
+from swarm.validators import Script, equal
+from swarm.wire.codec import unpack_untrusted
+from swarm.wire.facts import Output
+from swarm.wire.messages import ENCODING_DIRECTORY, ENCODING_RAW
+from swarm.wire.validation import DIFFERENT, EQUAL, UNDECIDED, verdict_output
+
+TRY_LATER: Final = 3
+"""The exit status by which a validator script of BOINC says that it could not judge at present."""
+MESSAGE_MAX: Final = 200
+
+
+def run_comparison(payload: bytes, inputs: list[TaskInput], folder: Path) -> list[Output]:
+    """Return the verdict on two results, or on one that is given twice.
+
+    An exception of the comparison is a verdict, too: a corrupt result may cause it.
+
+    Raises:
+        AttemptFailed: this node could not judge.
+    """
+    order: Any = unpack_untrusted(payload)
+    packed, count, keys, attempts, durations_s = order
+    sides = [inputs[:count], inputs[count : 2 * count]]
+    try:
+        comparer = load_value(packed[1:], packed[0]) if packed else equal
+        is_check = keys[0] == keys[1]
+        program = (comparer.init if is_check else comparer.compare) if isinstance(comparer, Script) else None
+        if program is None:
+            verdict, message = _call(equal if isinstance(comparer, Script) else comparer, *sides), ""
+        else:
+            words = _arguments(sides[:1] if is_check else sides, attempts, durations_s, folder)
+            verdict, message = _run(program, words, folder)
+    except (AttemptFailed, MemoryError):
+        raise
+    except (Exception, SystemExit) as error:
+        verdict, message = UNDECIDED, f"the comparison raised {type(error).__name__}: {error}"
+    return [verdict_output(keys[0], keys[1], verdict, sendable(" ".join(message.split())[:MESSAGE_MAX]))]
+
+
+def _call(compare: Any, firsts: list[TaskInput], seconds: list[TaskInput]) -> int:
+    for first, second in zip(firsts, seconds, strict=True):
+        if (first.digest, first.encoding) == (second.digest, second.encoding):
+            continue
+        answer = compare(first.load(), second.load())
+        if answer is None:
+            raise TypeError("compare returned None; return True or False")
+        if not answer:
+            return DIFFERENT
+    return EQUAL
+
+
+def _arguments(
+    sides: list[list[TaskInput]], attempts: list[int], durations_s: list[float], folder: Path
+) -> dict[str, list[str]]:
+    """Return what each word among a script's arguments stands for."""
+    words: dict[str, list[str]] = {}
+    for at, side in enumerate(sides):
+        suffix = "2" if at else ""
+        words[f"files{suffix}"] = _files_of(side, folder / f"result{at + 1}")
+        words[f"result_id{suffix}"] = [str(attempts[at])]
+        words[f"runtime{suffix}"] = [f"{durations_s[at]:f}"]
+    return words
+
+
+def _files_of(outputs: list[TaskInput], folder: Path) -> list[str]:
+    """Write the outputs of a run into a new folder, and return the files in order."""
+    folder.mkdir()
+    files = InputFiles(outputs, folder)
+    paths: list[Path] = []
+    for index, output in enumerate(outputs):
+        place = folder / str(index)
+        if output.encoding in (ENCODING_RAW, ENCODING_DIRECTORY):
+            files.put(index, place.name, True)
+        else:
+            place.write_bytes(_content_of(output.load()))
+        paths.extend(
+            sorted([one for one in place.rglob("*") if one.is_file()]) if place.is_dir() else [place]
+        )
+    if len(paths) > 1 and outputs[0].encoding == ENCODING_RAW and outputs[0].data == b"":
+        del paths[0]  # the standard output of a program that only writes files
+    return [str(path) for path in paths]
+
+
+def _content_of(value: object) -> bytes:
+    if isinstance(value, str):
+        return value.encode()
+    try:
+        return json.dumps(value, sort_keys=True).encode()
+    except (TypeError, ValueError):
+        return pickle.dumps(value)
+
+
+def _run(program: tuple[str, bytes, list[str]], words: dict[str, list[str]], folder: Path) -> tuple[int, str]:
+    name, content, wanted = program
+    path = folder / "bin" / name
+    path.parent.mkdir()
+    path.write_bytes(content)
+    path.chmod(0o755)
+    argv = [sys.executable, str(path)] if name.endswith(".py") else [str(path)]
+    argv.extend([value for word in wanted for value in words[word]])
+    ended = subprocess.run(
+        argv,
+        cwd=folder,
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.DEVNULL,
+        stderr=subprocess.PIPE,
+        check=False,
+    )
+    last = os.fsdecode(ended.stderr).strip().rpartition("\n")[2]
+    if ended.returncode == TRY_LATER:
+        raise AttemptFailed(node_failure(f"{name} asks to be run again later (exit status {TRY_LATER})"))
+    if ended.returncode < 0:
+        return (UNDECIDED, f"{name} was killed by signal {-ended.returncode}")
+    return (EQUAL, "") if ended.returncode == 0 else (DIFFERENT, f"{name} said: {last}" if last else "")

@@ -1,0 +1,294 @@
+"""Carrying out what the tallies of tasks with a quorum say: more runs, comparisons, a winner or a failure.
+
+Completions of such tasks go into their tallies, and nothing else learns of them until one is accepted. That
+one is then taken like the success of any task. The choice is recorded as a fact of the job: among results
+that agree without being the same bytes, and for a trusted node's lone result, a new leader keeps to it.
+"""
+
+from __future__ import annotations
+
+import math
+from typing import Final, final
+
+from swarm.core.ids import JobId, NodeId
+from swarm.scheduler.config import SchedulerConfig
+from swarm.scheduler.jobs.job import Job
+from swarm.scheduler.jobs.task_graph import expected_inputs_digest
+from swarm.scheduler.jobs.task_states import DONE, Task
+from swarm.scheduler.placement.dispatch import Dispatcher
+from swarm.scheduler.placement.node_choice import choose_worker, lacking_data, without_failed_builds
+from swarm.scheduler.placement.workers import Worker
+from swarm.scheduler.records.core import JobRecords
+from swarm.scheduler.recovery.earlier_winners import CHOOSER, choice_of
+from swarm.scheduler.validation.reputation import Reputation
+from swarm.scheduler.validation.tally import (
+    ACCEPT,
+    COMPARE,
+    NO_AGREEMENT,
+    RUN,
+    TOO_MANY_ERRORS,
+    Step,
+    Tally,
+    Vote,
+)
+from swarm.scheduler.validation.verdicts import failure_of, who_answered
+from swarm.wire.facts import Completion, Failure
+from swarm.wire.messages import ERROR_NODE
+from swarm.wire.validation import DIFFERENT, EQUAL
+
+FAULT_PAUSE_S: Final = 0.5
+"""Before the next run, for each one that has failed because of its node."""
+LACKING_PAUSE_S: Final = 0.5
+
+
+@final
+class Validator:
+    """Serves the open tasks of `swarm.scheduler.placement.redundancy`.
+
+    Attributes:
+        due_at: when a pass is wanted although nothing has happened.
+    """
+
+    def __init__(
+        self,
+        config: SchedulerConfig,
+        dispatcher: Dispatcher,
+        records: JobRecords,
+        reputation: Reputation,
+        names: dict[NodeId, str],
+    ) -> None:
+        self._config: Final = config
+        self._dispatcher: Final = dispatcher
+        self._redundancy: Final = dispatcher.redundancy
+        self._records: Final = records
+        self._reputation: Final = reputation
+        self._names: Final = names
+        self.due_at = math.inf
+
+    # Facts
+
+    def take(self, job: Job, task: Task, completion: Completion, is_live: bool, now: float) -> bool:
+        """Take a fact about a task; return whether it is one more success with the accepted bytes."""
+        tally = self._redundancy.begin(job, task)
+        if completion.node == CHOOSER:
+            tally.add_choice(completion.attempt, completion.inputs_digest)
+            return False
+        if task.running.get(completion.attempt) == completion.node:
+            job.give_back(task, completion.attempt)
+        vote = tally.add(completion)
+        if vote is None:
+            if completion.failure is not None and completion.failure.kind == ERROR_NODE:
+                task.not_before = now + FAULT_PAUSE_S * len(tally.faults)
+            return False
+        if len(vote.outputs) != task.spec.output_count:
+            tally.votes.pop()
+            return False
+        worker = self._dispatcher.workers.get(vote.node)
+        vote.instance = worker.instance if is_live and worker is not None else None
+        vote.is_trusted = tally.rules.is_adaptive and self._reputation.trusts(job.job, task.index, vote.node)
+        winner = tally.winner
+        if winner is None or task.state != DONE:
+            return task.is_final()  # to be released
+        if is_live and completion.inputs_digest == task.inputs_digest:
+            self._score(tally, winner, [vote], now)
+        self.note_losers(task)
+        return vote.key == winner.key or task.is_released
+
+    def take_loss(self, job: Job, task: Task, sender: NodeId) -> None:
+        """Take that a node could not get a result of a task, perhaps for a comparison.
+
+        Another node is to try. If the sender is cut off from no holder, its own result is gone.
+        """
+        tally = task.tally
+        if tally is None or task.is_final():
+            return
+        for attempt, node in list(task.running.items()):
+            if node == sender and attempt in tally.comparisons:
+                self._dispatcher.cancel(job, task.index, attempt, node)
+                job.give_back(task, attempt)
+                cut_from = self._dispatcher.workers[node].cut_from
+                if not any([vote.node in cut_from for vote in tally.votes]):
+                    tally.lose(node)
+
+    # Verdicts
+
+    def open_tasks(self, job: Job) -> list[Task]:
+        """Return the open tasks of a job that are not final, inputs before what needs them."""
+        tasks = self._redundancy.open.get(job.job)
+        if tasks is None:
+            return []
+        for index in [index for index, task in tasks.items() if task.is_final()]:
+            del tasks[index]
+        if not tasks:
+            self.forget_job(job.job)
+            job.disagreement = ""
+        return [tasks[index] for index in sorted(tasks)]
+
+    def give_up(self, job: Job, task: Task) -> None:
+        """Fail a task if it is beyond hope."""
+        tally = task.tally
+        step = None if tally is None or task.is_final() else self._step(job, task, tally)
+        if tally is not None and step is not None and step.kind in (TOO_MANY_ERRORS, NO_AGREEMENT):
+            last = (tally.errors or tally.faults or [vote.completion for vote in tally.votes])[-1]
+            task.ran_on, task.duration_s = last.node, last.duration_s
+            job.fail(task, job.details.fitted(failure_of(tally, step.kind, self._names)))
+
+    def choose_winner(self, job: Job, task: Task, now: float) -> Vote | None:
+        """Return the result of a task that the caller is to accept, if there is one, and score its runs."""
+        tally = task.tally
+        if tally is None or task.is_final():
+            return None
+        if tally.winner is not None:
+            self._redundancy.begin(job, task)
+        step = self._step(job, task, tally)
+        if step is None or step.kind != ACCEPT:
+            return None
+        winner = step.votes[0]
+        if not tally.is_chosen(winner):
+            self._score(tally, winner, tally.votes_on(tally.inputs), now)
+            self._records.add_completion(job.job, choice_of(winner.completion, winner.node))
+            tally.add_choice(winner.completion.attempt, winner.node)
+        for vote in tally.votes:
+            vote.is_scored = True
+        tally.winner = winner
+        return winner
+
+    def is_held(self, vote: Vote) -> bool:
+        """Return whether the node that reported a result has not been started anew since."""
+        worker = self._dispatcher.workers.get(vote.node)
+        return worker is not None and vote.instance is not None and worker.instance == vote.instance
+
+    def note_losers(self, task: Task) -> None:
+        """Have what other runs of a DONE task left on their nodes released together with the winner."""
+        for vote in [] if task.tally is None else task.tally.votes:
+            if vote.node not in task.holders and vote.node in self._dispatcher.workers:
+                task.copies.setdefault(vote.node, {})
+
+    def _score(self, tally: Tally, winner: Vote, votes: list[Vote], now: float) -> None:
+        is_checked = tally.support(winner, tally.votes_on(winner.completion.inputs_digest)) > 1
+        for vote in votes:
+            relation = tally.relation(winner, vote)
+            is_wrong = relation == DIFFERENT and (is_checked or tally.is_rejected(vote))
+            if not vote.is_scored and (is_wrong or (is_checked and relation == EQUAL)):
+                self._reputation.score(vote.node, not is_wrong, now)
+            vote.is_scored = True
+
+    def _step(self, job: Job, task: Task, tally: Tally) -> Step | None:
+        """Return what is to be done for a task, None while an input has no winner."""
+        if task.waiting_count:
+            tally.step = None
+            return None
+        inputs = expected_inputs_digest(job.tasks, task)
+        return None if inputs is None else tally.next_step(inputs, self._config.node_faults_max)
+
+    # Runs
+
+    def serve(self, jobs: dict[JobId, Job], now: float) -> None:
+        """Give out the runs and comparisons that open tasks lack."""
+        self.due_at = math.inf
+        for job_id in list(self._redundancy.open):
+            job = jobs[job_id]
+            job.disagreement = ""
+            tasks = self.open_tasks(job)
+            if tasks and not job.verdict and not job.is_suspended:
+                served = [self._serve(job, task, now) for task in tasks]
+                self._redundancy.unserved[job_id] = served.count(False)
+        self._redundancy.has_news = False
+
+    def _serve(self, job: Job, task: Task, now: float) -> bool:
+        """Give out what one task lacks; return False when it waits for a node."""
+        tally = task.tally
+        step = None if tally is None else self._step(job, task, tally)
+        if tally is None or step is None or task.index in job.suspended_tasks:
+            return True
+        if tally.winner is not None or step.kind not in (RUN, COMPARE):
+            self.due_at = now  # it is judged in the next pass
+            return True
+        is_comparing = step.kind == COMPARE
+        lacking = (1 if is_comparing else step.runs) - self._count_timely(job, task, tally, is_comparing, now)
+        if lacking <= 0:
+            return True
+        if job.has_brought and not is_comparing and lacking_data(job, task) >= 0:
+            job.lacking[task.index] = lacking_data(job, task)
+            task.not_before = max(task.not_before, now + LACKING_PAUSE_S)
+        if task.not_before > now:
+            self.due_at = min(self.due_at, task.not_before)
+            return True
+        if tally.rules.deadline_s:
+            self.due_at = min(self.due_at, now + tally.rules.deadline_s)
+        if is_comparing:
+            return self._compare(job, task, tally, step.votes, now)
+        for _ in range(lacking):
+            if not self._run(job, task, tally, now):
+                return False
+        return True
+
+    def _count_timely(self, job: Job, task: Task, tally: Tally, is_comparing: bool, now: float) -> int:
+        """Return how many runs, or else comparisons, are under way and within the deadline."""
+        count, deadline_s = 0, tally.rules.deadline_s
+        for attempt, node in task.running.items():
+            if (attempt in tally.comparisons) != is_comparing:
+                continue
+            if deadline_s:
+                late_at = self._dispatcher.workers[node].since[(job.job, task.index, attempt)] + deadline_s
+                if late_at <= now:
+                    continue
+                self.due_at = min(self.due_at, late_at)
+            count += 1
+        return count
+
+    def _run(self, job: Job, task: Task, tally: Tally, now: float) -> bool:
+        dispatcher = self._dispatcher
+        unused = self._redundancy.unused(task, tally, dispatcher.workers)
+        if not unused and not task.running and not job.disagreement:
+            answers = who_answered(tally, self._names)
+            need = f"task {task.spec.name!r} needs another node for its quorum of {tally.rules.quorum}"
+            job.disagreement = f"waiting: {need}: {answers}" if answers else f"waiting: {need}"
+        able = self._redundancy.preferred(task, without_failed_builds(task, unused, now), now)
+        admitting = dispatcher.nesting.admitting(job, task, able)
+        worker = choose_worker(job, task, admitting, dispatcher.estimates, self._config, now)
+        worker = worker or dispatcher.nesting.lender(job, task, able)
+        if worker is not None:
+            dispatcher.give(job, task, worker, False)
+        return worker is not None
+
+    def _compare(self, job: Job, task: Task, tally: Tally, votes: list[Vote], now: float) -> bool:
+        dispatcher, options = self._dispatcher, task.spec.options
+        holders = [vote.node for vote in votes if vote.is_large]
+        gone = [node for node in holders if node not in dispatcher.workers]
+        fitting = [one for one in dispatcher.workers.values() if one.could_run(options) and not one.is_legacy]
+        able = [worker for worker in fitting if _reaches(worker, holders, now)]
+        if gone or (fitting and not able):
+            lost = (gone or holders)[-1]
+            tally.lose(lost)
+            if not gone:  # else it would be made there again and again
+                failure = Failure(ERROR_NODE, "", "no node could fetch its result to compare it", "", b"")
+                tally.add(Completion(task.index, task.attempts, lost, b"", 0.0, None, failure))
+            self.due_at = now
+            return True
+        able = [worker for worker in able if worker.node not in task.running.values()]
+        able = [worker for worker in able if not worker.quarantine] or able
+        able = [worker for worker in able if worker.node not in (task.failed_on or {})] or able
+        # A faulty node may also compare wrongly, so one without a result goes first, unless bytes must move.
+        voters = [vote.node for vote in votes]
+        first = [
+            worker for worker in able if worker.node in holders or not (holders or worker.node in voters)
+        ]
+        for worker in first + able:
+            if worker.has_room(options, 0.0, True, self._config):
+                tally.comparisons[dispatcher.give_comparison(job, task, worker, votes)] = True
+                return True
+        return False
+
+    def forget_job(self, job: JobId) -> None:
+        """Forget a job that is gone."""
+        self._redundancy.open.pop(job, None)
+        self._redundancy.unserved.pop(job, None)
+
+
+def _reaches(worker: Worker, holders: list[NodeId], now: float) -> bool:
+    """Return whether a node gets objects from all these, as far as is known."""
+    for holder in holders:
+        if holder != worker.node and (worker.copies_nothing or worker.cut_from.get(holder, now) > now):
+            return False
+    return True
