@@ -57,7 +57,9 @@ def simulated_task(
         waits: whether it waits for other tasks when its work is done, for half as long.
         hints: what its submitter expects of it.
     """
-    payload = pack([seconds, sizes, fails, is_random, *([True] if waits else [])])
+    rules = options.validation
+    more = ([True] if waits else []) if rules is None else [waits, True, len(rules.comparer) > 0]
+    payload = pack([seconds, sizes, fails, is_random, *more])
     return TaskSpec(KIND_PROGRAM, name, -1, payload, inputs, len(sizes), options, is_kept, hints)
 
 

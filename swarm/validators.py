@@ -86,7 +86,10 @@ class Script:
 
 
 def script(
-    compare: str | os.PathLike[str] | None = None, init: str | os.PathLike[str] | None = None, *, folder: str | os.PathLike[str] = "."
+    compare: str | os.PathLike[str] | None = None,
+    init: str | os.PathLike[str] | None = None,
+    *,
+    folder: str | os.PathLike[str] = ".",
 ) -> Script:
     """Return a comparison by programs, called as BOINC's script validator calls them; exit status 0 is yes.
 
@@ -109,7 +112,9 @@ def script(
     )
 
 
-def _read(given: object, folder: Path, known: tuple[str, ...], default: list[str]) -> tuple[str, bytes, list[str]]:
+def _read(
+    given: object, folder: Path, known: tuple[str, ...], default: list[str]
+) -> tuple[str, bytes, list[str]]:
     if not isinstance(given, (str, os.PathLike)):
         raise ConfigError(f"a validator script is the path of a file, not {given!r}")
     text = os.fsdecode(given)

@@ -71,6 +71,7 @@ class RunChecker(Checker):
         plain: jobs of tasks that need nothing and succeed with small results, and that nobody cancels. What
             needs another task may have to run again because the other's result is lost.
         speculative: jobs whose tasks may run twice where others may run once; the loser is stopped (E4).
+        redundant: jobs with a quorum, whose tasks may run on all hosts at once.
     """
 
     def __init__(self, truth: Truth, records: RecordChecker) -> None:
@@ -78,6 +79,7 @@ class RunChecker(Checker):
         self._records: Final = records
         self.plain: Final[dict[bytes, bool]] = {}
         self.speculative: Final[dict[bytes, bool]] = {}
+        self.redundant: Final[dict[bytes, bool]] = {}
         self._won: dict[tuple[bytes, int], float] = {}
         self._begun: dict[tuple[bytes, int], list[tuple[int, int, float]]] = {}
         self._givers: dict[tuple[bytes, int], dict[int, bool]] = {}
@@ -142,6 +144,8 @@ class RunChecker(Checker):
                 self.fail("L6", f"task {number} of job {job.hex()[:6]} runs on {names} at once")
 
     def _runs_max(self, job: bytes) -> int:
+        if job in self.redundant:
+            return len(self.cluster.hosts)
         return 2 if job in self.speculative else 1
 
     def _note_runs(self, key: tuple[bytes, int], runs: list[tuple[int, float]]) -> None:

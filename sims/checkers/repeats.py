@@ -10,6 +10,7 @@ from sims.mesh.host import Host
 from sims.mesh.observer import LINK_LOST, MESSAGE
 from swarm.core.effects import Effect, ExecutorTask, Notify
 from swarm.core.ids import NodeId, ObjectName
+from swarm.wire.messages import KIND_COMPARISON
 
 _REASONS: Final = ("leading", "member_dead", "member_left")
 
@@ -20,7 +21,8 @@ class RepeatChecker(Checker):
     Each side of a cut that runs it has a leadership of its own. A holder is lost when it goes down, when one
     that may lead holds it gone or loses the stream to it, and when somebody cannot get a copy from it.
     Where runs differ, each result that is lost with a holder makes all behind it run again, one after the
-    other. Each run of a speculative task may have a second copy. `RunChecker` demands more where all is well.
+    other. Each run of a speculative task may have a second copy, and one with a quorum a run on every
+    host. `RunChecker` demands more where all is well.
     """
 
     def __init__(self, truth: Truth) -> None:
@@ -58,7 +60,7 @@ class RepeatChecker(Checker):
             self._failed_copies[name[0]] = self._failed_copies.get(name[0], 0) + 1
 
     def on_task(self, host: Host, task: ExecutorTask, begin_s: float, end_s: float, how: str) -> None:
-        if how != "done":
+        if how != "done" or task.kind == KIND_COMPARISON:
             return
         job = task.job
         count = self._successes.get((job, task.task), 0) + 1

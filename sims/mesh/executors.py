@@ -10,7 +10,8 @@ from swarm.core.errors import DecodeError
 from swarm.core.ids import ObjectName
 from swarm.wire.codec import Body, unpack_untrusted
 from swarm.wire.executor_frames import DONE, FAILED
-from swarm.wire.messages import ENCODING_RAW, ERROR_TASK, INLINE_SIZE_MAX
+from swarm.wire.messages import ENCODING_RAW, ERROR_TASK, INLINE_SIZE_MAX, KIND_COMPARISON
+from swarm.wire.validation import DIFFERENT, EQUAL, verdict_output
 
 
 @final
@@ -45,6 +46,8 @@ def run_time_s(task: ExecutorTask) -> float:
 def begins_to_wait(executor: Executor) -> bool:
     """Return whether the first task of an executor has done its work and waits for others from now on."""
     task = executor.queue[0]
+    if task.kind == KIND_COMPARISON:
+        return False
     try:
         body = Body([unpack_untrusted(task.payload)]).take_body()
         for _ in range(4):
@@ -64,12 +67,36 @@ def spoilt(task: ExecutorTask) -> list[object]:
     return [FAILED, task.handle, failure, 0.0]
 
 
+def comparison(task: ExecutorTask) -> list[object]:
+    """Return the frame at the end of a comparison: two results agree if their first outputs are the same."""
+    order = Body([unpack_untrusted(task.payload)]).take_body()
+    order.take_bytes()
+    count, keys = order.take_int(), order.take_body()
+    verdict = EQUAL if task.inputs[0].digest == task.inputs[count].digest else DIFFERENT
+    return [
+        DONE,
+        task.handle,
+        [verdict_output(keys.take_bytes(), keys.take_bytes(), verdict, "").to_wire()],
+        0.0,
+    ]
+
+
+def lie_of(task: ExecutorTask, name: str, share: float) -> bytes:
+    """Return what a host that gets a share of its results wrong mixes into this one, b"" for nothing."""
+    if share <= 0:
+        return b""
+    own = name.encode()
+    drawn = blake2b(own + task.job + f"{task.task}/{task.attempt}".encode(), digest_size=1).digest()[0]
+    return own if drawn < 256 * share else b""
+
+
 def outcome(
-    task: ExecutorTask, seconds: float, salt: bytes = b""
+    task: ExecutorTask, seconds: float, salt: bytes = b"", lie: bytes = b""
 ) -> tuple[list[object], list[tuple[ObjectName, bytes, int]]]:
     """Return the frame that a task's executor sends at its end, and what the task leaves in the store.
 
-    The payload is msgpack: [seconds, size of each output ..., fails?, is random?, waits?]. One that
+    The payload is msgpack: [seconds, size of each output ..., fails?, is random?, waits?, has a quorum?,
+    is compared?]. The further outputs of one that is compared differ between runs. One that
     waits takes half its time longer, beside others. Outputs are a digest of
     the task's number and its inputs' digests, so that they depend on what was computed and on nothing else;
     those of a random task depend on the salt too.
@@ -78,13 +105,16 @@ def outcome(
         task: which task.
         seconds: how long it took.
         salt: differs between runs, for tasks whose results do.
+        lie: changes the result of a task with a quorum.
     """
+    if task.kind == KIND_COMPARISON:
+        return (comparison(task), [])
     try:
         body = Body([unpack_untrusted(task.payload)]).take_body()
         body.take_number()
         sizes = [Body([size]).take_int() for size in body.take_list()]
         fails = body.take_bool()
-        is_random = body.take_bool() if body.has_more() else False
+        is_random, _, has_quorum, is_compared = [body.has_more() and body.take_bool() for _ in range(4)]
     except DecodeError as error:
         failure: list[object] = [ERROR_TASK, "DecodeError", f"not a simulated task: {error}", "", b""]
         return ([FAILED, task.handle, failure, 0.0], [])
@@ -94,10 +124,12 @@ def outcome(
     stuff = b"".join([given.digest for given in task.inputs])
     if is_random:
         stuff += salt
+    if has_quorum:
+        stuff += lie
     outputs: list[object] = []
     stored: list[tuple[ObjectName, bytes, int]] = []
     for number, size in enumerate(sizes):
-        seed = f"{task.task}/{number}".encode() + task.job + stuff
+        seed = f"{task.task}/{number}".encode() + task.job + stuff + (salt if is_compared and number else b"")
         if size <= INLINE_SIZE_MAX:
             data = (blake2b(seed).digest() * (size // 64 + 1))[:size]
             outputs.append([blake2b(data, digest_size=16).digest(), size, ENCODING_RAW, data])

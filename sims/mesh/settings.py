@@ -38,6 +38,7 @@ class HostSpec:
         drift_ppm: how much faster than true time its clock runs, parts per million, above -500,000 and at
             most 1e8.
         machine: equal for hosts that are one machine, and so lose their disks together; "" for its own.
+        lie_share: of the results of tasks with a quorum that it gets wrong, 0 to 1.
     """
 
     name: str
@@ -50,6 +51,7 @@ class HostSpec:
     python: str = "3.11"
     drift_ppm: float = 0.0
     machine: str = ""
+    lie_share: float = 0.0
 
     def __post_init__(self) -> None:
         if not 0 < len(self.name) <= 64:

@@ -7,7 +7,7 @@ from typing import Final
 from sims.mesh import trace as kinds
 from sims.mesh.carrier import Carrier
 from sims.mesh.engine import Event
-from sims.mesh.executors import Executor, begins_to_wait, outcome, run_time_s, spoilt
+from sims.mesh.executors import Executor, begins_to_wait, lie_of, outcome, run_time_s, spoilt
 from sims.mesh.host import Host
 from sims.mesh.observer import Observer
 from sims.mesh.stream import NEVER, Arrival
@@ -113,7 +113,8 @@ class Workplace(Carrier):
         host.runs += 1
         salt = host.node_id + task.attempt.to_bytes(4, "big")
         took_s = now - executor.begun_s
-        frame, stored = (spoilt(task), []) if host.is_spoilt else outcome(task, took_s, salt)
+        lie = lie_of(task, host.spec.name, host.spec.lie_share)
+        frame, stored = (spoilt(task), []) if host.is_spoilt else outcome(task, took_s, salt, lie)
         for name, digest, size in stored:
             host.store[name] = (digest, size)
             host.kept.pop(name, None)

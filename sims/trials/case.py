@@ -61,6 +61,8 @@ class JobPlan:
         prints: whether tasks have a second output, a small one that nobody needs.
         checkpoints: whether its client, a session, drops most futures as it goes and submits checkpoints.
         is_speculative: whether a slow task may get a second copy.
+        quorum, copies, deadline_s, is_adaptive: of its tasks; a quorum of 0 for none.
+        is_compared: whether results agree by a comparison only, as their second outputs differ between runs.
         submitter, priority: decide its share of the mesh.
     """
 
@@ -89,6 +91,11 @@ class JobPlan:
     prints: bool = False
     checkpoints: bool = False
     is_speculative: bool = False
+    quorum: int = 0
+    copies: int = 0
+    deadline_s: float = 0.0
+    is_adaptive: bool = False
+    is_compared: bool = False
     submitter: str = ""
     priority: int = 0
 

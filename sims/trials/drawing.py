@@ -36,6 +36,8 @@ def draw(seed: int, profile: str) -> Case:
     if profile in RELAYED:
         case = _relayed(case, Rng(f"{profile}:{seed}:relayed"))
     case = _talking(case, Rng(f"{profile}:{seed}:talking"))
+    if profile == "liars":
+        return _lying(case, Rng(f"{profile}:{seed}:lying"))
     return _checkpointing(case, Rng(f"{profile}:{seed}:checkpoints")) if profile == "sessions" else case
 
 
@@ -195,6 +197,30 @@ def _stragglers(seed: int, rng: Rng) -> Case:
             events.append(Event(at_s=round(at_s + 12.0, 3), kind="revive"))
         at_s += rng.uniform(13.0, 18.0)
     return replace(case, profile="stragglers", hosts=tuple(hosts), events=tuple(events), jobs=tuple(jobs))
+
+
+def _liars(seed: int, rng: Rng) -> Case:
+    """The faults of the soak; in the end all hosts are there, so that the honest ones make every quorum."""
+    count = 5 + rng.below(3)
+    return replace(_mixed(seed, "liars", rng, count, 45.0), core=tuple(range(count)))
+
+
+def _lying(case: Case, rng: Rng) -> Case:
+    """Let one or two hosts compute wrongly, and give every job a quorum; its tasks fit all hosts."""
+    liars = rng.sample(list(range(len(case.hosts))), 1 + rng.below(2))
+    share = rng.choose([1.0, 1.0, 0.3])
+    hosts = [replace(host, lie_share=share if at in liars else 0.0) for at, host in enumerate(case.hosts)]
+    jobs: list[JobPlan] = []
+    for plan in case.jobs:
+        is_adaptive = share == 1.0 and rng.unit() < 0.3
+        quorum = 2 if is_adaptive else rng.choose([2, 2, 3])
+        plain = replace(plan, cpus=1.0, memory_bytes=0, resources=(), is_random=False, is_speculative=False)
+        copies, deadline_s = quorum + rng.choose([0, 0, 1]), rng.choose([0.0, 0.0, 1.0, 5.0])
+        redundant = replace(
+            plain, quorum=quorum, copies=copies, deadline_s=deadline_s, is_adaptive=is_adaptive
+        )
+        jobs.append(replace(redundant, is_compared=rng.unit() < 0.4))
+    return replace(case, hosts=tuple(hosts), jobs=tuple(jobs))
 
 
 def _lossy(seed: int, rng: Rng) -> Case:
@@ -465,6 +491,7 @@ PROFILES: Final[dict[str, Callable[[int, Rng], Case]]] = {
     "owners": _owners,
     "sessions": _sessions,
     "stragglers": _stragglers,
+    "liars": _liars,
 }
 """soak: 5 to 8 nodes, a minute of every fault; small: 1 to 4 nodes; pair: 2 or 3 without loss; calm: only
 single crashes; handover: only crashes of leaders; lossy: no fault but loss; large: 12 to 24 nodes; apart:

@@ -13,6 +13,7 @@ from swarm.core.resources import resources_of
 from swarm.wire.facts import Output
 from swarm.wire.job_part import JobPart, TaskOptions, TaskSpec, data_payload
 from swarm.wire.messages import ENCODING_RAW, INLINE_SIZE_MAX, KIND_DATA
+from swarm.wire.validation import RUNS_MAX, Validation
 
 PRINTED_BYTES: Final = 10
 
@@ -27,6 +28,7 @@ def parts_of(plan: JobPlan) -> list[JobPart]:
         retries=plan.retries,
         resources=resources,
         is_speculative=plan.is_speculative,
+        validation=_validation_of(plan),
     )
     tasks: list[TaskSpec] = []
     pinned = [TaskOptions(cpus=plan.cpus, tags=(f"node={name}",)) for name in plan.pins]
@@ -46,7 +48,7 @@ def parts_of(plan: JobPlan) -> list[JobPart]:
             simulated_task(
                 name,
                 plan.task_s,
-                [plan.size_bytes, PRINTED_BYTES] if plan.prints else [plan.size_bytes],
+                [plan.size_bytes, PRINTED_BYTES] if plan.prints or plan.is_compared else [plan.size_bytes],
                 inputs,
                 is_kept,
                 pinned[number] if number < len(pinned) else options,
@@ -64,6 +66,14 @@ def parts_of(plan: JobPlan) -> list[JobPart]:
     for first, end in _bounds(plan):
         parts.append(JobPart(first, {} if first else meta, tasks[first:end]))
     return parts
+
+
+def _validation_of(plan: JobPlan) -> Validation | None:
+    if not plan.quorum:
+        return None
+    copies = 1 if plan.is_adaptive else max(plan.quorum, plan.copies)
+    comparer = b"first outputs" if plan.is_compared else b""
+    return Validation(plan.quorum, copies, 1, RUNS_MAX, plan.deadline_s, plan.is_adaptive, False, comparer)
 
 
 def rest_of(plan: JobPlan, parts: list[JobPart]) -> Rest:

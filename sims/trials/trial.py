@@ -25,6 +25,7 @@ from sims.checkers.relayed import Unwrapping
 from sims.checkers.repeats import RepeatChecker
 from sims.checkers.strict import ConfigurationChecker, HoldChecker, LeaseChecker, MinorityChecker
 from sims.checkers.traffic import TrafficChecker
+from sims.checkers.validation import ValidationChecker
 from sims.client import SimulatedClient
 from sims.cluster import Cluster
 from sims.mesh.settings import NodeSettings
@@ -33,7 +34,7 @@ from sims.network import Network
 from sims.network.presets import preset
 from sims.trials.acts import Stage
 from sims.trials.case import Case, Event, JobPlan
-from sims.trials.jobs import consumers_of, parts_of, rest_of, task_count
+from sims.trials.jobs import answers, consumers_of, needs_of, parts_of, rest_of, task_count
 from swarm.core.quorums import STRICT
 from swarm.core.rng import Rng
 from swarm.scheduler.config import SchedulerConfig
@@ -68,6 +69,7 @@ class Trial:
         self._large: Final = LargeResultChecker(self.truth)
         self.cores: Final = CoreChecker(self.truth)
         self.units: Final = UnitChecker(self.truth)
+        self._validation: Final = ValidationChecker(self.truth)
         fences = FenceChecker(self.truth)
         self.held: Final = HeldChecker(self.truth, fences)
         self.checkers: Final[list[Checker]] = [
@@ -91,6 +93,7 @@ class Trial:
             VersionChecker(self.truth),
             self.objects,
             TrafficChecker(self.truth),
+            self._validation,
         ]
         if case.quorum == STRICT:
             self.checkers.append(LeaseChecker(self.truth))
@@ -160,7 +163,10 @@ class Trial:
             "a job's id is a digest of its name"
         )
         random_count = task_count(plan) if plan.is_random else 0
-        self._repeats.on_submitted(client.job, random_count, 2 if plan.is_speculative else 1)
+        runs_max = len(self.case.hosts) if plan.quorum else 2 if plan.is_speculative else 1
+        self._repeats.on_submitted(client.job, random_count, runs_max)
+        if plan.quorum:
+            self._watch_quorum(client.job, plan)
         if plan.is_speculative:
             self.runs.speculative[client.job] = True
         for task in range(task_count(plan)):
@@ -185,6 +191,12 @@ class Trial:
         self.clients.append((plan, client))
         client.poll()
         return client
+
+    def _watch_quorum(self, job: bytes, plan: JobPlan) -> None:
+        self.runs.redundant[job] = True
+        self._validation.answers[job], self._validation.needs[job] = answers(plan, job), needs_of(plan)
+        if plan.is_compared:  # each side of a cut may choose another of the results that agree
+            self.statuses.random_jobs[job] = True
 
     def _ask_for(self, wish: str, plan: JobPlan) -> None:
         for other, client in self.clients:

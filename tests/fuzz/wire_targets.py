@@ -24,6 +24,7 @@ from swarm.home.json_text import to_json
 from swarm.net.streams.websocket import split_batch_untrusted
 from swarm.node import Node
 from swarm.node.config import NodeConfig
+from swarm.scheduler.validation.ledger import node_record_untrusted
 from swarm.wire.channel_frames import ABSENT, ATTACH, header_untrusted, is_channel_frame, pack_header
 from swarm.wire.checkpoint import checkpoint_untrusted, scope_untrusted
 from swarm.wire.codec import Body, Stamp, pack, pack_frame, unpack_frame_untrusted, unpack_untrusted
@@ -45,6 +46,7 @@ from swarm.wire.orders import (
     given_objects_untrusted,
     wanted_objects_untrusted,
 )
+from swarm.wire.validation import Validation, validation_untrusted, verdict_untrusted
 from tests.fuzz.gathering import ROWS, SESSION
 from tests.fuzz.mutation import MSGPACK
 from tests.fuzz.target import Act, Target, Traffic, plain
@@ -319,7 +321,27 @@ WIRE_TARGETS = [
     Target(
         "options",
         _listed(options_untrusted),
-        lambda _: [pack(TaskOptions().to_wire())],
+        lambda _: [
+            pack(TaskOptions().to_wire()),
+            pack(TaskOptions(validation=Validation(2, 3, 1)).to_wire()),
+        ],
+        MSGPACK,
+        (DecodeError,),
+    ),
+    Target(
+        "validation",
+        _listed(lambda fields: validation_untrusted(Body(fields))),
+        lambda _: [pack(list(Validation(2, 3, 1).fields()))],
+        MSGPACK,
+        (DecodeError,),
+    ),
+    Target(
+        "verdict", plain(verdict_untrusted), lambda _: [pack([ME, ONE, 2, "why"])], MSGPACK, (DecodeError,)
+    ),
+    Target(
+        "node record",
+        _listed(node_record_untrusted),
+        lambda _: [pack([ME, 3, 2, 1, 0, 1])],
         MSGPACK,
         (DecodeError,),
     ),

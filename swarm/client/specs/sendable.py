@@ -73,5 +73,5 @@ def _culprit(value: object) -> str:
 
 def shown(value: object) -> str:
     """Return a value as a message shows it: on one line, short, and printable everywhere."""
-    text = hex(value) if isinstance(value, int) else ascii(value)
+    text = hex(value) if isinstance(value, int) and value.bit_length() > 64 else ascii(value)
     return text if len(text) <= _SHOWN_MAX else f"{text[:_SHOWN_MAX]}…"

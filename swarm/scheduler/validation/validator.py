@@ -97,7 +97,7 @@ class Validator:
     def take_loss(self, job: Job, task: Task, sender: NodeId) -> None:
         """Take that a node could not get a result of a task, perhaps for a comparison.
 
-        Another node is to try. If the sender is cut off from no holder, its own result is gone.
+        Another node is to try. If the sender reaches all holders, its own result is gone.
         """
         tally = task.tally
         if tally is None or task.is_final():
@@ -106,8 +106,9 @@ class Validator:
             if node == sender and attempt in tally.comparisons:
                 self._dispatcher.cancel(job, task.index, attempt, node)
                 job.give_back(task, attempt)
-                cut_from = self._dispatcher.workers[node].cut_from
-                if not any([vote.node in cut_from for vote in tally.votes]):
+                workers = self._dispatcher.workers
+                holders = [vote.node for vote in tally.votes if vote.is_large and not vote.is_lost]
+                if not any([one not in workers or one in workers[node].cut_from for one in holders]):
                     tally.lose(node)
 
     # Verdicts
