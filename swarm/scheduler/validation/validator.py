@@ -91,8 +91,11 @@ class Validator:
             return task.is_final()  # to be released
         if is_live and completion.inputs_digest == task.inputs_digest:
             self._score(tally, winner, [vote], now)
-        self.note_losers(task)
-        return vote.key == winner.key or task.is_released
+        if task.is_released:
+            self._dispatcher.release(job, task.index, task.spec.output_count, [vote.node])
+        else:
+            self.note_losers(task)
+        return vote.key == winner.key
 
     def take_loss(self, job: Job, task: Task, sender: NodeId) -> None:
         """Take that a node could not get a result of a task, perhaps for a comparison.
