@@ -16,7 +16,7 @@ from __future__ import annotations
 from typing import Final, final
 
 from swarm.core.ids import NODE_ID_SIZE, NodeId
-from swarm.scheduler.validation.tally import Tally
+from swarm.scheduler.jobs.tally import Tally
 from swarm.wire.facts import Completion, Failure, Output
 from swarm.wire.job_part import TaskSpec
 from swarm.wire.messages import KIND_DATA, KIND_SCRIPT

@@ -16,6 +16,7 @@ from swarm.core.effects import Effect, Message, Notify
 from swarm.core.ids import AttemptKey, JobId, NodeId, short
 from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.jobs.job import Job
+from swarm.scheduler.jobs.tally import Vote
 from swarm.scheduler.jobs.task_graph import give_up_outputs
 from swarm.scheduler.jobs.task_states import ASSIGNED, READY, Task
 from swarm.scheduler.placement.decisions import WHY_EARLIEST, WHY_FOLLOWS, WHY_ONLY_FIT
@@ -35,7 +36,6 @@ from swarm.scheduler.placement.shares import Shares
 from swarm.scheduler.placement.workers import RUNS_NOTHING, Worker
 from swarm.scheduler.planning.experience import Experience
 from swarm.scheduler.planning.planner import Course, Planner
-from swarm.scheduler.validation.tally import Vote
 from swarm.wire.batches import BYTES_MAX, cut_rows, weight_of
 from swarm.wire.facts import Completion
 from swarm.wire.job_part import TaskOptions

@@ -11,10 +11,10 @@ from typing import Final, final
 from swarm.core.ids import JobId, NodeId, borrowed_output
 from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.jobs.job import Job
+from swarm.scheduler.jobs.tally import Tally, Vote
 from swarm.scheduler.jobs.task_states import Task
 from swarm.scheduler.placement.node_choice import make_assignment
 from swarm.scheduler.placement.workers import Worker
-from swarm.scheduler.validation.tally import Tally, Vote
 from swarm.wire.codec import pack
 from swarm.wire.job_part import TaskOptions
 from swarm.wire.messages import KIND_COMPARISON

@@ -13,15 +13,7 @@ from typing import Final, final
 from swarm.core.ids import JobId, NodeId
 from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.jobs.job import Job
-from swarm.scheduler.jobs.task_graph import expected_inputs_digest
-from swarm.scheduler.jobs.task_states import DONE, Task
-from swarm.scheduler.placement.dispatch import Dispatcher
-from swarm.scheduler.placement.node_choice import choose_worker, lacking_data, without_failed_builds
-from swarm.scheduler.placement.workers import Worker
-from swarm.scheduler.records.core import JobRecords
-from swarm.scheduler.recovery.earlier_winners import CHOOSER, choice_of
-from swarm.scheduler.validation.reputation import Reputation
-from swarm.scheduler.validation.tally import (
+from swarm.scheduler.jobs.tally import (
     ACCEPT,
     COMPARE,
     NO_AGREEMENT,
@@ -31,6 +23,14 @@ from swarm.scheduler.validation.tally import (
     Tally,
     Vote,
 )
+from swarm.scheduler.jobs.task_graph import expected_inputs_digest
+from swarm.scheduler.jobs.task_states import DONE, Task
+from swarm.scheduler.placement.dispatch import Dispatcher
+from swarm.scheduler.placement.node_choice import choose_worker, lacking_data, without_failed_builds
+from swarm.scheduler.placement.workers import Worker
+from swarm.scheduler.records.core import JobRecords
+from swarm.scheduler.recovery.earlier_winners import CHOOSER, choice_of
+from swarm.scheduler.validation.reputation import Reputation
 from swarm.scheduler.validation.verdicts import failure_of, who_answered
 from swarm.wire.facts import Completion, Failure
 from swarm.wire.messages import ERROR_NODE

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from swarm.core.ids import NodeId, short
-from swarm.scheduler.validation.tally import NO_AGREEMENT, Tally, Vote
+from swarm.scheduler.jobs.tally import NO_AGREEMENT, Tally, Vote
 from swarm.wire.facts import Completion, Failure
 from swarm.wire.messages import ENCODING_PICKLE, ENCODING_RAW, ERROR_RESULT
 from swarm.wire.plain_values import scalar_text

@@ -6,8 +6,8 @@ from itertools import permutations
 
 import pytest
 
-from swarm.scheduler.validation import tally as steps
-from swarm.scheduler.validation.tally import Tally
+from swarm.scheduler.jobs import tally as steps
+from swarm.scheduler.jobs.tally import Tally
 from swarm.wire.facts import Completion, Failure, Output, digest_of
 from swarm.wire.messages import ENCODING_PICKLE, ENCODING_RAW, ERROR_EXECUTOR_DIED, ERROR_NODE, ERROR_TASK
 from swarm.wire.validation import DIFFERENT, EQUAL, UNDECIDED, Validation, key_of, verdict_output
