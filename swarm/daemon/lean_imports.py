@@ -23,7 +23,8 @@ class _Deferred:
     def __getattr__(self, key: str) -> Any:
         if key.startswith("__"):
             raise AttributeError(key)
-        if sys.modules.get(self._name) is self:
+        loaded: object = sys.modules.get(self._name)
+        if loaded is self:
             return lambda *args, **kwargs: getattr(self, key)(*args, **kwargs)  # noqa: PLW0108 - later
         return getattr(importlib.import_module(self._name), key)
 
