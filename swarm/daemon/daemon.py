@@ -131,6 +131,7 @@ class Daemon:
         self._is_ready = self._is_aside = False
         self.begins_again = False
         self.is_renewing = False
+        self._channels: ChannelLinks | None = None
         self._make_parts()
 
     def channels(self) -> ChannelLinks:
@@ -148,7 +149,6 @@ class Daemon:
         self.links = PeerLinks(credentials, driver.receive_message, driver.on_peer_lost)
         self._on_session = (parts.inputs.on_session_opened, driver.receive_client, driver.on_client_closed)
         self.sessions = Sessions(*self._on_session)
-        self._channels: ChannelLinks | None = None
         self.object_client = ObjectClient(credentials, parts.node.gossip.addresses_of)
         self.services = ServiceParts(parts, self.object_client)
         self.object_server = ObjectServer(
@@ -192,7 +192,11 @@ class Daemon:
         by_name = operations.by_name() | self.services.operations.by_name() | parts.owner.by_name()
         doorkeeper = Doorkeeper(parts.settings.limits, self.pool.server_pid)
         self.api = LocalApi(parts.home, driver, by_name, self._about, doorkeeper)
-        self.world = MeshWorld(
+        self.world = self._make_world()
+
+    def _make_world(self) -> MeshWorld:
+        parts = self._assembly
+        return MeshWorld(
             node_id=parts.key.node_id,
             store=parts.home.store,
             kept=parts.kept,
@@ -204,7 +208,7 @@ class Daemon:
             objects=self.object_client,
             pool=self.pool,
             api=self.api,
-            driver=driver,
+            driver=parts.driver,
             owner=parts.owner,
             is_wanted=parts.is_wanted,
             room=parts.room,
