@@ -40,7 +40,7 @@ LONG_S: Final = 0.25
 MEASURING_S: Final = 0.25
 """For so long the first tasks of a job, if nothing is known of them, run on the best node alone."""
 EQUAL: Final = 0.75
-"""That is left out if the weakest node has this share of the best one's power."""
+"""Nodes count as alike if the weakest has this share of the best one's power, or speed."""
 ONE_HOST_BYTES_S: Final = 400e6
 """The assumed rate of a link while all nodes are on one machine."""
 
@@ -95,7 +95,7 @@ class Planner:
         self._workers: dict[NodeId, Worker] = {}
         self._waiting_jobs = 0
         self._usable = -1
-        self._is_one_host, self._has_probe = False, False
+        self._is_one_host, self._has_probe, self._are_alike = False, False, False
         self.wake_at = math.inf
 
     # Events
@@ -369,12 +369,15 @@ class Planner:
         """Return how many nodes plans may use; the first call of a pass looks at all."""
         if self._usable < 0:
             self._usable, self._is_one_host, self._has_probe = 0, True, False
-            host = b""
+            host, slowest, fastest = b"", math.inf, 0.0
             for worker in self._workers.values():
                 self._usable += 1 if is_usable(worker) else 0
                 self._has_probe = self._has_probe or (worker.is_probed and worker.quarantine != "")
                 self._is_one_host = self._is_one_host and host in (b"", worker.host)
                 host = worker.host
+                if worker.slots > 0:
+                    slowest, fastest = min(slowest, worker.speed), max(fastest, worker.speed)
+            self._are_alike = slowest >= EQUAL * fastest
             assumed_bytes_s = self._config.bandwidth_bytes_s
             self.transfers.links.assumed_bytes_s = ONE_HOST_BYTES_S if self._is_one_host else assumed_bytes_s
         return self._usable
@@ -382,6 +385,8 @@ class Planner:
     def _is_contended(self, job: Job) -> bool:
         """Return whether every core should be busy, or tasks should start in the order of their heaps."""
         self._count_usable()
+        if self._are_alike and len(job.tasks) - job.done > WHOLE_MAX:
+            return True  # any core is as good as another, and the end is far
         return self._waiting_jobs > 1 or job.ready_count > WHOLE_MAX or job.is_in_order or self._has_probe
 
     def _has_data(self, forecast: Forecast, task: Task) -> bool:

@@ -161,7 +161,7 @@ def test_a_fetch_ahead_that_fails_has_nothing_made_again():
 
 
 def test_a_chain_longer_than_a_plan_leaves_room_for_other_tasks():
-    env = mesh()
+    env = mesh(speed=0.5)
     chain = [step("link", 10, inputs=[at - 1] if at else []) for at in range(WHOLE_MAX + 1)]
     env.submit(part(*chain, step("aside", 1)))
     assert sorted(given.order.name for given in env.take_given(2)) == ["aside", "link"]
