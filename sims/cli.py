@@ -37,6 +37,7 @@ class OrderedGroup(click.Group):
     """Lists its commands in the order in which people meet them."""
 
     def list_commands(self, ctx: click.Context) -> list[str]:
+        """Return the names of the commands, in the order of the help."""
         return list(self.commands)
 
 

@@ -101,6 +101,7 @@ class LazyGroup(click.Group):
     """Imports a command's module when the command is called; those of other packages stand after our own."""
 
     def invoke(self, ctx: click.Context) -> Any:
+        """Run the command."""
         try:
             return super().invoke(ctx)
         except KeyboardInterrupt:
@@ -112,9 +113,11 @@ class LazyGroup(click.Group):
             raise (Interrupted() if isinstance(error, KeyboardInterrupt) else error) from None
 
     def list_commands(self, ctx: click.Context) -> list[str]:
+        """Return the names of the commands, in the order of the help."""
         return [*COMMANDS, *plugins()]
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
+        """Load the command of a name; None if there is none."""
         if cmd_name not in COMMANDS:
             point = plugins().get(cmd_name)
             return None if point is None else load_plugin(point)
@@ -125,6 +128,7 @@ class LazyGroup(click.Group):
     def resolve_command(
         self, ctx: click.Context, args: list[str]
     ) -> tuple[str | None, click.Command | None, list[str]]:
+        """Return the name, the command and the remaining words."""
         name = args[0] if args else ""
         if name and name not in COMMANDS and not name.startswith("-"):
             from difflib import get_close_matches
@@ -138,6 +142,7 @@ class LazyGroup(click.Group):
         return super().resolve_command(ctx, args)
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        """List the commands in the help."""
         with formatter.section("Commands"):
             rows = [(name, text) for name, (_, text) in COMMANDS.items()]
             for name, point in plugins().items():

@@ -150,12 +150,10 @@ def make_options(
     held = () if resources == () else resources_of(resources, "resources")
     if not isinstance(speculative, bool):
         raise ConfigError(f"speculative is True or False, not {shown(speculative)}")
-    if crash_retries is not None and (
-        type(crash_retries) is not int or not 0 <= crash_retries <= RETRIES_MAX
-    ):
-        raise ConfigError(
-            f"crash_retries is a whole number from 0 to {RETRIES_MAX}, not {shown(crash_retries)}"
-        )
+    is_count = type(crash_retries) is int and 0 <= crash_retries <= RETRIES_MAX
+    if crash_retries is not None and not is_count:
+        wanted = f"a whole number from 0 to {RETRIES_MAX}"
+        raise ConfigError(f"crash_retries is {wanted}, not {shown(crash_retries)}")
     crashes = 0 if crash_retries is None else crash_retries + 1
     try:
         options = _options(
@@ -174,9 +172,8 @@ def make_options(
             hints,
         )
     except TypeError:
-        raise ConfigError(
-            f"options of a task are plain values, not {(cpus, memory, retries, timeout_s, replicas)}"
-        ) from None
+        given = (cpus, memory, retries, timeout_s, replicas)
+        raise ConfigError(f"options of a task are plain values, not {given}") from None
     return _with_quorum(options, redundancy) if redundancy else options
 
 

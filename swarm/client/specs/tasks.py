@@ -321,6 +321,13 @@ def numbered(count: int) -> tuple[str, ...]:
     return tuple([str(number) for number in range(count)])
 
 
+def _checked_variables(env: Mapping[str, str]) -> dict[str, str]:
+    return {
+        checked_text(str(key), "the variable"): checked_text(str(value), f"the variable {key!r} is")
+        for key, value in env.items()
+    }
+
+
 def program(
     argv: Sequence[str | Reference] | str,
     *,
@@ -382,10 +389,7 @@ def program(
         content,
         named,
         None if stdin is None else _content(stdin, "stdin"),
-        {
-            checked_text(str(key), "the variable"): checked_text(str(value), f"the variable {key!r} is")
-            for key, value in (env or {}).items()
-        },
+        _checked_variables(env or {}),
         shell,
         stream,
         checked,
