@@ -23,6 +23,7 @@ from sims.checkers.ways import Ways
 from sims.mesh.host import Host
 from sims.mesh.observer import MESSAGE
 from swarm.core.effects import DropObject, Effect, ExecutorTask, KillExecutor, RunTasks, SendMessage
+from swarm.core.ids import BORROWED_STEP
 
 _OF_ATTEMPTS: Final = (ASSIGN, CANCEL_ATTEMPTS, REPORT_WANTED)
 
@@ -416,7 +417,8 @@ class ObjectChecker(Checker):
     """E2 an object is not dropped while a task of its running job still needs it.
 
     A node drops copies with another digest too, so only the loss of the last right one counts. It also drops
-    what an executor has left that it had ended, although its task was done in that very moment.
+    what an executor has left that it had ended, although its task was done in that very moment. What it
+    borrowed for a comparison was never an output that tasks could use.
     """
 
     def __init__(self, truth: Truth, records: RecordChecker) -> None:
@@ -447,7 +449,7 @@ class ObjectChecker(Checker):
             self._done[(task.job, task.task)] = True
 
     def on_performed(self, host: Host, effect: Effect, now: float) -> None:
-        if not isinstance(effect, DropObject):
+        if not isinstance(effect, DropObject) or effect.name[2] >= BORROWED_STEP:
             return
         job, task, _ = effect.name
         consumers = self.consumers.get((job, task))
