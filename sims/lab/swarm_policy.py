@@ -23,7 +23,7 @@ from swarm.scheduler.jobs.task_states import Task
 from swarm.scheduler.leader.outcomes import take_success
 from swarm.scheduler.leader.reports import take_retracted
 from swarm.scheduler.placement.dispatch import Dispatcher
-from swarm.scheduler.planning.experience import Experience
+from swarm.scheduler.placement.planning.experience import Experience
 from swarm.scheduler.recovery.early_reports import Pending
 from swarm.wire.codec import Body
 from swarm.wire.facts import Completion, Output, digest_of_inputs

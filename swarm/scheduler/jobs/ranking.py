@@ -3,7 +3,7 @@
 The upward rank of a task is the length in seconds of the longest estimated path from its start to the
 end of the job. Source: Topcuoglu, Hariri, Wu, "Performance-effective and low-complexity task
 scheduling for heterogeneous computing" (HEFT, 2002), equation 5, with communication left out; plans
-(`swarm.scheduler.planning`) count it.
+(`swarm.scheduler.placement.planning`) count it.
 """
 
 from __future__ import annotations

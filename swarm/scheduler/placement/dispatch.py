@@ -1,7 +1,7 @@
 """Giving tasks to nodes: one pass per batch of events, orders in batches, and taking work back.
 
 A pass fills the windows of all nodes (`workers`), job by job in the order of `shares`. Tasks for which
-the choice of a node matters follow a plan (`swarm.scheduler.planning`); the others go to a node with room
+the choice of a node matters follow a plan (`planning`); the others go to a node with room
 (`node_choice`). A task may be followed on the same node by the dependent that waits for it alone (run-ahead):
 a chain then runs at the speed of one node's pipes. When a node stands idle and nothing is ready, the longest
 queue gives back what it has not started.
@@ -31,11 +31,11 @@ from swarm.scheduler.placement.node_choice import (
     without_failed_builds,
 )
 from swarm.scheduler.placement.node_deaths import why_spared
+from swarm.scheduler.placement.planning.experience import Experience
+from swarm.scheduler.placement.planning.planner import Course, Planner
 from swarm.scheduler.placement.redundancy import Redundancy, make_comparison, why_too_few
 from swarm.scheduler.placement.shares import Shares
 from swarm.scheduler.placement.workers import RUNS_NOTHING, Worker
-from swarm.scheduler.planning.experience import Experience
-from swarm.scheduler.planning.planner import Course, Planner
 from swarm.wire.batches import BYTES_MAX, cut_rows, weight_of
 from swarm.wire.facts import Completion
 from swarm.wire.job_part import TaskOptions

@@ -6,7 +6,7 @@ import pytest
 
 from swarm.core.resources import PROCESS_TAG
 from swarm.scheduler.placement.decisions import WHY_AWAITS_INPUTS, WHY_AWAITS_NODE, WHY_INPUTS_THERE
-from swarm.scheduler.planning.survey import WHOLE_MAX
+from swarm.scheduler.placement.planning.survey import WHOLE_MAX
 from swarm.wire.facts import Completion, Output, digest_of_inputs
 from swarm.wire.job_part import Hints, TaskOptions, TaskSpec
 from swarm.wire.messages import COMPLETIONS, ESTIMATES, KIND_PROGRAM, OBJECT_COPIED, OBJECT_WANTED

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from swarm.scheduler.planning.links import Links
-from swarm.scheduler.planning.timelines import Cores, Port
-from swarm.scheduler.planning.transfers import Transfers
+from swarm.scheduler.placement.planning.links import Links
+from swarm.scheduler.placement.planning.timelines import Cores, Port
+from swarm.scheduler.placement.planning.transfers import Transfers
 
 MB = 1_000_000
 

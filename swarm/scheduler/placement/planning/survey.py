@@ -13,8 +13,7 @@ from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_graph import producers_of
 from swarm.scheduler.jobs.task_states import DONE, WAITING, Task
 from swarm.scheduler.placement.node_choice import is_within_reach
-from swarm.scheduler.placement.workers import Worker
-from swarm.scheduler.planning.forecast import (
+from swarm.scheduler.placement.planning.forecast import (
     LARGE_BYTES,
     Forecast,
     can_be_planned,
@@ -22,9 +21,10 @@ from swarm.scheduler.planning.forecast import (
     width_of,
     width_on,
 )
-from swarm.scheduler.planning.links import RATE_MIN_BYTES_S
-from swarm.scheduler.planning.model import Host, Item, Model, Work
-from swarm.scheduler.planning.transfers import Transfers
+from swarm.scheduler.placement.planning.links import RATE_MIN_BYTES_S
+from swarm.scheduler.placement.planning.model import Host, Item, Model, Work
+from swarm.scheduler.placement.planning.transfers import Transfers
+from swarm.scheduler.placement.workers import Worker
 
 WHOLE_MAX: Final = 2_000
 """A job with no more tasks left is planned to its end."""

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import Final, final
 
-from swarm.scheduler.planning.timelines import Cores, Port
+from swarm.scheduler.placement.planning.timelines import Cores, Port
 
 
 @final

@@ -10,10 +10,10 @@ from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.jobs.task_states import READY, WAITING
 from swarm.scheduler.placement.decisions import WHY_AWAITS_NODE
 from swarm.scheduler.placement.node_choice import is_within_reach
+from swarm.scheduler.placement.planning.forecast import can_be_planned
+from swarm.scheduler.placement.planning.plan import DRIFT, Lane, Plan, Step
+from swarm.scheduler.placement.planning.transfers import Transfers
 from swarm.scheduler.placement.workers import Worker
-from swarm.scheduler.planning.forecast import can_be_planned
-from swarm.scheduler.planning.plan import DRIFT, Lane, Plan, Step
-from swarm.scheduler.planning.transfers import Transfers
 
 LOOK_AHEAD: Final = 32
 """So many steps of a queue are looked at."""

@@ -11,8 +11,8 @@ from __future__ import annotations
 import math
 from typing import Final, final
 
-from swarm.scheduler.planning.model import Host, Item, Model, Work
-from swarm.scheduler.planning.timelines import SLACK
+from swarm.scheduler.placement.planning.model import Host, Item, Model, Work
+from swarm.scheduler.placement.planning.timelines import SLACK
 
 EXACT_MAX: Final = 4
 """For so many of the most promising nodes a task's transfers are worked out one by one."""

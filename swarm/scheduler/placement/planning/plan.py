@@ -16,10 +16,10 @@ from swarm.core.resources import whole_cores
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_states import DONE, READY, Task
 from swarm.scheduler.placement.decisions import WHY_AWAITS_INPUTS, WHY_AWAITS_NODE
+from swarm.scheduler.placement.planning.forecast import LARGE_BYTES, Forecast, is_usable
+from swarm.scheduler.placement.planning.list_scheduling import Schedule
+from swarm.scheduler.placement.planning.survey import Survey
 from swarm.scheduler.placement.workers import Worker
-from swarm.scheduler.planning.forecast import LARGE_BYTES, Forecast, is_usable
-from swarm.scheduler.planning.list_scheduling import Schedule
-from swarm.scheduler.planning.survey import Survey
 
 DRIFT: Final = 0.03
 """A plan is out of date when something is off by this share of the time that it still covers."""

@@ -25,15 +25,21 @@ from swarm.scheduler.placement.decisions import (
     WHY_PLANNED,
 )
 from swarm.scheduler.placement.node_choice import is_within_reach
+from swarm.scheduler.placement.planning.fetching import Fetcher
+from swarm.scheduler.placement.planning.following import Follower
+from swarm.scheduler.placement.planning.forecast import (
+    LARGE_BYTES,
+    Forecast,
+    can_be_planned,
+    is_usable,
+    width_on,
+)
+from swarm.scheduler.placement.planning.links import Links
+from swarm.scheduler.placement.planning.plan import Plan, power_of
+from swarm.scheduler.placement.planning.search import Search, effort_of
+from swarm.scheduler.placement.planning.survey import WHOLE_MAX, Survey
+from swarm.scheduler.placement.planning.transfers import Transfers
 from swarm.scheduler.placement.workers import Worker
-from swarm.scheduler.planning.fetching import Fetcher
-from swarm.scheduler.planning.following import Follower
-from swarm.scheduler.planning.forecast import LARGE_BYTES, Forecast, can_be_planned, is_usable, width_on
-from swarm.scheduler.planning.links import Links
-from swarm.scheduler.planning.plan import Plan, power_of
-from swarm.scheduler.planning.search import Search, effort_of
-from swarm.scheduler.planning.survey import WHOLE_MAX, Survey
-from swarm.scheduler.planning.transfers import Transfers
 
 LONG_S: Final = 0.25
 """A shorter task is not worth a plan, unless it has large inputs or outputs."""
@@ -45,7 +51,7 @@ ONE_HOST_BYTES_S: Final = 400e6
 """The assumed rate of a link while all nodes are on one machine."""
 
 CREDIT_MAX: Final = 12_000.0
-"""In the unit of `swarm.scheduler.planning.search.effort_of`; a job begins with it."""
+"""In the unit of `swarm.scheduler.placement.planning.search.effort_of`; a job begins with it."""
 CREDIT_PER_TASK: Final = 0.5
 CREDIT_PER_JOB: Final = 12_000.0
 """Spread over the tasks of a job, so that a small job can be planned often."""

@@ -8,8 +8,8 @@ from typing import Final, final
 
 from swarm.core.ids import NodeId, ObjectName
 from swarm.scheduler.jobs.task_states import Task
-from swarm.scheduler.planning.plan import Lane, Need, Plan
-from swarm.scheduler.planning.transfers import Flight, Transfers
+from swarm.scheduler.placement.planning.plan import Lane, Need, Plan
+from swarm.scheduler.placement.planning.transfers import Flight, Transfers
 from swarm.wire.orders import InputRef
 
 PASSED_MAX: Final = 16

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from swarm.scheduler.planning.model import Model, Work
+from swarm.scheduler.placement.planning.model import Model, Work
 
 
 def by_rank(model: Model, speed: float, byte_s: float) -> list[Work]:

@@ -15,8 +15,8 @@ from swarm.core.errors import DecodeError
 from swarm.core.ids import NODE_ID_SIZE, NodeId
 from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.jobs.estimates import Estimates
+from swarm.scheduler.placement.planning.links import Links
 from swarm.scheduler.placement.workers import Worker
-from swarm.scheduler.planning.links import Links
 from swarm.wire.batches import cut_rows
 from swarm.wire.codec import Body
 from swarm.wire.messages import ESTIMATES

@@ -10,9 +10,9 @@ from __future__ import annotations
 import math
 from typing import Final, final
 
-from swarm.scheduler.planning.list_scheduling import ListScheduler, Schedule
-from swarm.scheduler.planning.model import Host, Model, Work
-from swarm.scheduler.planning.orders import as_before, by_rank, depth_first
+from swarm.scheduler.placement.planning.list_scheduling import ListScheduler, Schedule
+from swarm.scheduler.placement.planning.model import Host, Model, Work
+from swarm.scheduler.placement.planning.orders import as_before, by_rank, depth_first
 
 BY_RANK: Final = 0
 BY_RUN_TIME: Final = 1

@@ -12,7 +12,7 @@ import math
 from typing import Final, final
 
 from swarm.core.ids import JobId, NodeId, ObjectName
-from swarm.scheduler.planning.links import Links
+from swarm.scheduler.placement.planning.links import Links
 
 FULL: Final = 0.9
 """Share of a link's rate from which on it has no room."""
