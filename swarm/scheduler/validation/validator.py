@@ -263,9 +263,11 @@ class Validator:
         fitting = [one for one in dispatcher.workers.values() if one.could_run(options) and not one.is_legacy]
         able = [worker for worker in fitting if _reaches(worker, holders, now)]
         if gone or (fitting and not able):
-            lost = (gone or holders)[-1]
+            reach = [len([one for one in fitting if _reaches(one, [node], now)]) for node in holders]
+            lost = gone[0] if gone else holders[reach.index(min(reach))]
             tally.lose(lost)
             if not gone:  # else it would be made there again and again
+                task.note_failed_on(lost)
                 failure = Failure(ERROR_NODE, "", "no node could fetch its result to compare it", "", b"")
                 tally.add(Completion(task.index, task.attempts, lost, b"", 0.0, None, failure))
             self.due_at = now

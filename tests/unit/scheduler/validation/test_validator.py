@@ -187,6 +187,19 @@ def test_a_large_result_that_is_lost_before_its_comparison_is_made_again():
     assert again.order.kind != KIND_COMPARISON
 
 
+def test_of_two_large_results_the_one_that_nobody_reaches_is_made_again_elsewhere():
+    env, (first, second) = begun(quorum(comparer=b"f"))
+    env.done(first, is_large=True)
+    env.core.dispatcher.workers[A].has_reported = False
+    env.done(second, text="y", is_large=True)
+    for node in (B, C):
+        env.take_given(1, node)
+        env.lost(node, 0, A)
+    env.wait(0.01)
+    env.done(*env.take_given(1, C), text="y", is_large=True)
+    assert env.task(0).outputs == env.completion_of(second, "y", is_large=True).outputs
+
+
 def test_a_new_leader_adopts_all_runs_and_counts_the_earlier_ones():
     env, (wrong, second, third) = begun(quorum(copies=3), 3, 3)
     env.done(wrong, text="wrong")
