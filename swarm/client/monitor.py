@@ -50,7 +50,7 @@ class MeshView:
     """A mesh at one moment.
 
     Attributes:
-        attached: the name of the node that answers for the mesh.
+        attached: the name of the node that answers for the mesh, "" when none does.
         leader: the name of the leader, "" when there is none.
         nodes: rows of ``swarm nodes --json``, sorted by name. They also have ``cpu`` and a list ``cores``
             (each 0 to 1), ``memory_total``, ``memory_used``, ``swap_total``, ``swap_used`` (bytes),
@@ -175,7 +175,7 @@ class Monitor:
             nodes.append({**node, "why_idle": why_idle(node, jobs, bool(leader))})
         attached = self._mesh.engine.session.node_name
         if not self._mesh.engine.session.node or self._is_stale("nodes"):
-            problem = "no node answers; looking for another"
+            attached, problem = "", "no node answers; looking for another"
         elif not leader:
             problem = "the mesh has no leader at present"
         elif self._is_stale("jobs"):

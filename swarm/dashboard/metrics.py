@@ -34,10 +34,16 @@ _JOB_STATES: Final = ("running", "suspended", "done", "failed", "cancelled")
 
 def metrics_text(view: MeshView) -> str:
     """Return all metrics. Jobs have series of their own only until they end, which bounds their number."""
+    lines = list(_gauge("up", "Whether the mesh and its leader answer.", [({}, not view.problem)]))
+    if view.attached:  # else the view is only the last one known, and would report dead nodes as up
+        lines += _mesh_gauges(view)
+    return "".join([f"{line}\n" for line in lines])
+
+
+def _mesh_gauges(view: MeshView) -> list[str]:
     present = [node for node in view.nodes if node["state"] in PRESENT]
     active = [job for job in view.jobs if job["state"] in ("running", "suspended")]
     lines = [
-        *_gauge("up", "Whether the mesh and its leader answer.", [({}, not view.problem)]),
         *_gauge("nodes", "Nodes by state.", _by_state(view.nodes, _NODE_STATES)),
         *_gauge("jobs", "Jobs that the mesh keeps, by state.", _by_state(view.jobs, _JOB_STATES)),
         *_gauge(
@@ -66,7 +72,7 @@ def metrics_text(view: MeshView) -> str:
     ]
     for name, key, text in _NODE_GAUGES:
         lines += _gauge(f"node_{name}", text, [(_labels(node), node[key]) for node in present])
-    return "".join([f"{line}\n" for line in lines])
+    return lines
 
 
 def _labels(node: Row) -> dict[str, object]:

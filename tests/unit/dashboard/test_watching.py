@@ -112,6 +112,11 @@ def test_prometheus_reads_the_metrics():
     assert "phone-4" not in [sample.labels["node"] for sample in samples["swarm_node_cpu_ratio"]]
 
 
+def test_no_node_is_up_while_none_answers():
+    view = replace(GeneratedMesh(3).view_at(2e9), attached="", problem="no node answers")
+    assert [line for line in metrics_text(view).splitlines() if line[0] != "#"] == ["swarm_up 0"]
+
+
 def test_events_name_nodes_that_the_mesh_has_forgotten():
     logged = [
         {"event": "daemon_ready", "name": "pi"},
