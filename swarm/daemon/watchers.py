@@ -27,7 +27,7 @@ async def answer_watcher(node: Assembly, subject: str) -> object:
     """Return JSON values for the subjects ``sample``, ``processes`` and ``events``, and None for others."""
     if subject == "sample":
         return _sample(node)
-    if subject == "processes":
+    if subject == "processes" and node.settings.cores:  # no more than a task could read there
         return await trio.to_thread.run_sync(busiest_processes, PROCESS_WINDOW_S)
     if subject == "events":
         events = await trio.to_thread.run_sync(

@@ -235,7 +235,7 @@ function detail(node) {
 
 function processes(node) {
   if (!store.topic) return waiting();
-  if (!store.topic.processes) return empty("Unknown: this node cannot list its processes.");
+  if (!store.topic.processes) return empty("Unknown: this node cannot list its processes, or runs no tasks.");
   const stop = (row) => confirmThen(`Run "kill ${row.pid}" on ${node.name} to stop ${row.name}?`, "Stop process",
     () => runCommand(node, `kill ${Number(row.pid)}`));
   const columns = [

@@ -4,11 +4,15 @@ from __future__ import annotations
 
 import os
 from dataclasses import replace
+from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
+import trio
 
 from swarm.client.monitor import why_idle, with_rates, with_sample
 from swarm.core.errors import ConnectFailed, ConnectionLost
+from swarm.daemon import watchers
 from swarm.daemon.sensors.counters import busiest_processes, read_counters
 from swarm.dashboard import feed
 from swarm.dashboard.certificate import keep_certificate, server_context
@@ -49,6 +53,14 @@ def test_a_process_may_have_brackets_in_its_name(tmp_path):
     [row] = busiest_processes(0.0, tmp_path)
     assert (row["pid"], row["name"], row["memory"]) == (7, "a) b", 3 * os.sysconf("SC_PAGE_SIZE"))
     assert row["user"]
+
+
+@pytest.mark.skipif(not Path("/proc/self").exists(), reason="processes are read from /proc")
+@pytest.mark.parametrize("cores", [0, 1])
+def test_only_a_node_that_runs_tasks_lists_its_processes(cores, monkeypatch):
+    monkeypatch.setattr(watchers, "PROCESS_WINDOW_S", 0.01)
+    node = SimpleNamespace(settings=SimpleNamespace(cores=cores))
+    assert bool(trio.run(watchers.answer_watcher, node, "processes")) == bool(cores)
 
 
 def test_rates_between_two_samples():
