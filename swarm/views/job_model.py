@@ -22,6 +22,8 @@ from swarm.scheduler.jobs.task_states import STATE_NAMES
 
 COLORS: Final = 10
 GROUPS_MAX: Final = 50
+OVERDUE_S: Final = 1e-6
+"""With less time left, all open tasks have outrun their estimates, which then tell nothing."""
 OTHERS: Final = "(other names)"
 EARLIER: Final = "(earlier tasks)"
 """The group of a session's tasks that an earlier leader forgot, names and all."""
@@ -241,13 +243,17 @@ class JobModel:
             return None
         work_s = sum([group.run_s for group in self.all_groups])
         means = [work_s / runs if group.mean_s is None else group.mean_s for group in self.all_groups]
+        for run in running:
+            if self.all_groups[run.group].mean_s is None:  # the mean of other groups is only a guess
+                means[run.group] = max(means[run.group], run.duration_s)
         begun_s = sum([min(run.duration_s, means[run.group]) for run in running])
         pairs = zip(self.all_groups, means, strict=True)
         open_s = sum([(group.waiting + group.running) * mean for group, mean in pairs])
         if work_s + begun_s <= 0:
             return None
         longest_s = max([means[run.group] - run.duration_s for run in running])
-        return max(0.0, longest_s, (open_s - begun_s) * (self.now - self.span()[0]) / (work_s + begun_s))
+        left_s = max(longest_s, (open_s - begun_s) * (self.now - self.span()[0]) / (work_s + begun_s))
+        return left_s if left_s > OVERDUE_S else None
 
     def span(self) -> tuple[float, float]:
         """Return when the first run or download began and the last one ended, by the leader's clock."""

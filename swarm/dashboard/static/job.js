@@ -11,9 +11,11 @@ import {
 const PANELS = { timeline: "Timeline", graph: "Graph", tasks: "Tasks", logs: "Logs", results: "Results" };
 const TASK_STATES = ["running", "waiting", "done", "failed"];
 const GROUPS_MAX = 8;
+const ERROR_SIZE_MAX = 160;
 const CARD_BORDERS = 2;
 
 let page = { job: "" };
+const shortened = (text) => (text.length > ERROR_SIZE_MAX ? `${text.slice(0, ERROR_SIZE_MAX)}…` : text);
 const isActive = (job) => job.state === "running" || job.state === "suspended";
 
 export function wish([job, panel = "timeline", task]) {
@@ -105,7 +107,7 @@ function groups(job) {
 
 function failure(job, row, isOpen) {
   return h("details.card.failure", { key: row.task, open: isOpen },
-    h("summary", h("strong", row.name), ` failed${row.node && ` on ${row.node}`}: ${row.error}`),
+    h("summary", h("strong", row.name), ` failed${row.node && ` on ${row.node}`}: ${shortened(row.error)}`),
     row.traceback && h("pre.traceback", { tabindex: 0 }, row.traceback),
     h("a", { href: `${jobLink(job)}/task/${row.task}` }, "Show the task and its output"));
 }

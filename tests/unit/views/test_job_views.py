@@ -105,6 +105,19 @@ def test_progress_and_time_left_follow_the_job_whatever_the_clocks_of_nodes_say(
     ]
 
 
+@pytest.mark.parametrize("slow", [1, 5])
+def test_time_left_does_not_stay_at_a_guess_that_tasks_have_outrun(slow):
+    env, model = SchedulerEnv(nodes=2), JobModel(JOB)
+    env.submit(part(data(), task(0, name="setup"), *[task(1, name="train") for _ in range(slow)]))
+    given = env.take_given()
+    env.wait(1.0)
+    end(env, given[0])
+    env.wait(100.0)
+    left_s = model.refresh(caller(env)).left_s
+    assert model.groups[1].running
+    assert left_s is None if slow == 1 else left_s > 20
+
+
 def test_each_task_and_run_is_sent_once_and_in_pages():
     env, model, answers = SchedulerEnv(), JobModel(JOB), []
     env.submit(bag(TASKS_PAGE + 1))
