@@ -75,7 +75,10 @@ def copy_to_nodes(
     """
     if not checked_text(directory, "the directory") or "\0" in directory:
         raise ConfigError(f"{directory!r} names no directory; give . for the home of each node's user")
-    listed = list_sources([Path(source) for source in sources], recursive)
+    if ":" in directory.partition("/")[0]:
+        cure = f"choose nodes separately (--on), or write {'./' + directory!r} for a directory of that name"
+        raise ConfigError(f"{directory!r} looks like HOST:PATH; {cure}")
+    listed = list_sources(sources, recursive)
     names = [entry.path for _, entry in listed if "/" not in entry.path]
     job = mesh.open_job(readable(" ".join(["cp", *names])[:100]))
     copy = _Copy(mesh, job, nodes, on_progress, is_cancelled or (lambda: False))

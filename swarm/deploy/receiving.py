@@ -141,8 +141,9 @@ def _is_equal(entry: Entry, target: Path) -> bool:
         return target.is_symlink() and os.readlink(target) == entry.content  # noqa: PTH115 - Path would tidy it
     found = target.lstat()
     lacks_execute = entry.mode & ~found.st_mode & stat.S_IXUSR
-    is_alike = stat.S_ISREG(found.st_mode) and found.st_size == entry.size and not lacks_execute
-    return is_alike and digest_of_file(target) == entry.content
+    is_exposed = found.st_mode & ~entry.mode & (stat.S_IRGRP | stat.S_IROTH)
+    is_alike = stat.S_ISREG(found.st_mode) and found.st_size == entry.size
+    return is_alike and not (lacks_execute or is_exposed) and digest_of_file(target) == entry.content
 
 
 def _draft(entry: Entry, target: Path, chunks: Iterator[memoryview], drafts: dict[Path, Path]) -> None:

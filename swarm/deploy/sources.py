@@ -17,27 +17,40 @@ _SAMPLE_STEP: Final = 256 * 1024
 _SAMPLE_BYTES: Final = 4096
 
 
-def list_sources(sources: Sequence[Path], recursive: bool) -> list[tuple[Path, Entry]]:
+def list_sources(sources: Sequence[Path | str], recursive: bool) -> list[tuple[Path, Entry]]:
     """Return what is to be copied, directories before their contents. Links inside directories stay links.
+
+    As with cp, ``.`` and ``site/.`` stand for what is inside the directory.
 
     Raises:
         ConfigError: a source is missing, unreadable or no ordinary file, or two have the same name.
     """
     named: dict[str, Path] = {}
     found: list[tuple[Path, Entry]] = []
-    for source in dict.fromkeys(sources):
-        name = os.path.basename(os.path.abspath(source))  # noqa: PTH100, PTH119 - a link keeps its own name
-        if not name:
-            raise ConfigError(f"{str(source)!r} has no name to be copied under; name what is inside it")
-        if named.setdefault(name, source) != source:
-            raise ConfigError(f"{str(named[name])!r} and {str(source)!r} have the same name; copy them apart")
-        try:
-            if source.is_dir() and not recursive:
-                raise ConfigError(f"{str(source)!r} is a directory; add -r to copy it")
-            found.extend(_walk(source, name, source.stat()))
-        except OSError as error:
-            raise ConfigError(f"cannot read a source: {error_text(error)}") from None
+    try:
+        for source in sources:
+            for path, name, about in _tops(source, recursive):
+                if name not in named:
+                    found.extend(_walk(path, name, about))
+                if named.setdefault(name, path) != path:
+                    both = f"{str(named[name])!r} and {str(path)!r}"
+                    raise ConfigError(f"{both} have the same name; copy them apart")
+    except OSError as error:
+        raise ConfigError(f"cannot read a source: {error_text(error)}") from None
     return found
+
+
+def _tops(source: Path | str, recursive: bool) -> list[tuple[Path, str, os.stat_result]]:
+    """Return (path, name, status) of what a source puts directly into the target directory."""
+    path = Path(source)
+    name = os.path.basename(os.path.abspath(path))  # noqa: PTH100, PTH119 - a link keeps its own name
+    if not name:
+        raise ConfigError(f"{str(path)!r} has no name to be copied under; name what is inside it")
+    if path.is_dir() and not recursive:
+        raise ConfigError(f"{str(path)!r} is a directory; add -r to copy it")
+    if os.path.basename(str(source).rstrip("/")) == ".":  # noqa: PTH119 - Path drops the dot
+        return [(child, child.name, child.lstat()) for child in sorted(path.iterdir())]
+    return [(path, name, path.stat())]
 
 
 def _walk(path: Path, name: str, about: os.stat_result) -> Iterator[tuple[Path, Entry]]:

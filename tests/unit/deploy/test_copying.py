@@ -11,6 +11,7 @@ import pytest
 
 from swarm.core.errors import ConfigError
 from swarm.deploy import node_calls
+from swarm.deploy.copy import copy_to_nodes
 from swarm.deploy.receiving import ISOLATED, check, install
 from swarm.deploy.sources import list_sources, pieces_of
 from swarm.exec.isolation.sandbox import SANDBOX_VARIABLE
@@ -54,6 +55,24 @@ def test_a_conflict_changes_nothing_and_force_replaces_a_link_not_its_target(tre
     assert deliver(listed, there.parent, force=True) == ""
     assert sorted([path.read_text() for path in there.iterdir()]) == ["first", "second"]
     assert other.read_text() == "mine"
+
+
+def test_a_dot_stands_for_the_contents_of_a_directory(tree, tmp_path):
+    (tree / "link").symlink_to("nowhere")
+    assert deliver(list_sources([f"{tree}/.", tree / "a"], True), tmp_path / "out") == ""
+    assert {path.name for path in (tmp_path / "out").iterdir()} == {path.name for path in tree.iterdir()}
+
+
+def test_a_copy_that_more_users_can_read_is_not_taken_for_identical(tree, tmp_path):
+    for mode, force, is_refused in ((0o644, False, False), (0o600, False, True), (0o600, True, False)):
+        (tree / "a").chmod(mode)
+        assert bool(deliver(list_sources([tree / "a"], False), tmp_path / "out", force)) == is_refused
+    assert (tmp_path / "out/a").stat().st_mode & 0o777 == 0o600
+
+
+def test_a_target_as_for_scp_makes_no_directory_named_after_the_host(tree):
+    with pytest.raises(ConfigError, match="'pi1:/srv' looks like HOST:PATH"):
+        copy_to_nodes(None, [], [tree / "a"], "pi1:/srv")
 
 
 def test_force_never_replaces_a_directory(tree, tmp_path):
