@@ -81,7 +81,7 @@ class Tally:
         errors, faults: attempts that failed by themselves, and because of their nodes.
         complaint: what the last comparison said that raised an exception or rejected a result.
         winner: the accepted result, while the task is done.
-        comparisons: the attempts that this leader gave out as comparisons.
+        comparisons: the attempts that this leader gave out as comparisons -> who holds their large inputs.
         step: the last answer of `next_step`, for the inputs `inputs`; None when a fact has come since.
     """
 
@@ -92,7 +92,7 @@ class Tally:
         self.faults: Final[list[Completion]] = []
         self.complaint = ""
         self.winner: Vote | None = None
-        self.comparisons: Final[dict[int, bool]] = {}
+        self.comparisons: Final[dict[int, list[NodeId]]] = {}
         self.step: Step | None = None
         self.inputs = b""
         self._verdicts: Final[dict[bytes, int]] = {}

@@ -1080,7 +1080,7 @@ class Scheduler:
         self.archivist.take_losses(sender, rows, now)
         for job, task in take_lost(self.jobs, self.dispatcher, sender, rows, now):
             self._touched[job.job] = True
-            self._validator.take_loss(job, job.tasks[task], sender)
+            self._validator.take_loss(job, job.tasks[task], sender, now)
             self.results.note_lost(job, task, sender, now)
             self.safekeeping.note_lost(job.job, task, sender)
 

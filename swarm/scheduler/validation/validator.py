@@ -97,7 +97,7 @@ class Validator:
             self.note_losers(task)
         return vote.key == winner.key
 
-    def take_loss(self, job: Job, task: Task, sender: NodeId) -> None:
+    def take_loss(self, job: Job, task: Task, sender: NodeId, now: float) -> None:
         """Take that a node could not get a result of a task, perhaps for a comparison.
 
         Another node is to try. If the sender reaches all holders, its own result is gone.
@@ -110,8 +110,9 @@ class Validator:
                 self._dispatcher.cancel(job, task.index, attempt, node)
                 job.give_back(task, attempt)
                 workers = self._dispatcher.workers
-                holders = [vote.node for vote in tally.votes if vote.is_large and not vote.is_lost]
-                if not any([one not in workers or one in workers[node].cut_from for one in holders]):
+                holders = tally.comparisons[attempt]
+                task.not_before = max(task.not_before, now + FAULT_PAUSE_S)
+                if all([one in workers for one in holders]) and _reaches(workers[node], holders, now):
                     tally.lose(node)
 
     # Verdicts
@@ -282,7 +283,7 @@ class Validator:
         ]
         for worker in first + able:
             if worker.has_room(options, 0.0, True, self._config):
-                tally.comparisons[dispatcher.give_comparison(job, task, worker, votes)] = True
+                tally.comparisons[dispatcher.give_comparison(job, task, worker, votes)] = holders
                 return True
         return False
 

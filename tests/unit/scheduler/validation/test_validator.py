@@ -183,6 +183,7 @@ def test_a_large_result_that_is_lost_before_its_comparison_is_made_again():
     assert [ref.holders for ref in comparison.order.inputs] == [[A], [B]]
     env.lose(B)
     env.lost(A, 0, B)
+    env.wait(1.0)
     (again,) = env.take_given(1, C)
     assert again.order.kind != KIND_COMPARISON
 
@@ -195,7 +196,7 @@ def test_of_two_large_results_the_one_that_nobody_reaches_is_made_again_elsewher
     for node in (B, C):
         env.take_given(1, node)
         env.lost(node, 0, A)
-    env.wait(0.01)
+        env.wait(1.0)
     env.done(*env.take_given(1, C), text="y", is_large=True)
     assert env.task(0).outputs == env.completion_of(second, "y", is_large=True).outputs
 
