@@ -30,6 +30,7 @@ if TYPE_CHECKING:
     from swarm.client.tasks import as_file, program, result_of, task
     from swarm.compat.executor import MeshExecutor
     from swarm.core.errors import SwarmError, TaskCancelled, TaskError, TaskFailed, TaskTimedOut
+    from swarm.exec.runtime.checkpointing import checkpoint
     from swarm.exec.runtime.progress_reporting import progress
     from swarm.exec.runtime.staging import stage
     from swarm.exec.runtime.this_task import this_task
@@ -49,6 +50,7 @@ __all__ = [
     "__version__",
     "as_completed",
     "as_file",
+    "checkpoint",
     "connect",
     "executor",
     "gather",
@@ -76,6 +78,7 @@ _HOMES = {
     "TaskTimedOut": "swarm.core.errors",
     "as_completed": "swarm.client.jobs.futures",
     "as_file": "swarm.client.tasks",
+    "checkpoint": "swarm.exec.runtime.checkpointing",
     "connect": "swarm.client.mesh",
     "executor": "swarm.client.specs.external_calls",
     "gather": "swarm.client.jobs.futures",

@@ -107,11 +107,11 @@ def test_size_rule_fires() -> None:
 
 
 def test_root_names_rule_fires() -> None:
-    names = [f"n{number}" for number in range(26)]
+    names = [f"n{number}" for number in range(27)]
     assert tidy_rules.check_root_names("a.py", f"__all__ = {names}") == [
-        "a.py: 26 names in __all__, a package offers at most 25"
+        "a.py: 27 names in __all__, a package offers at most 26"
     ]
-    assert tidy_rules.check_root_names("a.py", f"__all__ = {names[:25]}") == []
+    assert tidy_rules.check_root_names("a.py", f"__all__ = {names[:26]}") == []
 
 
 @pytest.mark.parametrize(

@@ -13,7 +13,7 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 
 FUNCTION_LINES_MAX = 70
-ROOT_NAMES_MAX = 25
+ROOT_NAMES_MAX = 26
 
 BANNED_NAMES = frozenset(["util", "utils", "helper", "helpers", "common", "manager", "managers", "misc"])
 UNFINISHED = re.compile(r"\b(" + "|".join(["TO" + "DO", "FIX" + "ME", "X" + "XX", "HA" + "CK"]) + r")\b")

@@ -337,6 +337,7 @@ class ExecutorTask(Record):
         disk_bytes: what it may write into its folder, 0 for the node's own limit.
         environment: what its executor must have; b"" for nothing special.
         units: of resources, which it holds alone.
+        restored: data of the checkpoint that it resumes from, b"" for none.
     """
 
     __slots__ = (
@@ -353,6 +354,7 @@ class ExecutorTask(Record):
         "name",
         "output_count",
         "payload",
+        "restored",
         "task",
         "units",
     )
@@ -374,6 +376,7 @@ class ExecutorTask(Record):
         disk_bytes: int = 0,
         environment: bytes = b"",
         units: HeldUnits = (),
+        restored: bytes = b"",
     ) -> None:
         self.handle: Final = handle
         self.job: Final = job
@@ -390,6 +393,7 @@ class ExecutorTask(Record):
         self.disk_bytes: Final = disk_bytes
         self.environment: Final = environment
         self.units: Final = units
+        self.restored: Final = restored
 
     def fields(self) -> tuple[object, ...]:
         return (
@@ -408,6 +412,7 @@ class ExecutorTask(Record):
             self.disk_bytes,
             self.environment,
             self.units,
+            self.restored,
         )
 
 

@@ -88,6 +88,7 @@ from swarm.wire.messages import (
     RUMOURS,
     SPARING,
     STAND,
+    TASK_CHECKPOINT,
     VOTE_REQUEST,
 )
 
@@ -150,6 +151,7 @@ class Node:
         self.records.archived.wall_offset_s = config.wall_offset_s
         self.scheduler = Scheduler(config.scheduler, config.node_id, self.records)
         self.scheduler.ledger.restore(rows)
+        self.scheduler.checkpoints.restore(rows)
         self.gateway = Gateway(config.scheduler, config.node_id, config.name, config.incarnation)
         self._own: Final[list[Effect]] = []
         self._router: Final = Router(
@@ -645,6 +647,8 @@ class Node:
     def _report(self, leader: NodeId, request: int, known: dict[JobId, bytes]) -> None:
         # What has not started goes back: where its inputs are to come from, another leader decided.
         self._own.extend(give_back(self.exec, leader, self.election.ballot(), self._now))
+        self._own.extend(self.scheduler.checkpoints.messages_for(leader))
+        self.exec.tell_checkpoints_again()
         self._tell(leader)  # What has ended is not in the inventory, and would be given out again.
         self.records.offer(leader, known)
         self.scheduler.ledger.send_all(leader)
@@ -669,6 +673,10 @@ class Node:
 
     def _tell(self, leader: NodeId) -> None:
         self.exec.printed.follow(self.election.ballot())
+        if self.exec.saved:  # before the end of the task, which may be a failure with a retry
+            for (job, task), saved in self.exec.saved.items():
+                self._own.append(Message(leader, TASK_CHECKPOINT, [job, task, saved.to_wire()]))
+            self.exec.saved.clear()
         reports = self.exec.take_reports()
         if reports.is_empty():
             return

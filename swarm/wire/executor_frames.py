@@ -13,6 +13,8 @@ handle, is memory short?]``: the task waits for others of the mesh and gives its
 processes (0: only files or memory) behind. The node's end of the channel adds ``[RECALLED, handles]``: tasks
 that the executor will not run (`swarm.exec.ipc.permits`), and ``[STOPPED, handle, failure, duration_s]``: the
 executor is killed because this task broke a limit.
+
+A task saves its state with ``[CHECKPOINT, handle, data]``. A RUN that resumes has these data after its units.
 """
 
 from __future__ import annotations
@@ -33,6 +35,7 @@ RECALLED: Final = 6
 STOPPED: Final = 7
 BESIDE: Final = 8
 LEFT: Final = 9
+CHECKPOINT: Final = 10
 
 PRINTED_SIZE_MAX: Final = 16 * 1024 * 1024
 """Bytes of printed output that a node passes on for one attempt at once; executors send up to twice that."""

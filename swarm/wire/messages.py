@@ -165,6 +165,10 @@ NODE_RECORDS: Final = 125
 """[list of [node, version, valid, invalid, streak, strikes]] from the leader to all nodes, and from each to a
 new leader: what is recorded about nodes; the higher version counts"""
 
+TASK_CHECKPOINT: Final = 126
+"""[job, task, checkpoint | nil] to the leader, and from it to keepers: the state that a task has saved
+(`swarm.wire.task_checkpoints`); nil: the task has ended, drop it"""
+
 # Who takes which kinds: orders are fenced, the rest is facts and news
 
 REPORTS_TO_LEADER: Final = (
@@ -180,6 +184,7 @@ REPORTS_TO_LEADER: Final = (
     JOB_RELEASE,
     REPORTS_LOST,
     TASKS_BESIDE,
+    TASK_CHECKPOINT,  # also from it
     ESTIMATES,  # to who may become one
     NODE_RECORDS,  # also from it
 )

@@ -1,9 +1,9 @@
 """Assignments: the leader's order to a node to run a task, and its layout on the wire.
 
 ``[job, task, attempt, kind, name, function | nil, payload, inputs, output_count, cpus, memory_bytes,
-timeout_s, disk_bytes, environment, resources]``, the last three only as far as one of them is set, with
-function and each input ``[task, output, digest | nil, size, encoding, data | nil, holders]``; objects belong
-to the job of the task that uses them.
+timeout_s, disk_bytes, environment, resources, checkpoint | nil]``, those after the timeout only as far as one
+of them is set, with function and each input ``[task, output, digest | nil, size, encoding, data | nil,
+holders]``; objects belong to the job of the task that uses them.
 """
 
 from __future__ import annotations
@@ -16,6 +16,7 @@ from swarm.core.records import Record
 from swarm.core.resources import Resources, resource_words, resources_untrusted
 from swarm.wire.codec import Body
 from swarm.wire.facts import Output, digest_of
+from swarm.wire.task_checkpoints import TaskCheckpoint, task_checkpoint_untrusted
 
 
 @final
@@ -78,10 +79,12 @@ class Assignment(Record):
         disk_bytes: what it may write into its folder, 0 for the node's own limit.
         environment: of its executor; see `TaskOptions`.
         resources: what it holds alone while it runs.
+        checkpoint: what it resumes from, None to start afresh.
     """
 
     __slots__ = (
         "attempt",
+        "checkpoint",
         "cpus",
         "disk_bytes",
         "environment",
@@ -115,6 +118,7 @@ class Assignment(Record):
         disk_bytes: int = 0,
         environment: bytes = b"",
         resources: Resources = (),
+        checkpoint: TaskCheckpoint | None = None,
     ) -> None:
         self.job: Final = job
         self.task: Final = task
@@ -131,6 +135,7 @@ class Assignment(Record):
         self.disk_bytes: Final = disk_bytes
         self.environment: Final = environment
         self.resources: Final = resources
+        self.checkpoint: Final = checkpoint
 
     def fields(self) -> tuple[object, ...]:
         return (
@@ -149,6 +154,7 @@ class Assignment(Record):
             self.disk_bytes,
             self.environment,
             self.resources,
+            self.checkpoint,
         )
 
     def to_wire(self) -> list[object]:
@@ -167,10 +173,13 @@ class Assignment(Record):
             self.memory_bytes,
             self.timeout_s,
         ]
-        if self.disk_bytes or self.environment or self.resources:
+        saved = self.checkpoint
+        if self.disk_bytes or self.environment or self.resources or saved is not None:
             fields += [self.disk_bytes, self.environment]
-        if self.resources:
+        if self.resources or saved is not None:
             fields.append(resource_words(self.resources))
+        if saved is not None:
+            fields.append(saved.to_wire())
         return fields
 
 
@@ -195,6 +204,7 @@ def assignment_untrusted(fields: list[object]) -> Assignment:
     disk_bytes = body.take_int() if body.has_more() else 0
     environment = body.take_bytes() if body.has_more() else b""
     resources = resources_untrusted(body.take_list()) if body.has_more() else ()
+    checkpoint = task_checkpoint_untrusted(body.take_any()) if body.has_more() else None
     if attempt < 1 or output_count < 1 or cpus < 0 or timeout_s < 0:
         raise DecodeError("an assignment has attempt and outputs >= 1, cpus and timeout >= 0")
     return Assignment(
@@ -213,6 +223,7 @@ def assignment_untrusted(fields: list[object]) -> Assignment:
         disk_bytes,
         environment,
         resources,
+        checkpoint,
     )
 
 

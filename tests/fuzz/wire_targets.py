@@ -46,6 +46,7 @@ from swarm.wire.orders import (
     given_objects_untrusted,
     wanted_objects_untrusted,
 )
+from swarm.wire.task_checkpoints import checkpoint_row_untrusted
 from swarm.wire.validation import Validation, validation_untrusted, verdict_untrusted
 from tests.fuzz.gathering import ROWS, SESSION
 from tests.fuzz.mutation import MSGPACK
@@ -365,6 +366,13 @@ WIRE_TARGETS = [
         "given-objects",
         _listed(given_objects_untrusted),
         lambda _: [pack([[JOB, 0, 0, 4, 0, b"data"]])],
+        MSGPACK,
+        (DecodeError,),
+    ),
+    Target(
+        "task-checkpoint",
+        _listed(checkpoint_row_untrusted),
+        lambda _: [pack([JOB, 1, [2, bytes(16), b"state"]]), pack([JOB, 1, None])],
         MSGPACK,
         (DecodeError,),
     ),

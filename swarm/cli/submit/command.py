@@ -67,6 +67,8 @@ def submit_command(words: tuple[str, ...], is_command: bool, stdin: bool | None,
         raise click.UsageError(
             "--with and --stdin need --command; a script or workflow gets its files with --working-dir"
         )
+    if given["checkpoint"] is not None:
+        raise click.UsageError("--checkpoint needs --command; in a workflow, give the task a 'checkpoint'")
     if words[0].lower().endswith(SCRIPT_ENDINGS):
         return launch(_script(words, options, given["shows_output"]), given)
     return launch(_workflow(words, options), given)
@@ -84,7 +86,13 @@ def _command(
         options.get("speculative") or options.get("quorum")
     )  # two copies would mix their standard output
     built = program(
-        words, inputs=inputs, outputs=outputs, stdin=piped_input(stdin), stream=is_live, **options
+        words,
+        inputs=inputs,
+        outputs=outputs,
+        stdin=piped_input(stdin),
+        stream=is_live,
+        checkpoint=given["checkpoint"],
+        **options,
     )
     name = Path(words[0]).name
     hint = "" if given["working_dir"] else unsent_hint(words, inputs)

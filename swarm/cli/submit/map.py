@@ -102,6 +102,7 @@ def map_command(
                 inputs={**shared, **own},
                 outputs={"files": CREATED},
                 write=list(own),
+                checkpoint=given["checkpoint"],
                 name=name,
                 **options,
             )

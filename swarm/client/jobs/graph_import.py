@@ -45,6 +45,7 @@ WORKFLOW_KEYS: Final = (
     "inputs",
     "outputs",
     "stdin",
+    "checkpoint",
     "env",
     "shell",
     "write",
@@ -81,7 +82,7 @@ NAME_SIZE_MAX: Final = 1_000
 
 _NAMED_MAX: Final = 8
 _ONLY_FOR: Final = {
-    "command": ("inputs", "outputs", "stdin", "env", "shell", "write", "variants"),
+    "command": ("inputs", "outputs", "stdin", "checkpoint", "env", "shell", "write", "variants"),
     "call": ("args", "kwargs"),
 }
 _DOTTED_KEY: Final = 'in TOML, a key with a dot needs quotes: "data.txt" = …'

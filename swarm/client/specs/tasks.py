@@ -18,6 +18,7 @@ from swarm.client.specs.sendable import checked_text
 from swarm.client.specs.signatures import open_parameters
 from swarm.client.specs.variants import Variant, changes_by_condition
 from swarm.core.errors import ConfigError
+from swarm.exec.ipc.variables import CHECKPOINT_VARIABLE
 from swarm.serialization.serialize import FileOf, Reference, dump_value, function_name
 
 if TYPE_CHECKING:
@@ -336,6 +337,7 @@ def program(
     stdin: bytes | str | Reference | None = None,
     env: Mapping[str, str] | None = None,
     shell: bool = False,
+    checkpoint: str | None = None,
     stream: bool = False,
     write: Sequence[str] = (),
     variants: Mapping[str, Sequence[str] | Mapping[str, Any]] | None = None,
@@ -357,6 +359,8 @@ def program(
         stdin: what it reads from standard input.
         env: variables added to its environment.
         shell: `argv` is one line of shell.
+        checkpoint: path of a file in which the program saves its state. The next attempt finds it there, on
+            any node. The variable SWARM_CHECKPOINT has the path.
         stream: standard output is shown while it runs, in the job's log, and is not the result.
         write: paths among the inputs that the program may write to, as copies of its own; the others are
             read-only.
@@ -384,6 +388,9 @@ def program(
         raise ConfigError(f"two outputs have the path {twice[0]!r}; name it once, and use its future twice")
     _, name, checked = split_options(options)
     _check_writable(write, content)
+    if checkpoint is not None:
+        _check_checkpoint(checkpoint, content, write)
+        env = {**(env or {}), CHECKPOINT_VARIABLE: checkpoint}
     return Program(
         words,
         content,
@@ -409,6 +416,14 @@ def _variants(
         _check_paths({**shared, **own.inputs})
         found.append(Variant(condition, own.argv, own.inputs, own.env))
     return found
+
+
+def _check_checkpoint(path: object, inputs: Mapping[str, object], writable: Sequence[str]) -> None:
+    if not isinstance(path, str) or path in ("", "."):
+        raise ConfigError(f"checkpoint is the path of a file such as 'state.dat', not {path!r}")
+    _check_paths([path])
+    if path in inputs and path not in writable:
+        raise ConfigError(f"the checkpoint {path!r} is also a read-only input; name it in write=[…]")
 
 
 def _split(line: str) -> list[str | Reference]:

@@ -4,6 +4,9 @@ from __future__ import annotations
 
 from typing import Final
 
+CHECKPOINT_VARIABLE: Final = "SWARM_CHECKPOINT"
+"""Among the variables of a program: the path of its checkpoint file, which the node saves and restores."""
+
 NODE_VARIABLE: Final = "SWARM_NODE"
 """In the environment of every task: the name of the node that runs it."""
 

@@ -27,6 +27,7 @@ from swarm.exec.pool.watchdog import Asked
 from swarm.exec.worker.function_table import RecentFunctions
 from swarm.wire.executor_frames import (
     BESIDE,
+    CHECKPOINT,
     DONE,
     FAILED,
     LEFT,
@@ -40,7 +41,7 @@ from swarm.wire.executor_frames import (
 from swarm.wire.live import STREAM_ITEMS, STREAM_PROGRESS
 from swarm.wire.messages import KIND_PROCESS, KIND_PYTHON
 
-_FRAME_SIZES: Final = {LEFT: 2, BESIDE: 3, DONE: 4, FAILED: 4, OUTPUT: 4}
+_FRAME_SIZES: Final = {LEFT: 2, BESIDE: 3, CHECKPOINT: 3, DONE: 4, FAILED: 4, OUTPUT: 4}
 RECEIVE_SIZE: Final = 256 * 1024
 RAW_SIZE: Final = 65536
 TAIL_SIZE_MAX: Final = 4096
@@ -215,8 +216,10 @@ class ExecutorLink:
             task.environment,
             task.attempt,
         ]
-        if task.units:
+        if task.units or task.restored:
             frame.append(task.units)
+        if task.restored:
+            frame.append(task.restored)
         return frame
 
     async def write(self) -> None:

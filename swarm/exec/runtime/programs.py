@@ -35,9 +35,10 @@ from typing import IO, Any, Final
 
 from swarm.core.errors import DecodeError
 from swarm.core.variants import first_met, why_no_variant
-from swarm.exec.ipc.variables import TRAITS_VARIABLE
+from swarm.exec.ipc.variables import CHECKPOINT_VARIABLE, TRAITS_VARIABLE
 from swarm.exec.isolation.killing import kill_children
 from swarm.exec.isolation.usage import children_of
+from swarm.exec.runtime.checkpointing import restore_file, watching
 from swarm.exec.runtime.created_files import CreatedFiles
 from swarm.exec.runtime.failures import AttemptFailed
 from swarm.exec.runtime.files import InputFiles, inside, keep_place, making, wrong
@@ -99,9 +100,11 @@ def run_program(
         raise wrong(f"the stdin of {label} is a directory; give it one file")
     # Copying the variables costs a third of what it takes to start a short program.
     environment = {**os.environ, **order.environment} if order.environment else None
+    saved = _restored_file(order, folder)
     created = None if order.created is None else CreatedFiles(folder, *_beside)
     try:
-        _Run(label, argv, folder, environment, order.is_shell, stdin, stdout, stream).finish(settle)
+        with watching(saved):
+            _Run(label, argv, folder, environment, order.is_shell, stdin, stdout, stream).finish(settle)
         written = files.written()
         if written:
             raise wrong(f"{label} wrote into its input {written!r}, which is read-only; name it in write=[…]")
@@ -113,6 +116,16 @@ def run_program(
         files.close()
         if stdout is not None:
             stdout.unlink(missing_ok=True)
+
+
+def _restored_file(order: _ProgramOrder, folder: Path) -> Path | None:
+    """Return where the program's checkpoint file is, with the last state in it; None if it names none."""
+    path = order.environment.get(CHECKPOINT_VARIABLE)
+    if not path:
+        return None
+    with making(path):
+        restore_file(inside(folder, path))
+    return folder / path
 
 
 def keep_node_home() -> None:

@@ -12,7 +12,7 @@ from typing import Final
 
 from swarm.exec.ipc.outbox import OUTPUT_DELAY_S, Outbox
 from swarm.exec.isolation.usage import available_memory_bytes, container_rest_bytes
-from swarm.wire.executor_frames import BESIDE, OUTPUT, pack_executor_frame
+from swarm.wire.executor_frames import BESIDE, CHECKPOINT, OUTPUT, pack_executor_frame
 from swarm.wire.live import (
     NOTES_SIZE_MAX,
     PIECE_SIZE_MAX,
@@ -62,6 +62,17 @@ def tell_item(number: int, encoding: int, data: bytes) -> None:
     """Tell an item as a generator task does, for a task whose result is no list of them."""
     if _teller:
         _teller[0].tell_item(number, encoding, data)
+
+
+def is_executor() -> bool:
+    """Return whether this process is an executor, and not one that a task has forked."""
+    return bool(_teller) and _teller[0].is_own()
+
+
+def tell_checkpoint(data: bytes) -> None:
+    """Send a checkpoint of the present task to the node; see `swarm.exec.runtime.checkpointing`."""
+    if _teller:
+        _teller[0].tell_checkpoint(data)
 
 
 def step_aside() -> None:
@@ -121,6 +132,15 @@ class Teller:
         self.notes.append(text)
         self._put(STREAM_NOTES, data)
         self._outbox.flush_within(OUTPUT_DELAY_S)
+
+    def is_own(self) -> bool:
+        """Return whether this is the process in which it was made."""
+        return os.getpid() == self._pid
+
+    def tell_checkpoint(self, data: bytes) -> None:
+        """Send a checkpoint of the task in progress, at once."""
+        self._outbox.put(pack_executor_frame([CHECKPOINT, self._outbox.handle, data]))
+        self._outbox.flush()
 
     def tell_beside(self) -> None:
         """Tell once that the task in progress waits for others, at once."""

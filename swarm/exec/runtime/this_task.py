@@ -9,14 +9,12 @@ from typing import Any, Final, final
 from swarm.core.resources import GPU
 from swarm.exec.ipc.variables import CUDA_VARIABLE, GUESTS_VARIABLE, NODE_VARIABLE
 from swarm.exec.runtime import progress_reporting
+from swarm.exec.runtime.checkpointing import frames, restored_state
 
 RESOURCES_VARIABLE: Final = "SWARM_RESOURCES"
 """In the environment of a task that holds units of resources: which, as ``gpu=0,1 licence=3``."""
 UNITS_FIELD: Final = 14
 """Where the frame of a task has its units, if it holds any."""
-
-_frames: Final[list[list[Any]]] = []
-"""The frame of the task in progress; empty outside of executors."""
 
 _homes: Final[list[Path]] = []
 
@@ -62,6 +60,11 @@ class RunningTask:
         held = frame[UNITS_FIELD] if len(frame) > UNITS_FIELD else []
         self.resources: Final[dict[str, list[int]]] = {name: list(numbers) for name, numbers in held}
 
+    @property
+    def restored(self) -> Any:
+        """What an earlier attempt last saved with :func:`swarm.checkpoint`; None if it starts afresh."""
+        return restored_state()
+
     def note(self, text: str, *values: object) -> None:
         """Note a line about this run; ``%`` in the text stands for values, as in `logging`.
 
@@ -79,12 +82,12 @@ def this_task() -> RunningTask:
 
     Outside of a task it has an empty name, so that functions can be tried without a mesh.
     """
-    return RunningTask(_frames[0] if _frames else [])
+    return RunningTask(frames[0] if frames else [])
 
 
 def is_in_task() -> bool:
     """Return whether this is an executor that was given a task."""
-    return bool(_frames)
+    return bool(frames)
 
 
 def keep_guest_home() -> None:
@@ -100,8 +103,8 @@ def guest_home() -> Path | None:
 
 def enter_task(frame: list[Any]) -> None:
     """Let the task of a frame be the one in progress in this executor."""
-    _frames[:] = [frame]
-    if len(frame) > UNITS_FIELD:
+    frames[:] = [frame]
+    if len(frame) > UNITS_FIELD and frame[UNITS_FIELD]:
         _show_units(frame[UNITS_FIELD])
 
 

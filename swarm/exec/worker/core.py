@@ -63,9 +63,10 @@ from swarm.exec.worker.runs import EndedAttempts, Runs
 from swarm.exec.worker.slots import Slots
 from swarm.exec.worker.states import ExecutorState, Run, RunState
 from swarm.objects.table import NODE_USER, ObjectTable
-from swarm.wire.facts import Completion, Failure, Output
+from swarm.wire.facts import Completion, Failure, Output, digest_of_inputs
 from swarm.wire.messages import KIND_COMPARISON, KIND_PROCESS
 from swarm.wire.orders import Assignment, InputRef
+from swarm.wire.task_checkpoints import CHECKPOINT_SIZE_MAX, TaskCheckpoint
 
 
 @final
@@ -114,6 +115,7 @@ class ExecCore:
         self._completions: list[tuple[JobId, Completion]] = []
         self.printed: Final = PrintedRows(config.printed_bytes_max)
         self._returned: list[AttemptKey] = []
+        self.saved: Final[dict[tuple[JobId, int], TaskCheckpoint]] = {}  # for the node to tell and clear
         self._counts: Final = ExecCounts()
 
     # Orders of the leader
@@ -285,6 +287,21 @@ class ExecCore:
             return
         kept = self.printed.add_output(run, stream, data, self._config.output_bytes_max, now)
         self._counts.dropped_output_bytes += len(data) - kept
+
+    def on_task_checkpoint(self, executor: int, handle: int, data: bytes, now: float) -> None:
+        """A run saved its state."""
+        self._advance_clock(now)
+        run = self._sent_run(executor, handle)
+        if run is not None and len(data) <= CHECKPOINT_SIZE_MAX:
+            serial = 1 if run.checkpoint is None else run.checkpoint.serial + 1
+            saved = run.checkpoint = TaskCheckpoint(serial, digest_of_inputs(run.digests), data)
+            self.saved[(run.assignment.job, run.assignment.task)] = saved
+
+    def tell_checkpoints_again(self) -> None:
+        """Put the checkpoints of all runs into `saved`: the leader may lack them."""
+        for run in self._runs.all():
+            if run.checkpoint is not None:
+                self.saved[(run.assignment.job, run.assignment.task)] = run.checkpoint
 
     def _sent_run(self, executor: int, handle: int) -> Run | None:
         run = self._dispatcher.sent.get(handle)

@@ -37,6 +37,7 @@ from swarm.exec.worker.runs import Runs
 from swarm.exec.worker.slots import PROCESS_LANE, WORK_LANE, Lane, Slots
 from swarm.exec.worker.states import Executor, ExecutorState, Run, RunState
 from swarm.objects.table import ObjectTable
+from swarm.wire.facts import digest_of_inputs
 from swarm.wire.orders import Assignment, InputRef
 
 TIMER_TIMEOUT: Final = 1
@@ -452,6 +453,7 @@ class Dispatcher:
             inputs.append(value)
             digests.append(value.digest)
         run.digests = digests
+        saved = run.checkpoint
         if not executor.outbox:
             self._touched.append(executor)
         task = ExecutorTask(
@@ -470,6 +472,7 @@ class Dispatcher:
             assignment.disk_bytes,
             assignment.environment,
             executor.units,
+            b"" if saved is None or saved.inputs_digest != digest_of_inputs(digests) else saved.data,
         )
         executor.outbox.append(task)
 

@@ -78,10 +78,12 @@ class Run:
             death finds the right one.
         printed_bytes: output so far by stream, empty before the first.
         text_room: for what it prints, None before it does.
+        checkpoint: the newest that it has saved, or else was assigned with.
     """
 
     __slots__ = (
         "assignment",
+        "checkpoint",
         "digests",
         "environment",
         "executor",
@@ -123,6 +125,7 @@ class Run:
         self.fetch_began = 0.0
         self.fetch_ended = 0.0
         self.digests: list[bytes] = []
+        self.checkpoint = assignment.checkpoint
         self.is_alone = False
         self.printed_bytes: list[int] = []
         self.text_room: TextRoom | None = None

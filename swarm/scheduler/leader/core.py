@@ -88,6 +88,7 @@ from swarm.scheduler.replication.record_replicas import Custody
 from swarm.scheduler.replication.result_durability import Safekeeping
 from swarm.scheduler.replication.result_replicas import Results
 from swarm.scheduler.replication.surplus_copies import SurplusCopies
+from swarm.scheduler.replication.task_checkpoints import TaskCheckpoints
 from swarm.scheduler.replication.trimming import Trimming
 from swarm.scheduler.validation.ledger import Ledger
 from swarm.scheduler.validation.reputation import Reputation
@@ -112,11 +113,13 @@ from swarm.wire.messages import (
     REPORT_WANTED,
     REPORTS_LOST,
     RETRACTED,
+    TASK_CHECKPOINT,
     TASK_OUTPUT,
     TASKS_BESIDE,
     WATCH,
 )
 from swarm.wire.processes import META_KEY, PROCESS_OPS
+from swarm.wire.task_checkpoints import checkpoint_row_untrusted
 
 TIMER_COLLECT: Final = 1
 TIMER_REPORT: Final = 2
@@ -156,6 +159,7 @@ class Scheduler:
         self.watches = Watches(config.output_bytes_max)
         self.names: dict[NodeId, str] = {}
         self.pending = Pending()
+        self.checkpoints: Final = TaskCheckpoints(node_id, config.replicas)
         self.custody = Custody(config, node_id, records)
         self.results = Results(config)
         self.safekeeping = Safekeeping(config)
@@ -191,6 +195,7 @@ class Scheduler:
         self.follow(now)
         self.is_leading = True
         self.is_collecting = True
+        self.dispatcher.checkpoints = self.checkpoints.jobs
         self._timers.set(TIMER_COLLECT, b"", now + self._config.collect_s)
 
     def follow(self, now: float) -> None:
@@ -406,6 +411,9 @@ class Scheduler:
 
         So is what comes when this node leads no more: whoever follows another leader says it to that one.
         """
+        if kind == TASK_CHECKPOINT:
+            self._take_task_checkpoint(body)
+            return
         if not self.is_leading and kind not in (ESTIMATES, NODE_RECORDS):
             self.counts["late"] += 1
             return
@@ -441,6 +449,22 @@ class Scheduler:
             self.on_link_lost(sender, now)
         else:
             self._receive_wish(sender, kind, body, now)
+
+    def _take_task_checkpoint(self, body: list[object]) -> None:
+        try:
+            job_id, index, saved = checkpoint_row_untrusted(body)
+        except DecodeError:
+            self.counts["malformed"] += 1
+            return
+        is_new = self.checkpoints.take(job_id, index, saved)
+        if saved is None or not self.is_leading:
+            return
+        if self._records.verdict(job_id):
+            self.checkpoints.drop_ended(job_id, None, self.dispatcher.workers)
+            return
+        if is_new:
+            self.checkpoints.pass_on(job_id, index, saved, self.dispatcher.workers)
+        self._touched[job_id] = True
 
     def _take_copies(self, copies: list[Found], now: float) -> None:
         for row in copies:
@@ -720,6 +744,7 @@ class Scheduler:
             self.dispatcher.forget_job(job)
             self.safekeeping.forget_job(job)
         self.pending.drop_job(job_id)
+        self.checkpoints.drop_ended(job_id, None, self.dispatcher.workers)
         self.custody.forget_job(job_id)
         self.results.forget_job(job_id)
         self._trimming.forget_job(job_id)
@@ -806,6 +831,8 @@ class Scheduler:
             if job.verdict:
                 self._want_comparison(job_id, now)
             self.dispatcher.release_idle(job)
+            if job_id in self.checkpoints.jobs:
+                self.checkpoints.drop_ended(job_id, job, self.dispatcher.workers)
             if job.scope is not None:
                 self._effects.extend(self._trimming.tell(job, self.dispatcher.workers))
         self._make_room(now)
@@ -1162,6 +1189,7 @@ class Scheduler:
         """Return whether `take_effects` would return any."""
         has_orders = self.dispatcher.has_effects() or self.results.has_effects()
         has_news = self.watches.has_effects() or self.quarantine.has_effects()
+        has_news = has_news or len(self.checkpoints.effects) > 0
         has_orders = has_orders or len(self.archivist.effects) + len(self.ledger.effects) > 0
         return len(self._effects) > 0 or has_orders or has_news or self.safekeeping.has_effects()
 
@@ -1172,6 +1200,8 @@ class Scheduler:
         effects.extend(self.dispatcher.take_effects())
         effects.extend(self.results.take_effects())
         effects.extend(self.safekeeping.take_effects())
+        effects.extend(self.checkpoints.effects)
+        self.checkpoints.effects.clear()
         effects.extend(self.quarantine.take_effects())
         effects.extend(self.archivist.effects)
         self.archivist.effects.clear()

@@ -41,6 +41,7 @@ from swarm.wire.facts import Completion
 from swarm.wire.job_part import TaskOptions
 from swarm.wire.messages import ASSIGN, CANCEL_ATTEMPTS, OBJECT_GIVE, OBJECT_WANTED, RELEASE_OBJECTS, RETRACT
 from swarm.wire.orders import brought_rows
+from swarm.wire.task_checkpoints import TaskCheckpoint
 
 ORDER_BATCH: Final = 1000
 RETRACTIONS_MAX: Final = 2
@@ -65,6 +66,7 @@ class Dispatcher:
         self.estimates: Final = self.experience.estimates
         self.planner: Final = Planner(config, self.estimates, self.experience.links)
         self.delayed: list[tuple[float, Job, Task]] = []
+        self.checkpoints: dict[JobId, dict[int, TaskCheckpoint]] = {}  # those of the scheduler
         self.given = 0
         self.now = 0.0
         self._fitting: dict[TaskOptions, list[Worker]] = {}
@@ -327,12 +329,15 @@ class Dispatcher:
         if spec.options.validation is not None:
             self.redundancy.note_given(job, task, worker, self.now)
         is_lent = worker.memory > worker.memory_bytes  # see `nesting`
-        order = make_assignment(job, task, attempt, worker.node, is_lent)
+        # The runs of a quorum must be independent, or one faulty node would spoil them all.
+        may_resume = job.job in self.checkpoints and spec.options.validation is None
+        saved = self.checkpoints[job.job].get(task.index) if may_resume else None
+        order = make_assignment(job, task, attempt, worker.node, is_lent, saved)
         row = order.to_wire()
         if weight_of(row) > BYTES_MAX:
             # Its inputs would not fit into a message: they go ahead by themselves, and it finds them there.
             self._bring.setdefault(worker.node, []).extend(brought_rows(order))
-            row = make_assignment(job, task, attempt, worker.node, is_lent).to_wire()
+            row = make_assignment(job, task, attempt, worker.node, is_lent, saved).to_wire()
         self._assign.setdefault(worker.node, []).append(row)
         self.given += 1
 

@@ -19,6 +19,7 @@ from swarm.scheduler.placement.workers import Worker
 from swarm.wire.job_part import TaskOptions
 from swarm.wire.messages import KIND_DATA, KIND_PROCESS
 from swarm.wire.orders import Assignment, InputRef
+from swarm.wire.task_checkpoints import TaskCheckpoint
 
 NODE_FAULT_PAUSE_S: Final = 10.0
 """How much longer, with each attempt that failed because of its node, a task waits for one that is no such
@@ -326,7 +327,14 @@ def _is_coming(source: Task, worker: Worker) -> bool:
     return True
 
 
-def make_assignment(job: Job, task: Task, attempt: int, node: NodeId, is_lent: bool = False) -> Assignment:
+def make_assignment(
+    job: Job,
+    task: Task,
+    attempt: int,
+    node: NodeId,
+    is_lent: bool = False,
+    saved: TaskCheckpoint | None = None,
+) -> Assignment:
     """Return the order to run an attempt on a node; small inputs the node lacks ride along.
 
     The node is noted as a holder of those. A task whose memory `is_lent` reserves none.
@@ -359,6 +367,7 @@ def make_assignment(job: Job, task: Task, attempt: int, node: NodeId, is_lent: b
         options.disk_bytes,
         options.environment,
         options.resources,
+        saved,
     )
 
 
