@@ -39,6 +39,7 @@ COMMANDS: Final = {
     "status": ("swarm.cli.status.summary", "Show this node and its mesh."),
     "events": ("swarm.cli.status.events", "Show this node's recent events."),
     "nodes": ("swarm.cli.status.nodes", "List the nodes of the mesh."),
+    "credit": ("swarm.cli.status.credit", "Show what each node has contributed."),
     "dashboard": ("swarm.dashboard.command", "Show the mesh in a browser."),
     "top": ("swarm.cli.status.top", "Watch the nodes and jobs in the terminal."),
     "service": ("swarm.cli.services", "Publish services, or start this node at boot."),

@@ -792,8 +792,8 @@ class Node:
     def node_rows(self) -> list[object]:
         """Return what `swarm nodes --json` shows, a row for each member."""
         leader = self.election.leader()
-        ledger = self.scheduler.ledger
-        return [node_row(member, leader, ledger.find(member.node_id)) for member in self.gossip.members()]
+        ledger, wall_s = self.scheduler.ledger, self._now + self._config.wall_offset_s
+        return [node_row(one, leader, ledger.find(one.node_id), wall_s) for one in self.gossip.members()]
 
     def capacity(self) -> dict[str, object]:
         """Return what this node could do now, and the reason when it runs nothing; cheap in a large mesh."""

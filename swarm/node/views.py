@@ -94,11 +94,14 @@ def own_capacity(facts: dict[str, object], core: ExecCore) -> dict[str, object]:
     return row
 
 
-def node_row(member: Member, leader: NodeId, record: NodeRecord | None = None) -> dict[str, object]:
+def node_row(
+    member: Member, leader: NodeId, record: NodeRecord | None = None, wall_s: float = 0.0
+) -> dict[str, object]:
     """Return one object of `swarm nodes --json`; facts that the member did not tell are None."""
     facts = member.facts
     address = address_text(address_for_others(member.addresses)) if member.addresses else ""
     is_there = member.state in ("alive", "suspect")
+    record = record or NodeRecord()
     return {
         "id": short(member.node_id),
         "name": member.name,
@@ -117,7 +120,8 @@ def node_row(member: Member, leader: NodeId, record: NodeRecord | None = None) -
         "services": facts.get("services", []),
         "services_more": facts.get("services_more", 0),
         **capacity_row(facts, is_there),
-        "record": (record or NodeRecord()).row(),
+        "record": record.row(),
+        "credit": record.credit.row(wall_s),
     }
 
 

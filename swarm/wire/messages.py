@@ -162,8 +162,9 @@ ESTIMATES: Final = 115
 the nodes that may lead next: what it has measured; bytes are -1 and rates 0 where unknown"""
 
 NODE_RECORDS: Final = 125
-"""[list of [node, version, valid, invalid, streak, strikes]] from the leader to all nodes, and from each to a
-new leader: what is recorded about nodes; the higher version counts"""
+"""[list of [node, version, valid, invalid, streak, strikes, credit, recent credit, granted at, runs]] from
+the leader to all nodes, and from each to a new leader: what is recorded about nodes; the higher version
+counts"""
 
 TASK_CHECKPOINT: Final = 126
 """[job, task, checkpoint | nil] to the leader, and from it to keepers: the state that a task has saved

@@ -208,7 +208,9 @@ def test_a_node_shows_its_sensors_and_processes(browser, site):
     with opened(browser, site.url) as page:
         card = page.get_by_role("article", name="pc")
         expect(card).to_contain_text("Idle: no tasks are waiting")
+        expect(card).to_contain_text("recently")
         card.click()
+        expect(page.locator(".sheet")).to_contain_text("Credit")
         expect(page.get_by_role("img", name="Load of each core")).to_be_visible()
         expect(page.locator(".sheet")).to_contain_text("KernelLinux" if sys.platform == "linux" else "Kernel")
         expect(page.locator("tbody tr").first).to_be_visible()

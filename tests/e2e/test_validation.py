@@ -56,6 +56,18 @@ def test_equal_values_agree_and_others_say_who_answered_what(nodes):
             twice.submit(divmod, 1, 0).result(120)
 
 
+def test_every_node_shows_the_credit_of_all(nodes):
+    with swarm.connect(home=nodes[0].home.root) as mesh:
+        mesh.options(quorum=3).submit(sum, range(100_000)).result(120)
+
+    def has_all(node):
+        rows = finished_json(run(node, "credit", "--json"))
+        return len([row for row in rows if row["total"] > row["recent"] > 0]) == 3
+
+    for node in nodes:
+        wait_for(lambda node=node: has_all(node), 60.0, "credit for three nodes")
+
+
 def test_commands_and_workflows_take_a_quorum(nodes):
     node, folder = nodes[0], nodes[0].host.folder
     (folder / "flow").mkdir()

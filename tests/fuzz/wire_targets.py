@@ -342,7 +342,7 @@ WIRE_TARGETS = [
     Target(
         "node record",
         _listed(node_record_untrusted),
-        lambda _: [pack([ME, 3, 2, 1, 0, 1])],
+        lambda _: [pack([ME, 3, 2, 1, 0, 1, 20.0, 1.5, 1.8e9, 4])],
         MSGPACK,
         (DecodeError,),
     ),

@@ -372,14 +372,7 @@ def program(
         ConfigError: names the faulty value.
         TypeError: what an input should have in it is nothing that a file can hold.
     """
-    words: list[str | Reference] = list(argv)
-    if isinstance(argv, str):
-        words = [argv] if shell else _split(argv)
-    if not words or not all(isinstance(word, (str, Reference)) for word in words):
-        raise ConfigError(f"argv is a list of words such as ['cc', '-c', 'a.c'], not {argv!r}")
-    for word in words:
-        if isinstance(word, str):
-            checked_text(word, "the word of argv")
+    words = _words(argv, shell)
     named = dict(outputs) if isinstance(outputs, Mapping) else {path: path for path in outputs}
     content = _files(inputs or {})
     _check_paths(named.values())
@@ -405,6 +398,18 @@ def program(
         None,
         () if variants is None else _variants(variants, argv, shell, content),
     )
+
+
+def _words(argv: Sequence[str | Reference] | str, shell: bool) -> list[str | Reference]:
+    words: list[str | Reference] = list(argv)
+    if isinstance(argv, str):
+        words = [argv] if shell else _split(argv)
+    if not words or not all(isinstance(word, (str, Reference)) for word in words):
+        raise ConfigError(f"argv is a list of words such as ['cc', '-c', 'a.c'], not {argv!r}")
+    for word in words:
+        if isinstance(word, str):
+            checked_text(word, "the word of argv")
+    return words
 
 
 def _variants(

@@ -7,6 +7,7 @@ export const count = known((value) => grouped.format(Math.round(value)));
 export const percent = known((share) => `${Math.round(share * 100)}%`);
 export const celsius = known((degrees) => `${Math.round(degrees)} °C`);
 export const decimal = known((value) => (value >= 100 ? count(value) : String(+value.toFixed(value < 1 ? 2 : 1))));
+export const credit = known((value) => (value >= 100 ? count(value) : value > 0 && value < 1e-4 ? "<0.0001" : String(+value.toPrecision(3))));
 export const counted = (number, noun) => `${count(number)} ${noun}${number === 1 ? "" : "s"}`;
 
 export const bytes = known((size) => {

@@ -139,6 +139,10 @@ function traffic(node) {
   return node.received_bytes_s == null ? null : `↓ ${format.rate(node.received_bytes_s)}  ↑ ${format.rate(node.sent_bytes_s) ?? "?"}`;
 }
 
+function credit(node) {
+  return node.credit ? `${format.credit(node.credit.total)}, recently ${format.credit(node.credit.recent)} a day` : null;
+}
+
 function services(node) {
   const names = [...node.services, ...(node.services_more ? [`${node.services_more} more`] : [])];
   return names.map((name) => h("span.chip", name));
@@ -158,6 +162,7 @@ function card(node) {
       gauge("Memory", node.memory_used, node.memory_total),
       gauge("Swap", node.swap_used, node.swap_total),
       h(".gauge", h("span.muted", "Network"), h("span"), h("span", orUnknown(traffic(node)))),
+      h(".gauge", h("span.muted", "Credit"), h("span"), h("span", orUnknown(credit(node)))),
       h("dl.facts", fact("Temperature", heat(node)), fact("Battery", battery(node)), fact("Uptime", format.duration(node.uptime_s))),
       node.services.length > 0 && h("p.chips", { "aria-label": "Services" }, services(node)),
     ],
@@ -195,6 +200,12 @@ const COLUMNS = [
   { title: "In", class: "wide number rate", sort: (node) => node.received_bytes_s, cell: ifPresent((node) => format.rate(node.received_bytes_s)) },
   { title: "Out", class: "wide number rate", sort: (node) => node.sent_bytes_s, cell: ifPresent((node) => format.rate(node.sent_bytes_s)) },
   { title: "Uptime", class: "wide number", sort: (node) => node.uptime_s, cell: ifPresent((node) => format.rough(node.uptime_s)) },
+  {
+    title: "Credit",
+    class: "wide number",
+    sort: (node) => node.credit?.total,
+    cell: (node) => h("span", { title: credit(node) }, orUnknown(format.credit(node.credit?.total))),
+  },
   { title: "Services", class: "wide cut", cell: services },
 ];
 
@@ -220,6 +231,7 @@ function detail(node) {
       fact("Tags", ownTags(node).length ? ownTags(node).map((tag) => h("span.chip", tag)) : "none"),
       node.record?.valid + node.record?.invalid > 0
         && fact("Checked results", `${node.record.valid} valid, ${node.record.invalid} wrong (${node.record.standing})`),
+      fact("Credit", credit(node)),
       fact("Services", node.services.length ? services(node) : "none"),
       resources.length > 0 && fact("Resources", resources.join(", "))),
     h(".charts",

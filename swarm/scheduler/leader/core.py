@@ -355,6 +355,9 @@ class Scheduler:
         elif job.has_validation and _is_vote(task, completion):
             self._take_vote(job, task, completion, is_live, now)
         elif completion.failure is None:
+            if is_live:  # else an earlier leader may have granted it
+                claimed = self._reputation.claim_of(completion, task.spec.options.cpus)
+                self._reputation.grant(completion.node, claimed, now, self._records.archived.wall_offset_s)
             self._take_success(job, task, completion, is_live, now)
         else:
             kind = completion.failure.kind

@@ -4,7 +4,7 @@ Only a leader changes a record, and raises its version when it does. It sends th
 every few seconds, and all of them to a node that reports; a node sends all of its own to a new leader. The
 higher version wins, so a leader that dies loses its last seconds, and a partition the counts of one side.
 
-A row is ``[node, version, valid, invalid, streak, strikes]``.
+A row is ``[node, version, valid, invalid, streak, strikes, credit, recent credit, granted at, runs]``.
 """
 
 from __future__ import annotations
@@ -15,6 +15,7 @@ from typing import Final, final
 from swarm.core.effects import Effect, Erase, Message, Persist
 from swarm.core.errors import DecodeError
 from swarm.core.ids import NODE_ID_SIZE, NodeId
+from swarm.scheduler.validation.credit import Credit
 from swarm.wire.codec import Body, pack, unpack_untrusted
 from swarm.wire.messages import NODE_RECORDS
 
@@ -36,11 +37,13 @@ class NodeRecord:
         valid, invalid: its results that agreed with an accepted one of another node, and that did not.
         streak: valid results since the last invalid one.
         strikes: grows with each invalid result and halves with each valid one; 0 for a node in good standing.
+        credit: what it has contributed.
     """
 
     def __init__(self) -> None:
         self.version = 0
         self.valid, self.invalid, self.streak, self.strikes = 0, 0, 0, 0
+        self.credit: Final = Credit()
 
     def is_trusted(self) -> bool:
         """Return whether its results are only sampled where the quorum is adaptive."""
@@ -48,7 +51,9 @@ class NodeRecord:
 
     def to_wire(self, node: NodeId) -> list[object]:
         """Return the layout described at the top of this module."""
-        return [node, self.version, self.valid, self.invalid, self.streak, self.strikes]
+        credit = self.credit
+        earned: list[object] = [credit.total, credit.recent, credit.granted_at, credit.runs]
+        return [node, self.version, self.valid, self.invalid, self.streak, self.strikes, *earned]
 
     def row(self) -> dict[str, object]:
         """Return what `swarm nodes --json` shows as ``record``."""
@@ -62,6 +67,10 @@ def node_record_untrusted(row: object) -> tuple[NodeId, NodeRecord]:
     node, record = body.take_id(NODE_ID_SIZE), NodeRecord()
     record.version, record.valid, record.invalid = body.take_int(), body.take_int(), body.take_int()
     record.streak, record.strikes = body.take_int(), body.take_index()
+    if body.has_more():
+        credit = record.credit
+        credit.total, credit.recent = body.take_number(), body.take_number()
+        credit.granted_at, credit.runs = body.take_number(), body.take_int()
     return (node, record)
 
 

@@ -18,8 +18,9 @@ from swarm.core.ids import JobId, NodeId
 from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.placement.quarantine import Quarantine
 from swarm.scheduler.placement.workers import Worker
+from swarm.scheduler.validation.credit import claim
 from swarm.scheduler.validation.ledger import Ledger
-from swarm.wire.facts import digest_of
+from swarm.wire.facts import Completion, digest_of
 
 STRIKES_MAX: Final = 7
 PAUSE_S: Final = 1.0
@@ -64,6 +65,16 @@ class Reputation:
         worker = self._dispatcher.workers.get(node)
         if worker is not None:
             self._apply(worker, now)
+
+    def claim_of(self, run: Completion, cpus: float) -> float:
+        """Return the credit that a run on so many cores claims; 0 if its node has gone, speed and all."""
+        worker = self._dispatcher.workers.get(run.node)
+        return 0.0 if worker is None else claim(run.duration_s, cpus, worker.speed)
+
+    def grant(self, node: NodeId, amount: float, now: float, wall_offset_s: float) -> None:
+        """Give a node the credit for one run."""
+        if amount > 0.0:
+            self._ledger.change(node, now).credit.grant(amount, now + wall_offset_s)
 
     def want_look(self, now: float) -> None:
         """Take that a node has reported, or records have come."""

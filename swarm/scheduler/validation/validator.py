@@ -30,6 +30,7 @@ from swarm.scheduler.placement.node_choice import choose_worker, lacking_data, w
 from swarm.scheduler.placement.workers import Worker
 from swarm.scheduler.records.core import JobRecords
 from swarm.scheduler.recovery.earlier_winners import CHOOSER, choice_of
+from swarm.scheduler.validation.credit import low_average
 from swarm.scheduler.validation.reputation import Reputation
 from swarm.scheduler.validation.verdicts import failure_of, who_answered
 from swarm.wire.facts import Completion, Failure
@@ -90,6 +91,7 @@ class Validator:
         if winner is None or task.state != DONE:
             return task.is_final()  # to be released
         if is_live and completion.inputs_digest == task.inputs_digest:
+            self._grant(task, tally, winner, [vote], now)
             self._score(tally, winner, [vote], now)
         if task.is_released:
             self._dispatcher.release(job, task.index, task.spec.output_count, [vote.node])
@@ -150,6 +152,7 @@ class Validator:
             return None
         winner = step.votes[0]
         if not tally.is_chosen(winner):
+            self._grant(task, tally, winner, tally.votes_on(tally.inputs), now)
             self._score(tally, winner, tally.votes_on(tally.inputs), now)
             self._records.add_completion(job.job, choice_of(winner.completion, winner.node))
             tally.add_choice(winner.completion.attempt, winner.node)
@@ -168,6 +171,16 @@ class Validator:
         for vote in [] if task.tally is None else task.tally.votes:
             if vote.node not in task.holders and vote.node in self._dispatcher.workers:
                 task.copies.setdefault(vote.node, {})
+
+    def _grant(self, task: Task, tally: Tally, winner: Vote, votes: list[Vote], now: float) -> None:
+        """Give those of the votes that are valid the same credit, made of the claims of all valid ones."""
+        known = tally.votes_on(winner.completion.inputs_digest)
+        valid = [vote for vote in known if tally.relation(winner, vote) == EQUAL]
+        claims = [self._reputation.claim_of(vote.completion, task.spec.options.cpus) for vote in valid]
+        amount = low_average([claim for claim in claims if claim > 0.0])
+        for vote in valid:
+            if not vote.is_scored and vote in votes:
+                self._reputation.grant(vote.node, amount, now, self._records.archived.wall_offset_s)
 
     def _score(self, tally: Tally, winner: Vote, votes: list[Vote], now: float) -> None:
         is_checked = tally.support(winner, tally.votes_on(winner.completion.inputs_digest)) > 1

@@ -27,6 +27,7 @@ from swarm.wire.messages import (
     JOB_ENDED,
     JOB_UPDATE,
     MORE_FACTS,
+    NODE_RECORDS,
     OBJECT_KEEP,
     OBJECT_KEPT,
     OBJECT_LOST,
@@ -289,6 +290,7 @@ class SchedulerEnv:
 
     def check_empty(self) -> None:
         """Fail when anything was sent that no test expected."""
+        self.take(NODE_RECORDS)  # credit follows every success, some seconds later
         assert self.outbox == [], f"not expected: {self.outbox}"
 
     # Views

@@ -61,8 +61,8 @@ def test_the_next_attempt_resumes_unless_it_is_one_of_a_quorum(has_quorum):
     options = quorum(2, 2, 3) if has_quorum else TaskOptions(retries=1)
     env, (first, *_) = begun(options, count=2 if has_quorum else 1)
     env.receive(first.node, TASK_CHECKPOINT, [JOB, first.order.task, saved(1).to_wire()])
-    env.core.on_member(first.node, "gone", {}, False, env.now)
-    env.advance(60.0)
+    env.lose(first.node)
+    env.wait(5.0)
     (second,) = env.take_given(1)
     assert second.order.checkpoint == (None if has_quorum else saved(1))
     if not has_quorum:
