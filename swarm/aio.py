@@ -42,6 +42,7 @@ from swarm.client.jobs.job import ClientJob
 from swarm.client.jobs.task_errors import fresh
 from swarm.client.mesh_base import MeshBase, in_flight_for, info_in, session_name, slots_in
 from swarm.client.remote import remote
+from swarm.client.specs.signing import chosen_key
 from swarm.client.submitter import Start
 from swarm.client.task_output import is_shown
 from swarm.client.tasks import as_file, program, result_of, task
@@ -405,6 +406,7 @@ async def connect(
     """
     reach = find_reach(address, mesh, None if home is None else Path(home))
     opened = Mesh(NetTransport(reach), reach.addresses, reach.mesh, session_name(name))
+    opened.signing_key = chosen_key(home)
     opened.use_environment(environment)
     opened.shows_output = is_shown(output)
     async with _running(opened):

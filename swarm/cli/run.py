@@ -54,13 +54,15 @@ def run_command(
     from swarm.client.jobs.graphs import new_job
     from swarm.client.specs.tasks import program
     from swarm.core.errors import SwarmError
+    from swarm.deploy.node_calls import why_rejects
 
     with connect(home, mesh, "swarm run") as opened:
         nodes = choose_nodes(opened.nodes(), selected)
         job = new_job(opened, f"run {command[0]}", is_session=False, on_error="continue")
         names: dict[int, str] = {}
         held = []
-        for node in nodes:
+        refusals = {str(node["name"]): why for node in nodes if (why := why_rejects(opened, node))}
+        for node in [node for node in nodes if not why_rejects(opened, node)]:
             tags = (f"id={node['id']}",)
             built = program(list(command), stream=True, cpus=0, timeout_s=timeout, tags=tags)
             future = job.builder.add_task(built)
@@ -80,6 +82,8 @@ def run_command(
             if isinstance(printer, EventPrinter):
                 printer.look(ask)
 
+        if not held:
+            return _report("failed", names, {}, refusals, as_json, printer)
         follower = Follower(job, printer.take, look)
         opened.start_job(job, with_output=True)
         try:
@@ -89,7 +93,8 @@ def run_command(
                 opened.call("cancel", {"job": job.job}, CANCEL_TIMEOUT_S)
             raise
         printer.finish()
-        return _report(job, names, {future.task: future.failure() for future in held}, as_json, printer)
+        errors = {future.task: future.failure() for future in held}
+        return _report(job.state, names, errors, refusals, as_json, printer)
 
 
 class PrefixPrinter:
@@ -190,13 +195,14 @@ def _exit_code_of(error: SwarmError) -> int | None:
 
 
 def _report(
-    job: ClientJob,
+    state: str,
     names: dict[int, str],
     errors: dict[int, SwarmError | None],
+    refusals: dict[str, str],
     as_json: bool,
     printer: PrefixPrinter | EventPrinter,
 ) -> int:
-    worst = 1 if job.state == "cancelled" else 0
+    worst = 1 if state == "cancelled" or refusals else 0
     rows: list[dict[str, object]] = []
     for task, name in names.items():
         error = errors[task]
@@ -207,6 +213,11 @@ def _report(
             printer.end(task, error, rows[-1])
         elif error is not None:
             complain(f"{name}: {how_ended(error)}")
+    for name, reason in refusals.items():
+        rows.append({"node": name, "code": 1, "signal": None})
+        complain(f"{name}: {reason}")
+        if isinstance(printer, EventPrinter):
+            print_json({"event": "exit", **rows[-1]})
     if as_json and isinstance(printer, PrefixPrinter):
-        print_json({"state": job.state, "code": worst, "nodes": rows})
+        print_json({"state": state, "code": worst, "nodes": rows})
     return worst

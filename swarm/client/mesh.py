@@ -41,6 +41,7 @@ from swarm.client.processes.process import Process, ask
 from swarm.client.processes.spawner import Spawner
 from swarm.client.progress import Progress
 from swarm.client.specs.shared_future import SharedFuture
+from swarm.client.specs.signing import chosen_key
 from swarm.client.submitter import Start
 from swarm.client.task_output import is_shown, show_output
 from swarm.client.waiting import futures_in, wait_for_some
@@ -774,6 +775,7 @@ def _unopened(
 ) -> Mesh:
     reach = find_reach(address, mesh, None if home is None else Path(home))
     opened = Mesh(NetTransport(reach), reach.addresses, reach.mesh, session_name(name))
+    opened.signing_key = chosen_key(home)
     opened.use_environment(environment)
     opened.shows_output = is_shown(output)
     return opened

@@ -26,6 +26,7 @@ from swarm.client.jobs.reruns import caller
 from swarm.client.specs.options import OPTION_NAMES
 from swarm.client.specs.sendable import checked_text, readable
 from swarm.client.specs.signatures import open_parameters
+from swarm.client.specs.signing import SigningKey
 from swarm.client.specs.tasks import Call, Preset, Program, take_options
 from swarm.client.submitter import Start, Submitter
 from swarm.client.task_output import show_output
@@ -77,12 +78,14 @@ class MeshBase(ABC, Generic[F]):
         name: what the mesh is called.
         environment: of tasks that name none; see `TaskOptions`.
         shows_output: whether what tasks print appears on standard error; see `swarm.client.task_output`.
+        signing_key: signs what is submitted, None for unsigned work.
     """
 
     def __init__(self, transport: Transport, addresses: list[Address], name: str, job_name: str) -> None:
         self.name: Final = name
         self.environment = b""
         self.shows_output = False
+        self.signing_key: SigningKey | None = None
         self.engine: Final = Engine(Session(), transport, addresses, name)
         self._job_name = readable(job_name)
         self._session_job: ClientJob | None = None

@@ -338,6 +338,7 @@ class ExecutorTask(Record):
         environment: what its executor must have; b"" for nothing special.
         units: of resources, which it holds alone.
         restored: data of the checkpoint that it resumes from, b"" for none.
+        signature: of its submitter, b"" for none.
     """
 
     __slots__ = (
@@ -355,6 +356,7 @@ class ExecutorTask(Record):
         "output_count",
         "payload",
         "restored",
+        "signature",
         "task",
         "units",
     )
@@ -377,6 +379,7 @@ class ExecutorTask(Record):
         environment: bytes = b"",
         units: HeldUnits = (),
         restored: bytes = b"",
+        signature: bytes = b"",
     ) -> None:
         self.handle: Final = handle
         self.job: Final = job
@@ -394,6 +397,7 @@ class ExecutorTask(Record):
         self.environment: Final = environment
         self.units: Final = units
         self.restored: Final = restored
+        self.signature: Final = signature
 
     def fields(self) -> tuple[object, ...]:
         return (
@@ -413,6 +417,7 @@ class ExecutorTask(Record):
             self.environment,
             self.units,
             self.restored,
+            self.signature,
         )
 
 

@@ -14,6 +14,9 @@ OS_TAG: Final = "os="
 TRANSFERS_TAG: Final = "transfers=yes"
 """Of nodes whose owners let them copy objects, and download packages, at present."""
 
+TRUSTS: Final = "trusts"
+"""Fact: ids of the keys of which one must have signed what the node runs; missing if it runs anything."""
+
 PROGRAM_HEAD_SIZE: Final = 20
 """Bytes of a program that tell its architecture."""
 
@@ -114,3 +117,21 @@ def usual_tag(tag: str) -> str:
     name = tag[len(ARCH_TAG) :].lower()
     is_known = tag.startswith(ARCH_TAG) and (name in _SAME or name.startswith("armv"))
     return ARCH_TAG + architecture(name) if is_known else tag
+
+
+def key_id(public_key: str) -> str:
+    """Return the short name of a key, given in hexadecimal. It guides placement, and proves nothing."""
+    return public_key[:8]
+
+
+def trusted_ids(facts: dict[str, object]) -> list[str]:
+    """Return the fact `TRUSTS`, [] for a node that runs anything."""
+    told = facts.get(TRUSTS)
+    return [one for one in told if isinstance(one, str)] if isinstance(told, list) else []
+
+
+def why_refused(signer: str, trusted: list[str]) -> str:
+    """Return why a node that trusts only these keys refuses work of `signer` ("": unsigned), or ""."""
+    if not signer:
+        return "it refuses unsigned work (see `swarm key sign-with`)"
+    return "" if signer in trusted else f"it does not trust the key {signer} that signed the work"

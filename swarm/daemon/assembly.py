@@ -19,11 +19,11 @@ from typing import Final, cast, final
 from swarm.core.effects import Persist
 from swarm.core.errors import DecodeError
 from swarm.core.ids import Address, ObjectName
-from swarm.core.machines import machine_tags
+from swarm.core.machines import TRUSTS, key_id, machine_tags
 from swarm.core.quorums import STRICT
 from swarm.core.rng import Rng
 from swarm.daemon.api.services import make_registry, service_facts
-from swarm.daemon.config.config_file import Settings, daemon_environment, load_settings
+from swarm.daemon.config.config_file import Settings, daemon_environment, load_settings, signing_environment
 from swarm.daemon.discovery.key_service import KeyService
 from swarm.daemon.discovery.statistics import Hearing
 from swarm.daemon.driver import Driver
@@ -174,6 +174,8 @@ class Assembly:
         speeds = measure_cores(self.settings.cores)
         machine = host.facts(list(self.settings.tags)) | speeds.facts()
         machine.update(identity_facts(self.home))
+        if self.settings.trusted_keys:
+            machine[TRUSTS] = [key_id(key) for key in self.settings.trusted_keys]
         sensors, capacity = (
             SystemSensors(self._interface_names),
             Capacity(host.memory_bytes(), host.fitness(self.settings.memory_bytes)),
@@ -279,6 +281,7 @@ class Assembly:
             home.scratch,
             {
                 **environment,
+                **signing_environment(home, settings),
                 STORE_MAX_VARIABLE: str(settings.store_bytes_max),
                 FREE_MIN_VARIABLE: str(settings.limits.free_bytes_min),
                 NODE_VARIABLE: settings.name,

@@ -29,7 +29,7 @@ from swarm.client.specs.tasks import program
 from swarm.core.errors import SwarmError
 from swarm.dashboard.feed import Feed
 from swarm.deploy.copy import NodeCopy, copy_to_nodes
-from swarm.deploy.node_calls import why_unavailable
+from swarm.deploy.node_calls import why_rejects, why_unavailable
 
 OUTPUT_SIZE_MAX: Final = 64 * 1024
 """Characters of each node's output that are kept; `swarm logs` has more."""
@@ -136,6 +136,9 @@ class Run:
     def _main(self) -> None:
         state, note = "failed", "the dashboard has failed; see its standard error"
         try:
+            for node in self._order.nodes:
+                if reason := why_rejects(self._mesh, node):
+                    self._targets[node["id"]].state, self._targets[node["id"]].note = "failed", reason
             if self._files:
                 self._copy()
             if self._order.service:

@@ -19,7 +19,7 @@ from swarm.client.specs.sendable import checked_text, readable
 from swarm.client.specs.tasks import as_file
 from swarm.core.errors import ConfigError
 from swarm.deploy import receiving
-from swarm.deploy.node_calls import NodeCalls, call_on, why_unavailable
+from swarm.deploy.node_calls import NodeCalls, call_on, why_rejects, why_unavailable
 from swarm.deploy.receiving import Entry
 from swarm.deploy.sources import PIECE_BYTES, list_sources, pieces_of
 
@@ -101,7 +101,7 @@ class _Copy:
         on_progress: Callable[[list[NodeCopy]], object] | None,
         is_cancelled: Callable[[], bool],
     ) -> None:
-        self._job, self._calls = job, NodeCalls(mesh)
+        self._mesh, self._job, self._calls = mesh, job, NodeCalls(mesh)
         self._nodes = {node["id"]: node for node in nodes}
         self._on_progress, self._is_cancelled = on_progress, is_cancelled
         self._arrivals: dict[str, list[Future[Any]]] = {}
@@ -114,7 +114,7 @@ class _Copy:
         self._piece_count = math.ceil(sum([entry.size for _, entry in listed]) / PIECE_BYTES)
         about = (self._job.put([entry for _, entry in listed]), directory, force)
         for key, node in self._nodes.items():
-            if reason := why_unavailable(node):
+            if reason := why_unavailable(node) or why_rejects(self._mesh, node):
                 self._fail(key, reason)
             else:
                 self._calls.open[key] = self._job.submit(call_on(node, "check", receiving.check, *about))

@@ -10,6 +10,7 @@ from swarm.client.jobs.futures import Future
 from swarm.client.mesh import Mesh
 from swarm.client.specs.tasks import Call, call_of
 from swarm.core.errors import ConnectionLost, SwarmError
+from swarm.core.machines import TRUSTS, why_refused
 from swarm.node.capacity import IDLE
 
 STEP_S: Final = 0.05
@@ -32,6 +33,12 @@ def why_unavailable(node: Mapping[str, Any] | None) -> str:
     if node.get("reason") not in (None, "", IDLE):
         return f"the node runs no tasks at present: {node['reason']}"
     return ""
+
+
+def why_rejects(mesh: Mesh, node: Mapping[str, Any]) -> str:
+    """Return why a node would refuse work from this client for its signature, "" when it would not."""
+    trusted, key = node.get(TRUSTS), mesh.signing_key
+    return why_refused("" if key is None else key.id, trusted) if trusted else ""
 
 
 @final
@@ -85,7 +92,7 @@ def call_on_each(
     calls = NodeCalls(mesh)
     with mesh.open_job(name) as job:
         for node in nodes:
-            if reason := why_unavailable(node):
+            if reason := why_unavailable(node) or why_rejects(mesh, node):
                 outcomes[node["id"]] = (None, reason)
             else:
                 calls.open[node["id"]] = job.submit(call_on(node, name, function, *args))

@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any, Final, final
 
 from swarm.core.errors import ConfigError, LocalProtocolError, StorageError
+from swarm.exec.ipc.variables import SIGNING_KEY_VARIABLE
 from swarm.net.fsync import full_fsync
 
 MODE_DIRECTORY: Final = 0o700
@@ -59,6 +60,7 @@ class Home:
         login: the invitation that `swarm login` keeps, in a home without a node.
         guests: a small home without the secret: for functions, and for scripts on a node that isolates tasks.
         handled: for which tasks the commands of `swarm results --exec` have run.
+        signing: JSON {key}, the file that `swarm key sign-with` has chosen.
         marcopolo_secret: what tokens of MarcoPolo's local port are made with, when that is served.
     """
 
@@ -83,6 +85,7 @@ class Home:
         self.guests: Final = root / "guests"
         self.recording: Final = root / "recording"
         self.handled: Final = root / "handled"
+        self.signing: Final = root / "signing.json"
         self.marcopolo_secret: Final = root / "marcopolo.secret"
 
     def create(self) -> None:
@@ -98,6 +101,14 @@ class Home:
             raise StorageError(
                 f"cannot make the home directory {self.root}: {error.strerror}; choose another with --home"
             ) from None
+
+
+def signing_key_path(home: Home) -> Path | None:
+    """Return the file of the key that signs submitted work, by the environment or the home; None for none."""
+    named: object = os.environ.get(SIGNING_KEY_VARIABLE)
+    if named is None:
+        named = (read_json_file(home.signing) or {}).get("key")
+    return Path(named).expanduser().absolute() if named and isinstance(named, str) else None
 
 
 def write_private(path: Path, text: str) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from swarm.core.hosts import address_for_others, address_text
 from swarm.core.ids import Ballot, NodeId, short
+from swarm.core.machines import TRUSTS, trusted_ids
 from swarm.core.quorums import STRICT
 from swarm.core.resources import RESOURCES, RESOURCES_FREE, counts_in, resource_words
 from swarm.election.base import ElectionBase
@@ -117,6 +118,7 @@ def node_row(
         "memory": facts.get("memory"),
         "tags": facts.get("tags"),
         RESOURCES: counts_in(facts.get(RESOURCES)),
+        TRUSTS: trusted_ids(facts),
         "services": facts.get("services", []),
         "services_more": facts.get("services_more", 0),
         **capacity_row(facts, is_there),

@@ -15,6 +15,7 @@ that the executor will not run (`swarm.exec.ipc.permits`), and ``[STOPPED, handl
 executor is killed because this task broke a limit.
 
 A task saves its state with ``[CHECKPOINT, handle, data]``. A RUN that resumes has these data after its units.
+That of a signed task has units and these data, even if empty, and then its signature.
 """
 
 from __future__ import annotations

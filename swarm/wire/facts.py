@@ -19,6 +19,8 @@ from swarm.wire.codec import Body
 
 NO_ROOM_TO_WAIT: Final = "NoRoomToWait"
 """The type name of a failure that `Failure.is_refused_wait` recognises."""
+WORK_REFUSED: Final = "WorkRefused"
+"""The type name of a failure that `Failure.is_refused_work` recognises."""
 
 
 @final
@@ -73,6 +75,14 @@ class Failure(Record):
     def is_refused_wait(self) -> bool:
         """Return whether the task was stopped because its node had no room for one more that waits."""
         return self.type_name == NO_ROOM_TO_WAIT and not self.traceback
+
+    def is_refused_work(self) -> bool:
+        """Return whether the task never started because no key that its node trusts had signed it."""
+        return self.type_name == WORK_REFUSED and not self.traceback
+
+    def spares_node(self) -> bool:
+        """Return whether its node is surely still good for other work."""
+        return self.is_failed_build() or self.is_refused_work()
 
     def is_failed_build(self) -> bool:
         """Return whether the task never started because its node could not build its environment."""

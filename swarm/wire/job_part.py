@@ -9,13 +9,15 @@ is one part; a session that submits task by task adds one part for each bunch.
   on_error ("fail" or "continue"), priority (int, higher first); a later part of a session may have
   checkpoint (bytes, see `swarm.wire.checkpoint`) and no tasks;
 * ``options``: list of ``[cpus, memory_bytes, retries, timeout_s, tags, python, disk_bytes, replicas,
-  environment, resources, is_speculative, crashes_max, validation]``; those from disk_bytes on may be
-  missing; resources are words such as ``gpu=1``; for validation see `swarm.wire.validation`;
+  environment, resources, is_speculative, crashes_max, validation, signer]``; those from disk_bytes on
+  may be missing; resources are words such as ``gpu=1``; for validation see
+  `swarm.wire.validation`;
 * ``names``: list of text;
 * ``tasks``: list of ``[kind, name, function, payload, inputs, output_count, option, is_kept]`` where name
   and option are indexes, function is 0 or 1 + the index of the DATA task that holds the callable, and
   inputs is flat ``[task, output, task, output, ...]``, each naming an earlier task of the job. A task
-  with hints has two more items, ``expected_s`` (-1 for none) and a list of ``expected_bytes``.
+  with hints has two more items, ``expected_s`` (-1 for none) and a list of ``expected_bytes``. A signed task
+  has both, and then its signature (`swarm.wire.signed_work`).
 
 Task i of the list has index ``first_task + i`` in the job.
 """
@@ -63,6 +65,9 @@ class Hints(Record):
         return self.sizes_bytes[min(output, len(self.sizes_bytes) - 1)]
 
 
+_NO_HINTS: Final = Hints(-1.0, ())
+
+
 @final
 class TaskOptions(Record):
     """What a task asks for; shared by many tasks of a part.
@@ -82,6 +87,7 @@ class TaskOptions(Record):
         is_process: whether `PROCESS_TAG` is among its tags.
         is_speculative: whether a second copy may run beside an attempt that is slow.
         crashes_max: how many executors may die of it before it fails, 0 for the mesh's default.
+        signer: id of the key that signed it, "" for none; it only guides placement.
         validation: when its results count, None for the first one.
         hints: on their way from a client's options into a `TaskSpec`. They travel with the task, so options
             that were decoded have none, and tasks that differ only in hints are of one kind.
@@ -100,6 +106,7 @@ class TaskOptions(Record):
         "replicas",
         "resources",
         "retries",
+        "signer",
         "tags",
         "timeout_s",
         "validation",
@@ -121,9 +128,11 @@ class TaskOptions(Record):
         crashes_max: int = 0,
         hints: Hints | None = None,
         validation: Validation | None = None,
+        signer: str = "",
     ) -> None:
         self.hints: Final = hints
         self.validation: Final = validation
+        self.signer: Final = signer
         self.cpus: Final = cpus
         self.memory_bytes: Final = memory_bytes
         self.retries: Final = retries
@@ -153,6 +162,7 @@ class TaskOptions(Record):
             self.is_speculative,
             self.crashes_max,
             self.validation,
+            self.signer,
             self.hints,  # stays the last
         )
 
@@ -175,6 +185,7 @@ class TaskSpec(Record):
         function: index of the DATA task with the callable, -1 for none.
         inputs: flat list task, output, task, output …
         hints: None for none; those of `options` unless others are given.
+        signature: see `swarm.wire.signed_work`; b"" for unsigned work.
     """
 
     __slots__ = (
@@ -187,6 +198,7 @@ class TaskSpec(Record):
         "options",
         "output_count",
         "payload",
+        "signature",
     )
 
     def __init__(
@@ -200,6 +212,7 @@ class TaskSpec(Record):
         options: TaskOptions,
         is_kept: bool,
         hints: Hints | None = None,
+        signature: bytes = b"",
     ) -> None:
         self.hints: Final = options.hints if hints is None else hints
         self.kind: Final = kind
@@ -210,6 +223,7 @@ class TaskSpec(Record):
         self.output_count: Final = output_count
         self.options: Final = options
         self.is_kept: Final = is_kept
+        self.signature: Final = signature
 
     def fields(self) -> tuple[object, ...]:
         return (
@@ -222,6 +236,7 @@ class TaskSpec(Record):
             self.options,
             self.is_kept,
             self.hints,
+            self.signature,
         )
 
 
@@ -272,7 +287,10 @@ class JobPart(Record):
                 option,
                 task.is_kept,
             ]
-            if task.hints is not None:
+            if task.signature:
+                row.extend((_NO_HINTS if task.hints is None else task.hints).fields())
+                row.append(task.signature)
+            elif task.hints is not None:
                 row.extend(task.hints.fields())
             tasks.append(row)
         return pack(
@@ -397,6 +415,7 @@ def options_untrusted(item: object) -> TaskOptions:
     crashes_max = body.take_index() if body.has_more() else 0
     rules = body.take_any() if body.has_more() else None
     validation = None if rules is None else validation_untrusted(Body([rules]).take_body())
+    signer = body.take_text() if body.has_more() else ""
     if replicas < 1:
         raise DecodeError(f"outputs are kept on at least one node, not {replicas}")
     words = tuple([tag for tag in tags if validation is None or tag != VALIDATION_TAG])
@@ -414,6 +433,7 @@ def options_untrusted(item: object) -> TaskOptions:
         is_speculative,
         crashes_max,
         validation=validation,
+        signer=signer,
     )
 
 
@@ -446,14 +466,15 @@ def _task_untrusted(row: object, index: int, names: list[str], options: list[Tas
             raise DecodeError(f"task {index} is data, which has no input and one output")
         data_output_untrusted(payload)
     hints = _hints_untrusted(body) if body.has_more() else None
+    signature = body.take_bytes() if body.has_more() else b""
     return TaskSpec(
-        kind, names[name], function, payload, inputs, output_count, options[option], is_kept, hints
+        kind, names[name], function, payload, inputs, output_count, options[option], is_kept, hints, signature
     )
 
 
-def _hints_untrusted(body: Body) -> Hints:
+def _hints_untrusted(body: Body) -> Hints | None:
     duration_s = body.take_number()
     sizes = [Body([size]).take_int() for size in body.take_list()]
     if duration_s > HINT_MAX_S:
         raise DecodeError(f"a task is expected to take {HINT_MAX_S:g} s at most, not {duration_s}")
-    return Hints(duration_s, tuple(sizes))
+    return Hints(duration_s, tuple(sizes)) if sizes or duration_s != _NO_HINTS.duration_s else None

@@ -1,9 +1,9 @@
 """Assignments: the leader's order to a node to run a task, and its layout on the wire.
 
 ``[job, task, attempt, kind, name, function | nil, payload, inputs, output_count, cpus, memory_bytes,
-timeout_s, disk_bytes, environment, resources, checkpoint | nil]``, those after the timeout only as far as one
-of them is set, with function and each input ``[task, output, digest | nil, size, encoding, data | nil,
-holders]``; objects belong to the job of the task that uses them.
+timeout_s, disk_bytes, environment, resources, checkpoint | nil, signature]``, those after the timeout only as
+far as one of them is set, with function and each input ``[task, output, digest | nil, size, encoding, data |
+nil, holders]``; objects belong to the job of the task that uses them.
 """
 
 from __future__ import annotations
@@ -80,6 +80,7 @@ class Assignment(Record):
         environment: of its executor; see `TaskOptions`.
         resources: what it holds alone while it runs.
         checkpoint: what it resumes from, None to start afresh.
+        signature: see `swarm.wire.signed_work`; b"" for unsigned work.
     """
 
     __slots__ = (
@@ -97,6 +98,7 @@ class Assignment(Record):
         "output_count",
         "payload",
         "resources",
+        "signature",
         "task",
         "timeout_s",
     )
@@ -119,6 +121,7 @@ class Assignment(Record):
         environment: bytes = b"",
         resources: Resources = (),
         checkpoint: TaskCheckpoint | None = None,
+        signature: bytes = b"",
     ) -> None:
         self.job: Final = job
         self.task: Final = task
@@ -136,6 +139,7 @@ class Assignment(Record):
         self.environment: Final = environment
         self.resources: Final = resources
         self.checkpoint: Final = checkpoint
+        self.signature: Final = signature
 
     def fields(self) -> tuple[object, ...]:
         return (
@@ -155,6 +159,7 @@ class Assignment(Record):
             self.environment,
             self.resources,
             self.checkpoint,
+            self.signature,
         )
 
     def to_wire(self) -> list[object]:
@@ -174,12 +179,15 @@ class Assignment(Record):
             self.timeout_s,
         ]
         saved = self.checkpoint
-        if self.disk_bytes or self.environment or self.resources or saved is not None:
+        has_more = saved is not None or len(self.signature) > 0
+        if self.disk_bytes or self.environment or self.resources or has_more:
             fields += [self.disk_bytes, self.environment]
-        if self.resources or saved is not None:
+        if self.resources or has_more:
             fields.append(resource_words(self.resources))
-        if saved is not None:
-            fields.append(saved.to_wire())
+        if has_more:
+            fields.append(None if saved is None else saved.to_wire())
+        if self.signature:
+            fields.append(self.signature)
         return fields
 
 
@@ -205,6 +213,7 @@ def assignment_untrusted(fields: list[object]) -> Assignment:
     environment = body.take_bytes() if body.has_more() else b""
     resources = resources_untrusted(body.take_list()) if body.has_more() else ()
     checkpoint = task_checkpoint_untrusted(body.take_any()) if body.has_more() else None
+    signature = body.take_bytes() if body.has_more() else b""
     if attempt < 1 or output_count < 1 or cpus < 0 or timeout_s < 0:
         raise DecodeError("an assignment has attempt and outputs >= 1, cpus and timeout >= 0")
     return Assignment(
@@ -224,6 +233,7 @@ def assignment_untrusted(fields: list[object]) -> Assignment:
         environment,
         resources,
         checkpoint,
+        signature,
     )
 
 

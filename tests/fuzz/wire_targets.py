@@ -46,6 +46,7 @@ from swarm.wire.orders import (
     given_objects_untrusted,
     wanted_objects_untrusted,
 )
+from swarm.wire.signed_work import Signature, signature_untrusted
 from swarm.wire.task_checkpoints import checkpoint_row_untrusted
 from swarm.wire.validation import Validation, validation_untrusted, verdict_untrusted
 from tests.fuzz.gathering import ROWS, SESSION
@@ -398,6 +399,13 @@ WIRE_TARGETS = [
         (DecodeError,),
     ),
     Target("checkpoint", plain(checkpoint_untrusted), _checkpoints, MSGPACK, (DecodeError,)),
+    Target(
+        "signature",
+        plain(signature_untrusted),
+        lambda _: [Signature(bytes(32), b"\1\0", bytes(64), b"").to_wire()],
+        MSGPACK,
+        (DecodeError,),
+    ),
     Target("job-part", plain(_job_part_act), _job_parts, MSGPACK, (DecodeError,)),
     Target(
         "data-task",

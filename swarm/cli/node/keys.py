@@ -9,6 +9,7 @@ from typing import Any, Final
 import click
 
 from swarm.cli.deploy.install_key import install_command
+from swarm.cli.node.sign_with import sign_with_command
 from swarm.cli.shared import home_option, json_option, print_json
 from swarm.cli.tables import print_table
 
@@ -18,7 +19,7 @@ _POLL_S: Final = 0.5
 
 @click.group("key")
 def key_command() -> None:
-    """List or rotate the mesh keys, or install an SSH key.
+    """Manage mesh keys, signing keys and SSH keys.
 
     The mesh key encrypts all traffic between nodes, and anyone who has it can join. Rotating it revokes all
     earlier invitations.
@@ -26,6 +27,7 @@ def key_command() -> None:
 
 
 key_command.add_command(install_command)
+key_command.add_command(sign_with_command)
 
 
 @key_command.command("list")

@@ -64,6 +64,7 @@ from swarm.wire.messages import (
 if TYPE_CHECKING:
     from swarm.client.jobs.future_table import FutureTable
     from swarm.client.specs.environments import JobEnvironments
+    from swarm.client.specs.signing import JobSigner
 
 PENDING_BYTES_MAX: Final = 32 * 1024 * 1024
 PENDING_COUNT_MAX: Final = 2 * PART_TASKS_MAX
@@ -81,6 +82,7 @@ class JobBuilder:
         nodes: in the job of a graph, the task of each node added so far.
         environment: of tasks that name none; see `TaskOptions`.
         brings_foreign: whether futures of other jobs may be arguments: they are waited for, and become data.
+        signer: signs its tasks, None for unsigned work.
         snapshots: pickles its functions.
         is_checkpointed: whether the mesh may forget its tasks; a script that runs again needs them all.
         weight: of all parts so far; see `Part`.
@@ -100,6 +102,7 @@ class JobBuilder:
         self.run_count = 0
         self.nodes: Final[dict[Hashable, int]] = {}
         self.environment, self.brings_foreign = b"", False
+        self.signer: JobSigner | None = None
         self.snapshots: Final = Snapshots()
         self.is_checkpointed = meta.get("session") is True
         self.weight, self.released_count = 0, 0
@@ -153,7 +156,8 @@ class JobBuilder:
         """Return a digest of all tasks that were added and not taken."""
         with self._lock:
             specs = [(task.spec(bool(task.is_kept)), task.is_kept) for task in self._pending]
-        return digest_of(b"".join([digest_of_task(spec) + repr(kept).encode() for spec, kept in specs]))
+        parts = [digest_of_task(spec) + spec.signature + repr(kept).encode() for spec, kept in specs]
+        return digest_of(b"".join(parts))
 
     def add_call(
         self,
@@ -267,7 +271,8 @@ class JobBuilder:
                     spec.options,
                     spec.is_kept,
                 )
-                index = self._append(pending)
+                pending.signature = spec.signature  # signing them anew would vouch for what the mesh has told
+                index = self._append(pending, is_own=False)
                 if index in brought:
                     self._uploads.append(Upload(index, *brought[index]))
         self._wake()
@@ -422,6 +427,8 @@ class JobBuilder:
             first, number = self._first_pending, self.parts_taken
             self.parts_taken += 1
             self._names = {task: name for task, name in self._names.items() if scope.needs_task(task)}
+            if self.signer is not None:
+                self.signer.keep_only(scope.needs_task)
             self._output_names = {
                 task: one for task, one in self._output_names.items() if task in self._names
             }
@@ -484,8 +491,10 @@ class JobBuilder:
             self._environments = JobEnvironments(self._append_data, self._append, self.is_checkpointed)
         return self._environments.inputs_of(environment)
 
-    def _append(self, pending: PendingTask) -> int:
+    def _append(self, pending: PendingTask, is_own: bool = True) -> int:
         index = self.task_count()
+        if self.signer is not None and is_own:
+            self.signer.sign(index, pending)
         self.run_count += pending.kind != KIND_DATA
         if self._found is not None:
             if index >= len(self._found) or digest_of_task(pending.spec(False)) != self._found[index]:

@@ -16,6 +16,7 @@ from swarm.client.jobs.futures import BaseFuture
 from swarm.client.jobs.stall_notice import Standstill
 from swarm.client.jobs.task_errors import error_of
 from swarm.client.specs.parts import Part, Upload
+from swarm.client.specs.signing import SigningKey
 from swarm.core.errors import DecodeError, SwarmError, TaskCancelled
 from swarm.core.ids import JobId
 from swarm.wire.checkpoint import Checkpoint, Scope
@@ -37,10 +38,12 @@ class Owner(Protocol):
     Attributes:
         environment: of tasks that name none; see `TaskOptions`.
         shows_output: whether what tasks print and log appears here.
+        signing_key: signs its tasks, None for none.
     """
 
     environment: bytes
     shows_output: bool
+    signing_key: SigningKey | None
 
     def wake(self) -> None:
         """Have parts and releases taken soon; called from any thread."""
@@ -127,6 +130,7 @@ class ClientJob:
         self.table: Final = FutureTable()
         self.builder: Final = JobBuilder(self, self.meta, self.table, owner.make_future, owner.wake)
         self.builder.environment = owner.environment
+        self.builder.signer = owner.signing_key and owner.signing_key.job_signer()
         self.builder.snapshots.with_log_levels = owner.shows_output
         self.shared: Final[dict[tuple[int, int], BaseFuture[Any]]] = {}
         self.state = "waiting"

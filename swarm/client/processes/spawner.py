@@ -22,6 +22,7 @@ from swarm.client.processes.pids import Pid, pid_bytes
 from swarm.client.processes.process import ASK_S, OpenMesh, Process, ask
 from swarm.client.processes.running import run_process
 from swarm.client.processes.serving import async_methods, serve_actor
+from swarm.client.specs.options import signed_by
 from swarm.client.specs.signatures import check_call
 from swarm.core.errors import ConfigError, ConnectionLost
 from swarm.core.ids import short
@@ -167,7 +168,9 @@ class Spawner:
         parent, name = self._site.mailbox().pid, str(job.meta["name"])
         job.builder.brings_foreign = True
         job.builder.add_call(run_process, (parent, function, *args), kwargs, options.task, name)
-        question = {"pid": job.job, "options": options.task.to_wire(), "name": options.name}
+        signer = job.builder.signer
+        asked = options.task if signer is None else signed_by(options.task, signer.key.id)
+        question = {"pid": job.job, "options": asked.to_wire(), "name": options.name}
         answer = ask(self._mesh, words.ADMIT, {**question, "namespace": options.namespace})
         holder = bytes(answer["holder"])
         if holder != job.job and not options.gets_existing:

@@ -296,6 +296,11 @@ def of_process(options: TaskOptions, retries: int) -> TaskOptions:
     return _changed(options, options.python, options.environment, (PROCESS_TAG,), retries)
 
 
+def signed_by(options: TaskOptions, signer: str) -> TaskOptions:
+    """Return the options of a task that the key with this id has signed."""
+    return _changed(options, options.python, options.environment, signer=signer)
+
+
 def _changed(
     options: TaskOptions,
     python: str,
@@ -303,6 +308,7 @@ def _changed(
     more_tags: tuple[str, ...] = (),
     retries: int = 0,
     validation: Validation | None = None,
+    signer: str = "",
 ) -> TaskOptions:
     return TaskOptions(
         options.cpus,
@@ -319,4 +325,5 @@ def _changed(
         options.crashes_max,
         hints=options.hints,
         validation=validation or options.validation,
+        signer=signer,
     )

@@ -104,6 +104,7 @@ class PendingTask:
 
     Attributes:
         size: bytes of its payload and its upload.
+        signature: see `TaskSpec`.
         last_use: the last task that was added with an output of this one as input, -1 for none.
     """
 
@@ -117,6 +118,7 @@ class PendingTask:
         "options",
         "output_count",
         "payload",
+        "signature",
         "size",
     )
 
@@ -139,6 +141,7 @@ class PendingTask:
         self.output_count = output_count
         self.options = options
         self.is_kept = is_kept
+        self.signature = b""
         self.size, self.last_use = len(payload), -1
 
     def spec(self, is_kept: bool) -> TaskSpec:
@@ -152,6 +155,8 @@ class PendingTask:
             self.output_count,
             self.options,
             is_kept,
+            None,
+            self.signature,
         )
 
 
@@ -162,7 +167,7 @@ def bounded_count(pending: list[PendingTask], room: int = UNBOUNDED) -> int:
         if uploaded > PART_UPLOAD_BYTES_MAX and pending[count - 1].kind != KIND_DATA:
             return count  # no task begins before all uploads of its part have arrived
         uploaded += task.size - len(task.payload)
-        size += len(task.payload) + 8 * len(task.inputs)
+        size += len(task.payload) + len(task.signature) + 8 * len(task.inputs)
         room -= task.size + TASK_WEIGHT
         if (count and (count >= PART_TASKS_MAX or size > PART_BYTES_MAX)) or (room < 0 and has_work):
             return count

@@ -28,13 +28,19 @@ from swarm.daemon.config.executor_settings import EXECUTOR_TAG, executor_setting
 from swarm.daemon.config.limit_settings import limits_of
 from swarm.daemon.sensors import host
 from swarm.exec.ipc.store_quota import HALF, bound_of, store_size
-from swarm.exec.ipc.variables import COMMANDS_VARIABLE, CUDA_VARIABLE, GUESTS_VARIABLE
+from swarm.exec.ipc.variables import (
+    COMMANDS_VARIABLE,
+    CUDA_VARIABLE,
+    GUESTS_VARIABLE,
+    SIGNING_KEY_VARIABLE,
+    TRUSTED_KEYS_VARIABLE,
+)
 from swarm.exec.isolation.android import is_android
 from swarm.exec.isolation.limits import ISOLATED, Limits
 from swarm.formats.documents import check_spellings, excerpt, parse_toml
 from swarm.formats.text import read_text
 from swarm.gossip.config import PRESETS
-from swarm.home.directory import Home, read_json_file, write_private
+from swarm.home.directory import Home, read_json_file, signing_key_path, write_private
 from swarm.home.json_text import to_json
 from swarm.home.options import DaemonOptions
 from swarm.policy.rules import PHONE, Rules, with_values
@@ -51,6 +57,8 @@ MEMORY_PER_CORE: Final = 384 * 1024**2
 TAG_COUNT_MAX: Final = 16
 TAG_SIZE_MAX: Final = 32
 PEER_COUNT_MAX: Final = 64
+TRUSTED_COUNT_MAX: Final = 12
+"""Their ids are among the facts of the node, which have to fit into a datagram."""
 _SETTINGS: Final = (
     "name",
     "port",
@@ -105,6 +113,7 @@ class Settings:
         record: whether inputs are kept in a file.
         executors: commands of own executors, by name.
         policy: the owner's rules, by default and by the file.
+        trusted_keys: public keys in hexadecimal, whose work alone it runs; none for any work.
     """
 
     name: str
@@ -128,6 +137,7 @@ class Settings:
     record: bool
     executors: Mapping[str, list[str]]
     policy: Rules
+    trusted_keys: tuple[str, ...]
 
 
 class _Source:
@@ -138,6 +148,7 @@ class _Source:
         self.marcopolo = MarcoPoloSettings()
         self.executors: dict[str, list[str]] = {}
         self.policy = PHONE if is_android() else Rules()
+        self.trusted_keys: tuple[str, ...] = ()
         self.limits: tuple[dict[str, object], str] = ({}, "")
 
     def add(self, setting: str, value: object, where: str) -> None:
@@ -218,6 +229,7 @@ def load_settings(
         record=source.switch("record"),
         executors=source.executors,
         policy=Rules() if options.temporary else source.policy,
+        trusted_keys=source.trusted_keys,
     )
 
 
@@ -316,7 +328,7 @@ def _add_file(source: _Source, file: Path) -> None:
         setting = key.replace("-", "_")
         if setting in ("policy", "limits") and not isinstance(value, dict):
             raise ConfigError(f"{key} in {file} is {excerpt(value)}; it must be a table, [{key}]")
-        if isinstance(value, dict) and setting != "executors":
+        if isinstance(value, dict) and setting not in ("executors", "trusted_keys"):
             check_spellings(value, f"[{key}] in {file}")
         if setting == "marcopolo" and isinstance(value, dict):
             is_enabled, source.marcopolo = marcopolo_settings(value, f"[{key}] in {file}")
@@ -324,6 +336,9 @@ def _add_file(source: _Source, file: Path) -> None:
             continue
         if setting == "executors":
             source.executors = executor_settings(value, f"{key} in {file}")
+            continue
+        if setting == "trusted_keys":
+            source.trusted_keys = _trusted_keys(value, f"[{key}] in {file}")
             continue
         if setting == "policy":
             source.policy = with_values(source.policy, value, f"[{key}] in {file}")
@@ -333,10 +348,29 @@ def _add_file(source: _Source, file: Path) -> None:
             continue
         if setting not in _SETTINGS:
             known = ", ".join(
-                [name.replace("_", "-") for name in (*_SETTINGS, "executors", "limits", "policy")]
+                [
+                    name.replace("_", "-")
+                    for name in (*_SETTINGS, "executors", "limits", "policy", "trusted_keys")
+                ]
             )
             raise ConfigError(f"{file} sets {excerpt(key)}, which is unknown; known are {known}")
         source.add(setting, value, f"{key} in {file}")
+
+
+def _trusted_keys(table: object, where: str) -> tuple[str, ...]:
+    if not isinstance(table, dict):
+        raise ConfigError(f'{where} must be a table of lines NAME = "PUBLIC KEY", not {excerpt(table)}')
+    if not 1 <= len(table) <= TRUSTED_COUNT_MAX:  # deleting the last key must not open the node to everybody
+        raise ConfigError(
+            f"{where} has {len(table)} keys; list 1 to {TRUSTED_COUNT_MAX}, or remove it to run any work"
+        )
+    for name, key in table.items():
+        if not isinstance(key, str) or not re.fullmatch(r"[0-9a-fA-F]{64}", key.strip()):
+            raise ConfigError(  # without the value, which may be a private key
+                f"{excerpt(name)} of {where} is not a public key; write the 64 hexadecimal digits that "
+                "`swarm key sign-with` prints"
+            )
+    return tuple(sorted({key.strip().lower() for key in table.values()}))
 
 
 def _name(source: _Source) -> str:
@@ -468,3 +502,13 @@ def daemon_environment(home: Home, limits: Limits, executors: Mapping[str, list[
     environment[GUESTS_VARIABLE] = str(home.guests)
     environment[COMMANDS_VARIABLE] = to_json(dict(executors))
     return environment
+
+
+def signing_environment(home: Home, settings: Settings) -> dict[str, str]:
+    """Return the variables that tell executors whose work to run, and their tasks what to sign with.
+
+    Tasks sign only where all of them were verified: elsewhere any member could have anything signed.
+    """
+    may_sign = settings.trusted_keys and settings.limits.sandbox != ISOLATED  # isolated ones cannot read it
+    key = signing_key_path(home) if may_sign else None
+    return {TRUSTED_KEYS_VARIABLE: " ".join(settings.trusted_keys), SIGNING_KEY_VARIABLE: str(key or "")}

@@ -13,6 +13,12 @@ NODE_VARIABLE: Final = "SWARM_NODE"
 TRAITS_VARIABLE: Final = "SWARM_NODE_TRAITS"
 """JSON: the node's tags, and its amounts by name, by which a program's variant is chosen."""
 
+TRUSTED_KEYS_VARIABLE: Final = "SWARM_NODE_TRUSTS"
+"""The public keys whose work executors run, with spaces between; "" for any work."""
+
+SIGNING_KEY_VARIABLE: Final = "SWARM_SIGNING_KEY"
+"""The file of the key with which a client signs, in place of that of its home; "" for none."""
+
 PRIORITY_VARIABLE: Final = "SWARM_EXECUTOR_PRIORITY"
 """``normal`` leaves executors their priority, for machines that do nothing else and for tests on busy ones:
 at idle priority they stand still while others use every core."""

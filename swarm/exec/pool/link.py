@@ -216,10 +216,12 @@ class ExecutorLink:
             task.environment,
             task.attempt,
         ]
-        if task.units or task.restored:
+        if task.units or task.restored or task.signature:
             frame.append(task.units)
-        if task.restored:
+        if task.restored or task.signature:
             frame.append(task.restored)
+        if task.signature:
+            frame.append(task.signature)
         return frame
 
     async def write(self) -> None:

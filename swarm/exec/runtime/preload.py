@@ -48,6 +48,11 @@ def preload_if_wanted() -> None:
     gc.freeze()
 
 
+def note_preloaded(package: str) -> None:
+    """Take that the executor has imported a package for itself, of which tasks may bring another version."""
+    _packages.add(package)
+
+
 def unload_shadowed(folders: Sequence[Path]) -> None:
     """Forget the preloaded packages that these folders also provide, so that tasks import their own."""
     if _packages:

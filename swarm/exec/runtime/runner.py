@@ -15,7 +15,7 @@ import socket
 import sys
 import time
 from collections import deque
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final
@@ -23,6 +23,7 @@ from typing import Any, Final
 from swarm.core.errors import DecodeError
 from swarm.exec.ipc.outbox import UNCOUNTED, Outbox, RawStreams, TaskStream, TaskText
 from swarm.exec.ipc.permits import Permits
+from swarm.exec.ipc.variables import TRUSTED_KEYS_VARIABLE
 from swarm.exec.isolation import priority
 from swarm.exec.isolation.limits import Fence
 from swarm.exec.isolation.sandbox import TEMPORARY, keep_temporary_files
@@ -36,6 +37,7 @@ from swarm.exec.runtime.external_executors import OwnExecutors
 from swarm.exec.runtime.failures import AttemptFailed, failure_of
 from swarm.exec.runtime.functions import PythonRunner
 from swarm.exec.runtime.leak_check import Leftovers
+from swarm.exec.runtime.preload import note_preloaded
 from swarm.exec.runtime.programs import Settle, run_program, run_script
 from swarm.exec.runtime.progress_reporting import Teller
 from swarm.exec.runtime.task_data import OutputWriter, TaskInput
@@ -113,6 +115,12 @@ class Runner:
         self._has_high_peak = False
         self._raw = RawStreams()
         self._results_due = 0.0
+        self._verify: Callable[[list[Any], list[TaskInput]], None] | None = None
+        if trusted := os.environ.get(TRUSTED_KEYS_VARIABLE):
+            from swarm.exec.runtime.verification import Verifier  # it loads cryptography
+
+            self._verify = Verifier(trusted.split()).verify
+            note_preloaded("cryptography")
 
     def serve(self) -> None:
         """Run tasks until the node hangs up, or this executor is spent."""
@@ -230,7 +238,7 @@ class Runner:
         try:
             if has_time and not os.access(self._temporary, os.F_OK):  # an earlier task deleted it
                 Path(self._temporary).mkdir(parents=True, exist_ok=True)
-            inputs = [TaskInput(fields, self._store) for fields in frame[6]] if frame[6] else []
+            inputs = self._verified_inputs(frame) if frame[6] or self._verify else []
             if frame[12]:
                 inputs = self._environment.enter(frame[12], inputs)
                 self._begin(frame)
@@ -255,6 +263,13 @@ class Runner:
         else:
             wire = list(map(Output.to_wire, outputs))
             self._finish([DONE, handle, wire, time.perf_counter() - start])
+
+    def _verified_inputs(self, frame: list[Any]) -> list[TaskInput]:
+        """Return the inputs of a task; AttemptFailed when this node lists keys, and none has signed it."""
+        inputs = [TaskInput(fields, self._store) for fields in frame[6]]
+        if self._verify is not None:
+            self._verify(frame, inputs)
+        return inputs
 
     def _begin(self, frame: list[Any]) -> None:
         """Let what is taken from now on count as the task's own."""

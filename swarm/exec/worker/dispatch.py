@@ -473,6 +473,7 @@ class Dispatcher:
             assignment.environment,
             executor.units,
             b"" if saved is None or saved.inputs_digest != digest_of_inputs(digests) else saved.data,
+            assignment.signature,
         )
         executor.outbox.append(task)
 

@@ -78,6 +78,7 @@ class Task:
         failed_on: nodes on which it failed; it is tried on others first.
         failed_builds: nodes that could not build its environment.
         tally: the runs of a task with a quorum; None before the first, and for other tasks.
+        refusals: nodes that did not accept its signature, with their reasons.
         is_unsure: whether accepted outputs of two attempts differed: it does not compute the same every time.
         others: (node, attempt, digests) of successes whose outputs differed from the winner's, None for none.
         lost: of the outputs that nobody has any more, so that it runs again: (node, attempt, digests).
@@ -124,6 +125,7 @@ class Task:
         self.failed_on: dict[NodeId, bool] | None = None
         self.failed_builds: list[NodeId] | None = None
         self.tally: Tally | None = None
+        self.refusals: dict[NodeId, str] | None = None
 
     def is_final(self) -> bool:
         """Return whether nothing more is to be done for this task."""

@@ -361,7 +361,7 @@ class Scheduler:
             self._take_success(job, task, completion, is_live, now)
         else:
             kind = completion.failure.kind
-            if not completion.failure.is_failed_build():  # that node is still good for other environments
+            if not completion.failure.spares_node():
                 self.quarantine.on_failure(job_id, task, completion.node, kind, self.dispatcher, now)
             take_failure(job, task, completion, completion.failure, self.dispatcher, self._config, now)
 
@@ -372,7 +372,7 @@ class Scheduler:
             self.quarantine.on_success(job.job, task, node, self.dispatcher, now)
         else:
             note_trouble(task, node, failure, self.dispatcher, now)
-            if not failure.is_failed_build():
+            if not failure.spares_node():
                 self.quarantine.on_failure(job.job, task, node, failure.kind, self.dispatcher, now)
         if self._validator.take(job, task, completion, is_live, now):
             self._take_success(job, task, completion, is_live, now)

@@ -16,7 +16,8 @@ from swarm.scheduler.jobs.task_graph import producers_of
 from swarm.scheduler.jobs.task_states import ASSIGNED, DONE, READY, WAITING, Task
 from swarm.scheduler.placement import decisions
 from swarm.scheduler.placement.dispatch import Dispatcher
-from swarm.scheduler.placement.workers import RUNS_NOTHING, Worker
+from swarm.scheduler.placement.node_choice import is_refused_by_all
+from swarm.scheduler.placement.workers import Worker, nearest_miss
 from swarm.scheduler.validation.verdicts import why_of
 from swarm.wire.job_part import TaskOptions
 
@@ -117,6 +118,9 @@ class Explainer:
             elif task.node_deaths:
                 cause = f"{task.node_deaths} nodes were lost while they ran it"
             return f"{cause}; next attempt in {_duration(task.not_before - self._now)}"
+        if task.refusals is not None and is_refused_by_all(task, list(self._workers.values())):
+            node = next(iter(task.refusals))
+            return f"no node accepts it; {self._name(node)}: {task.refusals[node]}"
         if task.index in self._job.lacking:
             return "no node has an input that the client uploaded"
         if task.why == decisions.WHY_AWAITS_NODE:
@@ -133,10 +137,10 @@ class Explainer:
         workers = list(self._workers.values())
         fitting = [worker for worker in workers if not worker.why_unfit(options)]
         if not fitting:
-            telling = [worker for worker in workers if worker.why_unfit(options) != RUNS_NOTHING]
-            if not telling:
+            nearest = nearest_miss(workers, options)
+            if nearest is None:
                 return "no node runs tasks"
-            return f"no node can run it; {self._name(telling[0].node)}: {telling[0].why_unfit(options)}"
+            return f"no node can run it; {self._name(nearest.node)}: {nearest.why_unfit(options)}"
         able = [worker for worker in fitting if worker.could_run(options)]
         if not able:
             first = fitting[0]

@@ -91,6 +91,9 @@ def take_failure(
     elif failure.is_failed_build() and _may_build_elsewhere(task, completion.node, config):
         task.failed_builds = [*(task.failed_builds or []), completion.node]
         is_over = False
+    elif failure.is_refused_work() and completion.node not in (task.refusals or {}):
+        task.refusals = {**(task.refusals or {}), completion.node: failure.message}
+        is_over = False
     elif failure.kind == ERROR_EXECUTOR_DIED and not task.spec.options.is_process:
         task.deaths += 1
         is_over = task.deaths >= (task.spec.options.crashes_max or config.executor_deaths_max)
@@ -120,6 +123,8 @@ def note_trouble(task: Task, node: NodeId, failure: Failure, dispatcher: Dispatc
     worker = dispatcher.workers.get(node)
     if worker is not None and failure.is_failed_build():
         worker.avoid_environment(task.spec.options.environment, now, now + REBUILD_PAUSE_S)
+    if failure.is_refused_work():
+        task.note_failed_on(node)
     if worker is not None and failure.is_refused_wait():
         dispatcher.nesting.note_refusal(worker, now)
 

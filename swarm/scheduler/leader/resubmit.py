@@ -160,5 +160,14 @@ def _shifted(spec: TaskSpec, places: dict[tuple[int, int], int]) -> TaskSpec:
     function = spec.function + shift if spec.function >= 0 else -1
     count, options = spec.output_count, spec.options
     return TaskSpec(
-        spec.kind, spec.name, function, spec.payload, inputs, count, options, spec.is_kept, spec.hints
+        spec.kind,
+        spec.name,
+        function,
+        spec.payload,
+        inputs,
+        count,
+        options,
+        spec.is_kept,
+        spec.hints,
+        spec.signature,
     )

@@ -25,6 +25,7 @@ from swarm.scheduler.placement.node_choice import (
     choose_ahead,
     choose_worker,
     confining_inputs,
+    is_refused_by_all,
     lacking_data,
     make_assignment,
     why_lacking,
@@ -35,7 +36,7 @@ from swarm.scheduler.placement.planning.experience import Experience
 from swarm.scheduler.placement.planning.planner import Course, Planner
 from swarm.scheduler.placement.redundancy import Redundancy, make_comparison, why_too_few
 from swarm.scheduler.placement.shares import Shares
-from swarm.scheduler.placement.workers import RUNS_NOTHING, Worker
+from swarm.scheduler.placement.workers import Worker, nearest_miss
 from swarm.wire.batches import BYTES_MAX, cut_rows, weight_of
 from swarm.wire.facts import Completion
 from swarm.wire.job_part import TaskOptions
@@ -75,6 +76,7 @@ class Dispatcher:
         self._cancel: dict[NodeId, list[object]] = {}
         self._release: dict[NodeId, list[object]] = {}
         self._spared: dict[JobId, Task] = {}
+        self._refused: dict[JobId, Task] = {}
         self.shares: Final = Shares(config, self.estimates)
         self.nesting: Final = Nesting()
         self.redundancy: Final = Redundancy(config)
@@ -196,7 +198,7 @@ class Dispatcher:
             if task is not None:
                 job.push_back(task)
                 stall = too_few or self._why_nothing_fits(task)
-        stall = stall or job.disagreement
+        stall = stall or job.disagreement or self._why_refused(job)
         self._note_stall(job, stall or why_lacking(job) or self._why_spared(job, now) or _why_suspended(job))
         return placed
 
@@ -249,6 +251,10 @@ class Dispatcher:
                 self._spared[job.job] = task
             self.delayed.append((task.not_before, job, task))
             return True
+        if task.refusals is not None and is_refused_by_all(task, workers):
+            self._refused[job.job] = task
+            self.delayed.append((now + max(BROUGHT_RETRY_S, len(job.tasks) / BROUGHT_TASKS_S), job, task))
+            return True
         if job.has_brought and self._lacks_data(job, task, now):
             return True
         return task.avoided is not None and _is_freed(job, task, workers, now)
@@ -267,6 +273,15 @@ class Dispatcher:
         if task.state == READY and task.not_before > now:
             return why_spared(task)
         del self._spared[job.job]
+        return ""
+
+    def _why_refused(self, job: Job) -> str:
+        task = self._refused.get(job.job)
+        if task is None:
+            return ""
+        if task.state == READY and task.refusals and is_refused_by_all(task, list(self.workers.values())):
+            return f"waiting: no node accepts task {task.spec.name!r}: {next(iter(task.refusals.values()))}"
+        del self._refused[job.job]
         return ""
 
     def _has_room(self, task: Task, workers: list[Worker]) -> bool:
@@ -299,15 +314,16 @@ class Dispatcher:
                 held.append(worker.held)
         if held:
             return f"waiting: {len(held)} of {len(reasons)} nodes fit but are unavailable ({held[0]})"
-        telling = [why for why in reasons if why != RUNS_NOTHING]
-        if not telling:
+        nearest = nearest_miss(list(self.workers.values()), options)
+        if nearest is None:
             return "waiting: no node runs tasks"
         name = task.spec.name
         cores = max([worker.cores for worker in self.workers.values()])
         if options.cpus > cores:
             return f"waiting: task {name!r} needs {options.cpus:g} cores; no node has more than {cores:g}"
         more = " (code without source needs the Python that sent it)" if options.python else ""
-        return f"waiting: no node can run task {name!r}; one was ruled out because {telling[0]}{more}"
+        why = nearest.why_unfit(options)
+        return f"waiting: no node can run task {name!r}; one was ruled out because {why}{more}"
 
     def _note_stall(self, job: Job, stall: str) -> None:
         if job.stall != stall:
@@ -377,6 +393,7 @@ class Dispatcher:
                 self.cancel(job, task.index, attempt, node)
         self.delayed = [entry for entry in self.delayed if entry[1] is not job]
         self._spared.pop(job.job, None)
+        self._refused.pop(job.job, None)
         self.planner.forget_job(job.job, self.now)
 
     def wake_delayed(self, now: float) -> float:

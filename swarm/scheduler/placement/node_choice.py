@@ -49,6 +49,9 @@ def choose_worker(
     and so are those on which the task has failed and nothing has succeeded since some other tasks failed too.
     Where nodes were to blame themselves, the task waits longer each time before it goes back to one of them.
     """
+    refusals = task.refusals
+    if refusals is not None:
+        workers = [worker for worker in workers if worker.node not in refusals]
     place = _gathering_place(job, task, workers, now)
     if place:
         workers = place
@@ -74,6 +77,12 @@ def choose_worker(
                 if one.node not in task.failed_on or (one.failing < is_dubious and not is_early)
             ]
     return _earliest(job, task, workers, estimates, config)
+
+
+def is_refused_by_all(task: Task, workers: list[Worker]) -> bool:
+    """Return whether every node that could run a task has refused its signature."""
+    refusals = task.refusals or {}
+    return not any([one.node not in refusals and one.could_run(task.spec.options) for one in workers])
 
 
 def without_failed_builds(task: Task, workers: list[Worker], now: float) -> list[Worker]:
@@ -368,6 +377,7 @@ def make_assignment(
         options.environment,
         options.resources,
         saved,
+        spec.signature,
     )
 
 

@@ -176,4 +176,5 @@ def make_comparison(job: Job, task: Task, attempt: int, node: NodeId, votes: lis
         options.timeout_s,
         0,
         options.environment,
+        signature=spec.signature,
     )

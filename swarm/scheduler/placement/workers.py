@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final, final
 
 from swarm.core.ids import AttemptKey, NodeId
-from swarm.core.machines import TRANSFERS_TAG, machine_tags
+from swarm.core.machines import TRANSFERS_TAG, machine_tags, trusted_ids, why_refused
 from swarm.core.resources import PROCESS_TAG, PROCESSES_MAX, RESOURCES, Resources, counts_in, whole_cores
 from swarm.core.variants import VARIANTS_TAG, conditions_in, why_no_variant
 from swarm.scheduler.config import SchedulerConfig
@@ -50,6 +50,7 @@ class Worker:
         slow_share: their speed as a share of `speed`, the mean of all.
         tags: those it tells.
         machine_tags: those that follow from its other facts.
+        trusts: ids of the keys whose work it runs, [] for any work.
         resources: units that it has, by name.
         given: attempt -> estimated seconds, for what it was given and has not reported.
         since: when each of them began, as far as is known.
@@ -110,6 +111,7 @@ class Worker:
         self.python = ""
         self.tags: list[str] = []
         self.machine_tags: list[str] = []
+        self.trusts: list[str] = []
         self.resources: dict[str, int] = {}
         self.speed, self._told_speed, self._pace, self._heat = 1.0, 1.0, 1.0, 1.0
         self.reluctance = 0.0
@@ -181,6 +183,7 @@ class Worker:
         self.held = held if isinstance(held, str) else ""
         self.copies_nothing = facts.get("no_copies") is True
         self.machine_tags = machine_tags(facts)
+        self.trusts = trusted_ids(facts)
         self.resources = counts_in(facts.get(RESOURCES))
         host, fitness = facts.get("host"), facts.get("fitness")
         if isinstance(host, bytes):
@@ -261,7 +264,11 @@ class Worker:
         for name, count in options.resources:
             if self.resources.get(name, 0) < count:
                 return f"it has {self.resources.get(name, 0)} {name} of the {count} asked for"
-        return ""
+        return self.why_untrusted(options) if self.trusts else ""
+
+    def why_untrusted(self, options: TaskOptions) -> str:
+        """Return why it would refuse the signature of a task with these options, "" when it would not."""
+        return why_refused(options.signer, self.trusts) if self.trusts else ""
 
     def _why_no_variant(self, tag: str) -> str:
         if self.is_legacy:
@@ -446,3 +453,12 @@ class Worker:
         self.cpus = self.cpus - whole_cores(options.cpus) if has_others else 0.0
         if options.cpus == 0:
             self.scripts -= 1
+
+
+def nearest_miss(workers: list[Worker], options: TaskOptions) -> Worker | None:
+    """Return, of nodes that do not fit, the one whose reason tells most; None when none runs tasks."""
+    telling = [worker for worker in workers if worker.cores > 0]
+    for worker in telling:
+        if worker.why_unfit(options) == worker.why_untrusted(options):  # nothing else is amiss
+            return worker
+    return telling[0] if telling else None

@@ -21,6 +21,7 @@ class FakeOwner:
     def __init__(self) -> None:
         self.wakes = 0
         self.environment = b""
+        self.signing_key = None
         self.shows_output = False
         self.fetched: list[tuple[int, int]] = []
         self.wanted: list[ClientJob] = []
