@@ -107,3 +107,11 @@ def test_a_nested_task_can_inherit_the_environment(mesh, tmp_path):
 
 def test_local_nodes_have_resources(mesh):
     assert mesh.nodes()[0]["resources"] == {"gpu": 1}
+
+
+def test_a_large_value_can_be_read_before_the_leader_knows_its_job(mesh):
+    with mesh.open_job("new") as job, concurrent.futures.ThreadPoolExecutor() as threads:
+        with job.bunch():  # nothing is sent before its end
+            reading = threads.submit(mesh.borrow(job.share(job.put(bytes(200_000)))).result, 60)
+            concurrent.futures.wait([reading], timeout=0.5)
+        assert reading.result() == bytes(200_000)

@@ -127,12 +127,12 @@ def _error_of(future: concurrent.futures.Future[Any]) -> SwarmError | None:
 class _BorrowedJob(ClientJob):
     """Stands for the job of one borrowed future."""
 
-    def __init__(self, shared: SharedFuture, mesh: Owner, engine: Connection) -> None:
+    def __init__(self, shared: SharedFuture, mesh: Owner, engine: Connection, loans: Loans) -> None:
         super().__init__(shared.job, {}, mesh)
         self.loan: Final = shared
         self.task = shared.task
         self._followed: ClientJob | None = None
-        self._mesh, self._engine = mesh, engine
+        self._mesh, self._engine, self._loans = mesh, engine, loans
 
     def task_name(self, task: int) -> str:
         return self.loan.name
@@ -157,6 +157,13 @@ class _BorrowedJob(ClientJob):
         self._mesh.in_session(lambda: self._followed.news.close(feed) if self._followed else None)
 
     def fetch_blocking(self, task: int, output: int, timeout: float | None) -> bytes:
+        try:
+            return super().fetch_blocking(self.task, output, timeout)
+        except Refused:
+            if self.loan.known is None:
+                raise
+        # A value from `put` is done, and can be shared, before the leader has heard of its job.
+        self._loans.borrow(self.loan._replace(known=None)).exception(timeout)
         return super().fetch_blocking(self.task, output, timeout)
 
 
@@ -171,7 +178,7 @@ class Loans:
 
     def borrow(self, shared: SharedFuture) -> Future[Any]:
         """Return a future that is settled when the shared one is; from any thread."""
-        job = _BorrowedJob(shared, self._mesh, self._engine)
+        job = _BorrowedJob(shared, self._mesh, self._engine, self)
         future: Future[Any] = Future(job, shared.task, shared.output)
         if shared.known is None:
             self._mesh.in_session(lambda: self._add(future, job))
