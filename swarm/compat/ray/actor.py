@@ -41,6 +41,8 @@ Methods = dict[str, list[Any]]
 """By name: `num_returns`, `max_task_retries`, and whether a call that waits for its arguments holds up later
 ones. It is kept with the actor in the mesh, for `get_actor`."""
 
+_NOT_REMOTE: Final = ("_ray_", "__copy__", "__deepcopy__", "__getnewargs", "__setstate__", "__array")
+"""Beginnings of a handle's own attributes, and of those that copy, pickle and NumPy look for."""
 _ENDING: Final = "ray actor end"
 SHUTDOWN_S: Final = 30.0
 """How long an actor without handles has to end by itself."""
@@ -229,13 +231,7 @@ class ActorHandle(Generic[T]):
         return ActorID(pid_of(self._ray_actor))
 
     def __getattr__(self, name: str) -> ActorMethod:
-        is_protocol = name.startswith("__") and name not in (
-            *SPECIAL_METHODS,
-            "__call__",
-            "__len__",
-            "__getitem__",
-        )
-        if is_protocol or name.startswith("_ray_") or name not in self._ray_methods:
+        if name.startswith(_NOT_REMOTE) or name not in self._ray_methods:
             raise AttributeError(f"'ActorHandle' object has no attribute {name!r}")
         return ActorMethod(self, name, {})
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import atexit
 import contextlib
+import os
 import sys
 import threading
 import uuid
@@ -52,6 +53,7 @@ class Context(NamedTuple):
         group: the placement group, and whether children run in it too; None for none.
         resources: what was asked for, by Ray's names.
         actor: the name and the methods of the actor that this is, None for none.
+        folder: the driver's current directory if the mesh is its temporary node, else "".
     """
 
     installer: Installer | None
@@ -63,6 +65,7 @@ class Context(NamedTuple):
     group: tuple[Any, bool] | None = None
     resources: dict[str, float] | None = None
     actor: tuple[str | None, dict[str, list[Any]]] | None = None
+    folder: str = ""
 
 
 @final
@@ -199,6 +202,9 @@ def living_processes() -> list[dict[str, Any]]:
 
 def enter(context: Context, kind: str) -> Scope:
     """Begin a task or an actor in this process."""
+    if context.folder and kind != "driver" and not context.runtime_env.get("working_dir"):
+        with contextlib.suppress(OSError):  # the program has removed it
+            os.chdir(context.folder)
     _state.scope = Scope(context, kind)
     return _state.scope
 
@@ -250,12 +256,12 @@ def init(
                 "resources": {name: int(-(-count // 1)) for name, count in units.items() if count},
             }
             shows_output = log_to_driver is not False
-            _state.mesh, _state.owns_mesh = _open(address, node, environment, shows_output)
+            _state.mesh, _state.owns_mesh, folder = _open(address, node, environment, shows_output)
             context = Context(
                 None, "", "", namespace or str(uuid.uuid4()), dict(runtime_env or {}), shows_output
             )
             driver = enter(context, "driver")
-            driver.context = context._replace(driver=driver.job().id)
+            driver.context = context._replace(driver=driver.job().id, folder=folder)
             atexit.register(shutdown)
         elif not ignore_reinit_error:
             raise RuntimeError(
@@ -280,8 +286,8 @@ def shutdown(*_args: object, **_kwargs: object) -> None:
 
 def _open(
     address: str | None, node: dict[str, Any], environment: dict[str, Any], output: bool
-) -> tuple[swarm.Mesh, bool]:
-    """Return the mesh for a driver, and whether it was opened for it."""
+) -> tuple[swarm.Mesh, bool, str]:
+    """Return the mesh for a driver, whether it was opened for it, and `Context.folder`."""
     from swarm.client.connection.locate import find_reach  # executors do without the client if they can
     from swarm.client.mesh import current_mesh
 
@@ -289,17 +295,16 @@ def _open(
         raise unsupported(f"the Ray Client address {address!r}", "run `swarm login` and call ray.init()")
     if address in (None, "auto"):
         with contextlib.suppress(LocalProtocolError):
-            return current_mesh(), False
+            return current_mesh(), False, ""
     is_known = False
     try:
         if address != "local":
             is_known = bool(find_reach())
-            return swarm.connect(
-                "" if address in (None, "auto") else str(address), environment=environment, output=output
-            ), True
+            target = "" if address in (None, "auto") else str(address)
+            return swarm.connect(target, environment=environment, output=output), True, ""
     except ConnectFailed as error:
         if address is not None:
             raise ConnectionError(str(error)) from None
         if is_known:
             say(f"swarm: running on this machine only, because {error}\n")
-    return swarm.local(1, **node, environment=environment, output=output), True
+    return swarm.local(1, **node, environment=environment, output=output), True, str(Path.cwd())

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import copy
 import os
 import pickle
 import subprocess
@@ -506,3 +507,48 @@ def test_the_example_runs_without_a_mesh(tmp_path):
     environment = clean_environment(SWARM_HOME=str(tmp_path))
     ran = subprocess.run(words, env=environment, capture_output=True, text=True, timeout=120, check=False)
     assert (ran.stdout, ran.stderr, ran.returncode) == ("y = 3.00x + 1.00\n", "", 0)
+
+
+FILES = """
+import pathlib
+import swarm.compat.ray as ray
+
+@ray.remote
+def read():
+    return pathlib.Path("in.txt").read_text()
+
+@ray.remote
+class Writer:
+    def write(self, text):
+        pathlib.Path("out.txt").write_text(text)
+
+ray.init("local")
+sent = read.options(runtime_env={"working_dir": "sent"}).remote()
+ray.get(Writer.remote().write.remote(ray.get(read.remote()) + ray.get(sent)))
+"""
+
+
+def test_on_a_temporary_node_relative_paths_are_those_of_the_driver(tmp_path):
+    (tmp_path / "sent").mkdir()
+    (tmp_path / "sent" / "in.txt").write_text(" and sent")
+    (tmp_path / "in.txt").write_text("here")
+    words = [sys.executable, "-c", FILES]
+    subprocess.run(words, cwd=tmp_path, env=clean_environment(), timeout=120, check=True)
+    assert (tmp_path / "out.txt").read_text() == "here and sent"
+
+
+def test_special_methods_are_remote_too_and_handles_can_still_be_copied():
+    @ray.remote
+    class Table:
+        def __setitem__(self, key, value):
+            self.key = key
+
+        def __contains__(self, key):
+            return key == self.key
+
+        def __deepcopy__(self, memo):
+            return self
+
+    table = copy.deepcopy(Table.remote())
+    table.__setitem__.remote("a", 1)
+    assert ray.get(table.__contains__.remote("a"))
