@@ -46,7 +46,7 @@ def deploy(
     """
     name, work = program["name"], functools.partial(run_program, dict(program))
     monitor = Monitor(mesh, name, Printer(as_json))
-    tree = Tree(monitor.job, folder, environment)
+    tree = Tree(monitor.job, (name, *program["args"]), folder, environment)
     try:
         root = tree.start(mesh, None, name, work)
         try:
@@ -71,5 +71,4 @@ def run_program(program: dict[str, Any]) -> None:
         (folder / name).write_bytes(content)
     is_program.append(True)
     sys.path.insert(0, str(folder))
-    sys.argv = [program["name"], *program["args"]]
     runpy.run_path(str(folder / program["name"]), run_name="__main__")

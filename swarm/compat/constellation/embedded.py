@@ -55,4 +55,4 @@ def start_embedded() -> Tree:
     watcher = threading.Thread(target=watch, name="constellation monitor", daemon=True)
     watcher.start()
     atexit.register(finish)
-    return Tree(monitor.job, str(Path.cwd()))
+    return Tree(monitor.job, tuple(sys.argv), str(Path.cwd()))

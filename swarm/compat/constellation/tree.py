@@ -7,6 +7,7 @@ loses its connection for good, ends them all.
 from __future__ import annotations
 
 import os
+import sys
 from collections.abc import Callable
 from typing import Any, Final, NamedTuple
 
@@ -22,11 +23,13 @@ class Tree(NamedTuple):
 
     Attributes:
         job: the id of the job that owns its processes.
+        argv: the program's `sys.argv`, which all its processes have.
         folder: on an embedded mesh, where they run, and then resources are not counted; "" on a real mesh.
         environment: what they need besides the nodes' Python; see `swarm.connect`.
     """
 
     job: str
+    argv: tuple[str, ...]
     folder: str = ""
     environment: dict[str, Any] | None = None
 
@@ -72,6 +75,7 @@ class _Main:
 
     def __call__(self, tree: Tree, resources: Resources | None, work: Callable[[], object]) -> object:
         own[:] = [Member(tree, resources)]
+        sys.argv = list(tree.argv)
         if tree.folder:
             os.chdir(tree.folder)
         return work()

@@ -224,3 +224,15 @@ def test_resources():
         Resources(cpu=-1)
     with pytest.raises(LocalProtocolError, match="call init"):
         constellation.spawn(Resources(), print)
+
+
+ARGUMENTS = """
+    init(Resources())
+    print(Receiver(spawn(Resources(), lambda parent: Sender(parent).send(sys.argv[1:]))).recv())
+"""
+
+
+@pytest.mark.parametrize("deploy", [None, ()], ids=["alone", "deployed"])
+def test_a_child_has_the_arguments_of_the_program(start, deploy):
+    code, out, err = ended(start(ARGUMENTS, "--size", "a b", deploy=deploy))
+    assert (code, out.endswith("['--size', 'a b']\n")) == (0, True), out + err
