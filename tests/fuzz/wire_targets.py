@@ -31,14 +31,17 @@ from swarm.wire.codec import Body, Stamp, pack, pack_frame, unpack_frame_untrust
 from swarm.wire.executor_frames import DONE, FAILED, OUTPUT, READY, ExecutorFrameReader, pack_executor_frame
 from swarm.wire.facts import completion_untrusted, failure_untrusted, outputs_untrusted
 from swarm.wire.job_part import (
+    Hints,
+    JobPart,
     TaskOptions,
+    TaskSpec,
     data_output_untrusted,
     data_payload,
     job_part_untrusted,
     options_untrusted,
 )
 from swarm.wire.live import ItemReader, pack_item, pack_progress, progress_untrusted
-from swarm.wire.messages import CLIENT_CALL, CLIENT_REPLY
+from swarm.wire.messages import CLIENT_CALL, CLIENT_REPLY, KIND_PROGRAM
 from swarm.wire.orders import (
     InputRef,
     assignment_untrusted,
@@ -113,7 +116,8 @@ def _job_parts(traffic: Traffic) -> list[bytes]:
     built = part(
         data(), data("more", True), task(0, kept=True), task(1, 2, outputs=3), session=True, name="n"
     )
-    return [bag(2).to_wire(), chain(3).to_wire(), built.to_wire()]
+    hinted = TaskSpec(KIND_PROGRAM, "a", -1, b"", [], 1, TaskOptions(), True, Hints(1.5, (100,)), b"signed")
+    return [bag(2).to_wire(), chain(3).to_wire(), built.to_wire(), JobPart(0, {}, [hinted]).to_wire()]
 
 
 def _checkpoints(traffic: Traffic) -> list[bytes]:
