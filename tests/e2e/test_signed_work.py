@@ -23,15 +23,12 @@ def site():
     try:
         options = ("--no-multicast", "--listen", "127.0.0.1", "--cores", "1")
         strict, free = host.node("strict", *options), host.node("open", *options)
-        invitation = free.join("--new")["invitation"]
         homes = {name: host.folder / name for name in ("alice", "eve", "nobody")}
 
         def command(who, *words):
             at = 2 if words[0] == "key" else 1
             return host.swarm(*words[:at], "--home", str(homes[who]), *words[at:])
 
-        for who in homes:
-            finished_well(command(who, "login", invitation))
         homes["strict"], homes["open"] = strict.home.root, free.home.root
         keys = {
             who: finished_json(
@@ -40,8 +37,9 @@ def site():
             for who in ("alice", "eve", "strict")
         }
         finished_well(command("open", "key", "sign-with", keys["alice"]["file"]))
-        free.kill()
-        free.join()
+        invitation = free.join("--new")["invitation"]
+        for who in ("alice", "eve", "nobody"):
+            finished_well(command(who, "login", invitation))
         listed = [f'{who} = "{keys[who]["public_key"]}"' for who in ("alice", "strict")]
         strict.home.config.write_text("\n".join(["[trusted-keys]", *listed]))
         strict.join(invitation)
