@@ -58,13 +58,13 @@ class ResultFolder:
     def __init__(self, root: Path) -> None:
         self.root: Final = root
         self._taken: dict[str, int] = {}
-        self._folders: dict[int, Path] = {}
+        self._folders: dict[tuple[int, str], Path] = {}
 
     def folder_of(self, index: int, name: str) -> Path:
         """Return the folder of a task; it is not made."""
-        if index not in self._folders:
-            self._folders[index] = self.root / self._unique(file_name(name))
-        return self._folders[index]
+        if (index, name) not in self._folders:
+            self._folders[index, name] = self.root / self._unique(file_name(name))
+        return self._folders[index, name]
 
     def reserve(self, names: dict[int, str]) -> None:
         """Choose the folders of tasks by index, so that they do not depend on which task ends first."""

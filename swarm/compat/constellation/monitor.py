@@ -11,7 +11,7 @@ import swarm
 from swarm.compat.constellation.events import Printer
 from swarm.compat.constellation.tree import META_KEY
 from swarm.core.errors import SwarmError
-from swarm.processes import ExitStatus, Process
+from swarm.processes import ExitStatus, Process, UnknownActor
 from swarm.wire.processes import KILLED, LIVING, WAITING
 
 LOOK_S: Final = 0.05
@@ -58,10 +58,16 @@ class Monitor:
         ended = [row["pid"] for row in seen if row["state"] not in LIVING]
         self._pause_s = LOOK_S if fresh or ended else min(1.2 * self._pause_s, LOOK_MAX_S)
         self._pause_s = max(self._pause_s, ROW_S * len(listed))
-        while fresh:
-            self._follow(next(iter(fresh)), fresh)
+        try:
+            while fresh:
+                self._follow(next(iter(fresh)), fresh)
+        except UnknownActor:  # a new leader has not heard of it yet
+            return True
         for pid in ended:
             self._end(pid, self._running.pop(pid).wait())
+        for pid in self._running.keys() - {row["pid"] for row in rows}:  # forgotten, or a new leader's list
+            self._end(pid, self._running.pop(pid).wait())
+            return True
         return any([row["state"] in LIVING for row in rows])
 
     def pause(self) -> None:
@@ -91,7 +97,7 @@ class Monitor:
         while fresh[pid]["parent"] in fresh:  # parents are told of first
             pid = fresh[pid]["parent"]
         parent = fresh.pop(pid)["parent"]
+        self._running[pid] = self._mesh.process(pid)
         if pid != self.root:
             self._printer.spawn(parent, pid)
-        self._running[pid] = self._mesh.process(pid)
         self._running[pid].on_output(functools.partial(self._printer.output, pid))

@@ -84,10 +84,18 @@ def test_fibonacci_alone(start):
     assert (code, out, err.count(": exited: 0\n"), err.count("\n")) == (0, "8\n", 24, 24), err
 
 
-@pytest.mark.timeout(300)
-def test_fibonacci_deployed_leaves_no_process(mesh, start):
-    code, out, err = ended(start(FIBONACCI, "10", deploy=()))
-    assert (code, out[7:], err.count(": exited: 0\n"), err.count("\n")) == (0, ": 55\n", 177, 177), err
+# 177 processes take a minute of processor time, which starves the nodes of tests that run beside it.
+@pytest.mark.parametrize(
+    ("n", "value", "count"), [(6, 8, 25), pytest.param(10, 55, 177, marks=pytest.mark.soak)]
+)
+def test_fibonacci_deployed_leaves_no_process(mesh, start, n, value, count):
+    code, out, err = ended(start(FIBONACCI, str(n), deploy=()))
+    assert (code, out[7:], err.count(": exited: 0\n"), err.count("\n")) == (
+        0,
+        f": {value}\n",
+        count,
+        count,
+    ), err
     assert living(mesh) == []
 
 

@@ -12,6 +12,7 @@ from swarm.client.task_streams import TaskStream
 from swarm.client.tasks import Task
 from swarm.core.errors import ConfigError, LocalProtocolError
 from swarm.exec.runtime import this_task
+from swarm.wire.job_part import TaskOptions
 
 
 def test_a_stream_travels_as_the_call_that_makes_its_items() -> None:
@@ -20,7 +21,7 @@ def test_a_stream_travels_as_the_call_that_makes_its_items() -> None:
     assert isinstance(stream, TaskStream)
     function, args, kwargs, options, name = stream.__reduce__()[1]
     assert (function, args, kwargs, name) == (range, (3,), {}, "numbers")
-    assert options == work.options.fields()
+    assert TaskOptions(*options) == work.options
     assert repr(stream) == "<stream of task numbers>"
 
 
