@@ -250,3 +250,10 @@ def test_killing_the_leader_loses_no_message_and_killing_the_node_of_an_actor_no
             with pytest.raises(PeerLost, match="lost with its node"):
                 Receiver(doomed).recv(WAIT_S)
             assert "lost" in doomed.wait(WAIT_S).error
+
+
+def test_a_program_that_closed_its_mesh_before_the_first_contact_has_exited(mesh):
+    with swarm.connect(mesh=mesh.nodes_started.invitation.to_text()):
+        gone = own_pid()
+    with pytest.raises(PeerExited):
+        Receiver(gone).recv(60)

@@ -43,6 +43,8 @@ REDIAL_S: Final = 60.0
 LINKS_MAX: Final = 32
 LINGER_S: Final = 60.0
 """How long an endpoint that closes waits for its peers to acknowledge what it has sent."""
+CLOSING_S: Final = 2.0
+"""How long a program that closes waits for the leader to note that."""
 
 Answer = Callable[[Any], object]
 """Takes the value of the leader's answer, None when there is none."""
@@ -158,6 +160,7 @@ class Post:
             if is_patient:
                 self.changed.wait_for(lambda: self.error or self.core.is_flushed(), LINGER_S)
             if is_final:
+                self._announce_closing()
                 self.core.say_goodbye()
                 self.write()
             self._fail(ConnectionLost("this session is closed; open another with swarm.connect()"))
@@ -277,6 +280,14 @@ class Post:
         self._questions[request] = (time.monotonic(), answer)
         frame = pack_frame(CLIENT_CALL, Stamp(NO_NODE, NO_BALLOT, 0), [request, op, dict(args)])
         self._send_on(next(iter(self._links)), [len(frame).to_bytes(4), frame])
+
+    def _announce_closing(self) -> None:
+        """Tell the leader, for peers that have this program's pid and make contact too late for a goodbye."""
+        if self._announce_at < math.inf:
+            self._announce_at = math.inf
+            answers: list[object] = []
+            self._ask(ANNOUNCE, {"pid": self.core.pid, "is_closing": True}, answers.append)
+            self.changed.wait_for(lambda: answers, CLOSING_S)
 
     def _give_up_questions(self) -> None:
         questions, self._questions = self._questions, {}

@@ -52,7 +52,7 @@ class Directory:
         self._config: Final = config
         self._records: Final = records
         self._names: Final = names
-        self._programs: dict[bytes, tuple[NodeId, float]] = {}
+        self._programs: dict[bytes, tuple[NodeId, float, str]] = {}  # node, until when, state
         self._claims: dict[tuple[object, object], tuple[bytes, float]] = {}
         self._expected: dict[bytes, float] = {}  # admitted, and perhaps not here yet -> until when
         self._swept_at = 0.0
@@ -85,7 +85,8 @@ class Directory:
         except DecodeError as error:
             return False, {"code": CODE_USAGE, "message": f"the question {op!r} is malformed: {error}"}
         if pid in self._programs or len(self._programs) < SOFT_MAX:
-            self._programs[pid] = (sender, now + PROGRAM_S)
+            state = words.EXITED if args.get("is_closing") is True else words.UNKNOWN
+            self._programs[pid] = (sender, now + PROGRAM_S, state)
         return True, None
 
     def steer(self, job: Job, workers: dict[NodeId, Worker], may_return: bool) -> None:
@@ -185,14 +186,14 @@ class Directory:
     def _find_other(self, pid: bytes) -> dict[str, object]:
         """Return the state of a process that was forgotten or is about to come, or where a program was.
 
-        Whether a program lives is not known here; the switch of its node tells.
+        Unless a program has said that it closes, only the switch of its node knows whether it lives.
         """
         state, node, verdict = words.UNKNOWN, NO_NODE, self._records.verdict(pid)
         if verdict:
             ends = {VERDICT_DONE: words.EXITED, VERDICT_CANCELLED: words.KILLED}
             state = ends.get(verdict, words.FAILED)
         elif pid in self._programs:
-            node = self._programs[pid][0]
+            node, _, state = self._programs[pid]
         elif pid in self._expected:
             state = words.WAITING
         return {"id": pid, "state": state, "node_id": node}
