@@ -17,6 +17,7 @@ from swarm.client.specs.parts import PendingTask
 from swarm.core.errors import ConfigError, StorageError
 from swarm.core.machines import key_id
 from swarm.home.directory import MODE_FILE, Home, default_home, signing_key_path
+from swarm.net.fsync import full_fsync
 from swarm.wire.job_part import TaskOptions, data_output_untrusted
 from swarm.wire.messages import KIND_COMPARISON, KIND_DATA
 from swarm.wire.signed_work import Content, Signature, statement
@@ -83,7 +84,7 @@ def create_key(path: Path) -> None:
         with os.fdopen(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, MODE_FILE), "wb") as file:
             file.write(pem)
             file.flush()
-            os.fsync(file.fileno())
+            full_fsync(file.fileno())
     except FileExistsError:
         raise StorageError(f"{path} exists; leave out --new to sign with it, or name another file") from None
     except OSError as error:
