@@ -190,6 +190,7 @@ class Post:
             raise
         finally:
             with self.lock:
+                self._sleep_until = 0.0  # a last turn may have set it, and nobody may ring a closed bell
                 for closed in [link.socket for link in self._links.values()] + [self._bell, self._ringer]:
                     closed.close()
                 self._links.clear()
