@@ -15,7 +15,7 @@ def busy_scenario(seed: int = 3, seconds: float = 30.0) -> Scenario:
         seconds=seconds,
         hosts=(HostGroup(name="n", count=4, cores=2), HostGroup(name="guest", fitness=10)),
         faults=(
-            Fault(at_s=8, kind="power-off", targets=("leader",), for_s=14),
+            Fault(at_s=5.5, kind="power-off", targets=("leader",), for_s=16.5),
             Fault(at_s=10, kind="pause", targets=("guest",), for_s=3),
             Fault(at_s=26, kind="leave", targets=("guest",)),
         ),
