@@ -17,7 +17,7 @@ from operator import attrgetter
 from typing import Any, Final, NamedTuple, final
 
 from swarm.core.errors import SwarmError
-from swarm.scheduler.jobs.history import RUN, RUN_DONE, RUN_LOST, RUNS_MAX
+from swarm.scheduler.jobs.history import RUN, RUN_DONE, RUN_FETCHED, RUN_LOST, RUNS_MAX
 from swarm.scheduler.jobs.task_states import STATE_NAMES
 
 COLORS: Final = 10
@@ -90,6 +90,7 @@ class NodeRuns:
         lag: add it to the times in `slots`, `transfers` and `notable` for the leader's clock.
         slots: the runs of each executor, by their end.
         transfers: downloads of inputs, as runs of the tasks that waited for them.
+        fetched: downloads before their tasks were given out, by their end on the leader's clock.
         notable: (slot, run) of the runs that failed or were not the first attempt.
         lost, running: runs that were lost with the node, and that go on; by the leader's clock.
     """
@@ -99,6 +100,7 @@ class NodeRuns:
         self.lag = 0.0
         self.slots: dict[int, list[Run]] = {}
         self.transfers: list[Run] = []
+        self.fetched: list[Run] = []
         self.notable: list[tuple[int, Run]] = []
         self.lost: list[Run] = []
         self.running: list[Run] = []
@@ -262,7 +264,7 @@ class JobModel:
             for runs in [*node.slots.values(), node.transfers]:
                 if runs:
                     times += [runs[0].end - runs[0].duration_s + node.lag, runs[-1].end + node.lag]
-            for run in node.lost + node.running:
+            for run in node.lost + node.running + node.fetched[:1] + node.fetched[-1:]:
                 times += [run.end - run.duration_s, run.end]
         return (min(times), max(times)) if times else (self.now, self.now)
 
@@ -332,6 +334,9 @@ class JobModel:
             self._run_count += 1
             label, group = named[name] if name < len(named) else self._named(task)
             run, node = Run(end, took_s, task, attempt, label, group, outcome), nodes[at]
+            if outcome == RUN_FETCHED:
+                node.fetched.append(run)
+                continue
             if task not in self._last_runs or self._last_runs[task][0].attempt <= attempt:
                 self._last_runs[task] = (run, node)
             if outcome == RUN_DONE:

@@ -49,7 +49,7 @@ def timeline_svg(model: JobModel, width: int = 960, standalone: bool = False) ->
         standalone: add a heading, a background and the stylesheet, as a file needs.
     """
     width = max(320, width)
-    nodes = [node for node in model.nodes.values() if node.slots or node.running or node.lost]
+    nodes = [node for node in model.nodes.values() if node.slots or node.running or node.lost or node.fetched]
     if nodes:
         elements, height = _Timeline(model, sorted(nodes, key=_natural_order), width).draw()
     else:
@@ -96,7 +96,7 @@ class _Timeline:
         self._span_s = max(end - self._start, 0.001)
         self._scale = (self._right - self._left) / self._span_s
         rows = sum([len(rows) for _, rows in self._bands])
-        self._row = max(3.0, min(22.0, ROWS_HEIGHT // rows))
+        self._row = max(3.0, min(22.0, ROWS_HEIGHT // max(rows, 1)))
         crowded = sum([len(runs) for node in nodes for runs in node.slots.values()]) > BARS_MAX
         self._least_s = max(3 / self._scale, self._span_s * rows / BARS_MAX if crowded else 0.0)
         self._marks: set[str] = set()
@@ -106,7 +106,8 @@ class _Timeline:
         """Return the elements and their height."""
         bands, top = [], float(TOP)
         for node, rows in self._bands:
-            height = max(14.0, len(rows) * self._row + 3 + (TRANSFER_HEIGHT + 2 if node.transfers else 0))
+            downloads = TRANSFER_HEIGHT + 2 if node.transfers or node.fetched else 0
+            height = max(14.0, len(rows) * self._row + 3 + downloads)
             name = svg.shortened(node.name, self._left - svg.MARGIN - 9)
             bands.append(svg.rect((self._left, top, self._right - self._left, height), "band", node.name))
             bands.append(svg.text(self._left - 10, top + height / 2 + 4, name, anchor="end"))
@@ -151,10 +152,18 @@ class _Timeline:
                 box = self._box(run.end - run.duration_s, run.end, y)
                 self._bar(box, "is-failed lost" if is_lost else f"c{color} open", run, node)
         self._draw_notable(node, tops)
-        for run, count, start, _ in _bunches(node.transfers, self._least_s):
-            x, y, width, _ = self._box(start + node.lag, run.end + node.lag, top + len(rows) * self._row + 1)
-            whose = run.name[:200] if count == 1 else f"{count:,} tasks"
-            tip = f"inputs of {whose} downloaded in {svg.seconds_text(run.end - start)}"
+        self._draw_downloads(node.transfers, node.lag, "downloaded", top + len(rows) * self._row + 1)
+        self._draw_downloads(node.fetched, 0.0, "fetched ahead", top + len(rows) * self._row + 1)
+
+    def _draw_downloads(self, runs: list[Run], lag: float, how: str, top: float) -> None:
+        position = 0
+        for run, count, _, _ in _bunches(runs, self._least_s):
+            bunch, position = runs[position : position + count], position + count
+            start = min([one.end - one.duration_s for one in bunch])  # unlike runs, downloads overlap
+            tasks = len({one.task for one in bunch})
+            x, y, width, _ = self._box(start + lag, run.end + lag, top)
+            whose = run.name[:200] if tasks == 1 else f"{tasks:,} tasks"
+            tip = f"inputs of {whose} {how} in {svg.seconds_text(run.end - start)}"
             self._elements.append(svg.rect((x, y, width, TRANSFER_HEIGHT), "transfer", tip))
             self._marks.add("transfer")
 

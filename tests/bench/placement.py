@@ -80,7 +80,7 @@ def decisions_per_s(count: int, shape: str) -> tuple[float, float]:
 def _run_pass(dispatcher, job, copies, ended, now):
     dispatcher.now = now
     for node, index in copies:
-        dispatcher.planner.transfers.end(node, (JOB, index, 0), True, now)
+        dispatcher.planner.note_arrived(node, (JOB, index, 0), now)
         job.tasks[index].note_copy(node, 0)
     for completion in ended:
         dispatcher.end_attempt(completion.node, (JOB, completion.task, completion.attempt))

@@ -1,7 +1,7 @@
 """When and where the tasks of a job ran, kept by the leader for timelines.
 
 Nothing is decided by it. A new leader rebuilds it from the completions that it learns, so it lacks the runs
-that were lost with their nodes, and those of a session before its last checkpoint.
+that were lost with their nodes, those of a session before its last checkpoint, and inputs fetched ahead.
 """
 
 from __future__ import annotations
@@ -22,6 +22,8 @@ RUN_DONE: Final = 0
 RUN_FAILED: Final = 1
 RUN_LOST: Final = 2
 """With its node. It has no slot, and its end is in the leader's monotonic time."""
+RUN_FETCHED: Final = 3
+"""No run, but the download of an input before the task was given out; slot and end as for `RUN_LOST`."""
 
 RUNS_MAX: Final = 150_000
 """Of one job; the oldest `RUNS_DROPPED` go when there are more."""
@@ -83,10 +85,11 @@ class History:
 
     def note_lost(self, task: Task, attempt: int, node: NodeId, since: float, now: float) -> None:
         """Take that a node was lost with an attempt that it had since some time."""
-        about = (task.index, min(attempt, UNLISTED), self._name_number(task.spec.name))
-        self._add(
-            RUN.pack(*about, self._node_number(node), 0, RUN_LOST, now, max(0.0, now - since), 0.0, 0.0)
-        )
+        self._add_seen(task, attempt, node, RUN_LOST, since, now)
+
+    def note_fetched(self, task: Task, node: NodeId, since: float, now: float) -> None:
+        """Take that a node has an input of a task which it was told to fetch ahead at some time."""
+        self._add_seen(task, 0, node, RUN_FETCHED, since, now)
 
     def note_forgotten(self, task: Task) -> None:
         """Count a task that a checkpoint takes out of the job."""
@@ -129,6 +132,13 @@ class History:
             self.node_names[node] = row.take_text()
             self.lags[node] = row.take_number()
         self.default_lag = body.take_number()
+
+    def _add_seen(
+        self, task: Task, attempt: int, node: NodeId, outcome: int, since: float, now: float
+    ) -> None:
+        """Add a row whose times are the leader's own."""
+        about = (task.index, min(attempt, UNLISTED), self._name_number(task.spec.name))
+        self._add(RUN.pack(*about, self._node_number(node), 0, outcome, now, max(0.0, now - since), 0.0, 0.0))
 
     def _add(self, row: bytes) -> None:
         self.runs.extend(row)

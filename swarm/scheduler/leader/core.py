@@ -471,7 +471,7 @@ class Scheduler:
 
     def _take_copies(self, copies: list[Found], now: float) -> None:
         for row in copies:
-            self.dispatcher.planner.transfers.end(row.node, (row.job, row.task, row.output), True, now)
+            self.dispatcher.planner.note_arrived(row.node, (row.job, row.task, row.output), now)
         self._note_found(copies, now)
         self.results.note_copies(now)
 

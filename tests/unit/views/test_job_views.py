@@ -19,7 +19,8 @@ from swarm.views.svg import seconds_text
 from swarm.views.timeline import BARS_MAX, timeline_svg
 from swarm.wire.codec import pack, unpack_untrusted
 from swarm.wire.facts import Completion, completion_untrusted
-from swarm.wire.messages import ANSWER, COMPLETIONS
+from swarm.wire.messages import ANSWER, COMPLETIONS, OBJECT_COPIED
+from tests.unit.scheduler.planning.test_following import DIGEST, fan_out, mesh
 from tests.unit.scheduler.scheduler_builder import JOB, ONE, bag, chain, data, failure_of, part, task
 from tests.unit.scheduler.scheduler_env import NODES, SchedulerEnv
 
@@ -160,6 +161,26 @@ def test_a_lost_run_and_its_retry_are_drawn_and_an_archive_keeps_them():
     assert timeline_svg(model.refresh(from_archive(archive))) == drawing
     older = JobModel(JOB).refresh(from_archive(pack(unpack_untrusted(archive)[:8])))
     assert (older.groups[0].done, older.nodes) == (2, {})
+
+
+def test_an_input_that_was_fetched_ahead_is_drawn_by_the_leaders_clock_and_is_no_run():
+    env = mesh()
+    first = fan_out(env, 10**8, 100)
+    began = env.now
+    env.wait(2.0)
+    for _ in range(2):  # the second report ends no transfer
+        env.receive(ONE, OBJECT_COPIED, [[[JOB, 0, 0, DIGEST]]])
+    (second,) = env.take_given(1)
+    env.wait(1.0)
+    end(env, second)
+    model = JobModel(JOB).refresh(caller(env))
+    assert [(run.task, run.end, run.duration_s) for run in model.nodes[ONE].fetched] == [
+        (3 - first.order.task, began + 2.0, 2.0)
+    ]
+    assert (model.troubled, model.span()) == ({}, (began, began + 3.0))
+    drawn = texts(timeline_svg(model))
+    assert {"download of inputs", f"inputs of {second.order.name} fetched ahead in 2 s"} <= set(drawn)
+    assert "retry" not in drawn
 
 
 def test_runs_of_an_older_node_are_counted_and_an_older_leader_is_named():

@@ -56,7 +56,7 @@ class Fetcher:
                 if not transfers.can_send(next(iter(need.source.holders)), node, needed_at):
                     passed.append(heapq.heappop(lane.wanted))
                     continue
-                self._begin(node, need.source, need.name, now).needed_at = needed_at
+                self._begin(node, need.source, need.name, need.step.task, now).needed_at = needed_at
                 has_begun = True
             if (
                 not has_begun
@@ -108,15 +108,17 @@ class Fetcher:
             ):
                 name = (plan.job.job, source.index, output)
                 self._tried[node], self._trial = True, (node, name)
-                self._begin(node, source, name, now)
+                self._begin(node, source, name, task, now)
                 return
 
-    def _begin(self, node: NodeId, source: Task, name: ObjectName, now: float) -> Flight:
+    def _begin(self, node: NodeId, source: Task, name: ObjectName, consumer: Task, now: float) -> Flight:
         assert source.outputs is not None, "only what is made is fetched"
         made, holders = source.outputs[name[2]], list(source.holders)
         ref = InputRef(name[1], name[2], made.digest, made.size, made.encoding, None, holders)
         self.orders.setdefault(node, []).append([name[0], ref.to_wire()])
-        return self._transfers.begin(holders[0], node, name, made.size, now)
+        flight = self._transfers.begin(holders[0], node, name, made.size, now)
+        flight.consumer = consumer.index
+        return flight
 
 
 def _may_fetch(plan: Plan, lane: Lane, source: Task, now: float) -> bool:

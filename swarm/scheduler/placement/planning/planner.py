@@ -13,7 +13,7 @@ from __future__ import annotations
 import math
 from typing import Final, final
 
-from swarm.core.ids import JobId, NodeId
+from swarm.core.ids import JobId, NodeId, ObjectName
 from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.jobs.estimates import Estimates
 from swarm.scheduler.jobs.job import Job
@@ -120,6 +120,13 @@ class Planner:
             course.forecast.note_done(task, speed)
             if course.plan is not None:
                 course.plan.note_done(task, 1.0 / self.transfers.links.rate_bytes_s(task.ran_on, True), now)
+
+    def note_arrived(self, node: NodeId, name: ObjectName, now: float) -> None:
+        """Take that a node has an object now; one that was fetched ahead goes into its job's timeline."""
+        flight, course = self.transfers.find(node, name), self.courses.get(name[0])
+        if flight is not None and course is not None and flight.consumer in course.job.tasks:
+            course.job.history.note_fetched(course.job.tasks[flight.consumer], node, flight.began_at, now)
+        self.transfers.end(node, name, True, now)
 
     def forget_job(self, job: JobId, now: float) -> None:
         """Forget a job that has ended or is gone."""

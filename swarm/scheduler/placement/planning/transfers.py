@@ -56,7 +56,7 @@ class Direction:
 
 @final
 class Flight:
-    """A transfer under way; `needed_at` is when a task needs it, `due_at` when it is given up."""
+    """A transfer under way; `needed_at` is when task `consumer` needs it, `due_at` when it is given up."""
 
     def __init__(
         self, up: Direction, down: Direction, size_bytes: int, rate_bytes_s: float, now: float
@@ -68,6 +68,7 @@ class Flight:
         self.began_at: Final = now
         self.up_clock_s: Final = up.clock_s
         self.down_clock_s: Final = down.clock_s
+        self.consumer = -1
         self.needed_at = math.inf
         self.due_at = now + PATIENCE * size_bytes / rate_bytes_s + PATIENCE_S
         self.is_overdue = False
