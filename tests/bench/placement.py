@@ -13,6 +13,7 @@ import sys
 import time
 
 from swarm.core.effects import Message
+from swarm.daemon.gc_tuning import calm_collector
 from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_graph import expected_inputs_digest
@@ -91,6 +92,7 @@ def _run_pass(dispatcher, job, copies, ended, now):
 
 
 if __name__ == "__main__":
+    calm_collector()  # as a daemon does
     for name in sys.argv[2:] or SHAPES:
         rate, busy = decisions_per_s(int(sys.argv[1]) if len(sys.argv) > 1 else 100_000, name)
         print(f"{name}: {rate:.0f} decisions/s, cores {busy:.0%} busy")
