@@ -424,7 +424,7 @@ class Engine:
                 else:
                     await self._work.wait()
                     self._work = trio.Event()
-        except SwarmError:
+        except* SwarmError:  # a broken upload may come in one group with the cancellation by `_read`
             scope.cancel()
 
     async def _upload_all(self, link: Link, outgoing: list[Outgoing]) -> None:

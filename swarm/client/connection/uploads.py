@@ -15,7 +15,6 @@ import trio
 from swarm.client.connection.session import Outgoing
 from swarm.client.connection.transport import Link
 from swarm.client.specs.parts import Upload
-from swarm.core.errors import SwarmError
 from swarm.core.ids import JobId
 from swarm.net.transfer import batches
 
@@ -45,7 +44,7 @@ async def send_with_uploads(
         put: uploads one.
 
     Raises:
-        ConnectionLost: the node does not take them any more.
+        ExceptionGroup: of ConnectionLost, when the node does not take them any more.
     """
     uploads = [item for item in outgoing if not isinstance(item, bytes)]
     arrived = {id(item): trio.Event() for item in uploads}
@@ -60,20 +59,17 @@ async def send_with_uploads(
             for item in batch:
                 arrived[id(item)].set()
 
-    try:
-        async with trio.open_nursery() as nursery:
-            for _ in range(LANES):
-                nursery.start_soon(lane)
-            for _, run in itertools.groupby(outgoing, lambda item: isinstance(item, bytes)):
-                items = list(run)
-                frames = [item for item in items if isinstance(item, bytes)]
-                if frames:
-                    await link.send_messages(frames)
-                else:
-                    for item in items:
-                        await arrived[id(item)].wait()
-    except* SwarmError as errors:
-        raise errors.exceptions[0] from None
+    async with trio.open_nursery() as nursery:
+        for _ in range(LANES):
+            nursery.start_soon(lane)
+        for _, run in itertools.groupby(outgoing, lambda item: isinstance(item, bytes)):
+            items = list(run)
+            frames = [item for item in items if isinstance(item, bytes)]
+            if frames:
+                await link.send_messages(frames)
+            else:
+                for item in items:
+                    await arrived[id(item)].wait()
 
 
 def _batches_of(uploads: Batch) -> Iterator[Batch]:

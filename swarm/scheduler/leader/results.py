@@ -105,7 +105,8 @@ def calls_of(job: Job, names: dict[NodeId, str]) -> list[object]:
     room = ANSWER_BYTES_MAX
     for task in job.tasks.values():
         is_held = task.state == DONE and not task.is_released
-        if not task.is_data and task.spec.payload and (is_held or task.running):
+        is_running = len(task.running) > 0 and not task.waiting_count  # not merely given ahead
+        if not task.is_data and task.spec.payload and (is_held or is_running):
             node = next(iter(task.running.values()), task.ran_on)
             room -= len(task.spec.payload)
             if room > 0 or (task.running and room > -ANSWER_BYTES_MAX):

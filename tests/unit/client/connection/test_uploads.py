@@ -48,6 +48,6 @@ def test_a_frame_leaves_when_all_uploads_before_it_have_arrived():
 
 def test_no_frame_follows_a_lost_upload():
     node = Node(lost=6)
-    with pytest.raises(ConnectionLost, match="gone"):
+    with pytest.RaisesGroup(pytest.RaisesExc(ConnectionLost, match="gone")):
         send(node)
     assert node.events[-1] == b"c"
