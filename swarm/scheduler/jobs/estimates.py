@@ -30,6 +30,10 @@ COMPARED_MIN_S: Final = 0.05
 PACE_GAIN: Final = 0.2
 STEADY: Final = 0.15
 """Spread of the logarithms of run times on one node at which a comparison of nodes counts half."""
+SETTLED_RUNS: Final = 200
+SETTLED_SHARE: Final = 0.15
+"""After so many runs of a family, a difference within twice its spread counts ever less, down to this share.
+Otherwise chance makes equal nodes look up to 40 % apart, and their jobs are planned again and again."""
 PACE_MAX: Final = math.log(8.0)
 _NUMBERS: Final = re.compile(r"[0-9a-f]{8,}|[0-9]+")
 
@@ -257,6 +261,9 @@ class Estimates:
             return b""
         mine, theirs = self.paces.get(node, 0.0), self.paces.get(other, 0.0)
         slower = (logarithm + mine) - (trend.latest[other] + theirs)
+        if trend.spread.count > SETTLED_RUNS:
+            chance = max(-2.0 * trend.spread.value, min(slower, 2.0 * trend.spread.value))
+            slower -= chance * (1.0 - max(SETTLED_RUNS / trend.spread.count, SETTLED_SHARE))
         noise = trend.spread.value / STEADY
         step = max(-1.0, min(slower, 1.0)) * PACE_GAIN / (1.0 + noise * noise * noise * noise)
         self.set_pace(node, mine - step)

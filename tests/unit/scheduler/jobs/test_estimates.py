@@ -77,6 +77,21 @@ def test_speeds_follow_the_runs_and_not_their_noise(slowness, spread, expected):
     assert estimates.pace(b"honest") / estimates.pace(b"boaster") == pytest.approx(expected, rel=0.15)
 
 
+def test_equal_nodes_do_not_drift_apart_in_a_long_job_and_one_that_slows_down_is_noticed():
+    estimates, rng, task = Estimates(0.05, 0.0), random.Random(1), Task(0, spec())
+    nodes = [bytes([number]) for number in range(64)]
+
+    def spread_after_round(slowness=1.0):
+        for node in rng.sample(nodes, len(nodes)):
+            took_s = rng.uniform(0.8, 1.2) * (slowness if node == nodes[0] else 1.0)
+            estimates.observe_run(task, node, estimates.pace(node), took_s, [])
+        paces = [estimates.pace(node) for node in nodes]
+        return max(paces) / min(paces)
+
+    assert max([spread_after_round() for _ in range(100)][30:]) < 1.25
+    assert [spread_after_round(3.0) for _ in range(10)][-1] > 2
+
+
 def test_hints_travel_with_the_task_and_make_no_new_kind():
     wishes = [{"expected_s": "2m", "expected_bytes": "1Ki"}, {"expected_bytes": [2e3, 5]}, {}]
     specs = [spec(options=with_tag(make_options(**wish), "a")) for wish in wishes]
