@@ -128,6 +128,13 @@ def test_a_function_that_raises_or_returns_nothing_decides_nothing(tmp_path):
     assert verdict(tmp_path, lambda a, b: None, 1, 2)[0] == UNDECIDED
 
 
+def test_only_true_is_agreement(tmp_path):
+    for careless in (close_to, lambda a, b: abs(a - b), lambda a, b: "different"):
+        found, said = verdict(tmp_path, careless, 1, 2)
+        assert (found, "return True or False" in said) == (UNDECIDED, True)
+    assert [verdict(tmp_path, np.isclose, 1, other)[0] for other in (1.0, 2)] == [EQUAL, DIFFERENT]
+
+
 def test_scripts_are_called_as_boinc_calls_them(tmp_path):
     (tmp_path / "same.py").write_text(
         "import sys\nsys.exit(open(sys.argv[1]).read().lower() != open(sys.argv[2]).read().lower())\n"

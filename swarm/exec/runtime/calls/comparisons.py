@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import os
 import pickle
+import reprlib
 import subprocess
 import sys
 from pathlib import Path
@@ -57,8 +58,9 @@ def _call(compare: Any, firsts: list[TaskInput], seconds: list[TaskInput]) -> in
         if (first.digest, first.encoding) == (second.digest, second.encoding):
             continue
         answer = compare(first.load(), second.load())
-        if answer is None:
-            raise TypeError("compare returned None; return True or False")
+        answer = answer.item() if hasattr(answer, "item") else answer  # NumPy has its own booleans
+        if not isinstance(answer, bool):  # a difference, a coroutine or a function would pass for agreement
+            raise TypeError(f"compare returned {reprlib.repr(answer)}; return True or False")
         if not answer:
             return DIFFERENT
     return EQUAL
