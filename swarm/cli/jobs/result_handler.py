@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import hashlib
 import os
+import re
 import sqlite3
 import subprocess
 from collections.abc import Iterator
@@ -17,6 +18,26 @@ from swarm.core.errors import StorageError, SwarmError
 FOLDER: Final = '"%SWARM_RESULT_DIR%"' if os.name == "nt" else '"$SWARM_RESULT_DIR"'
 """What ``{}`` becomes: names of tasks reach the shell only through variables, so they stay text."""
 VARIABLE_CHARACTERS_MAX: Final = 8000
+
+
+def with_folder(command: str) -> str:
+    """Return a command in which each ``{}`` is the folder as part of one word, also inside quotes."""
+    quotes = '"' if os.name == "nt" else "\"'"
+    opened = [""]  # the open quote of the command, and of each $(...) that the text is in
+    parts: list[str] = []
+    for part in re.findall(r"\{\}|\$\(|.", command, re.DOTALL):
+        quote = opened[-1]
+        if parts[-1:] == ["\\"] and quote != "'" and os.name != "nt" and part != "{}":
+            parts[-1] += part
+            continue
+        parts.append(quote + FOLDER + quote if part == "{}" else part)
+        if part == quote or (not quote and part in quotes):
+            opened[-1] = "" if quote else part
+        elif (part == "$(" and quote != "'") or (part == "(" and not quote):
+            opened.append("")
+        elif part == ")" and not quote and len(opened) > 1:
+            opened.pop()
+    return "".join(parts)
 
 
 @final
@@ -68,7 +89,7 @@ class ResultHandler:
             "SWARM_RESULT_DIR": str(folder.absolute()),
         }
         variables = {name: value.replace("\0", "")[:VARIABLE_CHARACTERS_MAX] for name, value in told.items()}
-        command = self._command.replace("{}", FOLDER)
+        command = with_folder(self._command)
         ran = subprocess.run(command, shell=True, input=text, env=os.environ | variables, check=False)  # noqa: S602
         if ran.returncode:
             raise SwarmError(
