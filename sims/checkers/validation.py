@@ -15,7 +15,7 @@ from swarm.wire.messages import KIND_COMPARISON
 class ValidationChecker(Checker):
     """V1 no wrong result of a task with a quorum reaches a client or another task, at any time.
 
-    V2 no node that computes correctly gets an invalid result into its record.
+    V2 no invalid result gets into the record of an identity under which no host has lied; clones share one.
 
     Liars never agree with each other. Where the quorum is adaptive they lie always, and so are never trusted.
 
@@ -42,9 +42,8 @@ class ValidationChecker(Checker):
                     self.fail("V1", f"{self.name(host)} shows a wrong result of task {row[0]}")
         elif isinstance(effect, Persist) and effect.table == "ledger":
             invalid = Body([Body([unpack_untrusted(effect.value)]).take_list()[3]]).take_int()
-            owners = [other for other in self.cluster.hosts if other.node_id == effect.key]
-            if invalid and owners and not any([other.spec.lie_share > 0 for other in owners]):
-                self.fail("V2", f"{self.name(host)} blames {self.name(owners[0])}, which computes correctly")
+            if invalid and not any([effect.key in other.lied_as for other in self.cluster.hosts]):
+                self.fail("V2", f"{self.name(host)} blames {effect.key.hex()[:8]}, which has never lied")
 
     def _judge_inputs(self, host: Host, effect: RunTasks) -> None:
         for task in effect.tasks:

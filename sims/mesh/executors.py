@@ -81,13 +81,17 @@ def comparison(task: ExecutorTask) -> list[object]:
     ]
 
 
-def lie_of(task: ExecutorTask, name: str, share: float) -> bytes:
-    """Return what a host that gets a share of its results wrong mixes into this one, b"" for nothing."""
+def lie_of(task: ExecutorTask, name: str, node: bytes, share: float) -> bytes:
+    """Return what a host that gets a share of its results wrong mixes into this one, b"" for nothing.
+
+    A node repeats its own lie, but never that of another node. To the mesh, a host with a new identity is
+    another node.
+    """
     if share <= 0:
         return b""
     own = name.encode()
     drawn = blake2b(own + task.job + f"{task.task}/{task.attempt}".encode(), digest_size=1).digest()[0]
-    return own if drawn < 256 * share else b""
+    return own + node if drawn < 256 * share else b""
 
 
 def outcome(

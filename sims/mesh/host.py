@@ -58,6 +58,7 @@ class Host:
         kept: names of those that a client has put there, or that were synced; they survive a restart.
         slowness: factor on the run times of its tasks, beside its speed.
         runs: tasks that its executors ended.
+        lied_as: the identities under which it has computed a wrong result.
         is_renewing: its node has ended and is about to start with a new identity.
         is_moved: its disk is a copy of another host's, which its node can tell.
     """
@@ -110,6 +111,7 @@ class Host:
         self.executors: dict[int, Executor] = {}
         self.slowness = 1.0
         self.runs = 0
+        self.lied_as: Final[set[bytes]] = set()
         self.is_moved = False
         self.is_renewing = False
 

@@ -113,7 +113,9 @@ class Workplace(Carrier):
         host.runs += 1
         salt = host.node_id + task.attempt.to_bytes(4, "big")
         took_s = now - executor.begun_s
-        lie = lie_of(task, host.spec.name, host.spec.lie_share)
+        lie = lie_of(task, host.spec.name, host.node_id, host.spec.lie_share)
+        if lie:
+            host.lied_as.add(host.node_id)
         frame, stored = (spoilt(task), []) if host.is_spoilt else outcome(task, took_s, salt, lie)
         for name, digest, size in stored:
             host.store[name] = (digest, size)

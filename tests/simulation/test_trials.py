@@ -50,6 +50,13 @@ def test_other_profiles_do_no_harm(profile: str, seed: int) -> None:
     assert not verdict.checker, f"{verdict.checker}: {verdict.text}"
 
 
+@pytest.mark.parametrize("seed", [91, 155])
+def test_a_liar_may_take_the_identity_of_another_host_and_then_a_new_one(seed: int) -> None:
+    trial = Trial(draw(seed, "liars"))
+    run_trial(trial)
+    assert any([len(host.lied_as) > 1 for host in trial.cluster.hosts])
+
+
 @pytest.mark.parametrize("seed", range(2))
 def test_a_crowd_of_rumours_does_no_harm(seed: int) -> None:
     verdict = run_case(draw(seed, "crowd"))
