@@ -130,9 +130,12 @@ class Tally:
 
     def lose(self, node: NodeId | None) -> None:
         """Take that the large results on a node, or on all, are gone."""
-        for vote in self.votes:
-            if vote.is_large and (node is None or vote.node == node):
-                vote.is_lost = True
+        self.lose_votes([one for one in self.votes if one.is_large and (node is None or one.node == node)])
+
+    def lose_votes(self, votes: list[Vote]) -> None:
+        """Take that these large results are gone."""
+        for vote in votes:
+            vote.is_lost = True
         self.step = None
 
     def is_chosen(self, vote: Vote) -> bool:

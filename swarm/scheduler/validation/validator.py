@@ -103,6 +103,9 @@ class Validator:
         """Take that a node could not get a result of a task, perhaps for a comparison.
 
         Another node is to try. If the sender reaches all holders, its own result is gone.
+
+        Results from before a change of leader or a restart may have been dropped since. They are computed
+        again: asking every node for them would make all links look cut, also for the results that follow.
         """
         tally = task.tally
         if tally is None or task.is_final():
@@ -114,7 +117,14 @@ class Validator:
                 workers = self._dispatcher.workers
                 holders = tally.comparisons[attempt]
                 task.not_before = max(task.not_before, now + FAULT_PAUSE_S)
-                if all([one in workers for one in holders]) and _reaches(workers[node], holders, now):
+                old = [one for one in tally.votes if one.is_large and not (one.is_lost or self.is_held(one))]
+                doubted = [one.node for one in old if one.node in holders]
+                if doubted:
+                    tally.lose_votes(old)
+                    for holder in [one for one in doubted if one in workers]:
+                        workers[node].cut_from.pop(holder, None)
+                        workers[holder].cut_from.pop(node, None)
+                elif all([one in workers for one in holders]) and _reaches(workers[node], holders, now):
                     tally.lose(node)
 
     # Verdicts

@@ -201,6 +201,23 @@ def test_of_two_large_results_the_one_that_nobody_reaches_is_made_again_elsewher
     assert env.task(0).outputs == env.completion_of(second, "y", is_large=True).outputs
 
 
+def test_large_results_that_a_new_leader_cannot_fetch_are_made_again_and_no_link_is_blamed():
+    env, (first, second) = begun(quorum(comparer=b"f"))
+    env.done(first, is_large=True)
+    env.done(second, text="y", is_large=True)
+    env.take_given(1, A)
+    lead_again(env)
+    for worker in env.core.dispatcher.workers.values():
+        worker.is_legacy = False
+    env.submit(bag(1), OTHER_JOB)  # brings about a pass
+    assert [one.node for one in env.take_given() if one.order.kind == KIND_COMPARISON] == [A]
+    env.lost(A, 0, B)
+    env.wait(1.0)
+    assert {one.order.kind == KIND_COMPARISON for one in env.take_given()} == {False}
+    assert [worker.cut_from for worker in env.core.dispatcher.workers.values()] == [{}, {}, {}]
+    assert env.task(0).tally.faults == []
+
+
 def test_a_new_leader_adopts_all_runs_and_counts_the_earlier_ones():
     env, (wrong, second, third) = begun(quorum(copies=3), 3, 3)
     env.done(wrong, text="wrong")
