@@ -253,8 +253,8 @@ class StatusChecker(Checker):
     Where since the first word about a job only single processes ended and came back, no end is taken back:
     no other one follows, and it does not run again. Sides that were apart may have come to different ends;
     then success beats failure (design: facts merge). A leader never replaces a result that it told by another
-    one, unless it may have lost it and had it computed anew, or the client's checkpoint has settled the task
-    with the result that another leader told.
+    one, unless it may have lost it and had it computed anew, or the client's checkpoint has settled the task,
+    or one that it is built on, with the result that another leader told.
     """
 
     def __init__(self, truth: Truth, records: RecordChecker) -> None:
@@ -265,7 +265,7 @@ class StatusChecker(Checker):
         self.random_jobs: dict[bytes, bool] = {}
         self.with_cancelled_task: dict[bytes, bool] = {}
         self._results: dict[tuple[bytes, int], list[bytes]] = {}
-        self._told: dict[tuple[Ballot, bytes, int], list[bytes]] = {}
+        self._told: dict[tuple[Ballot, bytes, int], tuple[list[bytes], object]] = {}
         self._held_up: dict[tuple[int, int, bytes], bool] = {}
         self._premature: dict[bytes, bool] = {}
         self._last_is_premature: dict[tuple[int, bytes], bool] = {}
@@ -364,10 +364,13 @@ class StatusChecker(Checker):
         if [output for output in outputs if output[1] > INLINE_BYTES]:
             return
         digests = [output[0] for output in outputs]
-        if digests == self._told.setdefault((ballot, job, task), digests):
+        key, hosts = (ballot, job, task), self.cluster.hosts
+        before, inputs = self._told.setdefault(key, (digests, row[3]))
+        if digests == before:
             return
-        if digests == settled_digests(self.cluster.hosts, job, task):
-            self._told[(ballot, job, task)] = digests
+        follows = inputs != row[3] and any([settled_digests(hosts, job, earlier) for earlier in range(task)])
+        if follows or digests == settled_digests(hosts, job, task):
+            self._told[key] = (digests, row[3])
         else:
             self.fail("S9", f"{self.name(host)} replaces the result of task {task} of job {job.hex()[:6]}")
 

@@ -50,9 +50,10 @@ def test_the_protocol_costs_little_beside_the_same_placement_without_it() -> Non
 
 
 def test_a_mesh_shares_bandwidth_as_the_problem_says() -> None:
-    graph = map_reduce(8, 8, 1, Costs(duration_s=1.0, size_bytes=50e6))
+    graph = fork_join(8, 1, Costs(duration_s=10.0, size_bytes=30e6))  # long enough to be worth spreading
+    eight = [Worker(cpus=1, up_bytes_s=RATE, down_bytes_s=RATE)] * 8
     shared, alone = [
-        run_on_mesh(Problem(graph=graph, workers=EQUAL, network=network)) for network in ("maxmin", "simple")
+        run_on_mesh(Problem(graph=graph, workers=eight, network=network)) for network in ("maxmin", "simple")
     ]
     assert alone.makespan_s < 0.8 * shared.makespan_s
 

@@ -60,7 +60,9 @@ def _tasks_of(fill: Callable[[ClientJob], object]) -> list[TaskSpec]:
     from swarm.wire.job_part import job_part_untrusted
     from swarm.wire.messages import KIND_DATA
 
-    nobody = SimpleNamespace(environment=b"", shows_output=False, wake=lambda: None, make_future=Future)
+    nobody = SimpleNamespace(
+        environment=b"", shows_output=False, signing_key=None, wake=lambda: None, make_future=Future
+    )
     job = new_job(cast("Owner", nobody), "", is_session=False)
     fill(job)
     tasks: list[TaskSpec] = []

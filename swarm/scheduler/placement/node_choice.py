@@ -128,6 +128,8 @@ def _earliest(
     options = task.spec.options
     estimate_s = estimates.task_s(task)
     is_known = estimates.is_measured(task)
+    # For longer tasks it would only break the tie that keeps wide nodes free for wide tasks.
+    round_trip_s = ROUND_TRIP_S if is_known and estimate_s < 10 * ROUND_TRIP_S else 0.0
     best: Worker | None = None
     best_finish = 0.0
     for worker in workers:
@@ -135,7 +137,7 @@ def _earliest(
             continue
         run_s = estimate_s / worker.next_speed(options.cpus)
         finish = _start_delay_s(worker, options.cpus) + run_s * (1.0 + worker.reluctance)
-        finish += 0.0 if worker.is_leader else ROUND_TRIP_S
+        finish += 0.0 if worker.is_leader else round_trip_s
         finish += missing_bytes(job, task, worker.node) / config.bandwidth_bytes_s
         if options.is_process:  # it never finishes: spread the shares, then the number
             finish = (worker.process_cpus + worker.processes / PROCESSES_MAX) / worker.cores
