@@ -28,6 +28,8 @@ RETURNS_MAX: Final = 4
 """So often a task comes back from nodes before it goes where others of its kind meet, if they do."""
 ROUND_TRIP_S: Final = 0.001
 """What an order and its report take, unless the node is the leader's own."""
+TIE_S: Final = 0.00001
+"""A smaller gain, as from a few bytes of input, does not take a task to a wider node."""
 AHEAD_MOVE_S: Final = 0.02
 """What copying finished inputs may cost a task that follows another one: the round trip it is spared."""
 
@@ -141,7 +143,8 @@ def _earliest(
         finish += missing_bytes(job, task, worker.node) / config.bandwidth_bytes_s
         if options.is_process:  # it never finishes: spread the shares, then the number
             finish = (worker.process_cpus + worker.processes / PROCESSES_MAX) / worker.cores
-        if best is None or finish < best_finish or (finish == best_finish and worker.cores < best.cores):
+        is_tie = best is not None and abs(finish - best_finish) < TIE_S and worker.cores != best.cores
+        if best is None or (worker.cores < best.cores if is_tie else finish < best_finish):
             best = worker
             best_finish = finish
     return best
