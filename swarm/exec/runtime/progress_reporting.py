@@ -11,7 +11,6 @@ import time
 from typing import Final
 
 from swarm.exec.ipc.outbox import OUTPUT_DELAY_S, Outbox
-from swarm.exec.isolation.usage import available_memory_bytes, container_rest_bytes
 from swarm.wire.executor_frames import BESIDE, CHECKPOINT, OUTPUT, pack_executor_frame
 from swarm.wire.live import (
     NOTES_SIZE_MAX,
@@ -146,6 +145,9 @@ class Teller:
         """Tell once that the task in progress waits for others, at once."""
         handle = self._outbox.handle
         if handle != self._beside and os.getpid() == self._pid:
+            # Clients on Windows import this module, and that one needs POSIX.
+            from swarm.exec.isolation.usage import available_memory_bytes, container_rest_bytes
+
             self._beside = handle
             rests = (available_memory_bytes(), container_rest_bytes())
             is_short = any([0 <= rest < WAITING_REST_BYTES for rest in rests])

@@ -264,9 +264,9 @@ class Worker:
         for name, count in options.resources:
             if self.resources.get(name, 0) < count:
                 return f"it has {self.resources.get(name, 0)} {name} of the {count} asked for"
-        return self.why_untrusted(options) if self.trusts else ""
+        return self.why_distrusts(options) if self.trusts else ""
 
-    def why_untrusted(self, options: TaskOptions) -> str:
+    def why_distrusts(self, options: TaskOptions) -> str:
         """Return why it would refuse the signature of a task with these options, "" when it would not."""
         return why_refused(options.signer, self.trusts) if self.trusts else ""
 
@@ -459,6 +459,6 @@ def nearest_miss(workers: list[Worker], options: TaskOptions) -> Worker | None:
     """Return, of nodes that do not fit, the one whose reason tells most; None when none runs tasks."""
     telling = [worker for worker in workers if worker.cores > 0]
     for worker in telling:
-        if worker.why_unfit(options) == worker.why_untrusted(options):  # nothing else is amiss
+        if worker.why_unfit(options) == worker.why_distrusts(options):  # nothing else is amiss
             return worker
     return telling[0] if telling else None
