@@ -138,4 +138,5 @@ def _before_fork() -> None:
     _call.token = _call.token or os.urandom(8)
 
 
-os.register_at_fork(before=_before_fork)
+if hasattr(os, "register_at_fork"):  # not on Windows, where clients import this module
+    os.register_at_fork(before=_before_fork)
