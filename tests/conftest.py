@@ -9,6 +9,7 @@ import signal
 from pathlib import Path
 
 import pytest
+import pytest_timeout
 from hypothesis import HealthCheck, settings
 
 from tests.effort import examples
@@ -42,6 +43,16 @@ if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
 def time_limit(request: pytest.FixtureRequest):
     """Return what makes a bound on wall-clock time hold under `make bench` only, on a quiet machine."""
     return lambda limit: limit if request.param == "timed" else math.inf
+
+
+@pytest.hookimpl(trylast=True)
+def pytest_exception_interact(node: pytest.Item | pytest.Collector, report: pytest.TestReport) -> None:
+    """Show a failure at once, and limit the teardown after it: pytest-timeout has stopped its timer."""
+    if isinstance(node, pytest.Item) and not node.config.getoption("usepdb"):
+        node.config.get_terminal_writer().line(f"\nFAILED {node.nodeid}\n{report.longreprtext[-1500:]}")
+        limits = pytest_timeout.get_env_settings(node.config)
+        if limits.timeout and report.when != "teardown":
+            node.config.hook.pytest_timeout_set_timer(item=node, settings=limits)
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
