@@ -18,6 +18,7 @@ WAIT_S = 90
 def mesh():
     with swarm.local(nodes=4, cores=1) as opened:
         yield opened
+        opened.close(cancel=True)  # a failed test may leave a task that never ends
 
 
 def test_a_retry_resumes_and_calls_in_a_hot_loop_are_skipped(mesh):
@@ -82,10 +83,15 @@ def test_a_task_whose_node_is_killed_loses_only_the_time_since_its_last_checkpoi
     def saves():
         return [line.split() for line in log.read_text().splitlines()]
 
+    def replicas():
+        return set(mesh.call("job", {"job": future.job.job})["records"])
+
     future = mesh.submit(count, log, stop)
     dead = []
     for kills_leader in (False, True):
         wait_for(lambda: len([row for row in saves() if row[0] not in dead]) >= 3, WAIT_S)
+        # Three nodes die in all, and a job survives that only if its replicas are repaired in between.
+        wait_for(lambda: len(replicas() - set(dead)) >= 3, WAIT_S)
         time.sleep(0.3)
         node, _, last = saves()[-1]
         victims = {node, *[row["name"] for row in mesh.nodes() if row["leader"] and kills_leader]}

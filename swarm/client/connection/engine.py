@@ -19,11 +19,12 @@ import trio
 
 from swarm.client.connection.backlog import Backlog
 from swarm.client.connection.cancels import Cancels
-from swarm.client.connection.checkpoints import LOOK_S, Checkpoints
+from swarm.client.connection.checkpoints import CODE_FAILED, LOOK_S, Checkpoints
 from swarm.client.connection.large_results import LargeResults
 from swarm.client.connection.session import Outgoing, Peer, Session, is_welcome
 from swarm.client.connection.transport import Link, Transport
 from swarm.client.connection.uploads import object_of, send_with_uploads
+from swarm.client.errors import Refused
 from swarm.client.jobs.job import ClientJob
 from swarm.client.specs.parts import PART_TASKS_MAX, UNBOUNDED, Part, Upload
 from swarm.core.errors import (
@@ -49,6 +50,7 @@ ASK_AFTER_S: Final = 10.0
 MUTE_S: Final = 10.0
 """A node that does not even answer that is left: its process stands still, or its disk, and the link does not
 tell. Longer than any single write on a worn SD card."""
+NO_REPLICA: Final = "waiting: all nodes that hold a replica of this job are away; start one of them again"
 
 
 @final
@@ -485,7 +487,21 @@ class Engine:
         if now - self._heard_at >= ASK_AFTER_S and self.session.is_waiting():
             self._asked_at = now
             self.session.call("status", {}, _ignore)
+            self._ask_for_job()
         return False
+
+    def _ask_for_job(self) -> None:
+        """Find out whether a silent job has lost all its replicas: no leader has news of such a job."""
+        silent = [job for job in self._jobs.values() if job.builder.parts_taken and self._is_accepted(job)]
+        if not silent:
+            return
+        job = random.choice(silent)  # noqa: S311 - one question at a time, however many jobs there are
+
+        def on_reply(answer: object) -> None:
+            if isinstance(answer, Refused) and answer.code == CODE_FAILED and not job.is_finished():
+                job.reason = NO_REPLICA
+
+        self.session.call("job", {"job": job.job, "task": 0}, on_reply)
 
     def _collect(self) -> None:
         """Turn what was added to the jobs into parts, and what was dropped into releases."""
