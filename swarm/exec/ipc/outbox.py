@@ -3,7 +3,8 @@
 Frames of finished tiny tasks and lines of output are not worth a write each. They gather in a page of
 memory shared with the node and leave together, when nothing is queued or shortly after the first. When the
 executor dies in between, the node reads the rest from the page: results before the crash count, and the
-task that is blamed is the one that was really running.
+task that is blamed is the one that was really running. It does the same when the executor stalls: it may get
+no processor, or its next task may hold the GIL.
 
 The page: u64 `base` (bytes of the stream before the region), u64 `length` (bytes in the region), u64
 `handle` (the run in progress, 0 for none), u64 `before` (bytes of memory that the executor had before it;
@@ -98,11 +99,15 @@ class OutboxPage:
 
     def rest(self, received: int) -> bytes:
         """Return what the executor had gathered behind the first `received` bytes of its stream."""
-        base, length = struct.unpack("<QQ", self._page[:16])
+        extent = self._page[:16]
+        base, length = struct.unpack("<QQ", extent)
         start = received - base
-        if not 0 <= start <= length <= REGION_SIZE:
+        if not 0 <= start < length <= REGION_SIZE:
             return b""
-        return self._page[_HEADER + start : _HEADER + length]
+        os.sched_yield()  # a barrier: some processors show the length before the bytes that it counts
+        data = self._page[_HEADER + start : _HEADER + length]
+        os.sched_yield()
+        return data if self._page[:16] == extent else b""  # else it runs, and sends them itself
 
     def close(self) -> None:
         """Unmap the page."""
@@ -283,8 +288,8 @@ class Outbox:
             if len(frame) <= REGION_SIZE:
                 return bool(frame)
             self._queue.popleft()
+            self._header[_BASE] += len(frame)  # what other threads gather meanwhile comes behind it
         self._send(frame)
-        self._header[_BASE] += len(frame)
         return True
 
     def _send(self, data: bytes | memoryview) -> None:

@@ -169,7 +169,7 @@ class ExecutorPool:
             return
         link.recall(handles)
         self._counts["recalled"] += 1
-        self._nursery.start_soon(_tell_recalled, link)
+        self._nursery.start_soon(self._tell_recalled, link)
 
     def kill_nowait(self, executor: int, reason: str) -> None:
         """Kill an executor and everything it started; `on_exit` tells `reason`.
@@ -360,11 +360,20 @@ class ExecutorPool:
                 try:
                     await _until_closed(link.read)
                 except DecodeError as error:
-                    self._counts["bad_frames"] += 1
-                    self.kill_nowait(link.executor, f"sent something that is no frame: {error}")
+                    self._kill_garbled(link, error)
                 else:
                     if link.is_open:  # it ended, or its code closed the channel and it cannot be used
                         self._order([KILL, link.generation], [])
+
+    async def _tell_recalled(self, link: ExecutorLink) -> None:
+        try:
+            link.tell_recalled()
+        except DecodeError as error:
+            self._kill_garbled(link, error)
+
+    def _kill_garbled(self, link: ExecutorLink, error: DecodeError) -> None:
+        self._counts["bad_frames"] += 1
+        self.kill_nowait(link.executor, f"sent something that is no frame: {error}")
 
     async def _hear_output(self, link: ExecutorLink, stream: int) -> None:
         await _until_closed(link.read_output, stream)
@@ -463,10 +472,6 @@ class ExecutorPool:
 async def _until_closed(work: Callable[..., Any], *args: object) -> None:
     with contextlib.suppress(trio.ClosedResourceError):
         await work(*args)
-
-
-async def _tell_recalled(link: ExecutorLink) -> None:
-    link.tell_recalled()
 
 
 def _remove_places(link: ExecutorLink) -> None:

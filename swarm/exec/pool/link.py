@@ -114,6 +114,7 @@ class ExecutorLink:
         self._child_ends = [theirs.detach(), out[1], err[1], page, theirs_reader]
         self._reader = ExecutorFrameReader()
         self._received = 0
+        self._read_ahead = 0  # of these bytes, how many came from the page and have yet to come as well
         self._functions: RecentFunctions[bool] = RecentFunctions()
         self._job = (b"", "")
         self._function_file = ((b"", 0, 0), "")
@@ -175,8 +176,13 @@ class ExecutorLink:
         self._recalled += self._permits.recall(handles)
 
     def tell_recalled(self) -> None:
-        """Deliver the frame about the tasks that were recalled."""
+        """Deliver what the executor has finished and not sent, then the frame about the recalled tasks.
+
+        Raises:
+            DecodeError: what it has gathered are no frames.
+        """
         if self.is_open:
+            self._receive_gathered()
             recalled, self._recalled = self._recalled, []
             self._open_count -= len(recalled)
             self._deliver(self, [[RECALLED, recalled]])
@@ -277,7 +283,7 @@ class ExecutorLink:
                 pass
             for stream in (1, 2):
                 self._receive_output(stream)
-            self._hand_over(self._frames_of(self._page.rest(self._received)))
+            self._receive_gathered()
             self._recalled += self._permits.recall()
             if self._recalled:
                 self.tell_recalled()
@@ -312,13 +318,24 @@ class ExecutorLink:
             return -1
         except OSError:
             return 0
+        known = min(self._read_ahead, len(data))
+        self._read_ahead -= known
+        self._take(data[known:])
+        return len(data)
+
+    def _receive_gathered(self) -> None:
+        """Deliver what waits in the shared page, unless earlier frames are still in the channel."""
+        data = self._page.rest(self._received)
+        self._read_ahead += len(data)
+        self._take(data)
+
+    def _take(self, data: bytes) -> None:
         self._received += len(data)
         frames = self._frames_of(data)
         if self._printed.poll(0):  # what was printed before a result is told before it
             for stream in (1, 2):
                 self._receive_output(stream)
         self._hand_over(frames)
-        return len(data)
 
     def _frames_of(self, data: bytes) -> list[list[object]]:
         """Return the frames that are complete with `data`. A task can write into the channel what it likes.

@@ -8,11 +8,12 @@ import time
 from collections.abc import Awaitable, Callable
 from pathlib import Path
 
+import pytest
 import trio
 
 from swarm.exec.worker.config import ExecConfig
 from tests.integration.exec.core_harness import CoreOnPool, core_on_pool
-from tests.integration.exec.executor_harness import JOB
+from tests.integration.exec.executor_harness import JOB, PATIENCE_S
 
 COUNT = 600
 
@@ -37,12 +38,17 @@ def leave(folder: str, number: int) -> None:
     os._exit(3)
 
 
+def stop(folder: str, number: int) -> int:
+    """Stop the executor, with all its threads."""
+    os.kill(os.getpid(), signal.SIGSTOP)
+    return mark(folder, number)
+
+
 def run_core(
-    folder: Path,
-    test: Callable[[CoreOnPool], Awaitable[None]],
-    cpus: float = 1.0,
-    config: ExecConfig | None = None,
+    folder: Path, test: Callable[[CoreOnPool], Awaitable[None]], cpus: float = 1.0, stall_s: float = 0.05
 ) -> None:
+    config = ExecConfig(pipeline_task_max_s=PATIENCE_S, pipeline_stall_s=stall_s)  # tiny on any machine
+
     async def main() -> None:
         async with core_on_pool(folder, cpus, config) as h:
             await test(h)
@@ -54,13 +60,19 @@ def runs(folder: Path) -> list[int]:
     return [int(line) for line in (folder / "runs").read_text().split()]
 
 
+async def warm_up(h: CoreOnPool, folder: Path, executors: int = 1) -> None:
+    """Run tasks 0 to 99, after which `mark` is known to be tiny and all executors are idle."""
+    h.assign([h.assignment(task, mark, str(folder), task) for task in range(100)])
+    await h.wait(lambda: len(h.completions) == 100 and len(h.pids) == executors)
+
+
 def test_executors_that_stand_still_lose_no_task_and_no_life(tmp_path: Path) -> None:
     async def test(h: CoreOnPool) -> None:
-        h.assign([h.assignment(task, mark, str(tmp_path), task) for task in range(COUNT)])
-        await h.wait_ended(COUNT // 3)
+        await warm_up(h, tmp_path, 2)
         for pid in h.pids.values():
             os.kill(pid, signal.SIGSTOP)
-        await trio.sleep(1.0)
+        h.assign([h.assignment(task, mark, str(tmp_path), task) for task in range(100, COUNT)])
+        await h.wait(lambda: h.core.statistics()["taken_back"] > 0)
         for pid in h.pids.values():
             os.kill(pid, signal.SIGCONT)
         await h.wait_ended(COUNT)
@@ -68,33 +80,36 @@ def test_executors_that_stand_still_lose_no_task_and_no_life(tmp_path: Path) -> 
         assert [h.value(task) for task in range(COUNT)] == list(range(COUNT))
         counts = h.core.statistics()
         assert (counts["kills"], counts["spawns"]) == (0, 2)
-        assert counts["taken_back"] > 0
         assert h.exits == []
 
     run_core(tmp_path, test, cpus=2.0)
 
 
-def test_others_run_what_was_given_to_one_that_stands_still(tmp_path: Path) -> None:
+@pytest.mark.parametrize("stopper", [100, 103, 140])
+def test_an_executor_that_stands_still_keeps_only_the_task_it_runs(tmp_path: Path, stopper: int) -> None:
+    """The results that it has not sent are read from its page, and the other runs what it has not begun."""
+
     async def test(h: CoreOnPool) -> None:
-        h.assign([h.assignment(task, mark, str(tmp_path), task) for task in range(COUNT)])
-        await h.wait_ended(COUNT // 3)
-        os.kill(h.pids[0], signal.SIGSTOP)
-        await h.wait(lambda: len(h.core.inventory()[0]) <= 16)
-        await h.wait_ended(COUNT - 16)  # at most those that it had begun or finished are missing
-        missing = COUNT - len(h.completions)
-        os.kill(h.pids[0], signal.SIGCONT)
-        await h.wait_ended(COUNT)
+        await warm_up(h, tmp_path, 2)
+        functions = {task: stop if task == stopper else mark for task in range(100, COUNT)}
+        h.assign([h.assignment(task, f, str(tmp_path), task, name="mark") for task, f in functions.items()])
+        await h.wait_ended(COUNT - 1)
+        assert set(range(COUNT)) - set(h.completions) == {stopper}
+        with trio.fail_after(PATIENCE_S):
+            while stopper not in h.completions:  # it may not have stopped yet
+                for pid in h.pids.values():
+                    os.kill(pid, signal.SIGCONT)
+                await trio.sleep(0.01)
         assert sorted(runs(tmp_path)) == list(range(COUNT))
+        assert [h.value(task) for task in range(COUNT)] == list(range(COUNT))
         assert h.core.statistics()["kills"] == 0
-        assert missing <= 16
 
     run_core(tmp_path, test, cpus=2.0)
 
 
 def test_a_task_that_waits_for_one_behind_it(tmp_path: Path) -> None:
     async def test(h: CoreOnPool) -> None:
-        h.assign([h.assignment(task, mark, str(tmp_path), task) for task in range(100)])
-        await h.wait_ended(100)
+        await warm_up(h, tmp_path, 2)
         # By its name it is as tiny as the others.
         waiter, after = h.assignment(100, wait_for, str(tmp_path), 101, name="mark"), range(101, 104)
         h.assign([waiter, *[h.assignment(task, mark, str(tmp_path), task) for task in after]])
@@ -102,13 +117,12 @@ def test_a_task_that_waits_for_one_behind_it(tmp_path: Path) -> None:
         assert sorted(runs(tmp_path)) == [*range(100), *after]
         assert h.core.statistics()["kills"] == 0
 
-    run_core(tmp_path, test, cpus=2.0, config=ExecConfig(pipeline_stall_s=0.05))
+    run_core(tmp_path, test, cpus=2.0)
 
 
 def test_cancelled_tasks_given_ahead_do_not_run(tmp_path: Path) -> None:
     async def test(h: CoreOnPool) -> None:
-        h.assign([h.assignment(task, mark, str(tmp_path), task) for task in range(100)])
-        await h.wait_ended(100)
+        await warm_up(h, tmp_path)
         os.kill(h.pids[0], signal.SIGSTOP)
         h.assign([h.assignment(task, mark, str(tmp_path), task) for task in range(100, 110)])
         await h.wait(lambda: h.core.statistics()["sent_now"] == 10)
@@ -119,13 +133,12 @@ def test_cancelled_tasks_given_ahead_do_not_run(tmp_path: Path) -> None:
         assert sorted(runs(tmp_path)) == [*range(100), 100, 101, 103, 105, 107, 109]
         assert h.core.statistics()["kills"] == 0
 
-    run_core(tmp_path, test)
+    run_core(tmp_path, test, stall_s=PATIENCE_S)
 
 
 def test_a_death_is_blamed_on_the_one_task_that_was_begun(tmp_path: Path) -> None:
     async def test(h: CoreOnPool) -> None:
-        h.assign([h.assignment(task, mark, str(tmp_path), task) for task in range(100)])
-        await h.wait_ended(100)
+        await warm_up(h, tmp_path)
         bad = h.assignment(104, leave, str(tmp_path), 104, name="mark")
         others = [h.assignment(task, mark, str(tmp_path), task) for task in range(100, 110) if task != 104]
         h.assign([*others[:4], bad, *others[4:]])
