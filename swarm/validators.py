@@ -129,6 +129,10 @@ def _read(
         raise ConfigError(
             f"the validator {name!r} is larger than 1 MiB; install it, and call it from a script"
         )
+    if re.match(rb"(\xef\xbb\xbf)?#!", content):  # as editors on Windows save it, it would not start
+        content = content.removeprefix(b"\xef\xbb\xbf")
+        if content.partition(b"\n")[0].endswith(b"\r"):
+            content = content.replace(b"\r\n", b"\n")
     if not name.endswith(".py") and not content.startswith((b"#!", b"\x7fELF")):
         raise ConfigError(
             f"the validator script {name!r} cannot be run; begin it with a line such as #!/bin/sh"

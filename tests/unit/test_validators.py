@@ -151,3 +151,17 @@ def test_scripts_are_called_as_boinc_calls_them(tmp_path):
         verdict(tmp_path, tmp_path / "later.sh", 1, 2)
     with pytest.raises(ConfigError, match="'file2' is no argument"):
         script("same.py files file2", folder=tmp_path)
+
+
+@pytest.mark.parametrize("mark", [b"", b"\xef\xbb\xbf"], ids=["plain", "byte order mark"])
+def test_a_script_that_was_saved_on_windows_runs(tmp_path, mark):
+    path = tmp_path / "same.sh"
+    path.write_bytes(mark + b'#!/bin/sh\r\nif grep -qi "$(cat "$1")" "$2"\r\nthen exit 0\r\nfi\r\nexit 1\r\n')
+    assert [verdict(tmp_path, path, "a", other) for other in "Ab"] == [(EQUAL, ""), (DIFFERENT, "")]
+
+
+def test_a_script_without_its_interpreter_says_so_and_decides_nothing(tmp_path):
+    (tmp_path / "same").write_text("#!/no/such/shell\n")
+    found, said = verdict(tmp_path, tmp_path / "same", 1, 2)
+    assert found == UNDECIDED
+    assert said.startswith("same cannot be started: the interpreter in its first line is not on this node")

@@ -7,8 +7,12 @@ import platform
 import shutil
 import sys
 from pathlib import Path
+from typing import Final
 
-from swarm.core.machines import PROGRAM_HEAD_SIZE, architecture, program_architecture
+from swarm.core.machines import architecture, program_architecture
+
+_HEAD_SIZE: Final = 256
+"""As much as Linux reads of a line that begins with #!."""
 
 
 def own_architecture() -> str:
@@ -33,13 +37,16 @@ def why_not_started(error: OSError | ValueError, command: str, folder: Path) -> 
     number = error.errno if isinstance(error, OSError) else None
     if number not in (errno.ENOEXEC, errno.ENOENT):
         return str(error)
-    made_for, here = _made_for(command, folder), own_architecture()
+    head = _head_of(command, folder)
+    made_for, here = program_architecture(head), own_architecture()
     if number == errno.ENOENT and made_for:
         return (
             f"it is made for {made_for}, this node is {here}, and the loader that it names is not there; "
             "link it statically, or build it for the system of this node"
         )
     if number == errno.ENOENT:
+        if head.partition(b"\n")[0].endswith(b"\r"):
+            return "its lines end in CRLF, as on Windows; save it with LF"
         is_script = "/" in command and (folder / command).exists()
         return f"the interpreter in its first line is not on this node: {error}" if is_script else str(error)
     if not made_for:
@@ -47,11 +54,11 @@ def why_not_started(error: OSError | ValueError, command: str, folder: Path) -> 
     return f"{error}; it is made for {made_for}, and this node is {here}: ask for the tag arch={made_for}"
 
 
-def _made_for(command: str, folder: Path) -> str:
-    """Return the architecture of a program, "" when there is none or it is no ELF file."""
+def _head_of(command: str, folder: Path) -> bytes:
+    """Return the first bytes of a program, b"" when there is none."""
     place = folder / command if "/" in command else Path(shutil.which(command) or folder)
     try:
         with place.open("rb") as file:
-            return program_architecture(file.read(PROGRAM_HEAD_SIZE))
+            return file.read(_HEAD_SIZE)
     except OSError:
-        return ""
+        return b""

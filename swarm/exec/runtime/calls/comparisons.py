@@ -13,6 +13,7 @@ from typing import Any, Final
 
 from swarm.exec.runtime.failures import AttemptFailed, node_failure, sendable
 from swarm.exec.runtime.files import InputFiles
+from swarm.exec.runtime.start_errors import is_shortage, why_not_started
 from swarm.exec.runtime.task_data import TaskInput
 from swarm.serialization.serialize import load_value
 from swarm.validators import Script, equal
@@ -115,14 +116,20 @@ def _run(program: tuple[str, bytes, list[str]], words: dict[str, list[str]], fol
     path.chmod(0o755)
     argv = [sys.executable, str(path)] if name.endswith(".py") else [str(path)]
     argv.extend([value for word in wanted for value in words[word]])
-    ended = subprocess.run(
-        argv,
-        cwd=folder,
-        stdin=subprocess.DEVNULL,
-        stdout=subprocess.DEVNULL,
-        stderr=subprocess.PIPE,
-        check=False,
-    )
+    try:
+        ended = subprocess.run(
+            argv,
+            cwd=folder,
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.DEVNULL,
+            stderr=subprocess.PIPE,
+            check=False,
+        )
+    except OSError as error:
+        why = f"{name} cannot be started: {why_not_started(error, argv[0], folder)}"
+        if is_shortage(error):
+            raise AttemptFailed(node_failure(why)) from None
+        return (UNDECIDED, why)
     last = os.fsdecode(ended.stderr).strip().rpartition("\n")[2]
     if ended.returncode == TRY_LATER:
         raise AttemptFailed(node_failure(f"{name} asks to be run again later (exit status {TRY_LATER})"))

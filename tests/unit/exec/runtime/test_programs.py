@@ -242,6 +242,11 @@ def test_a_missing_interpreter_is_named(stage: Stage) -> None:
         stage.run([b"#!/no/such/shell\n"], argv=["./tool"], inputs={"tool": 0})
 
 
+def test_line_ends_of_windows_are_named(stage: Stage) -> None:
+    with pytest.raises(AttemptFailed, match="its lines end in CRLF"):
+        stage.run([b"#!/bin/sh\r\necho\r\n"], argv=["./tool"], inputs={"tool": 0})
+
+
 def test_a_file_that_is_no_program_is_said_to_be_none(tmp_path: Path) -> None:
     (tmp_path / "tool").write_text("echo")
     refused = OSError(errno.ENOEXEC, "Exec format error")
