@@ -23,11 +23,10 @@ from swarm.client.jobs.futures import BaseFuture
 from swarm.client.jobs.graphs import new_job
 from swarm.client.jobs.job import ClientJob
 from swarm.client.jobs.reruns import caller
-from swarm.client.specs.options import OPTION_NAMES
 from swarm.client.specs.sendable import checked_text, readable
 from swarm.client.specs.signatures import open_parameters
 from swarm.client.specs.signing import SigningKey
-from swarm.client.specs.tasks import Call, Preset, Program, take_options
+from swarm.client.specs.tasks import Call, Preset, Program, take_options, why_no_more
 from swarm.client.submitter import Start, Submitter
 from swarm.client.task_output import show_output
 from swarm.core.errors import LocalProtocolError, SwarmError
@@ -139,7 +138,7 @@ class MeshBase(ABC, Generic[F]):
         """
         if isinstance(function, (Call, Program)):
             if args or kwargs:
-                raise LocalProtocolError(_why_no_more(function, kwargs))
+                raise LocalProtocolError(why_no_more(function, kwargs))
             return self.submit_task(function)
         chosen = kwargs and take_options(function, len(args), kwargs)
         return (Submitter(self, chosen) if chosen else self._plain).call(function, args, kwargs)
@@ -320,11 +319,3 @@ class MeshBase(ABC, Generic[F]):
     @abstractmethod
     def _add_job(self, job: ClientJob, with_output: bool) -> None:
         """Give a new job to the engine."""
-
-
-def _why_no_more(made: Call | Program, kwargs: dict[str, Any]) -> str:
-    """Return what to do in place of submitting a task or program with arguments or options."""
-    options = ", ".join([f"{key}=" for key in kwargs if key in OPTION_NAMES])
-    if options:
-        return f"{made!r} has its options already; give {options} to swarm.program, or whatever made it"
-    return f"{made!r} has its arguments already; submit it without any"

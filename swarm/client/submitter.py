@@ -13,7 +13,7 @@ from swarm.client.jobs.futures import BaseFuture
 from swarm.client.processes.options import PROCESS_OPTIONS
 from swarm.client.specs.options import OPTION_NAMES
 from swarm.client.specs.snapshots import Batch, LazyBatch, Snapshots
-from swarm.client.specs.tasks import Call, Preset, Program, split_options
+from swarm.client.specs.tasks import Call, Preset, Program, split_options, why_no_more, with_options
 from swarm.core.errors import ConfigError, LocalProtocolError
 from swarm.serialization.serialize import function_name
 from swarm.wire.job_part import TaskOptions
@@ -82,12 +82,17 @@ class Submitter(Generic[F]):
         return Submitter(self._target, {**self._chosen, **options})
 
     def submit(self, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> F:
-        """Submit a call and return its future; see :meth:`swarm.Mesh.submit`."""
+        """Submit a call, task or program and return its future; see :meth:`swarm.Mesh.submit`."""
         return self.call(function, args, kwargs)
 
     def call(self, function: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]) -> F:
         """Do what :meth:`submit` does."""
-        outputs, name, options = self._split if type(function) is FunctionType else self._split_for(function)
+        if type(function) is FunctionType and not self._not_for_tasks:
+            outputs, name, options = self._split
+        elif isinstance(function, (Call, Program)):
+            return self._submit_built(function, args, kwargs)
+        else:
+            outputs, name, options = self._split_for(function)
         name = name or function_name(function)
         return self._target.add_work(JobBuilder.add_call, function, args, kwargs, options, name, outputs)
 
@@ -120,11 +125,23 @@ class Submitter(Generic[F]):
         start = self._starter(function, kwargs, LazyBatch())
         return self._target.results_of(start, iterables, ordered, in_flight)
 
-    def _split_for(self, function: Callable[..., Any]) -> tuple[tuple[str, ...], str, TaskOptions]:
+    def _submit_built(self, work: Call | Program, args: tuple[Any, ...], kwargs: dict[str, Any]) -> F:
+        """Submit a new run of a task or program; as an argument it stands for that run from now on."""
+        if args or kwargs:
+            raise LocalProtocolError(why_no_more(work, kwargs))
+        self._check_for_tasks()
+        future = self._target.add_work(JobBuilder.add_task, with_options(work, self._chosen))
+        work.future = future
+        return future
+
+    def _check_for_tasks(self) -> None:
         if self._not_for_tasks:
             raise ConfigError(f"{self._not_for_tasks[0]} is an option of spawn() and actor(), not of tasks")
+
+    def _split_for(self, function: Callable[..., Any]) -> tuple[tuple[str, ...], str, TaskOptions]:
+        self._check_for_tasks()
         if isinstance(function, (Call, Program)):
-            raise LocalProtocolError(f"{function!r} has its options already; give it to mesh.submit()")
+            raise LocalProtocolError(f"{function!r} has its arguments already; give it to submit()")
         if isinstance(function, Preset):
             return split_options({**function.chosen, **self._chosen})
         return self._split

@@ -82,4 +82,4 @@ def task_of(
         ConfigError: names the faulty option.
     """
     outputs, name, options = split_options(chosen)
-    return Task(function, args, kwargs, options, name or function_name(function), outputs)
+    return Task(function, args, kwargs, options, name or function_name(function), outputs, dict(chosen))

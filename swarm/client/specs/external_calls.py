@@ -40,7 +40,9 @@ class OwnExecutor:
         outputs, name, checked = split_options(chosen)
         names = {label: label for label in outputs or ("0",)}
         words = [checked_text(method, "the method"), *args]
-        return Program(words, {}, names, None, {}, False, False, checked, name or method, (), self._which)
+        return Program(
+            words, {}, names, None, {}, False, False, checked, name or method, (), self._which, (), chosen
+        )
 
 
 def executor(which: str | Reference, **options: Any) -> OwnExecutor:

@@ -10,9 +10,9 @@ import functools
 import shlex
 from collections import Counter
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
-from typing import TYPE_CHECKING, Any, Final, TypeAlias, final
+from typing import TYPE_CHECKING, Any, Final, TypeAlias, TypeVar, final
 
-from swarm.client.specs.options import KEYWORD_OPTIONS, OPTION_NAMES, make_options
+from swarm.client.specs.options import KEYWORD_OPTIONS, OPTION_NAMES, make_options, tags_of
 from swarm.client.specs.parts import Data
 from swarm.client.specs.sendable import checked_text
 from swarm.client.specs.signatures import open_parameters
@@ -29,6 +29,7 @@ Content: TypeAlias = "bytes | str | Reference"
 """What a file has in it, or a reference to that."""
 
 OUTPUTS_MAX: Final = 10_000
+_W = TypeVar("_W", bound="Call | Program")
 
 
 class _Work(Reference):
@@ -56,10 +57,11 @@ class Call(_Work):
         options: what it asks for.
         name: for people.
         outputs: names of the values that the function returns, each a future of its own; none for one result.
+        chosen: its options as they were written.
         future: of the submission, None before; it keeps the result wanted while the task is held.
     """
 
-    __slots__ = ("args", "function", "future", "kwargs", "name", "options", "outputs")
+    __slots__ = ("args", "chosen", "function", "future", "kwargs", "name", "options", "outputs")
 
     def __init__(
         self,
@@ -69,7 +71,9 @@ class Call(_Work):
         options: TaskOptions,
         name: str,
         outputs: tuple[str, ...] = (),
+        chosen: Mapping[str, Any] | None = None,
     ) -> None:
+        self.chosen: Final = chosen or {}
         self.function: Final = function
         self.args: Final = args
         self.kwargs: Final = kwargs
@@ -116,11 +120,13 @@ class Program(_Work):
         executor: of an own executor, its name or a reference to its program: then the words are a method and
             its arguments. None for a program.
         variants: what it is on different nodes, () when it is the same on all.
+        chosen: its options as they were written.
         future: of the submission, None before; it keeps the result wanted while the program is held.
     """
 
     __slots__ = (
         "argv",
+        "chosen",
         "env",
         "executor",
         "future",
@@ -149,7 +155,9 @@ class Program(_Work):
         writable: Sequence[str] = (),
         executor: str | Reference | None = None,
         variants: Sequence[Variant] = (),
+        chosen: Mapping[str, Any] | None = None,
     ) -> None:
+        self.chosen: Final = chosen or {}
         self.variants: Final = variants
         self.is_streamed: Final = is_streamed
         self.writable: Final = writable
@@ -185,20 +193,7 @@ class Program(_Work):
                 known = ", ".join(content) or "none"
                 raise TypeError(f"program {self.name!r} has no input {path!r}; it has {known}")
         _check_writable(self.writable, content)
-        return Program(
-            self.argv,
-            content,
-            self.outputs,
-            stdin,
-            self.env,
-            self.shell,
-            self.is_streamed,
-            self.options,
-            self.name,
-            self.writable,
-            self.executor,
-            self.variants,
-        )
+        return _copy(self, inputs=content, stdin=stdin)
 
     def output_names(self) -> tuple[str, ...]:
         """Return "stdout", unless it is streamed, and the names of the files."""
@@ -227,6 +222,37 @@ class OutputOf(Reference):
 
     def __repr__(self) -> str:
         return f"<output {self.work.output_names()[self.position]!r} of {self.work!r}>"
+
+
+def with_options(work: Call | Program, changes: Mapping[str, Any]) -> Call | Program:
+    """Return the same task or program, not submitted, with some options changed.
+
+    Raises:
+        ConfigError: names the faulty option.
+    """
+    if "outputs" in changes:
+        raise ConfigError(f"{work!r} has its outputs already; give outputs= to whatever made it")
+    chosen = {**work.chosen, **changes}
+    if isinstance(work, Program) and isinstance(work.executor, str):
+        chosen["tags"] = (*tags_of(chosen["tags"]), f"executor={work.executor}")
+    _, name, options = split_options(chosen)
+    return _copy(work, options=options, name=name or work.name, chosen=chosen)
+
+
+def why_no_more(made: Call | Program, kwargs: dict[str, Any]) -> str:
+    """Return what to do in place of submitting a task or program with arguments or options."""
+    options = ", ".join([f"{key}=" for key in kwargs if key in OPTION_NAMES])
+    if options:
+        return f"{made!r} has its options already; give {options} to mesh.options()"
+    return f"{made!r} has its arguments already; submit it without any"
+
+
+def _copy(work: _W, **changes: object) -> _W:
+    made = object.__new__(type(work))  # `copy` would pickle it
+    changes["future"] = None
+    for name in (Program if isinstance(work, Program) else Call).__slots__:
+        setattr(made, name, changes.get(name, getattr(work, name)))
+    return made
 
 
 def position_of(names: tuple[str, ...], which: str | int, task: str) -> int:
@@ -270,7 +296,7 @@ def call_of(
         ConfigError: names the faulty option.
     """
     outputs, name, options = split_options(chosen)
-    return Call(function, args, kwargs, options, name or function_name(function), outputs)
+    return Call(function, args, kwargs, options, name or function_name(function), outputs, chosen)
 
 
 def take_options(function: Callable[..., Any], given: int, kwargs: dict[str, Any]) -> dict[str, Any]:
@@ -397,6 +423,7 @@ def program(
         tuple(write),
         None,
         () if variants is None else _variants(variants, argv, shell, content),
+        options,
     )
 
 

@@ -147,7 +147,7 @@ def test_the_open_mesh_is_found_by_decorated_functions() -> None:
         assert swarm.submit(max, 1, 2).done() in (True, False)
         with pytest.raises(LocalProtocolError, match=r"has its arguments already"):
             mesh.submit(double(3), 4)
-        with pytest.raises(LocalProtocolError, match=r"give timeout_s= to swarm.program"):
+        with pytest.raises(LocalProtocolError, match=r"give timeout_s= to mesh.options"):
             mesh.submit(swarm.program(["true"]), timeout_s=1)
         with pytest.raises(LocalProtocolError, match=r"at least one iterable"):
             mesh.map(max)
