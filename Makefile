@@ -175,7 +175,7 @@ sim: $(VENV)/.swarm  ## SEEDS random faulty runs of whole meshes in the simulato
 	env -u PYTHONPATH $(BIN)/python -P -m sims.soak --seeds $(SEEDS)
 
 planted: $(VENV)/.swarm  ## plant known bugs in copies of the sources and see which checker finds each
-	env -u PYTHONPATH $(BIN)/python -P -m sims.planted
+	env -u PYTHONPATH $(BIN)/python -P -m sims.planted --record sims/planted/seeds.toml
 
 model: $(VENV)/.swarm  ## search all states of the model of elections and keeping, hold the simulator against it
 	env -u PYTHONPATH $(BIN)/python -P -m sims.model

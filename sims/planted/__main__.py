@@ -13,7 +13,7 @@ import tempfile
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from sims.planted.bugs import Bug, Finding, load_bugs, look_for
+from sims.planted.bugs import SEEDS, Bug, Finding, load_bugs, load_seeds, look_for, record_seed
 
 
 def main() -> int:
@@ -23,6 +23,7 @@ def main() -> int:
     parser.add_argument("names", nargs="*", help="of bugs (default all)")
     parser.add_argument("--list", action="store_true", help="print the bugs and plant none")
     parser.add_argument("--processes", type=int, default=os.cpu_count() or 1, help="how many at once")
+    parser.add_argument("--record", type=Path, help="file of the seeds to try first, which is updated")
     options = parser.parse_args()
     unknown = [name for name in options.names if name not in [bug.name for bug in bugs]]
     if unknown:
@@ -35,11 +36,14 @@ def main() -> int:
             print(f"{bug.name:28} {bug.what}")
         return 0
     findings: list[Finding] = []
+    likely = load_seeds(options.record or SEEDS)
     with tempfile.TemporaryDirectory() as folder, ThreadPoolExecutor(options.processes) as pool:
-        futures = [pool.submit(look_for, bug, Path(folder)) for bug in chosen]
+        futures = [pool.submit(look_for, bug, Path(folder), likely.get(bug.name, [])) for bug in chosen]
         for bug, future in zip(chosen, futures, strict=True):
             finding = future.result()
             findings.append(finding)
+            if options.record and finding.is_expected:
+                record_seed(options.record, bug, finding.seed)
             print(_row(bug, finding), flush=True)
     missed = [finding for finding in findings if not finding.is_expected]
     print(f"{len(findings)} bugs planted, {len(findings) - len(missed)} found as expected")
@@ -47,11 +51,11 @@ def main() -> int:
 
 
 def _row(bug: Bug, finding: Finding) -> str:
-    seeds = f"{finding.seeds} seeds of {bug.profile}" + (f" from {bug.first}" if bug.first else "")
     if not finding.checker:
-        return f"{bug.name:28} MISSED in {seeds}"
+        return f"{bug.name:28} MISSED in {bug.seeds} seeds of {bug.profile} from {bug.first}"
     note = "" if finding.is_expected else f"  (not one of {', '.join(bug.checkers)})"
-    return f"{bug.name:28} {finding.checker:12} after {seeds}{note}"
+    seeds = f"seed {finding.seed} of {bug.profile}, {finding.seeds} tried"
+    return f"{bug.name:28} {finding.checker:12} {seeds}{note}"
 
 
 if __name__ == "__main__":

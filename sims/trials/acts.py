@@ -185,6 +185,12 @@ def _note_stall(stage: Stage, index: int) -> None:
     stage.truth.stalls[index] = (begin_s if before_s > now else now, end_s)
 
 
+def _slow(stage: Stage, event: Event) -> None:
+    """Let tasks take so many times longer than the speed of their hosts promises."""
+    for index in event.targets:
+        stage.cluster.set_slowness(index, event.value)
+
+
 def _pace(stage: Stage, event: Event) -> None:
     for index in event.targets:
         stage.cluster.set_pace(index, event.value)
@@ -287,6 +293,7 @@ ACTS: Final[dict[str, Callable[[Stage, Event], None]]] = {
     "suspend": _suspend,
     "suspend-leader": _suspend_leader,
     "pace": _pace,
+    "slow": _slow,
     "drift": _drift,
     "jump": _jump,
     "flip": _flip,

@@ -182,7 +182,10 @@ def _handover(seed: int, rng: Rng) -> Case:
 
 
 def _stragglers(seed: int, rng: Rng) -> Case:
-    """Few long tasks on fast and very slow nodes, and often a leader that crashes while copies race."""
+    """Few long tasks on fast and very slow nodes, and often a leader that crashes while copies race.
+
+    Placement avoids nodes that are known to be slow, so before each job one more slows down without notice.
+    """
     case = _calm(seed, rng)
     hosts = [replace(host, speed=0.2 if index % 2 else 1.0) for index, host in enumerate(case.hosts)]
     events: list[Event] = []
@@ -196,6 +199,9 @@ def _stragglers(seed: int, rng: Rng) -> Case:
             events.append(Event(at_s=round(at_s + rng.uniform(2.0, 7.0), 3), kind="kill-leader"))
             events.append(Event(at_s=round(at_s + 12.0, 3), kind="revive"))
         at_s += rng.uniform(13.0, 18.0)
+    for plan, index in zip(jobs, rng.sample(list(range(0, len(hosts), 2)), len(jobs)), strict=True):
+        events.append(Event(at_s=round(plan.at_s - 4.0, 3), kind="slow", targets=(index,), value=6.0))
+    events.sort(key=_time_of)
     return replace(case, profile="stragglers", hosts=tuple(hosts), events=tuple(events), jobs=tuple(jobs))
 
 

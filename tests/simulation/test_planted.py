@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 import swarm
-from sims.planted.bugs import LIST, Bug, Edit, load_bugs, look_for, plant
+from sims.planted.bugs import LIST, Bug, Edit, load_bugs, load_seeds, look_for, patched, plant, record_seed
 from sims.trials.drawing import PROFILES
 
 BUGS = load_bugs()
@@ -22,13 +22,11 @@ QUICK = (
 
 
 @pytest.mark.parametrize("bug", BUGS, ids=[bug.name for bug in BUGS])
-def test_every_bug_fits_the_sources(bug: Bug, tmp_path: Path) -> None:
-    place = plant(bug, tmp_path)
+def test_every_bug_fits_the_sources(bug: Bug) -> None:
     original = Path(str(swarm.__file__)).parent.parent
-    for edit in bug.edits:
-        changed = (place / edit.file).read_text(encoding="utf-8")
-        assert changed != (original / edit.file).read_text(encoding="utf-8")
-        compile(changed, edit.file, "exec")
+    for file, changed in patched(bug).items():
+        assert changed != (original / file).read_text(encoding="utf-8")
+        compile(changed, file, "exec")
     assert bug.checkers
     assert bug.profile in PROFILES
 
@@ -36,9 +34,22 @@ def test_every_bug_fits_the_sources(bug: Bug, tmp_path: Path) -> None:
 @pytest.mark.parametrize("name", QUICK)
 def test_a_planted_bug_is_found_by_its_checker(name: str, tmp_path: Path) -> None:
     (bug,) = [bug for bug in BUGS if bug.name == name]
-    finding = look_for(bug, tmp_path)
+    finding = look_for(bug, tmp_path, load_seeds()[name])
     assert finding.is_expected, f"{finding.checker}: {finding.text}"
-    assert finding.seeds <= bug.seeds
+    assert bug.first <= finding.seed < bug.first + bug.seeds
+
+
+def test_recorded_seeds_come_first_and_excuse_nothing(tmp_path: Path) -> None:
+    edit = Edit(
+        file="sims/trials/run.py", find="        run_trial(trial)\n", replace="        assert case.seed < 4\n"
+    )
+    bug = Bug(name="late", what="", edits=(edit,), checkers=("core",), profile="pair", first=2, seeds=5)
+    path = tmp_path / "seeds.toml"
+    for seed in (1, 3, 5, 3, 9):
+        record_seed(path, bug, seed)
+    assert load_seeds(path) == {"late": [9, 3, 5]}
+    found = [look_for(bug, tmp_path, likely) for likely in ([9, 5], [3])]
+    assert [(one.seed, one.seeds, one.is_expected) for one in found] == [(5, 1, True), (4, 4, True)]
 
 
 def test_an_edit_that_does_not_fit_is_named(tmp_path: Path) -> None:
