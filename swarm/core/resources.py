@@ -38,6 +38,8 @@ _MARKS: Final = "._:/-"
 
 def whole_cores(cpus: float) -> float:
     """Return the cores that a task takes which asks for so many: whole ones, for leader and node alike."""
+    if cpus == 1.0:  # nearly always, and a leader asks this of each node for each task
+        return cpus
     whole = int(cpus)
     return cpus if whole == cpus else float(whole + 1)
 

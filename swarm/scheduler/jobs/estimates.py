@@ -132,6 +132,7 @@ class Estimates:
         self.families: dict[str, Profile] = {}
         self.paces: dict[NodeId, float] = {}
         self.changed: dict[str, bool] = {}
+        self._last_name, self._last_family = "", ""
 
     def is_known(self, name: str) -> bool:
         """Return whether a task of this name or of its family has been measured."""
@@ -233,7 +234,7 @@ class Estimates:
             if len(self.profiles) >= NAMES_MAX or len(self.families) >= NAMES_MAX:
                 self.profiles, self.families = _newer_half(self.profiles), _newer_half(self.families)
                 self.changed = {one: True for one in self.changed if one in self.profiles}
-            stem = family_of(name)
+            stem = self._family_of(name)
             if stem not in self.families:
                 self.families[stem] = Profile(FAMILY_WEIGHT, None)
             profile = self.profiles[name] = Profile(WEIGHT, self.families[stem])
@@ -242,8 +243,14 @@ class Estimates:
     def _find(self, name: str) -> Profile | None:
         profile = self.profiles.get(name)
         if profile is None and self.families:
-            return self.families.get(family_of(name))
+            return self.families.get(self._family_of(name))
         return profile
+
+    def _family_of(self, name: str) -> str:
+        """Return :func:`family_of`, which is slow and is asked for many times while one task is placed."""
+        if name != self._last_name:
+            self._last_name, self._last_family = name, family_of(name)
+        return self._last_family
 
     def _trend(self, name: str) -> Trend | None:
         profile = self._find(name)

@@ -222,7 +222,7 @@ class Scheduler:
                 self.results.note_members(self.jobs, now)
                 self.archivist.note_members(b"", now)
             if worker.is_draining:
-                self._touch([key[0] for key, options in worker.demands.items() if options.is_process])
+                self._touch([key[0] for key, given in worker.given.items() if given.options.is_process])
             if is_new:
                 self._ask_report(node, now)
         elif known is not None:

@@ -177,7 +177,7 @@ class Explainer:
         used: dict[bytes, float] = {}
         for worker in workers:
             for key in worker.in_slots():
-                used[key[0]] = used.get(key[0], 0.0) + whole_cores(worker.demands[key].cpus)
+                used[key[0]] = used.get(key[0], 0.0) + whole_cores(worker.given[key].options.cpus)
         own = used.pop(self._job.job, 0.0)
         text = f"this job has {own:g} of {sum([worker.slots for worker in workers]):g}"
         shares = {} if self._dispatcher is None else self._dispatcher.shares.shares

@@ -19,10 +19,10 @@ def check_scheduler(scheduler: Scheduler) -> None:
         check_job(job)
     scheduler.custody.check_invariants(scheduler.jobs)
     for node, worker in workers.items():
-        assert len(worker.given) == len(worker.demands), "K2: attempts and demands differ"
+        assert worker.loose_count == len(worker.loose()), "K2: loose attempts are miscounted"
         taken = dict.fromkeys(worker.taken, 0)
-        for wishes in worker.demands.values():
-            for name, count in wishes.resources:
+        for given in worker.given.values():
+            for name, count in given.options.resources:
                 taken[name] += count
         assert taken == worker.taken, f"K2: units taken {worker.taken}, asked for {taken}"
         for job_id, index, attempt in worker.given:

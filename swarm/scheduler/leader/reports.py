@@ -77,7 +77,7 @@ def give_back_all(jobs: dict[JobId, Job], worker: Worker, is_member: bool = Fals
     """
     touched: list[JobId] = []
     for key in list(worker.given):
-        if is_member and worker.demands[key].is_process:
+        if is_member and worker.given[key].options.is_process:
             continue
         worker.take_back(key)
         job = jobs.get(key[0])

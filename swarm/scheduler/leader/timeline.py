@@ -54,7 +54,8 @@ def running_of(job: Job, workers: dict[NodeId, Worker], names: dict[NodeId, str]
         for key in begun_on(worker):
             task = job.tasks.get(key[1]) if key[0] == job.job else None
             if task is not None and not task.waiting_count:
-                rows.append([key[1], key[2], worker.node, names.get(worker.node, ""), worker.since[key]])
+                since = worker.given[key].since
+                rows.append([key[1], key[2], worker.node, names.get(worker.node, ""), since])
     return rows
 
 

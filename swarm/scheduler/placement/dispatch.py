@@ -261,9 +261,7 @@ class Dispatcher:
 
     def _start(self, job: Job, task: Task, worker: Worker, is_planned: bool) -> None:
         self.shares.note_given(task.spec.options)
-        self.give(job, task, worker, False)
-        if is_planned:  # other nodes may be idle on purpose
-            worker.loose.pop((job.job, task.index, task.attempts), None)
+        self.give(job, task, worker, False, is_planned)  # a plan may leave other nodes idle on purpose
         self._run_ahead(job, task, worker)
 
     def _why_spared(self, job: Job, now: float) -> str:
@@ -332,15 +330,14 @@ class Dispatcher:
             if stall:
                 self._effects.append(Notify("job_stalled", {"job": short(job.job), "reason": stall}))
 
-    def give(self, job: Job, task: Task, worker: Worker, is_ahead: bool) -> None:
-        """Order a node to run a new attempt of a task; other attempts of it go on."""
+    def give(self, job: Job, task: Task, worker: Worker, is_ahead: bool, is_fixed: bool = False) -> None:
+        """Order a node to run a new attempt of a task, beside any others; see also `Worker.give`."""
         attempt = job.start(task, worker.node, is_ahead)
         spec = task.spec
-        is_fixed = is_ahead or task.retractions >= RETRACTIONS_MAX
+        is_fixed = is_fixed or is_ahead or task.retractions >= RETRACTIONS_MAX
         estimate_s = self.estimates.task_s(task)
-        worker.give((job.job, task.index, attempt), spec.options, estimate_s, is_fixed, self.now)
-        if not self.estimates.is_measured(task):
-            worker.guessed[(job.job, task.index, attempt)] = True
+        given = worker.give((job.job, task.index, attempt), spec.options, estimate_s, is_fixed, self.now)
+        given.is_guessed = not self.estimates.is_measured(task)
         self.planner.note_given(job, task)
         if spec.options.validation is not None:
             self.redundancy.note_given(job, task, worker, self.now)
@@ -350,7 +347,7 @@ class Dispatcher:
         saved = self.checkpoints[job.job].get(task.index) if may_resume else None
         order = make_assignment(job, task, attempt, worker.node, is_lent, saved)
         row = order.to_wire()
-        if weight_of(row) > BYTES_MAX:
+        if spec.inputs and weight_of(row) > BYTES_MAX:
             # Its inputs would not fit into a message: they go ahead by themselves, and it finds them there.
             self._bring.setdefault(worker.node, []).extend(brought_rows(order))
             row = make_assignment(job, task, attempt, worker.node, is_lent, saved).to_wire()
@@ -491,7 +488,7 @@ class Dispatcher:
                 idle.append(worker)
             elif (
                 worker.cpus > worker.slots
-                and (worker.loose or worker.is_stuck)
+                and (worker.loose_count or worker.is_stuck)
                 and not worker.retract_open
                 and now >= worker.retract_at
             ):
@@ -540,12 +537,12 @@ def _surplus(victim: Worker, idle: list[Worker]) -> list[AttemptKey]:
     What waits for longer tasks than were expected waits for as long, however short it is itself.
     """
     if victim.is_stuck:
-        fits = dict.fromkeys(victim.demands.values(), False)
+        fits = {given.options: False for given in victim.given.values()}
         for options in fits:
             fits[options] = any([thief.why_unfit(options) == "" for thief in idle])
-        return [key for key in victim.given if fits[victim.demands[key]]][-ORDER_BATCH:]
-    attempts = list(victim.loose)
-    wanted = victim.demands[attempts[-1]]
+        return [key for key, given in victim.given.items() if fits[given.options]][-ORDER_BATCH:]
+    attempts = victim.loose()
+    wanted = victim.given[attempts[-1]].options
     count = min((len(attempts) - max(int(victim.cores), 1) + 1) // 2, ORDER_BATCH)
     if count < 1 or all([thief.why_unfit(wanted) != "" for thief in idle]):
         return []

@@ -119,12 +119,12 @@ class Nesting:
 
 
 def _waiting(worker: Worker) -> list[AttemptKey]:
-    return [attempt for attempt in worker.beside if not worker.demands[attempt].is_process]
+    return [attempt for attempt in worker.beside if not worker.given[attempt].options.is_process]
 
 
 def _held_bytes(worker: Worker) -> int:
     """Return the memory that the waiting tasks of a node have reserved."""
-    return sum([worker.demands[attempt].memory_bytes for attempt in _waiting(worker)])
+    return sum([worker.given[attempt].options.memory_bytes for attempt in _waiting(worker)])
 
 
 def _could_start(worker: Worker, task: Task) -> bool:

@@ -140,9 +140,12 @@ def _earliest(
         run_s = estimate_s / worker.next_speed(options.cpus)
         finish = _start_delay_s(worker, options.cpus) + run_s * (1.0 + worker.reluctance)
         finish += 0.0 if worker.is_leader else round_trip_s
-        finish += missing_bytes(job, task, worker.node) / config.bandwidth_bytes_s
         if options.is_process:  # it never finishes: spread the shares, then the number
             finish = (worker.process_cpus + worker.processes / PROCESSES_MAX) / worker.cores
+        elif best is not None and finish >= best_finish + TIE_S:
+            continue  # whatever inputs it has
+        elif len(workers) > 1:
+            finish += missing_bytes(job, task, worker.node) / config.bandwidth_bytes_s
         is_tie = best is not None and abs(finish - best_finish) < TIE_S and worker.cores != best.cores
         if best is None or (worker.cores < best.cores if is_tie else finish < best_finish):
             best = worker
@@ -360,10 +363,10 @@ def make_assignment(
     inputs: list[InputRef] = []
     for position in range(0, len(spec.inputs), 2):
         inputs.append(_refer(job.tasks[spec.inputs[position]], spec.inputs[position + 1], node))
-    for position in range(0, len(spec.inputs), 2):
-        _note_copy(job.tasks[spec.inputs[position]], spec.inputs[position + 1], node)
-    if spec.function >= 0:
-        _note_copy(job.tasks[spec.function], 0, node)
+    for ref in inputs:
+        _note_copy(job, ref, node)
+    if function is not None:
+        _note_copy(job, function, node)
     options = spec.options
     return Assignment(
         job.job,
@@ -398,6 +401,6 @@ def _refer(source: Task, output: int, node: NodeId) -> InputRef:
     return InputRef(source.index, output, made.digest, made.size, made.encoding, data, holders)
 
 
-def _note_copy(source: Task, output: int, node: NodeId) -> None:
-    if source.outputs is not None and source.outputs[output].data is not None:
-        source.note_copy(node, output)
+def _note_copy(job: Job, ref: InputRef, node: NodeId) -> None:
+    if ref.data is not None:
+        job.tasks[ref.task].note_copy(node, ref.output)

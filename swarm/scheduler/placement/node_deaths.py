@@ -34,7 +34,7 @@ def note_death(jobs: dict[JobId, Job], worker: Worker, leader: NodeId, now: floa
         if job is None or job.tasks[index].running.get(attempt) != worker.node:
             continue
         task = job.tasks[index]
-        job.history.note_lost(task, attempt, worker.node, worker.since[(job_id, index, attempt)], now)
+        job.history.note_lost(task, attempt, worker.node, worker.given[(job_id, index, attempt)].since, now)
         task.node_deaths += 1
         if task.node_deaths > 1:
             task.note_failed_on(worker.node)
@@ -56,7 +56,8 @@ def begun_on(worker: Worker) -> list[AttemptKey]:
     """Return what a node may have begun: the first that fill its cores. What is behind them waits there."""
     begun: list[AttemptKey] = []
     cpus = 0.0
-    for key, options in worker.demands.items():
+    for key, given in worker.given.items():
+        options = given.options
         if cpus < worker.slots or not options.cpus:
             begun.append(key)
         cpus += whole_cores(options.cpus)

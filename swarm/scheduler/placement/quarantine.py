@@ -86,7 +86,7 @@ class Quarantine:
         worker.quarantine, worker.suspect_pause_s, worker.is_probed = reason, pause_s, False
         self._timers.cancel(_TIMER_PROBE, worker.node)
         if is_news:
-            dispatcher.retract(worker.node, list(worker.loose))
+            dispatcher.retract(worker.node, worker.loose())
             self._tell(worker, pause_s)
 
     def acquit(self, worker: Worker) -> None:
@@ -122,7 +122,7 @@ class Quarantine:
         worker.quarantine = f"quarantined: {count} tasks failed here and not elsewhere"
         worker.is_probed = False
         self._timers.set(_TIMER_PROBE, node, now + pause_s)
-        dispatcher.retract(node, list(worker.loose))
+        dispatcher.retract(node, worker.loose())
         self._tell(worker, pause_s)
 
     def _let_out(self, worker: Worker) -> None:

@@ -57,7 +57,7 @@ class Reservations:
 
     def note_given(self, options: TaskOptions) -> None:
         """Take that such a task was given to a node: the next one waits as long again."""
-        if options in self._since:
+        if self._since and options in self._since:  # hashing options is slow
             self._drop(options)
 
     def set_aside(self, workers: dict[NodeId, Worker], after_s: float, now: float) -> None:
@@ -132,9 +132,9 @@ def _is_awaited(kept: _Kept, options: TaskOptions) -> bool:
     cpus, memory_bytes = options.cpus, options.memory_bytes
     units = dict(options.resources)
     for attempt in kept.before:
-        wishes = worker.demands.get(attempt)
-        if wishes is None:
+        if attempt not in worker.given:
             continue
+        wishes = worker.given[attempt].options
         cpus += 0.0 if attempt in worker.beside else wishes.cpus
         memory_bytes += wishes.memory_bytes
         for name, count in wishes.resources:
@@ -154,7 +154,8 @@ def _comes_free(worker: Worker, options: TaskOptions) -> bool:
         return True
     held = 0
     units = dict(options.resources)
-    for attempt, wishes in worker.demands.items():
+    for attempt, given in worker.given.items():
+        wishes = given.options
         if wishes.cpus == 0 or attempt in worker.beside:
             held += wishes.memory_bytes
         if attempt in worker.beside:

@@ -210,8 +210,8 @@ class Shares:
         site = _Site(worker)
         self._free += max(worker.slots - worker.cpus, 0.0)
         used = 0.0
-        for key, options in worker.demands.items():
-            share = self.shares.get(key[0])
+        for key, given in worker.given.items():
+            share, options = self.shares.get(key[0]), given.options
             if share is None or not options.cpus or key in worker.beside:
                 continue
             if used >= 2 * worker.slots:
@@ -223,7 +223,7 @@ class Shares:
                 continue
             site.running[key[0]] = share
             self._hold(share, cores, True)
-            if not site.is_brisk and worker.given[key] <= self._config.window_s:
+            if not site.is_brisk and given.run_s <= self._config.window_s:
                 site.is_brisk = self._is_short(share.job.tasks[key[1]], worker)
         site.is_brisk = site.is_brisk and not worker.is_stuck
         return site
@@ -277,8 +277,8 @@ class Shares:
         before = self._recalled.get(worker.node, {})
         recalled: dict[AttemptKey, bool] = {}
         running = dict.fromkeys(worker.in_slots(), True)
-        for key, options in worker.demands.items():
-            if key in running or key in worker.beside or not options.cpus:
+        for key, given in worker.given.items():
+            if key in running or key in worker.beside or not given.options.cpus:
                 continue
             if key in before:
                 recalled[key] = True

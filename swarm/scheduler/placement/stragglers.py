@@ -112,7 +112,7 @@ class Stragglers:
                 job = jobs.get(key[0])
                 if job is None or not self._may_copy(job, job.tasks[key[1]]):
                     continue
-                begun[key] = self._begun.get(key, max(worker.since[key], self._looked_at))
+                begun[key] = self._begun.get(key, max(worker.given[key].since, self._looked_at))
                 if now - begun[key] >= RAN_MIN_S:
                     runs.append(self._judge(job, job.tasks[key[1]], worker, now - begun[key]))
         self._begun, self._looked_at = begun, now

@@ -37,6 +37,26 @@ CUT_S: Final = 120.0
 
 
 @final
+class Given:
+    """An attempt that a node was given and has not reported.
+
+    Attributes:
+        options: what it asks for.
+        run_s: for how long it is expected to use cores there.
+        since: when it began, as far as is known.
+        is_loose: whether it may be taken back for balance.
+        is_guessed: whether nothing was known of its duration.
+    """
+
+    def __init__(self, options: TaskOptions, run_s: float, since: float, is_loose: bool) -> None:
+        self.options: Final = options
+        self.run_s: Final = run_s
+        self.since: Final = since
+        self.is_loose = is_loose
+        self.is_guessed = False
+
+
+@final
 class Worker:
     """A member that runs tasks.
 
@@ -52,10 +72,8 @@ class Worker:
         machine_tags: those that follow from its other facts.
         trusts: ids of the keys whose work it runs, [] for any work.
         resources: units that it has, by name.
-        given: attempt -> estimated seconds, for what it was given and has not reported.
-        since: when each of them began, as far as is known.
-        guessed: those of them of whose duration nothing was known.
-        loose: those of them that may be taken back, oldest first.
+        given: the attempts that it has not reported, oldest first.
+        loose_count: how many of them may be taken back.
         backlog_s: sum of the estimates, scaled by speed.
         cpus: cores that the given tasks occupy together; each takes whole ones.
         slots: how many whole ones it has for them, without those that the shares of processes add up to.
@@ -117,11 +135,8 @@ class Worker:
         self.reluctance = 0.0
         self.slow_cores = 0
         self.slow_share = 1.0
-        self.given: dict[AttemptKey, float] = {}
-        self.demands: dict[AttemptKey, TaskOptions] = {}
-        self.since: dict[AttemptKey, float] = {}
-        self.loose: dict[AttemptKey, bool] = {}
-        self.guessed: dict[AttemptKey, bool] = {}
+        self.given: dict[AttemptKey, Given] = {}
+        self.loose_count = 0
         self.backlog_s = 0.0
         self.cpus = 0.0
         self.scripts = 0
@@ -317,12 +332,12 @@ class Worker:
             return True
         if self.is_stuck or self.is_claimed:
             return False
+        if is_known and self.backlog_s + estimate_s / self.speed > config.window_s * self.cores:
+            return False
         waiting = len(self.given) - self.scripts - len(self.beside)
         if not is_known:
             return waiting < 2 * self.cores and options.cpus <= 1
-        if waiting >= config.window_tasks_max * self.cores:
-            return False
-        return self.backlog_s + estimate_s / self.speed <= config.window_s * self.cores
+        return waiting < config.window_tasks_max * self.cores
 
     def _fits_process(self, cpus: float) -> bool:
         """Return whether its processes leave room for one more; tasks end, and do not count."""
@@ -349,13 +364,17 @@ class Worker:
         """Return the attempts that occupy its cores, as far as can be told: the first that fit together."""
         keys: list[AttemptKey] = []
         used = 0.0
-        for key, options in self.demands.items():
-            if options.cpus and key not in self.beside:
-                used += whole_cores(options.cpus)
+        for key, given in self.given.items():
+            if given.options.cpus and key not in self.beside:
+                used += whole_cores(given.options.cpus)
                 if used > self.slots:
                     break
                 keys.append(key)
         return keys
+
+    def loose(self) -> list[AttemptKey]:
+        """Return the attempts that may be taken back, oldest first."""
+        return [key for key, given in self.given.items() if given.is_loose]
 
     def next_speed(self, cpus: float) -> float:
         """Return how fast a task would run that is given now: the fast cores are taken first."""
@@ -379,7 +398,7 @@ class Worker:
         """
         if self.memory <= self.memory_bytes and self.has_free(tuple([(name, 0) for name in self.taken])):
             return []
-        return [key for key, wishes in self.demands.items() if wishes.memory_bytes or wishes.resources]
+        return [key for key, one in self.given.items() if one.options.memory_bytes or one.options.resources]
 
     def is_set_aside(self) -> bool:
         """Return whether it is kept free for a task; while that waits for units of a resource, it is not."""
@@ -401,15 +420,12 @@ class Worker:
         estimate_s: float,
         is_fixed: bool,
         since: float = 0.0,
-    ) -> None:
+    ) -> Given:
         """Count an attempt as given, `since` when; a fixed one is not to be taken back for balance."""
-        if not is_fixed:
-            self.loose[attempt] = True
-        seconds = estimate_s / self.speed if options.cpus else 0.0
-        self.given[attempt] = seconds
-        self.demands[attempt] = options
-        self.since[attempt] = since
-        self.backlog_s += seconds
+        given = Given(options, estimate_s / self.speed if options.cpus else 0.0, since, not is_fixed)
+        self.given[attempt] = given
+        self.loose_count += 0 if is_fixed else 1
+        self.backlog_s += given.run_s
         self.cpus += whole_cores(options.cpus)
         self.memory += options.memory_bytes
         for name, count in options.resources:
@@ -419,37 +435,37 @@ class Worker:
         if options.is_process:
             self.set_beside(attempt)
             self._count_processes(1, options.cpus)
+        return given
 
     def take_back(self, attempt: AttemptKey) -> None:
         """Count an attempt as over; unknown ones are ignored."""
-        seconds = self.given.pop(attempt, None)
-        if seconds is None:
+        given = self.given.pop(attempt, None)
+        if given is None:
             return
-        options = self.demands.pop(attempt)
-        del self.since[attempt]
-        if self.guessed:
-            self.guessed.pop(attempt, None)
+        options = given.options
         if options.is_process:
             self._count_processes(-1, -options.cpus)
         self.memory -= options.memory_bytes
         for name, count in options.resources:
             self.taken[name] -= count
         if not self.beside or not self.beside.pop(attempt, False):
-            self._free(attempt, options, seconds)
+            self._free(given)
 
     def set_beside(self, attempt: AttemptKey) -> bool:
         """Free the cores of an attempt, and nothing else; return False for unknown ones and repetitions."""
-        seconds = self.given.get(attempt)
-        if seconds is None or attempt in self.beside:
+        given = self.given.get(attempt)
+        if given is None or attempt in self.beside:
             return False
         self.beside[attempt] = True
-        self._free(attempt, self.demands[attempt], seconds)
+        self._free(given)
         return True
 
-    def _free(self, attempt: AttemptKey, options: TaskOptions, seconds: float) -> None:
-        self.loose.pop(attempt, None)
+    def _free(self, given: Given) -> None:
+        options = given.options
+        self.loose_count -= 1 if given.is_loose else 0
+        given.is_loose = False
         has_others = len(self.given) > len(self.beside)
-        self.backlog_s = self.backlog_s - seconds if has_others else 0.0
+        self.backlog_s = self.backlog_s - given.run_s if has_others else 0.0
         self.cpus = self.cpus - whole_cores(options.cpus) if has_others else 0.0
         if options.cpus == 0:
             self.scripts -= 1

@@ -162,9 +162,9 @@ def _adopt_attempt(job: Job, row: Found, dispatcher: Dispatcher) -> None:
         task.spare_attempt = max(row.attempt, *task.running)
     job.adopt(task, row.attempt, row.node, task.waiting_count > 0)
     estimate_s = dispatcher.estimates.task_s(task)
-    worker.give(row.key(), task.spec.options, estimate_s, task.waiting_count > 0, dispatcher.now - row.ran_s)
-    if not dispatcher.estimates.is_measured(task):
-        worker.guessed[row.key()] = True
+    since = dispatcher.now - row.ran_s
+    given = worker.give(row.key(), task.spec.options, estimate_s, task.waiting_count > 0, since)
+    given.is_guessed = not dispatcher.estimates.is_measured(task)
     if row.is_beside:
         worker.set_beside(row.key())
 
@@ -178,7 +178,8 @@ def _has_done_more(task: Task, row: Found, dispatcher: Dispatcher) -> bool:
     done_s = row.ran_s * dispatcher.workers[row.node].speed
     for attempt, node in task.running.items():
         other = dispatcher.workers[node]
-        ran_s = dispatcher.now - other.since.get((row.job, row.task, attempt), dispatcher.now)
+        given = other.given.get((row.job, row.task, attempt))
+        ran_s = 0.0 if given is None else dispatcher.now - given.since
         if done_s <= ran_s * other.speed + AHEAD_S:
             return False
     return task.state == ASSIGNED

@@ -258,7 +258,8 @@ class Validator:
             if (attempt in tally.comparisons) != is_comparing:
                 continue
             if deadline_s:
-                late_at = self._dispatcher.workers[node].since[(job.job, task.index, attempt)] + deadline_s
+                given = self._dispatcher.workers[node].given[(job.job, task.index, attempt)]
+                late_at = given.since + deadline_s
                 if late_at <= now:
                     continue
                 self.due_at = min(self.due_at, late_at)

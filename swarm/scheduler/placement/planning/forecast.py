@@ -55,9 +55,9 @@ class Forecast:
         """Take how long the tasks have run of which nothing was known: they take at least that."""
         longest_s = 0.0
         for worker in workers:
-            for key in worker.guessed:
-                if key[0] == self.job.job:
-                    longest_s = max(longest_s, (now - worker.since[key]) * worker.speed)
+            for key, given in worker.given.items():
+                if given.is_guessed and key[0] == self.job.job:
+                    longest_s = max(longest_s, (now - given.since) * worker.speed)
         self._running_s = min(2 * longest_s, GUESS_MAX_S)
 
     def is_pilot(self, task: Task) -> bool:

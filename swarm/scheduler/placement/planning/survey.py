@@ -94,19 +94,19 @@ class Survey:
         host.reluctance = worker.reluctance
         self.model.hosts.append(host)
         self.hosts[worker.node] = host
-        for key, options in worker.demands.items():
+        for key, given in worker.given.items():
             if len(host.busy) > 4 * worker.slots:
                 break  # a queue of short tasks
-            ran_s = self._now - worker.since[key]
+            ran_s = self._now - given.since
             if key[0] == self._job.job:
                 left_s = self._left_s(self._job.tasks[key[1]], worker, ran_s)
             else:
                 self.is_uncertain = True
-                left_s = max(worker.given[key] - ran_s, OVERRUN * ran_s)
-                if key in worker.guessed:
+                left_s = max(given.run_s - ran_s, OVERRUN * ran_s)
+                if given.is_guessed:
                     left_s = max(ENDLESS * ran_s, ENDLESS_S)
-            if options.cpus and key not in worker.beside and host.slots:
-                host.busy.append((left_s, width_of(options, worker)))
+            if given.options.cpus and key not in worker.beside and host.slots:
+                host.busy.append((left_s, width_of(given.options, worker)))
 
     def _left_s(self, task: Task, worker: Worker, ran_s: float) -> float:
         """Return how long a running task of the job is still expected to take, and note that."""

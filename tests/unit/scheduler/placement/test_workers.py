@@ -181,15 +181,15 @@ def test_accounts_balance() -> None:
         one.take_back((JOB, number, 1))
         one.take_back((JOB, number, 1))
     assert (one.cpus, one.backlog_s, one.memory, one.scripts) == (0.0, 0.0, 0, 0)
-    assert not one.loose
-    assert not one.demands
+    assert not one.loose_count
+    assert not one.given
 
 
 def test_fixed_attempts_are_not_for_balance() -> None:
     one = worker()
     one.give((JOB, 0, 1), TaskOptions(), 0.1, True)
     one.give((JOB, 1, 1), TaskOptions(), 0.1, False)
-    assert list(one.loose) == [(JOB, 1, 1)]
+    assert one.loose() == [(JOB, 1, 1)]
 
 
 def test_a_task_of_half_a_core_takes_a_whole_one_as_its_node_gives_it() -> None:

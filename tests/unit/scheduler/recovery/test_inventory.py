@@ -40,14 +40,14 @@ def test_an_attempt_is_adopted() -> None:
     assert left == []
     assert build.task(0).running == {3: ONE}
     assert list(dispatcher.workers[ONE].given) == [(JOB, 0, 3)]
-    assert dispatcher.workers[ONE].loose
+    assert dispatcher.workers[ONE].loose()
 
 
 def test_an_attempt_before_its_inputs_is_adopted_as_ahead() -> None:
     build = JobBuilder(chain(2))
     _, dispatcher = adopt(build, attempt(1))
     assert build.task(1).ahead
-    assert not dispatcher.workers[ONE].loose
+    assert not dispatcher.workers[ONE].loose()
 
 
 def test_an_attempt_of_a_final_or_running_task_is_cancelled() -> None:
