@@ -49,7 +49,7 @@ def _missing(plan: JobPlan, client: SimulatedClient) -> str:
 
 def _left_over(plan: JobPlan, client: SimulatedClient, core: list[Host]) -> str:
     views = [host.node.scheduler.jobs.get(client.job) for host in core if host.node is not None]
-    known = [task for view in views if view is not None for task in view.tasks]
+    known = [task for view in views if view is not None for task in view.tasks.indexes()]
     if len(known) > 2 * len(held_tasks(plan)):
         return f"the leader knows the tasks {known}, and only {held_tasks(plan)} are held"
     for host in core:

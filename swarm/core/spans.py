@@ -22,7 +22,10 @@ class Spans:
         self._bounds: Final[list[int]] = [] if bounds is None else bounds  # first, end, first, end …, rising
 
     def __contains__(self, number: int) -> bool:
-        return bisect_right(self._bounds, number) % 2 == 1
+        bounds = self._bounds
+        if not bounds or number < bounds[0] or number >= bounds[-1]:
+            return False
+        return len(bounds) == 2 or bisect_right(bounds, number) % 2 == 1
 
     def add(self, number: int) -> None:
         """Add a number, which may be there already."""

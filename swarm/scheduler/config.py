@@ -64,6 +64,8 @@ class SchedulerConfig:
         ask_timeout_s: how long a question to the leader may stay open.
         output_bytes_max: printed output kept per job, the oldest dropped first.
         jobs_max: jobs that a node holds records of, and archived jobs besides.
+        unpacked_tasks_max: unfinished tasks of a job beyond which further ones wait packed, in a tenth of the
+            memory and for a few microseconds each.
         checkpoint_bytes: memory and disk that a checkpoint of a session has to free, >= 0: some two thousand
             tasks, so that `swarm job` lists all tasks of a short session.
         checkpoint_copy_ratio: bytes of large results that it may copy for each byte of lineage that this
@@ -104,6 +106,7 @@ class SchedulerConfig:
     ask_timeout_s: float = 10.0
     output_bytes_max: int = 1024 * 1024
     jobs_max: int = 10_000
+    unpacked_tasks_max: int = 12_000
     checkpoint_bytes: int = 4 * 1024 * 1024
     checkpoint_copy_ratio: float = 16.0
     steal_backlog_s: float = 0.05
@@ -153,6 +156,7 @@ class SchedulerConfig:
             "tombstone_ttl_s",
             "orphan_s",
             "output_bytes_max",
+            "unpacked_tasks_max",
             "checkpoint_bytes",
             "checkpoint_copy_ratio",
             "steal_backlog_s",

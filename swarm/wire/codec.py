@@ -17,6 +17,8 @@ from swarm.core.ids import INDEX_MAX, NODE_ID_SIZE, Ballot, NodeId
 from swarm.core.records import Record
 
 COUNTER_MAX: Final = 2**62
+_COUNT_LAST: Final = COUNTER_MAX - 1
+"""The largest number that compiled code compares without making objects."""
 
 _idle_packers: Final[list[Any]] = []
 """Making a packer costs more than packing a task. Whoever takes one out has it alone, in any thread."""
@@ -125,6 +127,24 @@ def unpack_untrusted(payload: bytes) -> object:
     return result
 
 
+def split_rows(payload: bytes, count: int) -> tuple[list[object], list[int]]:
+    """Return the first `count` fields of a valid array, and the bounds of the items of the array behind them.
+
+    Item i is ``payload[bounds[i] : bounds[i + 1]]``.
+    """
+    unpacker = msgpack.Unpacker(strict_map_key=False, max_buffer_size=len(payload))
+    unpacker.feed(payload)
+    unpacker.read_array_header()
+    head: list[object] = [unpacker.unpack() for _ in range(count)]
+    items: int = unpacker.read_array_header()
+    skip, tell = unpacker.skip, unpacker.tell
+    bounds: list[int] = [tell()]
+    for _ in range(items):
+        skip()
+        bounds.append(tell())
+    return head, bounds
+
+
 @final
 class Body:
     """Takes the fields of a body one by one, checking each; raises only `DecodeError`.
@@ -147,7 +167,7 @@ class Body:
     def take_int(self) -> int:
         """Return the next field, an int in [0, 2**62)."""
         value = self._take()
-        if not isinstance(value, int) or isinstance(value, bool) or not 0 <= value < COUNTER_MAX:
+        if not isinstance(value, int) or isinstance(value, bool) or not 0 <= value <= _COUNT_LAST:
             raise DecodeError(f"field {self._next} is not a count")
         return value
 
@@ -168,10 +188,13 @@ class Body:
     def take_number(self) -> float:
         """Return the next field, a finite number."""
         value = self._take()
-        if isinstance(value, bool) or not isinstance(value, (int, float)):
+        if isinstance(value, float):
+            number = value
+        elif isinstance(value, int) and not isinstance(value, bool):
+            number = float(value)
+        else:
             raise DecodeError(f"field {self._next} is not a number")
-        number = float(value)
-        if not math.isfinite(number):
+        if not -math.inf < number < math.inf:
             raise DecodeError(f"field {self._next} is not finite")
         return number
 

@@ -24,14 +24,15 @@ Task i of the list has index ``first_task + i`` in the job.
 
 from __future__ import annotations
 
-from typing import Final, final
+from array import array
+from typing import Final, cast, final
 
 from swarm.core.errors import DecodeError
 from swarm.core.ids import DIGEST_SIZE, INDEX_MAX
 from swarm.core.records import Record
 from swarm.core.resources import PROCESS_TAG, Resources, resource_words, resources_untrusted
 from swarm.wire.checkpoint import Checkpoint, checkpoint_untrusted
-from swarm.wire.codec import Body, pack, unpack_untrusted
+from swarm.wire.codec import Body, pack, split_rows, unpack_untrusted
 from swarm.wire.facts import Output, digest_of
 from swarm.wire.messages import KIND_DATA, KIND_FOREIGN, KIND_PYTHON
 from swarm.wire.validation import VALIDATION_TAG, Validation, validation_untrusted
@@ -242,11 +243,17 @@ class TaskSpec(Record):
 
 @final
 class JobPart(Record):
-    """A decoded part: `tasks[i]` is task `first_task + i` of the job; `checkpoint` is that in its meta."""
+    """A decoded part: `tasks[i]` is task `first_task + i` of the job; `checkpoint` is that in its meta.
 
-    __slots__ = ("checkpoint", "first_task", "meta", "tasks")
+    `blob` is what it was decoded from, b"" for a part that was built.
+    """
 
-    def __init__(self, first_task: int, meta: dict[str, object], tasks: list[TaskSpec]) -> None:
+    __slots__ = ("blob", "checkpoint", "first_task", "meta", "tasks")
+
+    def __init__(
+        self, first_task: int, meta: dict[str, object], tasks: list[TaskSpec], blob: bytes = b""
+    ) -> None:
+        self.blob: Final = blob
         self.first_task: Final = first_task
         self.meta: Final = meta
         self.tasks: Final = tasks
@@ -296,6 +303,26 @@ class JobPart(Record):
         return pack(
             [FORMAT, self.first_task, self.meta, [option.to_wire() for option in options], list(names), tasks]
         )
+
+
+@final
+class PartRows:
+    """Decodes single tasks of a part that `job_part_untrusted` has accepted."""
+
+    def __init__(self, blob: bytes) -> None:
+        head, starts = split_rows(blob, 5)
+        body = Body(head[1:])
+        self._first_task: Final = body.take_int()
+        body.take_any()
+        self._options: Final = [options_untrusted(item) for item in body.take_list()]
+        self._names: Final = cast("list[str]", body.take_list())
+        self._blob: Final = blob
+        self._starts: Final = array("I", starts)
+
+    def spec(self, position: int) -> TaskSpec:
+        """Return the task at a position of the part."""
+        row = unpack_untrusted(self._blob[self._starts[position] : self._starts[position + 1]])
+        return _task_untrusted(row, self._first_task + position, self._names, self._options)
 
 
 def digest_of_task(spec: TaskSpec) -> bytes:
@@ -376,7 +403,7 @@ def job_part_untrusted(blob: bytes) -> JobPart:
         task = _task_untrusted(row, first_task + len(tasks), names, options)
         _check_inputs(task, tasks, first_task)
         tasks.append(task)
-    return JobPart(first_task, meta, tasks)
+    return JobPart(first_task, meta, tasks, blob)
 
 
 def _check_inputs(task: TaskSpec, tasks: list[TaskSpec], first_task: int) -> None:
@@ -443,11 +470,11 @@ def _task_untrusted(row: object, index: int, names: list[str], options: list[Tas
     body = Body(row)
     kind, name, function = body.take_int(), body.take_int(), body.take_int() - 1
     payload = body.take_bytes()
-    inputs: list[int] = []
-    for number in body.take_list():
+    numbers = body.take_list()
+    for number in numbers:
         if not isinstance(number, int) or number < 0:
             raise DecodeError(f"task {index} has an input that is no count")
-        inputs.append(number)
+    inputs = cast("list[int]", numbers)
     output_count, option = body.take_int(), body.take_int()
     is_kept = body.take_bool()
     if not KIND_DATA <= kind <= KIND_FOREIGN:

@@ -154,9 +154,12 @@ def _choose(job: Job, config: SchedulerConfig) -> _Plan | None:
 
 
 def _may_free_enough(job: Job, least_bytes: int) -> bool:
-    """Return False when no plan can pay, at a fraction of the cost of one; so while all futures are held."""
-    freed, staying = 0, 0
-    for task in job.tasks.values():
+    """Return False when no plan can pay, at a fraction of the cost of one; so while all futures are held.
+
+    A plan unpacks all tasks, so it has to free more than that takes.
+    """
+    freed, staying = -TASK_BYTES * job.tasks.packed_count, 0
+    for task in job.tasks.unpacked():
         if not task.is_final():
             staying += 1
         elif task.is_kept:
@@ -171,7 +174,7 @@ def _checkpoint_of(job: Job, plan: _Plan) -> Checkpoint:
     staying, open_tasks, settled = Spans(), Spans(), Spans()
     rows: list[Settled] = []
     done, failed, attempts = job.forgotten
-    for index in sorted(job.tasks):
+    for index in sorted(job.tasks.indexes()):
         task = job.tasks[index]
         if index in plan.open:
             open_tasks.add(index)

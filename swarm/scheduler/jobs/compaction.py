@@ -14,6 +14,7 @@ from swarm.scheduler.jobs.invalidation import outdate_descendants
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_graph import dependency_failure
 from swarm.scheduler.jobs.task_states import CANCELLED, DONE, FAILED, Task
+from swarm.scheduler.jobs.task_table import TaskTable
 from swarm.wire.checkpoint import NO_PART, Checkpoint, Settled
 from swarm.wire.job_part import TaskOptions, TaskSpec
 from swarm.wire.messages import KIND_DATA
@@ -28,13 +29,16 @@ def apply_checkpoint(job: Job, estimates: Estimates) -> bool:
         return False
     scope = checkpoint.scope
     job.scope, job.checkpoint_part, job.next_checkpoint = scope, job.next_checkpoint_part, None
+    needed: list[Task] = []
     for task in job.tasks.values():
-        if not scope.may_run(task.index):
+        if task.running and not scope.may_run(task.index):
             job.take_back(task)
-        if not scope.needs_task(task.index):
+        if scope.needs_task(task.index):
+            needed.append(task)
+        else:
             job.history.note_forgotten(task)
             task.state = CANCELLED  # for whoever still refers to it
-    job.tasks = {index: task for index, task in job.tasks.items() if scope.needs_task(index)}
+    job.tasks = TaskTable(needed)
     replaced: list[Task] = []
     learnt: list[Task] = []
     for row in checkpoint.settled:
@@ -87,7 +91,7 @@ def _settle(job: Job, row: Settled, replaced: list[Task], learnt: list[Task]) ->
     task.ran_on, task.duration_s = completion.node, completion.duration_s
     task.attempts, task.inputs_digest = 0 if row.is_data else completion.attempt, completion.inputs_digest
     before = job.tasks.get(task.index)
-    job.tasks[task.index] = task
+    job.tasks.put(task)
     known = [] if before is None else [output.digest for output in before.outputs or []]
     if before is not None:
         task.is_kept = task.is_kept and before.is_kept

@@ -27,6 +27,7 @@ RUN_FETCHED: Final = 3
 
 RUNS_MAX: Final = 150_000
 """Of one job; the oldest `RUNS_DROPPED` go when there are more."""
+_RUNS_BYTES_MAX: Final[int] = RUNS_MAX * RUN.size
 RUNS_DROPPED: Final = 10_000
 NAMES_MAX: Final = 1000
 UNLISTED: Final = 0xFFFF
@@ -137,12 +138,15 @@ class History:
         self, task: Task, attempt: int, node: NodeId, outcome: int, since: float, now: float
     ) -> None:
         """Add a row whose times are the leader's own."""
-        about = (task.index, min(attempt, UNLISTED), self._name_number(task.spec.name))
-        self._add(RUN.pack(*about, self._node_number(node), 0, outcome, now, max(0.0, now - since), 0.0, 0.0))
+        name, where = self._name_number(task.spec.name), self._node_number(node)
+        took_s = max(0.0, now - since)
+        self._add(
+            RUN.pack(task.index, min(attempt, UNLISTED), name, where, 0, outcome, now, took_s, 0.0, 0.0)
+        )
 
     def _add(self, row: bytes) -> None:
         self.runs.extend(row)
-        if len(self.runs) > RUNS_MAX * RUN.size:
+        if len(self.runs) > _RUNS_BYTES_MAX:
             del self.runs[: RUNS_DROPPED * RUN.size]
             self.dropped += RUNS_DROPPED
 
@@ -153,4 +157,7 @@ class History:
         return number
 
     def _node_number(self, node: NodeId) -> int:
-        return min(self.nodes.setdefault(node, len(self.nodes)), UNLISTED)
+        number = self.nodes.get(node)
+        if number is None:
+            number = self.nodes[node] = len(self.nodes)
+        return min(number, UNLISTED)

@@ -16,11 +16,11 @@ from __future__ import annotations
 import heapq
 from typing import Final, final
 
-from swarm.core.ids import AttemptKey, JobId, NodeId
+from swarm.core.ids import INDEX_MAX, AttemptKey, JobId, NodeId
 from swarm.scheduler.jobs.estimates import Estimates
 from swarm.scheduler.jobs.history import History
 from swarm.scheduler.jobs.parentage import NO_LIFE, account_of, caller_of, life_of, parent_of
-from swarm.scheduler.jobs.ranking import rank_new_tasks
+from swarm.scheduler.jobs.ranking import HeapKeys, index_of, rank_new_tasks
 from swarm.scheduler.jobs.task_graph import (
     dependency_failure,
     expected_inputs_digest,
@@ -30,6 +30,7 @@ from swarm.scheduler.jobs.task_graph import (
     told_failure,
 )
 from swarm.scheduler.jobs.task_states import ASSIGNED, CANCELLED, DONE, FAILED, READY, WAITING, Task
+from swarm.scheduler.jobs.task_table import TaskTable
 from swarm.scheduler.records.failure_details import FailureDetails
 from swarm.scheduler.records.job_facts import Holding
 from swarm.wire.checkpoint import Checkpoint, Scope
@@ -52,6 +53,7 @@ class Job:
         job: its id.
         order: position among the leader's jobs, older first.
         tasks: by index, without those that a checkpoint has forgotten.
+        unpacked_max: with more unfinished tasks than these, further ones are packed; see `task_table`.
         task_count, work_count: how many it has had, and how many of those are not data.
         meta: that of its first part.
         scope, checkpoint_part: of the checkpoint that was applied last, and the number of its part.
@@ -65,7 +67,7 @@ class Job:
         has_validation: whether some of its tasks have a quorum.
         disagreement: why one of those cannot go on at present, "" when all can.
         lacking: READY tasks that wait for such data -> which.
-        ready: per class, a heap of (-rank, index); stale entries are skipped when popped.
+        ready: per class, a heap of `HeapKeys`; stale entries are skipped when popped.
         planned_kinds: classes of the READY tasks that a plan holds; those are in no heap meanwhile.
         is_in_order: whether ready tasks start in the order of their submission: all ranks stay 0.
         caller: the run of a function that submits it, None for others; it ends with that.
@@ -94,7 +96,7 @@ class Job:
         suspended_tasks: the same for single tasks; those that are READY may be in no heap meanwhile.
     """
 
-    def __init__(self, job: JobId, order: int, now: float) -> None:
+    def __init__(self, job: JobId, order: int, now: float, unpacked_max: int = INDEX_MAX) -> None:
         self.job: Final = job
         self.order: Final = order
         self.name, self.submitter, self.account = "", "", ""
@@ -103,7 +105,7 @@ class Job:
         self.life = NO_LIFE
         self.retry_of, self.shift, self.owner = b"", 0, b""
         self.caller: AttemptKey | None = None
-        self.tasks: dict[int, Task] = {}
+        self.tasks, self.unpacked_max = TaskTable([]), unpacked_max
         self.task_count, self.work_count, self.depth = 0, 0, 0
         self.meta: dict[str, object] = {}
         self.scope: Scope | None = None
@@ -118,7 +120,8 @@ class Job:
         self.lacking: dict[int, int] = {}
         self.classes: dict[TaskOptions, int] = {}
         self.gathered: dict[TaskOptions, bool] = {}
-        self.ready: list[list[tuple[float, int]]] = []
+        self.ready: list[list[int]] = []
+        self._keys: Final = HeapKeys()
         self.planned_kinds: dict[int, bool] = {}
         self.priority, self.ready_count = 0, 0
         self.suspended_tasks: dict[int, bool] = {}
@@ -164,7 +167,7 @@ class Job:
             self._add_tasks(number, tasks, estimates)
         self.parts_added = max(self.parts_added, scope.parts)
         self.task_count, self.work_count = max(self.task_count, scope.tasks), work_count
-        self.tasks = {index: self.tasks[index] for index in sorted(self.tasks)}
+        self.tasks = TaskTable(self._in_order())
         covered = [task for task in self.tasks.values() if scope.covers(task.index)]
         for task, shown in zip(covered, checkpoint.numbers, strict=False):
             task.number = shown - 1
@@ -184,12 +187,24 @@ class Job:
         if part.first_task != first:
             self.cancel(f"part {number} starts at task {part.first_task}, not {first}")
             return
+        mark, is_behind = self.tasks.mark(), self.tasks.packed_count > 0
         missing = missing_output(self.tasks, part)
         if missing:
             self.cancel(missing)
             return
         self.task_count += len(part.tasks)
-        self._add_tasks(number, [Task(first + at, spec) for at, spec in enumerate(part.tasks)], estimates)
+        tasks = [Task(first + at, spec) for at, spec in enumerate(part.tasks)]
+        self._add_tasks(number, tasks, estimates)
+        self.tasks.repack(mark)
+        if is_behind or self._is_crowded():
+            self.tasks.pack_part(number, part, tasks)
+
+    def _is_crowded(self) -> bool:
+        final_count = self.done + self.failed + self.cancelled
+        return len(self.tasks) - self.tasks.packed_count - final_count > self.unpacked_max
+
+    def _in_order(self) -> list[Task]:
+        return [self.tasks[index] for index in sorted(self.tasks.indexes())]
 
     def _add_tasks(self, number: int, tasks: list[Task], estimates: Estimates) -> None:
         for task in tasks:
@@ -202,26 +217,27 @@ class Job:
             self._activate(task)
 
     def _link(self, task: Task) -> None:
-        self.tasks[task.index] = task
+        self.tasks.put(task)
         task.klass = self._class_of(task.spec.options)
+        own, consumes = [task.index], 0 if task.is_final() else 1  # one number object for all its edges
         for producer in producers_of(task):
             source = self.tasks.get(producer) or self._stand_in(producer)
-            source.dependents.append(task.index)
-            source.consumers_left += 0 if task.is_final() else 1
+            source.dependents.extend(own)
+            source.consumers_left += consumes
 
     def _stand_in(self, index: int) -> Task:
         """Return a failed task in place of one that was forgotten: its client said it was not needed."""
         task = Task(index, TaskSpec(KIND_DATA, f"task {index}", -1, b"", [], 1, TaskOptions(), False))
         task.state, task.is_settled = FAILED, True
         task.failure = Failure(ERROR_CANCELLED, "", "its result was released", "", b"")
-        self.tasks[index] = task
+        self.tasks.put(task)
         self.failed += 1
         return task
 
     def relink(self) -> None:
         """Compute edges, counters and heaps anew, after a checkpoint has removed and settled tasks."""
-        tasks = [self.tasks[index] for index in sorted(self.tasks)]
-        self.tasks, self.classes, self.ready, self.checkpointed = {}, {}, [], []
+        tasks = self._in_order()
+        self.tasks, self.classes, self.ready, self.checkpointed = TaskTable([]), {}, [], []
         self.done, self.failed, self.cancelled, self.data, self.ready_count = 0, 0, 0, 0, 0
         self.attempts, self.has_brought, self.details = self.forgotten[2], False, FailureDetails()
         for task in tasks:
@@ -302,7 +318,8 @@ class Job:
         broken: Task | None = None
         # Counted anew: a task of the same part may have revived a producer of this one already.
         task.waiting_count = 0
-        for producer in producers_of(task):
+        producers = producers_of(task)
+        for producer in producers:
             source = self.tasks[producer]
             if source.state != DONE:
                 task.waiting_count += 1
@@ -315,7 +332,8 @@ class Job:
         if broken is not None:
             self._end(task, FAILED, dependency_failure(broken))
             return
-        for source in [self.tasks[producer] for producer in producers_of(task)]:
+        for producer in producers:
+            source = self.tasks[producer]
             if source.is_released or source.is_unsure:
                 source.is_released = False
                 self.revive_if_lost(source)
@@ -392,6 +410,7 @@ class Job:
         self.won.append(task.index)
         if task.is_kept:
             self.updates.append(completion)
+        mark = self.tasks.mark()
         for index in task.dependents:
             dependent = self.tasks[index]
             dependent.waiting_count -= 1
@@ -400,6 +419,8 @@ class Job:
                     self._make_ready(dependent)
                 if index in self.early:
                     self._hopeful.append(index)
+            if self.tasks.mark() > mark and self._is_crowded():
+                self.tasks.repack(mark)
         for producer in producers_of(task):
             self._consume(self.tasks[producer])
         self.release_if_idle(task)
@@ -412,7 +433,7 @@ class Job:
         self._end(task, FAILED, failure)
         if self.fails_whole and not self.reason:
             self.reason = f"task {task.spec.name} failed: {failure.message}"
-            for other in self.tasks.values():
+            for other in self.tasks.scan():
                 if not other.is_final():
                     self._end(other, CANCELLED, None)
             return
@@ -430,7 +451,7 @@ class Job:
         self.is_cancelled = True
         self.changed = True
         self.reason = self.reason or reason
-        for task in self.tasks.values():
+        for task in self.tasks.scan():
             if not task.is_final():
                 self._end(task, CANCELLED, None)
 
@@ -495,6 +516,8 @@ class Job:
         self._leave_running(task)
 
     def _stop_all(self, task: Task) -> None:
+        if not task.running:
+            return
         for attempt, node in list(task.running.items()):
             self.stop(task, attempt, node)
             self.stopped.append((task.index, attempt, node))
@@ -510,21 +533,20 @@ class Job:
     def _make_ready(self, task: Task) -> None:
         task.state = READY
         self.ready_count += 1
-        heapq.heappush(self.ready[task.klass], (-task.rank, task.index))
+        heapq.heappush(self.ready[task.klass], self._keys.of(task))
 
     def push_back(self, task: Task) -> None:
         """Put a task that was popped but not placed into its heap again, if it is still READY."""
         if task.state == READY:
-            heapq.heappush(self.ready[task.klass], (-task.rank, task.index))
+            heapq.heappush(self.ready[task.klass], self._keys.of(task))
 
     def pop_ready(self, klass: int) -> Task | None:
         """Remove and return the most urgent READY task of a class."""
         heap = self.ready[klass]
         while heap:
-            _, index = heapq.heappop(heap)
-            task = self.tasks.get(index)
-            if task is not None and task.state == READY:
-                return task
+            index = index_of(heapq.heappop(heap))
+            if index in self.tasks and self.tasks.state_of(index) == READY:
+                return self.tasks[index]
         return None
 
     # Objects
@@ -570,7 +592,7 @@ class Job:
 
     def drop_holder(self, node: NodeId) -> None:
         """Take that a node has no objects of this job any more; revive what is needed and lost."""
-        for task in self.tasks.values():
+        for task in self.tasks.unpacked():
             if task.drop_node(node):
                 self.revive_if_lost(task)
 
@@ -606,7 +628,9 @@ class Job:
 
     def _is_needed(self, task: Task) -> bool:
         """Return whether somebody needs the outputs, or a part that is to come may: a session says if so."""
-        is_used = task.is_kept or task.consumers_left > 0 or task.index in self._pinned
+        is_used = (
+            task.is_kept or task.consumers_left > 0 or (len(self._pinned) > 0 and task.index in self._pinned)
+        )
         return is_used or not (self.is_session or self.has_all_parts())
 
     # Views
@@ -622,7 +646,7 @@ class Job:
 
     def is_final_task(self, index: int) -> bool:
         """Return whether a task is known and nothing more is to be done for it."""
-        return self.tasks[index].is_final() if index in self.tasks else index < self.task_count
+        return self.tasks.state_of(index) >= DONE if index in self.tasks else index < self.task_count
 
     def may_run(self, index: int) -> bool:
         """Return whether a task, known or not, is neither settled nor forgotten."""

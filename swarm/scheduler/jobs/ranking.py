@@ -8,15 +8,42 @@ scheduling for heterogeneous computing" (HEFT, 2002), equation 5, with communica
 
 from __future__ import annotations
 
-from typing import Final
+import struct
+from typing import Final, final
 
 from swarm.scheduler.jobs.estimates import Estimates
 from swarm.scheduler.jobs.task_states import Task
+from swarm.scheduler.jobs.task_table import TaskTable
 
 ANCESTOR_STEPS_MAX: Final = 256
+_INDEX_BITS: Final = 32
+_INDEX_MASK: Final = (1 << _INDEX_BITS) - 1
 
 
-def rank_new_tasks(tasks: dict[int, Task], new: list[Task], estimates: Estimates) -> None:
+@final
+class HeapKeys:
+    """Makes the entries of heaps of ready tasks: numbers that sort as (-rank, index) does.
+
+    They take less than half the memory of such tuples, and are compared much faster.
+    """
+
+    def __init__(self) -> None:
+        self._rank, self._base = 0.0, 0
+
+    def of(self, task: Task) -> int:
+        """Return the entry of a task."""
+        if task.rank != self._rank:  # the bits of floats >= 0 sort as they do
+            bits = int.from_bytes(struct.pack(">d", task.rank), "big")
+            self._rank, self._base = task.rank, -bits << _INDEX_BITS
+        return self._base + task.index
+
+
+def index_of(key: int) -> int:
+    """Return the task that an entry of a heap stands for."""
+    return key & _INDEX_MASK
+
+
+def rank_new_tasks(tasks: TaskTable, new: list[Task], estimates: Estimates) -> None:
     """Set the ranks of new tasks and raise those of their ancestors, a bounded number of steps.
 
     Args:
@@ -24,33 +51,37 @@ def rank_new_tasks(tasks: dict[int, Task], new: list[Task], estimates: Estimates
         new: the last of them, inputs before users.
         estimates: durations by name.
     """
-    raised: list[int] = []
+    raised: list[Task] = []
     for task in reversed(new):
         task.rank = estimates.task_s(task) + _longest(tasks, task)
-        _note_old_producers(task, new[0].index, raised)
+        _note_old_producers(tasks, task, new[0].index, raised)
     steps = 0
     while raised and steps < ANCESTOR_STEPS_MAX:
         steps += 1
-        task = tasks[raised.pop()]
+        task = raised.pop()
+        task.is_raised = False
         if task.is_final():  # data that all tasks use has as many dependents to look at
             continue
         rank = estimates.task_s(task) + _longest(tasks, task)
         if rank > task.rank:
             task.rank = rank
-            _note_old_producers(task, task.index, raised)
+            _note_old_producers(tasks, task, task.index, raised)
+    for task in raised:
+        task.is_raised = False
 
 
-def _longest(tasks: dict[int, Task], task: Task) -> float:
+def _longest(tasks: TaskTable, task: Task) -> float:
     longest = 0.0
     for dependent in task.dependents:
-        rank = tasks[dependent].rank
-        longest = max(longest, rank)
+        longest = max(longest, tasks.rank_of(dependent))
     return longest
 
 
-def _note_old_producers(task: Task, first: int, raised: list[int]) -> None:
+def _note_old_producers(tasks: TaskTable, task: Task, first: int, raised: list[Task]) -> None:
     inputs = task.spec.inputs
     for position in range(0, len(inputs), 2):
-        producer = inputs[position]
-        if producer < first and len(raised) < ANCESTOR_STEPS_MAX and producer not in raised:
-            raised.append(producer)
+        if inputs[position] < first and len(raised) < ANCESTOR_STEPS_MAX:
+            producer = tasks[inputs[position]]
+            if not producer.is_raised:
+                producer.is_raised = True
+                raised.append(producer)

@@ -11,6 +11,7 @@ docs/internals/decisions/0013-scripts-that-run-again.md has the reasons.
 
 from __future__ import annotations
 
+from itertools import islice
 from typing import Final
 
 from swarm.core.ids import JOB_ID_SIZE, AttemptKey, JobId, parse_short, short
@@ -50,7 +51,7 @@ def is_script_cancelled(jobs: dict[JobId, Job], job: Job) -> bool:
         return script is not None
     if job.caller is not None or not script.verdict or not script.failed:
         return False  # functions are many in one job, and `is_caller_gone` tells of each
-    failures = [task.failure for task in script.tasks.values()]
+    failures = [task.failure for task in script.tasks.unpacked()]
     return any([failure is not None and failure.kind == ERROR_CANCELLED for failure in failures])
 
 
@@ -73,7 +74,7 @@ def submitted(jobs: dict[JobId, Job], args: dict[str, object]) -> list[object]:
     rows: list[object] = []
     for _, job_id in sorted(found):
         job = jobs[job_id]
-        digests = [digest_of_task(task.spec) for task in list(job.tasks.values())[:DIGESTS_MAX]]
+        digests = [digest_of_task(task.spec) for task in islice(job.tasks.scan(), DIGESTS_MAX)]
         rows.append({"job": job_id, "parts": job.parts_added, "digests": b"".join(digests)})
     return rows
 

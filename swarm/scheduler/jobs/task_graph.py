@@ -6,6 +6,7 @@ from typing import Final
 
 from swarm.core.ids import NodeId
 from swarm.scheduler.jobs.task_states import CANCELLED, DONE, FAILED, Task
+from swarm.scheduler.jobs.task_table import TaskTable
 from swarm.wire.facts import Completion, Failure, Output, digest_of_inputs
 from swarm.wire.job_part import JobPart
 from swarm.wire.messages import ERROR_CANCELLED, ERROR_DEPENDENCY, ERROR_DEPENDENCY_CANCELLED
@@ -20,15 +21,17 @@ def producers_of(task: Task) -> list[int]:
     inputs = spec.inputs
     if not inputs:
         return [spec.function] if spec.function >= 0 else []
-    seen: dict[int, bool] = {}
+    producers = inputs[::2]
+    last, may_repeat = -1, False
+    for producer in producers:
+        may_repeat = may_repeat or producer <= last or producer == spec.function
+        last = producer
     if spec.function >= 0:
-        seen[spec.function] = True
-    for position in range(0, len(inputs), 2):
-        seen[inputs[position]] = True
-    return list(seen)
+        producers.insert(0, spec.function)
+    return list(dict.fromkeys(producers)) if may_repeat else producers
 
 
-def descendants_of(tasks: dict[int, Task], task: Task) -> list[Task]:
+def descendants_of(tasks: TaskTable, task: Task) -> list[Task]:
     """Return the tasks behind a task, by index; not those that are outdated, with all behind them."""
     seen: dict[int, bool] = {}
     stack = [task]
@@ -40,16 +43,17 @@ def descendants_of(tasks: dict[int, Task], task: Task) -> list[Task]:
     return [tasks[index] for index in sorted(seen)]
 
 
-def expected_inputs_digest(tasks: dict[int, Task], task: Task) -> bytes | None:
+def expected_inputs_digest(tasks: TaskTable, task: Task) -> bytes | None:
     """Return the digest that a success of `task` must carry (P3), None while an input has no winner."""
     digests: list[bytes] = []
     inputs = task.spec.inputs
     for position in range(0, len(inputs), 2):
         source = tasks[inputs[position]]
         output = inputs[position + 1]
-        if source.state != DONE or source.outputs is None or output >= len(source.outputs):
+        outputs = source.outputs
+        if source.state != DONE or outputs is None or output >= len(outputs):
             return None
-        digests.append(source.outputs[output].digest)
+        digests.append(outputs[output].digest)
     return digest_of_inputs(digests)
 
 
@@ -93,7 +97,7 @@ def forget_bytes(task: Task) -> None:
     task.outputs = [Output(output.digest, output.size, output.encoding, None) for output in task.outputs]
 
 
-def missing_output(tasks: dict[int, Task], part: JobPart) -> str:
+def missing_output(tasks: TaskTable, part: JobPart) -> str:
     """Return why an input that a part takes from earlier parts cannot exist, "" when all can.
 
     Inputs from within a part were checked when it was decoded.

@@ -51,6 +51,7 @@ class Task:
         dependents: tasks that use an output of this one, in order of submission.
         consumers_left: dependents that are not DONE, FAILED or CANCELLED.
         rank: upward rank in seconds: the longest estimated path from here to the job's end.
+        is_raised: whether `ranking` has it among those whose ranks it is about to raise.
         attempts: highest attempt number given out so far.
         running: attempt -> node, for the attempts believed to be under way.
         ahead: whether the one running attempt was given out before its inputs were done.
@@ -96,7 +97,7 @@ class Task:
         self.waiting_count = 0
         self.dependents: list[int] = []
         self.consumers_left = 0
-        self.rank = 0.0
+        self.rank, self.is_raised = 0.0, False
         self.attempts = 0
         self.running: dict[int, NodeId] = {}
         self.ahead = False
@@ -139,6 +140,9 @@ class Task:
     def note_copy(self, node: NodeId, output: int) -> None:
         """Take that a node has a copy of one output; with the last one that counts it becomes a holder."""
         if self.outputs is None or self.is_at(node, output):
+            return
+        if output == 0 and len(self.outputs) == 1 and not self.copies:
+            self.holders[node] = True
             return
         have = self.copies.setdefault(node, {})
         have[output] = True
@@ -194,8 +198,10 @@ class Task:
         self.is_released = False
         self.inputs_digest = completion.inputs_digest
         self.ran_on, self.duration_s = completion.node, completion.duration_s
-        self.holders = {completion.node: True} if is_holder else {}
-        self.copies = {}
+        self.holders.clear()
+        self.copies.clear()
+        if is_holder:
+            self.holders[completion.node] = True
         self.is_replaced = lost is not None and lost[2] != [output.digest for output in outputs]
         return self._keep_other(lost) if lost is not None and self.is_replaced else 0
 

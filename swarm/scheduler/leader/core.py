@@ -894,7 +894,7 @@ class Scheduler:
             submitted_at = -1.0 if record is None else record.submitted_at
             if submitted_at < 0 and not self.is_collecting:
                 submitted_at = now  # A new job of which others keep the record.
-            job = Job(job_id, self._order, submitted_at)
+            job = Job(job_id, self._order, submitted_at, self._config.unpacked_tasks_max)
             self.jobs[job_id] = job
         self._touched[job_id] = True
         return job

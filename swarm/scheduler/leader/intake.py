@@ -30,7 +30,7 @@ def _close(job: Job, parts_total: int) -> None:
     """Take how many parts a job has, 0 for not known; with the last one it is known what nobody needs."""
     job.parts_total = max(job.parts_total, parts_total)
     if parts_total > 1 and job.has_all_parts():
-        for task in job.tasks.values():
+        for task in job.tasks.unpacked():
             job.release_if_idle(task)
 
 
@@ -96,7 +96,7 @@ def take_end(job: Job, records: JobRecords) -> bool:
     job.kept_bytes = bytes_in_memory(job)
     job.ended_at = max(record.ended_at, job.started_at)
     job.changed = True
-    for task in job.tasks.values():
+    for task in job.tasks.unpacked():
         job.take_back(task)
     return True
 
@@ -112,7 +112,7 @@ def is_coming_back(job: Job, records: JobRecords) -> bool:
 
 
 def _has_all_results(job: Job) -> bool:
-    for task in job.tasks.values():
+    for task in job.tasks.scan():
         if task.is_kept and not task.is_final():
             return False
     return job.has_all_parts()

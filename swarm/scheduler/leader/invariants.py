@@ -30,7 +30,7 @@ def check_scheduler(scheduler: Scheduler) -> None:
             assert held is not None, "K2: a given attempt of an unknown job"
             assert held.tasks[index].running.get(attempt) == node, "K2: given, but not running there"
     for job in scheduler.jobs.values():
-        for task in job.tasks.values():
+        for task in job.tasks.scan():
             for attempt, node in task.running.items():
                 known = workers.get(node)
                 assert known is not None, "K2: running on an unknown node"
@@ -41,7 +41,7 @@ def check_job(job: Job) -> None:
     """Audit J1 to J5 of one job."""
     counts = [0, 0, 0, 0, 0, 0]
     running, attempts = 0, job.forgotten[2]
-    for task in job.tasks.values():
+    for task in job.tasks.scan():
         attempts += task.attempts
         counts[task.state] += 1
         running += 1 if task.running else 0

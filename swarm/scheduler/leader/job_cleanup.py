@@ -59,7 +59,7 @@ def finish_job(
     job.changed = True
     job.kept_bytes = bytes_in_memory(job)
     records.intend(job.job, INTENT_END, VERDICTS.index(job.verdict) + 1, now)
-    for task in job.tasks.values():
+    for task in job.tasks.unpacked():
         if task.spec.kind == KIND_DATA and not task.is_kept:
             drop = [node for node in task.holders if task.has_data() or node not in job.records]
             dispatcher.release(job, task.index, task.spec.output_count, drop)
@@ -94,7 +94,7 @@ def tell_end(job: JobId, records: JobRecords, dispatcher: Dispatcher, me: NodeId
 def bytes_in_memory(job: Job) -> int:
     """Return the bytes of a job's results that every keeper of its record holds in memory."""
     total = 0
-    for task in job.tasks.values():
+    for task in job.tasks.unpacked():
         if task.outputs is not None and not task.is_released:
             for output in task.outputs:
                 total += 0 if output.data is None else output.size
@@ -133,7 +133,7 @@ def crowded_out(jobs: dict[JobId, Job], config: SchedulerConfig) -> list[Job]:
 
 def why_failed(job: Job) -> str:
     """Return one line about the first task of a job that failed by itself."""
-    for task in job.tasks.values():
+    for task in job.tasks.unpacked():
         failure = task.failure
         if task.state != FAILED or failure is None:
             continue

@@ -239,5 +239,7 @@ def drop_released(job: Job | None, pending: Pending) -> list[JobId]:
     dropped = pending.take_released(job.job, job.parts_added)
     for task in dropped:
         if task in job.tasks:
+            mark = job.tasks.mark()
             job.unkeep(job.tasks[task])
+            job.tasks.repack(mark)
     return [job.job] if dropped else []

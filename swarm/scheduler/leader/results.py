@@ -40,7 +40,7 @@ def results_of(job: Job, first: object = None, bytes_max: int = ANSWER_BYTES_MAX
     if job.retry_of:
         answer["retry_of"], answer["shift"] = job.retry_of, job.shift
     inline_bytes, page_bytes = 0, 0
-    for task in job.tasks.values():
+    for task in job.tasks.unpacked():
         if isinstance(first, int) and task.index < first:
             continue
         if task.state != DONE or not task.is_kept or task.outputs is None or task.is_data:
@@ -84,7 +84,7 @@ def outcomes_of(job: Job, args: dict[str, object]) -> dict[str, object]:
             asked.append((number, job.tasks[number]))
     if isinstance(names, list) and names and isinstance(first, int):
         wanted = {name: True for name in names if isinstance(name, str)}
-        for task in reversed(list(job.tasks.values())) if first < job.task_count else []:
+        for task in reversed(job.tasks.unpacked()) if first < job.task_count else []:
             if task.index < first:
                 break
             if task.spec.name in wanted:
@@ -103,7 +103,7 @@ def calls_of(job: Job, names: dict[NodeId, str]) -> list[object]:
     """Return the answer to "calls": [node, whether it runs, payload] of tasks that run or keep outputs."""
     rows: list[object] = []
     room = ANSWER_BYTES_MAX
-    for task in job.tasks.values():
+    for task in job.tasks.unpacked():
         is_held = task.state == DONE and not task.is_released
         is_running = len(task.running) > 0 and not task.waiting_count  # not merely given ahead
         if not task.is_data and task.spec.payload and (is_held or is_running):
@@ -126,7 +126,7 @@ def captured_stdout(job: Job, only: object) -> list[object]:
     """
     rows: list[object] = []
     room = ANSWER_BYTES_MAX
-    for task in job.tasks.values():
+    for task in job.tasks.unpacked():
         outputs = task.outputs
         if task.state != DONE or outputs is None or (only is not None and task.index != only):
             continue

@@ -124,7 +124,7 @@ class Watches:
     def tell_whole(self, job: Job, node: NodeId) -> None:
         """Send the whole state of a job: every kept result and every failure."""
         completions: list[Completion] = []
-        for task in job.tasks.values():
+        for task in job.tasks.unpacked():
             if task.is_data:
                 continue
             known = completion_of(task)
@@ -296,7 +296,7 @@ def details_of(
     explainer = Explainer(job, now, names, dispatcher)
     rows: list[object] = []
     size = 0
-    for task in job.tasks.values():
+    for task in job.tasks.scan():
         number = task.number
         is_shown = not task.is_data if only is None else task.index == only
         if not is_shown:

@@ -98,7 +98,7 @@ def heed(job: Job, record: JobRecord, is_lost: bool = False) -> None:
         job.stall = f"waiting: the node of its client is lost, and may be back; `swarm cancel {name}` ends it"
     if mode == FINISHES or not job.running:
         return
-    for task in job.tasks.values():
+    for task in job.tasks.unpacked():
         for attempt, node in list(task.running.items()):
             job.stopped.append((task.index, attempt, node))
             job.give_back(task, attempt)

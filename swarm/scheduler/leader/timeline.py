@@ -7,7 +7,6 @@ The leader only copies here; clients group and draw.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from typing import Final
 
 from swarm.core.ids import NodeId
@@ -41,8 +40,9 @@ def history_of(
     page["names"] = list(history.names) if runs else []
     page["nodes"] = history.node_rows(names, wall_offset_s)
     if next_task >= job.task_count and next_run == history.count():
-        page["states"] = bytes([task.state for task in job.tasks.values()])
-        page["indexes"] = None if len(job.tasks) == job.task_count else list(job.tasks)
+        indexes = job.tasks.indexes()
+        page["states"] = bytes([job.tasks.state_of(index) for index in indexes])
+        page["indexes"] = None if len(job.tasks) == job.task_count else indexes
         page["forgotten"] = dict(history.forgotten)
     return page
 
@@ -63,15 +63,12 @@ def _tasks_from(job: Job, first: int) -> tuple[list[object], int]:
     """Return [index, name, number, producers] of tasks from one on, and where the next page begins."""
     rows: list[object] = []
     room = TASKS_PAGE
-    is_sparse = job.task_count - first > len(job.tasks)  # checkpoints have forgotten most
-    indexes: Iterable[int] = job.tasks if is_sparse else range(first, job.task_count)
-    for index in indexes:
-        task = job.tasks.get(index)
-        if task is None or index < first or task.is_data:
+    for task in job.tasks.scan(first):
+        if task.is_data:
             continue
         if room <= 0:
-            return (rows, index)
+            return (rows, task.index)
         producers = task.spec.inputs[::2]
-        rows.append([index, task.spec.name, task.number, producers])
+        rows.append([task.index, task.spec.name, task.number, producers])
         room -= 1 + len(producers) // 16
     return (rows, job.task_count)

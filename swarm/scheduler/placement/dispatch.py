@@ -385,7 +385,7 @@ class Dispatcher:
     def forget_job(self, job: Job) -> None:
         """Cancel what runs of a job that is gone, and forget what waits."""
         self.cancel_stopped(job)
-        for task in job.tasks.values():
+        for task in job.tasks.unpacked():
             for attempt, node in list(task.running.items()):
                 self.cancel(job, task.index, attempt, node)
         self.delayed = [entry for entry in self.delayed if entry[1] is not job]
@@ -436,8 +436,8 @@ class Dispatcher:
         while stack:
             source = stack.pop()
             for index in source.dependents:
-                dependent = job.tasks[index]
-                if dependent.state == ASSIGNED and dependent.ahead:
+                if job.tasks.state_of(index) == ASSIGNED and job.tasks[index].ahead:
+                    dependent = job.tasks[index]
                     for attempt, node in list(dependent.running.items()):
                         self.cancel(job, index, attempt, node)
                         job.give_back(dependent, attempt)
@@ -451,9 +451,9 @@ class Dispatcher:
             maker: the node whose run that was, b"" for a run that this leader did not count on.
         """
         for index in task.dependents:
-            dependent = job.tasks[index]
-            if dependent.state != ASSIGNED or not dependent.ahead:
+            if job.tasks.state_of(index) != ASSIGNED or not job.tasks[index].ahead:
                 continue
+            dependent = job.tasks[index]
             for attempt, node in list(dependent.running.items()):
                 if node not in task.holders and node != maker:
                     self.cancel(job, index, attempt, node)

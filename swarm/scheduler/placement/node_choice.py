@@ -312,10 +312,8 @@ def choose_ahead(job: Job, task: Task, worker: Worker, config: SchedulerConfig) 
     """
     best: Task | None = None
     for index in task.dependents:
-        dependent = job.tasks[index]
-        is_better = dependent.state == WAITING and (best is None or dependent.rank > best.rank)
-        if is_better and index not in job.suspended_tasks:
-            best = dependent
+        if job.tasks.state_of(index) == WAITING and (best is None or job.tasks.rank_of(index) > best.rank):
+            best = best if index in job.suspended_tasks else job.tasks[index]
     # What waits for more tasks than are running waits for one that is not being made anywhere; to look at all
     # inputs for that, each time that one of them is given out, would take minutes when there are 100,000.
     if best is None or best.waiting_count > job.running or worker.why_unfit(best.spec.options):

@@ -17,7 +17,8 @@ from itertools import islice, product
 from typing import Final
 
 from swarm.core.ids import NODE_ID_SIZE
-from swarm.scheduler.jobs.task_states import DONE, Task
+from swarm.scheduler.jobs.task_states import DONE
+from swarm.scheduler.jobs.task_table import TaskTable
 from swarm.scheduler.recovery.inventory import Found
 from swarm.wire.facts import Completion, Failure, digest_of_inputs
 from swarm.wire.messages import ERROR_NODE
@@ -39,7 +40,7 @@ def choice_of(winner: Completion, node: bytes = b"") -> Completion:
 
 
 def winners_first(
-    tasks: dict[int, Task], completions: list[Completion], found: list[Found], has_ended: bool
+    tasks: TaskTable, completions: list[Completion], found: list[Found], has_ended: bool
 ) -> list[Completion]:
     """Return completions in such an order that of differing results the one comes first that others built on.
 
@@ -80,9 +81,7 @@ def _chosen_first(completions: list[Completion]) -> list[Completion]:
     return first + rest
 
 
-def _different_successes(
-    tasks: dict[int, Task], completions: list[Completion]
-) -> dict[int, list[Completion]]:
+def _different_successes(tasks: TaskTable, completions: list[Completion]) -> dict[int, list[Completion]]:
     """Return for each task without a winner those successes that differ in their inputs or outputs."""
     successes: dict[int, list[Completion]] = {}
     for completion in completions:
@@ -118,7 +117,7 @@ def _is_there(success: Completion, held: dict[tuple[int, bytes], bool]) -> bool:
 
 
 def _choose_inputs(
-    tasks: dict[int, Task],
+    tasks: TaskTable,
     winner: Completion,
     successes: dict[int, list[Completion]],
     winners: dict[int, Completion],
@@ -144,9 +143,7 @@ def _choose_inputs(
     return False
 
 
-def _digest_with(
-    tasks: dict[int, Task], inputs: list[int], chosen: dict[int, Completion | None]
-) -> bytes | None:
+def _digest_with(tasks: TaskTable, inputs: list[int], chosen: dict[int, Completion | None]) -> bytes | None:
     """Return what a task has as digest of its inputs when these results win; None when one is missing."""
     digests: list[bytes] = []
     for position in range(0, len(inputs), 2):

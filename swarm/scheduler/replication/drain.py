@@ -30,7 +30,7 @@ def only_on(leaving: object, jobs: dict[JobId, Job], workers: dict[NodeId, Worke
             records += 1
         if not (job.verdict or job.is_safekeeping) or job.is_session:
             continue
-        for task in job.tasks.values():
+        for task in job.tasks.unpacked():
             if task.state != DONE or not task.is_kept or task.is_released or task.spec.kind == KIND_DATA:
                 continue
             if task.has_data() or node not in task.holders:

@@ -499,4 +499,4 @@ def _sources(job: Job) -> list[NodeId]:
 
 def _brought(job: Job) -> list[Task]:
     """Return the data of a job, if some of it is in stores."""
-    return [task for task in job.tasks.values() if task.spec.kind == KIND_DATA] if job.has_brought else []
+    return [task for task in job.tasks.unpacked() if task.spec.kind == KIND_DATA] if job.has_brought else []

@@ -87,7 +87,7 @@ class Safekeeping:
             return True
         wait = self._waits.get(job.job)
         if wait is None:
-            tasks = [task for task in job.tasks.values() if task.is_kept and is_large(task)]
+            tasks = [task for task in job.tasks.unpacked() if task.is_kept and is_large(task)]
             if not tasks:
                 return True
             wait = _Wait(tasks, now + self._config.result_wait_s, now)

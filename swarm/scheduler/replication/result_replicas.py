@@ -174,7 +174,7 @@ class Results:
                 continue
             room -= len(job.tasks)
             has_large = False
-            for task in job.tasks.values():
+            for task in job.tasks.unpacked():
                 if not is_large(task):
                     continue
                 has_large = True

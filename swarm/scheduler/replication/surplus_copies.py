@@ -63,7 +63,7 @@ class SurplusCopies:
         self._noted, self._trims, self.look_at = {}, {}, math.inf
         orders: dict[NodeId, list[object]] = {}
         for job in noted:
-            for task in job.tasks.values():
+            for task in job.tasks.unpacked():
                 staying = self._staying(task, workers) if len(task.holders) > 1 and is_large(task) else []
                 if not staying:
                     continue

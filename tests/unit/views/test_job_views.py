@@ -9,6 +9,7 @@ import pytest
 from swarm.core.errors import SwarmError
 from swarm.scheduler.jobs.history import RUN, RUN_DONE, RUNS_DROPPED, RUNS_MAX, History
 from swarm.scheduler.jobs.task_states import Task
+from swarm.scheduler.jobs.task_table import TaskTable
 from swarm.scheduler.leader.queries import answer_question
 from swarm.scheduler.leader.retention.archive import pack_archive, unpack_archive
 from swarm.scheduler.leader.timeline import TASKS_PAGE
@@ -237,9 +238,9 @@ def test_the_leader_keeps_the_latest_runs_and_counts_forgotten_tasks():
     env.submit(bag(2))
     env.done(*env.take_given())
     job = env.job()
-    job.history.note_forgotten(job.tasks.pop(0))
-    job.done, job.forgotten = 1, (1, 0, 1)
+    job.history.note_forgotten(job.tasks[0])
+    job.tasks, job.done, job.forgotten = TaskTable([job.tasks[1]]), 1, (1, 0, 1)
     assert [(group.name, group.done) for group in JobModel(JOB).refresh(caller(env)).groups] == [("t", 2)]
-    job.tasks, job.done, job.forgotten = {}, 0, (2, 0, 2)  # as a new leader finds it
+    job.tasks, job.done, job.forgotten = TaskTable([]), 0, (2, 0, 2)  # as a new leader finds it
     groups = JobModel(JOB).refresh(caller(env)).groups
     assert [(group.name, group.done) for group in groups] == [("t", 1), ("(earlier tasks)", 1)]

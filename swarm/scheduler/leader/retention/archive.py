@@ -30,7 +30,7 @@ def pack_archive(job: Job, record: JobRecord, names: dict[NodeId, str], wall_off
     """Return the archive of an ended job; the names of nodes and the clock are for its history."""
     small = small_results(job, list(record.facts.values())) if _may_be_retried(job) else {}
     tasks: list[object] = []
-    for task in job.tasks.values():
+    for task in job.tasks.scan():
         outputs: list[object] = []
         for number, output in enumerate([] if task.is_data else task.outputs or []):
             outputs.append(small.get((task.index, number), output).to_wire())
@@ -84,7 +84,7 @@ def _restore(task: Task, body: Body) -> None:
 def large_objects(job: Job) -> list[InputRef]:
     """Return the objects in stores that stay with an archive: results, and what a retry would need."""
     found: list[InputRef] = []
-    for task in job.tasks.values():
+    for task in job.tasks.unpacked():
         if task.state == DONE and not task.is_released and (task.is_kept or _may_be_retried(job)):
             for number, one in enumerate(task.outputs or []):
                 if one.data is None:

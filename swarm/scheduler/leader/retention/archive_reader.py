@@ -157,7 +157,7 @@ class ArchiveReader:
             return
         index = request.args.get("task")
         if request.op == "again":
-            self._find_holders(job, list(job.tasks), -1)
+            self._find_holders(job, job.tasks.indexes(), -1)
         elif request.op == "locate" and isinstance(index, int) and index in job.tasks:
             number = request.args.get("output", 0)
             self._find_holders(job, [index], number if isinstance(number, int) else 0)

@@ -73,7 +73,7 @@ def test_what_stays(case):
     assert take(newcomer, 1, given) == (not still_open)
     assert take(newcomer, 0, first) == bool(still_open)
     for job in (build.job, newcomer):
-        assert {index: one.number for index, one in job.tasks.items()} == numbers
+        assert {one.index: one.number for one in job.tasks.values()} == numbers
         assert (job.name, job.parts_added, job.counts()[0]) == ("long", 2, counts[0])
 
 

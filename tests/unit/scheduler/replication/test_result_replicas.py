@@ -13,7 +13,8 @@ from swarm.node.exchange import Brought
 from swarm.node.orders import obey
 from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.jobs.job import Job
-from swarm.scheduler.jobs.task_states import DONE
+from swarm.scheduler.jobs.task_states import DONE, Task
+from swarm.scheduler.jobs.task_table import TaskTable
 from swarm.scheduler.records.core import JobRecords
 from swarm.scheduler.replication.drain import only_on
 from swarm.scheduler.replication.result_replicas import (
@@ -383,7 +384,8 @@ def test_many_results_are_seen_through_a_few_jobs_at_a_time() -> None:
     looked = Results(CONFIG)
     vast = Job(OTHER_JOB, 2, env.now)
     vast.verdict = "done"
-    vast.tasks = dict.fromkeys(range(SCANNED_MAX), env.task(0))
+    spec = env.task(0).spec
+    vast.tasks = TaskTable([env.task(0), *[Task(index, spec) for index in range(1, SCANNED_MAX)]])
     env.join(ONE)
     jobs, workers = {OTHER_JOB: vast, JOB: env.job()}, env.core.dispatcher.workers
     looked.note_members(jobs, 0.0)

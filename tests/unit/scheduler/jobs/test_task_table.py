@@ -1,0 +1,119 @@
+"""Packed tasks: the scheduler does the same with them, and they stay packed while they only wait."""
+
+import random
+from dataclasses import replace
+
+import pytest
+
+from swarm.scheduler.jobs.task_states import Task
+from swarm.scheduler.jobs.task_table import EDGES_MAX, TaskTable
+from swarm.wire.job_part import Hints, PartRows, TaskOptions, TaskSpec, job_part_untrusted
+from swarm.wire.messages import JOB_RELEASE, KIND_PROGRAM
+from tests.unit.scheduler.scheduler_builder import JOB, ONE, call, data, part, task
+from tests.unit.scheduler.scheduler_env import CONFIG, SchedulerEnv, new_leader
+
+
+def leader_of(specs, unpacked_max, part_size, **meta):
+    env = SchedulerEnv(2, config=replace(CONFIG, unpacked_tasks_max=unpacked_max))
+    firsts = range(0, len(specs), part_size)
+    for number, first in enumerate(firsts):
+        blob = part(*specs[first : first + part_size], first=first, **meta).to_wire()
+        env.submit(job_part_untrusted(blob), number=number, total=len(firsts))
+    return env
+
+
+def random_graph(rng):
+    specs = [data()]
+    for index in range(1, 40):
+        inputs = rng.choices(range(index), k=rng.choice([0, 0, 1, 1, 2, 4]))
+        other = task(*inputs, name=f"t{index % 3}", options=TaskOptions(retries=index % 2))
+        specs.append(call(0, *inputs, kept=True) if rng.random() < 0.5 else other)
+    return specs
+
+
+def history(seed, unpacked_max):
+    """Return all that a leader sends while a random graph runs, fails and loses a node."""
+    rng = random.Random(seed)
+    env = leader_of(random_graph(rng), unpacked_max, 7, on_error=rng.choice(["continue", "continue", "fail"]))
+    packed, sent, running = env.job().tasks.packed_count, [], []
+    env.watch()
+    for step in range(60):
+        sent += env.outbox
+        running += env.take_given()
+        env.outbox.clear()
+        if step == 15:
+            env.lose(ONE)
+            running = [one for one in running if one.node != ONE]
+        elif running:
+            given = running.pop(0)
+            if rng.random() < 0.05:
+                env.fail(given)
+            elif all([(JOB, ref.task, 0) in env.made for ref in given.order.inputs if ref.digest is None]):
+                env.done(given, is_large=rng.random() < 0.3)
+        env.wait(0.2)
+    return packed, (sent, env.states(), [one.rank for one in env.job().tasks.values()])
+
+
+@pytest.mark.parametrize("seed", range(6))
+def test_packing_changes_nothing_that_a_leader_does(seed):
+    none, expected = history(seed, 1000)
+    for unpacked_max in (0, 10):
+        packed, found = history(seed, unpacked_max)
+        assert packed > none == 0
+        assert found == expected
+
+
+SHAPES = {
+    "bag": [task(kept=True) for _ in range(300)],
+    "fan": [task(), *[task(0, kept=True) for _ in range(299)]],
+    "chain": [task(), *[task(index, kept=True) for index in range(299)]],
+}
+
+
+@pytest.mark.parametrize("shape", SHAPES)
+def test_waiting_tasks_stay_packed_through_questions_losses_and_a_cancel(shape):
+    env = leader_of(SHAPES[shape], 10, 100, session=True)
+    env.done(env.take_given()[0])
+    env.watch()
+    for op in ("job", "jobs", "timeline", "results"):
+        env.ask(op, job=JOB)
+    env.receive(ONE, JOB_RELEASE, [JOB, list(range(100, 300)), 3])
+    env.lose(ONE)
+    env.wait(5.0)
+    assert env.job().tasks.packed_count > 250
+    assert not env.task(299).is_kept
+    env.ask("cancel", job=JOB)
+    assert (env.job().verdict, env.job().cancelled) == ("cancelled", 299)
+    assert env.job().tasks.packed_count > 250
+
+
+def test_a_new_leader_packs_what_it_reads_from_the_record():
+    env = leader_of(SHAPES["chain"], 10, 100)
+    new_leader(env)
+    assert env.job().tasks.packed_count == 300
+
+
+def test_a_task_with_many_edges_is_not_packed():
+    wide = range(1, EDGES_MAX + 2)
+    env = leader_of([task(), task(0), *[task(1) for _ in wide], task(*wide)], 0, 100)
+    assert {1, EDGES_MAX + 3} < {one.index for one in env.job().tasks.unpacked()}
+
+
+def test_a_table_with_gaps_is_read_like_a_dict():
+    indexes = [3, 7, 8, 20, 21]
+    table = TaskTable([Task(index, task()) for index in indexes])
+    assert table.indexes() == [one.index for one in table.values()] == indexes
+    assert [index for index in range(-1, 30) if index in table] == indexes
+    assert [index for index in range(-1, 30) if table.get(index) is not None] == indexes
+    assert [one.index for one in table.scan(8)] == [8, 20, 21]
+    for index in (-1, 9, 22):
+        with pytest.raises(KeyError):
+            table[index]
+
+
+def test_single_tasks_of_a_part_are_decoded_as_the_whole_is():
+    signed = TaskSpec(KIND_PROGRAM, "é", -1, bytes(70_000), [6, 0], 2, TaskOptions(2.0), True, None, b"sign")
+    hinted = TaskSpec(KIND_PROGRAM, "h", -1, b"", [], 1, TaskOptions(), False, Hints(2.0, (5,)))
+    specs = [data(), call(5, 1), signed, hinted]
+    rows = PartRows(part(*specs, first=5, name="job", more={1: b"2"}).to_wire())
+    assert [rows.spec(position) for position in range(4)] == specs
