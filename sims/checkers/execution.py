@@ -235,7 +235,8 @@ class VersionChecker(Checker):
         orders = self._ordered.get((host.index, host.epoch, task.job, task.task, task.attempt))
         if orders is None:
             return
-        for ordered in orders:
+        # Two leaders may use one attempt number for a run and for a comparison, which has other inputs.
+        for ordered in [one for one in orders if len(one) == len(used)]:
             if all([wanted in (None, digest) for wanted, digest in zip(ordered, used, strict=True)]):
                 return
         self.fail("S8", f"{self.name(host)} runs task {task.task} on other inputs than ordered")

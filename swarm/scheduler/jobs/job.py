@@ -68,6 +68,7 @@ class Job:
         disagreement: why one of those cannot go on at present, "" when all can.
         lacking: READY tasks that wait for such data -> which.
         ready: per class, a heap of `HeapKeys`; stale entries are skipped when popped.
+        wanted_runs: kinds of begun tasks with a quorum that lack a run -> whether a node could take it.
         planned_kinds: classes of the READY tasks that a plan holds; those are in no heap meanwhile.
         is_in_order: whether ready tasks start in the order of their submission: all ranks stay 0.
         caller: the run of a function that submits it, None for others; it ends with that.
@@ -123,6 +124,7 @@ class Job:
         self.ready: list[list[int]] = []
         self._keys: Final = HeapKeys()
         self.planned_kinds: dict[int, bool] = {}
+        self.wanted_runs: dict[TaskOptions, bool] = {}
         self.priority, self.ready_count = 0, 0
         self.suspended_tasks: dict[int, bool] = {}
         self.done, self.failed, self.cancelled, self.running, self.data = 0, 0, 0, 0, 0

@@ -779,10 +779,8 @@ class Scheduler:
         if self._records.has_fresh():
             self.custody.want_spread(now)
         jobs = list(self.jobs.values())
-        self._validator.serve(self.jobs, now)
+        self._validator.begin_pass(self.jobs, now)
         self.dispatcher.place(jobs, now)
-        if self.dispatcher.redundancy.has_news:
-            self._validator.serve(self.jobs, now)
         self._stragglers.look(now)
         self.dispatcher.experience.look(now)
         for job in jobs:

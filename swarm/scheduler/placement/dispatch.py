@@ -159,10 +159,18 @@ class Dispatcher:
         self.planner.begin(jobs, self.workers, now)
         shares.begin(jobs, self.workers, now)
         while (served := shares.next_job()) is not None:
-            shares.end_turn(self._place_some(served, shares.most, now))
+            shares.end_turn(self._take_turn(served, shares.most, now))
         for node, attempts in shares.finish(now).items():
             self.retract(node, attempts)
         self.planner.finish(now)
+
+    def _take_turn(self, job: Job, most: int, now: float) -> int:
+        """Give out so many runs of a job at most; those of begun tasks with a quorum go first."""
+        if not job.has_validation:
+            return self._place_some(job, most, now)
+        placed = self.redundancy.give_runs(job, most, now)
+        placed += self._place_some(job, most - placed, now)
+        return placed + self.redundancy.give_runs(job, most - placed, now)
 
     def _place_some(self, job: Job, most: int, now: float) -> int:
         course = self.planner.prepare(job, now)

@@ -1,11 +1,12 @@
 """Which nodes may run a task with a quorum, and the order to compare two of its results.
 
 The first run of such a task is given out like any other task. From then on the task is *open*, and
-`swarm.scheduler.validation.validator` gives out its other runs before every pass.
+`swarm.scheduler.validation.validator` gives out its other runs, in the turns of its job.
 """
 
 from __future__ import annotations
 
+from abc import ABC, abstractmethod
 from typing import Final, final
 
 from swarm.core.ids import JobId, NodeId, borrowed_output
@@ -25,6 +26,14 @@ UNSERVED_MAX: Final = 256
 """No task of a job is begun while so many of its open tasks wait for a node: each pass looks at them all."""
 
 
+class RunGiver(ABC):
+    """Knows what open tasks lack."""
+
+    @abstractmethod
+    def give_next(self, job: Job, task: Task, now: float) -> bool:
+        """Give out one run or comparison of an open task; return False if none is lacking or finds a node."""
+
+
 @final
 class Redundancy:
     """The open tasks, and the nodes that they may go to.
@@ -32,14 +41,16 @@ class Redundancy:
     Attributes:
         open: by job, the tasks that are begun and have no accepted result.
         unserved: by job, how many of them got no node for a run in this pass.
-        has_news: whether a task was opened since the validator looked.
+        due: by job, those that may still get a run in this pass.
+        giver: the validator.
     """
 
     def __init__(self, config: SchedulerConfig) -> None:
         self._config: Final = config
         self.open: Final[dict[JobId, dict[int, Task]]] = {}
         self.unserved: Final[dict[JobId, int]] = {}
-        self.has_news = False
+        self.due: Final[dict[JobId, dict[int, Task]]] = {}
+        self.giver: RunGiver | None = None
         self._platforms: Final[dict[NodeId, str]] = {}
 
     def begin(self, job: Job, task: Task) -> Tally:
@@ -54,8 +65,20 @@ class Redundancy:
             tally.winner = None
             tally.lose(None)
         self.open.setdefault(job.job, {})[task.index] = task
-        self.has_news = True
+        self.due.setdefault(job.job, {})[task.index] = task
         return tally
+
+    def give_runs(self, job: Job, most: int, now: float) -> int:
+        """Give out up to `most` runs and comparisons that the open tasks of a job lack; return how many."""
+        due, giver = self.due.get(job.job), self.giver
+        placed = 0
+        while due and giver is not None and placed < most:
+            index = next(iter(due))
+            if giver.give_next(job, due[index], now):
+                placed += 1
+            else:
+                del due[index]
+        return placed
 
     def note_given(self, job: Job, task: Task, worker: Worker, now: float) -> None:
         """Take that a node has a run of a task."""

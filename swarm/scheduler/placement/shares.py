@@ -179,7 +179,8 @@ class Shares:
         accounts: dict[str, Account] = {}
         self._active = []
         for job in jobs:
-            is_active = job.ready_count > 0 and not (job.verdict or job.is_suspended)
+            is_waiting = job.ready_count > 0 or len(job.wanted_runs) > 0
+            is_active = is_waiting and not (job.verdict or job.is_suspended)
             if not is_active and not (job.running and job.cpus_running > 0):
                 continue
             name = job.account
@@ -347,9 +348,10 @@ def _could_start(worker: Worker, options: TaskOptions) -> bool:
 
 def _ready_kinds(job: Job) -> list[TaskOptions]:
     """Return the options of a job's tasks that wait for cores."""
-    if not job.ready_count:
+    if not (job.ready_count or job.wanted_runs):
         return []
     kinds = [
         options for options, klass in job.classes.items() if job.ready[klass] or klass in job.planned_kinds
     ]
+    kinds.extend([options for options, fits in job.wanted_runs.items() if fits and options not in kinds])
     return [options for options in kinds if options.cpus and not options.is_process]

@@ -27,6 +27,7 @@ from swarm.scheduler.jobs.task_graph import expected_inputs_digest
 from swarm.scheduler.jobs.task_states import DONE, Task
 from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.placement.node_choice import choose_worker, lacking_data, without_failed_builds
+from swarm.scheduler.placement.redundancy import RunGiver
 from swarm.scheduler.placement.workers import Worker
 from swarm.scheduler.records.core import JobRecords
 from swarm.scheduler.recovery.earlier_winners import CHOOSER, choice_of
@@ -43,7 +44,7 @@ LACKING_PAUSE_S: Final = 0.5
 
 
 @final
-class Validator:
+class Validator(RunGiver):
     """Serves the open tasks of `swarm.scheduler.placement.redundancy`.
 
     Attributes:
@@ -64,6 +65,7 @@ class Validator:
         self._records: Final = records
         self._reputation: Final = reputation
         self._names: Final = names
+        self._redundancy.giver = self
         self.due_at = math.inf
 
     # Facts
@@ -138,7 +140,7 @@ class Validator:
             del tasks[index]
         if not tasks:
             self.forget_job(job.job)
-            job.disagreement = ""
+            job.disagreement, job.wanted_runs = "", {}
         return [tasks[index] for index in sorted(tasks)]
 
     def give_up(self, job: Job, task: Task) -> None:
@@ -211,45 +213,60 @@ class Validator:
 
     # Runs
 
-    def serve(self, jobs: dict[JobId, Job], now: float) -> None:
-        """Give out the runs and comparisons that open tasks lack."""
+    def begin_pass(self, jobs: dict[JobId, Job], now: float) -> None:
+        """Find the open tasks that lack a run or a comparison, so that their jobs get turns in this pass."""
         self.due_at = math.inf
-        for job_id in list(self._redundancy.open):
+        redundancy = self._redundancy
+        for job_id in list(redundancy.open):
             job = jobs[job_id]
-            job.disagreement = ""
+            job.disagreement, job.wanted_runs = "", {}
             tasks = self.open_tasks(job)
-            if tasks and not job.verdict and not job.is_suspended:
-                served = [self._serve(job, task, now) for task in tasks]
-                self._redundancy.unserved[job_id] = served.count(False)
-        self._redundancy.has_news = False
+            if not tasks:
+                continue
+            redundancy.unserved[job_id], redundancy.due[job_id] = 0, {}
+            for task in [] if job.verdict or job.is_suspended else tasks:
+                tally, options = task.tally, task.spec.options
+                step = self._lacking_step(job, task, now)
+                if tally is None or step is None:
+                    continue
+                redundancy.due[job_id][task.index] = task
+                if not job.wanted_runs.get(options, False):
+                    unused = redundancy.unused(task, tally, self._dispatcher.workers)
+                    job.wanted_runs[options] = step.kind == COMPARE or len(unused) > 0
 
-    def _serve(self, job: Job, task: Task, now: float) -> bool:
-        """Give out what one task lacks; return False when it waits for a node."""
+    def give_next(self, job: Job, task: Task, now: float) -> bool:
+        tally, step = task.tally, self._lacking_step(job, task, now)
+        if tally is None or step is None:
+            return False
+        if tally.rules.deadline_s:
+            self.due_at = min(self.due_at, now + tally.rules.deadline_s)
+        if step.kind == COMPARE:
+            is_given = self._compare(job, task, tally, step.votes, now)
+        else:
+            is_given = self._run(job, task, tally, now)
+        if not is_given:
+            self._redundancy.unserved[job.job] = self._redundancy.unserved.get(job.job, 0) + 1
+        return is_given
+
+    def _lacking_step(self, job: Job, task: Task, now: float) -> Step | None:
+        """Return the next step of a task if it wants a run or a comparison now; note when to look again."""
         tally = task.tally
-        step = None if tally is None else self._step(job, task, tally)
+        step = None if tally is None or task.is_final() else self._step(job, task, tally)
         if tally is None or step is None or task.index in job.suspended_tasks:
-            return True
+            return None
         if tally.winner is not None or step.kind not in (RUN, COMPARE):
             self.due_at = now  # it is judged in the next pass
-            return True
+            return None
         is_comparing = step.kind == COMPARE
-        lacking = (1 if is_comparing else step.runs) - self._count_timely(job, task, tally, is_comparing, now)
-        if lacking <= 0:
-            return True
+        if self._count_timely(job, task, tally, is_comparing, now) >= (1 if is_comparing else step.runs):
+            return None
         if job.has_brought and not is_comparing and lacking_data(job, task) >= 0:
             job.lacking[task.index] = lacking_data(job, task)
             task.not_before = max(task.not_before, now + LACKING_PAUSE_S)
         if task.not_before > now:
             self.due_at = min(self.due_at, task.not_before)
-            return True
-        if tally.rules.deadline_s:
-            self.due_at = min(self.due_at, now + tally.rules.deadline_s)
-        if is_comparing:
-            return self._compare(job, task, tally, step.votes, now)
-        for _ in range(lacking):
-            if not self._run(job, task, tally, now):
-                return False
-        return True
+            return None
+        return step
 
     def _count_timely(self, job: Job, task: Task, tally: Tally, is_comparing: bool, now: float) -> int:
         """Return how many runs, or else comparisons, are under way and within the deadline."""
@@ -296,7 +313,7 @@ class Validator:
                 failure = Failure(ERROR_NODE, "", "no node could fetch its result to compare it", "", b"")
                 tally.add(Completion(task.index, task.attempts, lost, b"", 0.0, None, failure))
             self.due_at = now
-            return True
+            return False
         able = [worker for worker in able if worker.node not in task.running.values()]
         able = [worker for worker in able if not worker.quarantine] or able
         able = [worker for worker in able if worker.node not in (task.failed_on or {})] or able
@@ -315,6 +332,7 @@ class Validator:
         """Forget a job that is gone."""
         self._redundancy.open.pop(job, None)
         self._redundancy.unserved.pop(job, None)
+        self._redundancy.due.pop(job, None)
 
 
 def _reaches(worker: Worker, holders: list[NodeId], now: float) -> bool:

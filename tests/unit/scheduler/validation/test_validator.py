@@ -209,7 +209,7 @@ def test_large_results_that_a_new_leader_cannot_fetch_are_made_again_and_no_link
     lead_again(env)
     for worker in env.core.dispatcher.workers.values():
         worker.is_legacy = False
-    env.submit(bag(1), OTHER_JOB)  # brings about a pass
+    env.submit(bag(1, options=TaskOptions(tags=("nowhere",))), OTHER_JOB)  # brings about a pass
     assert [one.node for one in env.take_given() if one.order.kind == KIND_COMPARISON] == [A]
     env.lost(A, 0, B)
     env.wait(1.0)
