@@ -160,18 +160,17 @@ def look_for(bug: Bug, folder: Path, likely: Sequence[int] = ()) -> Finding:
     """
     place = plant(bug, folder)
     allowed = range(bug.first, bug.first + bug.seeds)
-    ran = 0
+    rows: list[dict[str, Any]] = []
     for seeds in [*[range(seed, seed + 1) for seed in likely if seed in allowed], allowed]:
-        rows = _soak(bug, place, seeds)
-        ran += len(rows)
-        last = rows[-1]
-        if last["checker"] in bug.checkers:
+        rows += _soak(bug, place, seeds)
+        if rows[-1]["checker"] in bug.checkers:
             break
     shutil.rmtree(place)
+    last = rows[-1]
     return Finding(
         checker=last["checker"],
         seed=last["seed"],
-        seeds=ran,
+        seeds=len(rows),
         text=last["text"],
         is_expected=last["checker"] in bug.checkers,
     )
