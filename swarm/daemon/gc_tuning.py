@@ -5,13 +5,15 @@ from __future__ import annotations
 import gc
 from typing import Final
 
-FULL_PASS_EVERY: Final = 200
+YOUNG_OBJECTS: Final = 5000
+"""More than a batch of messages makes, so that most are gone before the collector looks at them."""
+FULL_PASS_EVERY: Final = 30
 """Passes over all objects took a quarter of the time in which a new leader heard of 30,000 tasks."""
 
 
 def calm_collector() -> None:
-    """Leave out for good what was made so far, and look at old objects seldom; young ones as before."""
+    """Leave out for good what was made so far, and look at objects less often, at old ones seldom."""
     gc.collect(0)
     gc.freeze()
     young, middle, old = gc.get_threshold()
-    gc.set_threshold(young, middle, old and FULL_PASS_EVERY)
+    gc.set_threshold(young and YOUNG_OBJECTS, middle, old and FULL_PASS_EVERY)

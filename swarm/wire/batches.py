@@ -11,14 +11,17 @@ _NUMBER_BYTES: Final = 5
 
 def weight_of(value: object) -> int:
     """Return about how many bytes a value takes on the wire; lists count what is in them."""
-    if isinstance(value, (bytes, str)):
-        return len(value) + _NUMBER_BYTES
-    if isinstance(value, list):
-        total = _NUMBER_BYTES
-        for item in value:
+    if not isinstance(value, list):
+        return len(value) + _NUMBER_BYTES if isinstance(value, (bytes, str)) else _NUMBER_BYTES
+    total = _NUMBER_BYTES
+    for item in value:
+        if isinstance(item, int):  # most are
+            total += _NUMBER_BYTES
+        elif isinstance(item, bytes):
+            total += len(item) + _NUMBER_BYTES
+        else:
             total += weight_of(item)
-        return total
-    return _NUMBER_BYTES
+    return total
 
 
 def cut_rows(rows: list[object], rows_max: int = ROWS_MAX, bytes_max: int = BYTES_MAX) -> list[list[object]]:

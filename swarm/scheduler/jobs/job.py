@@ -14,6 +14,7 @@ J5 The counters of the job equal a recount.
 from __future__ import annotations
 
 import heapq
+import math
 from typing import Final, final
 
 from swarm.core.ids import INDEX_MAX, AttemptKey, JobId, NodeId
@@ -82,6 +83,8 @@ class Job:
         is_withheld: whether its keepers do not have its end on their disks yet, so that nobody is told of it.
         records: nodes that keep the job's record -> what they keep.
         updates: completions that watchers have not been told yet.
+        told_gist, progress_at: the state, parts and reason that they were told last, and from when they may be
+            sent an update that has nothing new but counts.
         history: when and where its tasks ran.
         released: tasks whose outputs nobody needs any more; the scheduler tells their holders.
         stopped: (task, attempt, node) of attempts that are of no use any more; the scheduler cancels them.
@@ -138,6 +141,7 @@ class Job:
         self.offered: dict[NodeId, bool] = {}
         self.records: dict[NodeId, Holding] = {}
         self.updates: list[Completion] = []
+        self.told_gist, self.progress_at = ("", 0, ""), -math.inf
         self.details, self.history = FailureDetails(), History()
         self.released: list[int] = []
         self.stopped: list[tuple[int, int, NodeId]] = []
@@ -504,6 +508,7 @@ class Job:
             return
         del task.running[attempt]
         if not task.running:
+            task.running.clear()  # frees its table
             self.running -= 1
             self.cpus_running -= task.spec.options.cpus
 

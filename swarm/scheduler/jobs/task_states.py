@@ -31,6 +31,8 @@ CANCELLED: Final = 5
 OTHERS_MAX: Final = 10
 """Successes that lost, of which a task keeps the digests."""
 
+_NO_NODE: Final = bytes(NODE_ID_SIZE)
+
 STATE_NAMES: Final = ["waiting", "ready", "running", "done", "failed", "cancelled"]
 
 
@@ -110,7 +112,7 @@ class Task:
         self.node_deaths = 0
         self.failures = 0
         self.failure: Failure | None = None
-        self.ran_on: NodeId = bytes(NODE_ID_SIZE)
+        self.ran_on: NodeId = _NO_NODE
         self.duration_s = 0.0
         self.is_kept = spec.is_kept
         self.is_released = False

@@ -786,7 +786,7 @@ class Scheduler:
         for job in jobs:
             self._end_uncalled(job, now)
             if job.changed:
-                self.watches.tell_news(job)
+                earliest = min(earliest, self.watches.tell_news(job, now))
         self.dispatcher.steal(now)
         earliest = min(earliest, self.dispatcher.planner.wake_at)
         if earliest < math.inf:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from typing import Final, final
 
 from swarm.core.effects import Effect, Message
@@ -26,6 +27,10 @@ ROW_BYTES: Final = 128
 """Of rows about tasks in one answer, about, and of a row without its name and error."""
 UNKNOWN_LOGS_MAX: Final = 64
 """Jobs that are not known, of which output is kept."""
+PROGRESS_PAUSE_S: Final = 0.1
+PROGRESS_BURST_S: Final = 8 * PROGRESS_PAUSE_S
+"""A token bucket for updates that bring nothing but counts: a graph of tiny tasks has some after each pass,
+and a message costs the leader and the client more than a task."""
 
 
 @final
@@ -149,16 +154,27 @@ class Watches:
         for node in self.watchers(job):
             self.tell_forgotten(job, verdict, node, why)
 
-    def tell_news(self, job: Job) -> None:
-        """Send what changed since the last time to all watchers who have been sent the whole before."""
+    def tell_news(self, job: Job, now: float) -> float:
+        """Send what changed since the last time to all watchers who have been sent the whole before.
+
+        Returns:
+            When to call this again for counts that were held back; infinity when there are none.
+        """
         if _is_unknown(job):
-            return
+            return math.inf
+        gist = (job.state(), job.parts_added, job.told_reason())
+        if job.running and not job.updates and gist == job.told_gist:
+            if now < job.progress_at:
+                return job.progress_at
+            job.progress_at = max(job.progress_at, now - PROGRESS_BURST_S) + PROGRESS_PAUSE_S
+        job.told_gist = gist
         watchers = self._told(job.job)
         updates = job.updates
         job.updates = []
         job.changed = False
         if watchers:
             self._tell(job, watchers, updates, False)
+        return math.inf
 
     def _tell(self, job: Job, nodes: list[NodeId], completions: list[Completion], is_whole: bool) -> None:
         rows: list[object] = []

@@ -8,6 +8,7 @@ from swarm.scheduler.leader.job_output import OutputLog
 from swarm.scheduler.leader.results import results_of
 from swarm.scheduler.leader.subscriptions import (
     LISTED_BYTES_MAX,
+    PROGRESS_PAUSE_S,
     Watches,
     completion_of,
     details_of,
@@ -31,6 +32,7 @@ from tests.unit.scheduler.scheduler_builder import (
     part,
     task,
 )
+from tests.unit.scheduler.scheduler_env import SchedulerEnv
 from tests.unit.scheduler.scheduler_env import Update
 
 
@@ -46,7 +48,7 @@ def updates(watches: Watches, node: bytes = ONE) -> list[Update]:
 def watched(build: JobBuilder) -> Watches:
     watches = Watches(1000)
     watches.watch(JOB, ONE)
-    watches.tell_news(build.job)
+    watches.tell_news(build.job, 0.0)
     watches.take_effects()
     return watches
 
@@ -67,10 +69,10 @@ def test_news_are_told_once_and_to_all() -> None:
     watches = watched(build)
     watches.watch(JOB, TWO)
     build.finish(0)
-    watches.tell_news(build.job)
+    watches.tell_news(build.job, 0.0)
     effects = watches.take_effects()
     assert [effect.peer for effect in effects if isinstance(effect, Message)] == [ONE, TWO]
-    watches.tell_news(build.job)
+    watches.tell_news(build.job, 0.0)
     (update,) = updates(watches)
     assert update.tasks == []
     assert not update.is_whole
@@ -80,7 +82,7 @@ def test_without_watchers_news_are_forgotten() -> None:
     build = JobBuilder(bag(1))
     watches = Watches(1000)
     build.finish(0)
-    watches.tell_news(build.job)
+    watches.tell_news(build.job, 0.0)
     assert watches.take_effects() == []
     assert build.job.updates == []
     assert not build.job.changed
@@ -107,7 +109,7 @@ def test_who_no_longer_watches_is_told_nothing() -> None:
     watches.drop_job(JOB)
     watches.unwatch(JOB, ONE)
     build.finish(0)
-    watches.tell_news(build.job)
+    watches.tell_news(build.job, 0.0)
     assert watches.take_effects() == []
 
 
@@ -287,3 +289,24 @@ def test_of_more_tasks_than_one_answer_holds_the_first_are_listed() -> None:
     assert [row["task"] for row in rows] == [0, 1]
     assert str(details["reason"]).startswith("the tasks from 2 on are not listed")
     assert "reason" in details_of(build.job, 0.0, {}, only=2)
+
+
+def test_mere_counts_are_told_ten_times_a_second_and_everything_else_at_once() -> None:
+    env = SchedulerEnv(2)
+    env.submit(part(*[task(kept=index == 40) for index in range(50)]))
+    env.watch()
+    given = env.take_given()
+
+    def finish_until(count: int) -> None:
+        while env.job().done < count:
+            env.done(given.pop(0))
+            given.extend(env.take_given())
+
+    finish_until(30)
+    assert len(env.take_updates()) < 15
+    env.wait(2 * PROGRESS_PAUSE_S)
+    assert [update.counts[1] for update in env.take_updates()] == [30]
+    finish_until(41)
+    assert env.take_updates()[-1].tasks == [40]
+    finish_until(50)
+    assert env.take_updates()[-1].counts == [50, 50, 0, 0]
