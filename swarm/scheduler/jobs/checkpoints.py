@@ -154,11 +154,8 @@ def _choose(job: Job, config: SchedulerConfig) -> _Plan | None:
 
 
 def _may_free_enough(job: Job, least_bytes: int) -> bool:
-    """Return False when no plan can pay, at a fraction of the cost of one; so while all futures are held.
-
-    A plan unpacks all tasks, so it has to free more than that takes.
-    """
-    freed, staying = -TASK_BYTES * job.tasks.packed_count, 0
+    """Return False when no plan can pay, at a fraction of the cost of one; so while all futures are held."""
+    freed, staying = 0, job.tasks.packed_count
     for task in job.tasks.unpacked():
         if not task.is_final():
             staying += 1

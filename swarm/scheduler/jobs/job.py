@@ -83,7 +83,7 @@ class Job:
         is_withheld: whether its keepers do not have its end on their disks yet, so that nobody is told of it.
         records: nodes that keep the job's record -> what they keep.
         updates: completions that watchers have not been told yet.
-        told_gist, progress_at: the state, parts and reason that they were told last, and from when they may be
+        told_gist, progress_at: the state, parts and reason that they were told last, and when they may be
             sent an update that has nothing new but counts.
         history: when and where its tasks ran.
         released: tasks whose outputs nobody needs any more; the scheduler tells their holders.
@@ -635,9 +635,7 @@ class Job:
 
     def _is_needed(self, task: Task) -> bool:
         """Return whether somebody needs the outputs, or a part that is to come may: a session says if so."""
-        is_used = (
-            task.is_kept or task.consumers_left > 0 or (len(self._pinned) > 0 and task.index in self._pinned)
-        )
+        is_used = task.is_kept or task.consumers_left > 0 or task.index in self._pinned
         return is_used or not (self.is_session or self.has_all_parts())
 
     # Views

@@ -32,8 +32,7 @@ from tests.unit.scheduler.scheduler_builder import (
     part,
     task,
 )
-from tests.unit.scheduler.scheduler_env import SchedulerEnv
-from tests.unit.scheduler.scheduler_env import Update
+from tests.unit.scheduler.scheduler_env import SchedulerEnv, Update
 
 
 def updates(watches: Watches, node: bytes = ONE) -> list[Update]:
