@@ -149,6 +149,10 @@ class Outbox:
         end: ends this executor; called, in any thread, when the node is gone and nobody is left to tell, and
             when a run prints too much: no task can catch that, and the page tells the node why.
         output_bytes: see `Limits.output_bytes`.
+
+    Attributes:
+        due: when the timer writes everything, by `time.monotonic`.
+        may_hold_back: somebody has asked for the timer, as whoever holds something back does; to be cleared.
     """
 
     def __init__(
@@ -168,11 +172,12 @@ class Outbox:
         self._gathering = threading.RLock()
         self._is_sending = False
         self._is_gathering = False
-        self._due = math.inf
+        self.due = math.inf
         self._timer = threading.Condition(threading.RLock())
-        self._thread: threading.Thread | None = None
+        self._flusher: threading.Thread | None = None
         self._streams: list[Pushed] = []
         self.is_owner = True
+        self.may_hold_back = False
 
     @property
     def handle(self) -> int:
@@ -225,18 +230,19 @@ class Outbox:
 
     def flush_within(self, delay_s: float) -> None:
         """Make sure that everything is written at latest after `delay_s` seconds, whatever the task does."""
+        self.may_hold_back = True
         due = time.monotonic() + delay_s
-        if self._due <= due:
+        if self.due <= due:
             return
         with self._timer:
-            self._due = due
-            if self._thread is None:
-                self._thread = threading.Thread(target=self._flush_when_due, daemon=True, name="swarm-outbox")
+            self.due = due
+            if self._flusher is None:
+                self._flusher = threading.Thread(target=self._flush_when_due, daemon=True, name="swarm-outbox")
                 try:
-                    self._thread.start()
+                    self._flusher.start()
                 except RuntimeError:  # no memory for a thread
-                    self._thread = None
-                    self._due = math.inf
+                    self._flusher = None
+                    self.due = math.inf
                     self.flush()
                     return
             self._timer.notify()
@@ -301,9 +307,9 @@ class Outbox:
     def _flush_when_due(self) -> None:
         while True:
             with self._timer:
-                while (wait_s := self._due - time.monotonic()) > 0:
+                while (wait_s := self.due - time.monotonic()) > 0:
                     self._timer.wait(None if wait_s == math.inf else wait_s)
-                self._due = math.inf
+                self.due = math.inf
             for stream in self._streams:
                 stream.push()
             self.flush()

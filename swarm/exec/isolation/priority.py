@@ -14,6 +14,7 @@ import platform
 import resource
 import signal
 import sys
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any, Final
 
@@ -93,11 +94,10 @@ def forbid_core_dumps() -> None:
         resource.setrlimit(resource.RLIMIT_CORE, (0, resource.getrlimit(resource.RLIMIT_CORE)[1]))
 
 
-def flush_c_streams() -> None:
-    """Push out what C code in this process has printed and its library still holds."""
+def c_stream_flusher() -> Callable[[], object]:
+    """Return what pushes out the text that C code in this process has printed and its library still holds."""
     library = _c_library()
-    if library is not None:
-        library.fflush(None)
+    return (lambda: None) if library is None else functools.partial(library.fflush, None)
 
 
 def _write(path: str, text: str) -> bool:

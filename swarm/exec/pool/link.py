@@ -17,14 +17,13 @@ from typing import Final
 
 import trio
 
-from swarm.core.effects import ExecutorTask, InputValue
+from swarm.core.effects import ExecutorTask
 from swarm.core.errors import DecodeError
-from swarm.core.ids import object_path, short
 from swarm.exec.ipc.outbox import FloodGauge, OutboxPage, create_page
 from swarm.exec.ipc.permits import PermitPipe
 from swarm.exec.pool.cgroups import ExecutorGroup
 from swarm.exec.pool.watchdog import Asked
-from swarm.exec.worker.function_table import RecentFunctions
+from swarm.exec.worker.run_frames import RunFrames
 from swarm.wire.executor_frames import (
     BESIDE,
     CHECKPOINT,
@@ -34,12 +33,10 @@ from swarm.wire.executor_frames import (
     OUTPUT,
     READY,
     RECALLED,
-    RUN,
     ExecutorFrameReader,
-    pack_executor_frame,
 )
 from swarm.wire.live import STREAM_ITEMS, STREAM_PROGRESS
-from swarm.wire.messages import KIND_PROCESS, KIND_PYTHON
+from swarm.wire.messages import KIND_PROCESS
 
 _FRAME_SIZES: Final = {LEFT: 2, BESIDE: 3, CHECKPOINT: 3, DONE: 4, FAILED: 4, OUTPUT: 4}
 RECEIVE_SIZE: Final = 256 * 1024
@@ -115,9 +112,7 @@ class ExecutorLink:
         self._reader = ExecutorFrameReader()
         self._received = 0
         self._read_ahead = 0  # of these bytes, how many came from the page and have yet to come as well
-        self._functions: RecentFunctions[bool] = RecentFunctions()
-        self._job = (b"", "")
-        self._function_file = ((b"", 0, 0), "")
+        self._frames = RunFrames()
         self._backlog = bytearray()
         self._wake = trio.Event()
         self._tail = b""
@@ -155,10 +150,14 @@ class ExecutorLink:
 
     def send_nowait(self, tasks: list[ExecutorTask]) -> bool:
         """Give tasks to the executor; False when too much is waiting already (nothing is sent then)."""
-        data = b"".join([pack_executor_frame(self._run_frame(task)) for task in tasks])
+        data, handles = self._frames.pack(tasks)
         if len(self._backlog) + len(data) > BACKLOG_SIZE_MAX and self._backlog:
             return False
-        self._permits.give([task.handle for task in tasks])
+        for task in self._frames.changes:
+            asked = Asked(task.memory_bytes, task.cpus, task.disk_bytes, task.kind == KIND_PROCESS)
+            self._asked.append((task.handle, asked))
+        self._frames.changes.clear()
+        self._permits.give(handles)
         self._open_count += len(tasks)
         sent = 0
         if not self._backlog:
@@ -186,49 +185,6 @@ class ExecutorLink:
             recalled, self._recalled = self._recalled, []
             self._open_count -= len(recalled)
             self._deliver(self, [[RECALLED, recalled]])
-
-    def _run_frame(self, task: ExecutorTask) -> list[object]:
-        if task.job != self._job[0]:
-            self._job = (task.job, short(task.job))
-        function: list[object] | None = None
-        if task.function is not None:
-            digest = task.function.digest
-            if self._functions.get(digest):
-                if task.function.name != self._function_file[0]:
-                    self._function_file = (task.function.name, object_path(task.function.name))
-                function = [digest, task.function.encoding, None, self._function_file[1]]
-            else:
-                function = _wire_input(task.function)
-                self._functions.put(digest, True)
-        inputs = [_wire_input(value) for value in task.inputs] if task.inputs else []
-        stem = f"{self._job[1]}.{task.task}"
-        is_process = task.kind == KIND_PROCESS
-        asked = (task.memory_bytes, task.cpus, task.disk_bytes, is_process)
-        if asked != self._asked[-1][1]:
-            self._asked.append((task.handle, Asked(*asked)))
-        frame: list[object] = [
-            RUN,
-            task.handle,
-            KIND_PYTHON if is_process else task.kind,
-            task.name,
-            function,
-            task.payload,
-            inputs,
-            task.output_count,
-            stem,
-            task.memory_bytes,
-            task.cpus,
-            task.disk_bytes,
-            task.environment,
-            task.attempt,
-        ]
-        if task.units or task.restored or task.signature:
-            frame.append(task.units)
-        if task.restored or task.signature:
-            frame.append(task.restored)
-        if task.signature:
-            frame.append(task.signature)
-        return frame
 
     async def write(self) -> None:
         """Write what did not fit at once, for as long as the executor lives."""
@@ -406,8 +362,3 @@ def _open_pipe(opened: contextlib.ExitStack) -> tuple[int, int]:
     for end in ends:
         opened.callback(os.close, end)
     return ends
-
-
-def _wire_input(value: InputValue) -> list[object]:
-    name = object_path(value.name) if value.data is None else None
-    return [value.digest, value.encoding, value.data, name]

@@ -27,17 +27,21 @@ from swarm.exec.runtime.staging import Staged
 from swarm.exec.runtime.task_data import OutputWriter, TaskInput
 from swarm.serialization.labels import Labelled, in_order
 from swarm.serialization.namespaces import Namespaces
-from swarm.serialization.serialize import InputId, dump_pieces, function_name, load_call
+from swarm.serialization.serialize import PROTOCOL, InputId, dump_pieces, function_name, load_call
 from swarm.serialization.shared_parts import part_of
-from swarm.wire.facts import Failure, Output
+from swarm.wire.facts import Failure, Output, digest_of
 from swarm.wire.live import WARNING
 from swarm.wire.messages import (
+    ENCODING_PICKLE,
     ERROR_FUNCTION,
     ERROR_RESULT,
     ERROR_TASK,
+    INLINE_SIZE_MAX,
 )
 
 _KEYS_SHOWN_MAX: Final = 8
+_GLOBAL_OPCODE: Final = pickle.STACK_GLOBAL[0]
+_NUMBERS: Final = frozenset([int, float, bool, type(None)])
 
 
 class PythonRunner:
@@ -46,13 +50,17 @@ class PythonRunner:
     Args:
         teller: is told the items of generators and warnings, and has the notes of the task in progress.
         functions: the functions of this executor.
+        store: where large outputs go.
     """
 
-    def __init__(self, teller: Teller, functions: FunctionCache) -> None:
+    def __init__(self, teller: Teller, functions: FunctionCache, store: Path) -> None:
         self._teller = teller
         self._functions = functions
-        self._log_levels: dict[str, int] = {}
-        self._pid = os.getpid()
+        self._store = store
+        self._job = "."  # with which the stems of the last task's job begin
+        self._log_levels: dict[str, int] | None = None
+        self._is_forked = False
+        os.register_at_fork(after_in_child=self._on_forked)
         self._mask = os.umask(0o077)  # it is read by setting it
         os.umask(self._mask)
         child_processes.install()
@@ -61,15 +69,14 @@ class PythonRunner:
         self,
         frame: list[Any],
         inputs: list[TaskInput],
-        writer: OutputWriter,
         folder: WorkFolder | WorkingCopy,
-        settle: Callable[[None], None] | None = None,
-    ) -> list[Output]:
-        """Run one task and return its outputs.
+        settle: Callable[[None], None] | None,
+    ) -> list[object]:
+        """Run one task and return its outputs as they travel.
 
         Args:
             frame: of the task, with its function as a `TaskInput` that was noted.
-            inputs, writer: of the task.
+            inputs: of the task.
             folder: its current directory.
             settle: may fail it when the function has returned; see `swarm.exec.runtime.usage_check`.
 
@@ -77,50 +84,103 @@ class PythonRunner:
             AttemptFailed: for whatever reason it has none.
         """
         name, function, payload, _, output_count, stem = frame[3:9]
-        is_other_job = self._functions.enter(stem.partition(".")[0])
-        folder.enter()
+        if not stem.startswith(self._job):
+            self._enter_job(stem.partition(".")[0])
+        if not folder.is_entered:
+            folder.enter()
         try:
             loaded = self._load_function(name, function)
-            if loaded.log_levels != self._log_levels or is_other_job:
-                set_levels(loaded.log_levels)
-                self._log_levels = loaded.log_levels
-            call, given = loaded.call, _Arguments(inputs, payload, loaded)
+            is_plain = not (inputs or loaded.parts or _GLOBAL_OPCODE in payload)  # as of most tiny tasks
+            given = None if is_plain else _Arguments(inputs, loaded)
+            child_processes.enter_call(loaded.namespaces if given is None else given.namespaces)
             try:
-                result = self._call(call, given, name, output_count)
+                result = self._call(loaded.call, payload, given, name, output_count)
                 if settle is not None:
                     settle(None)
-                labels = call.labels if isinstance(call, Labelled) else ()
-                outputs, has_staged = _outputs_of(name, result, output_count, labels, writer)
+                outputs, has_staged = self._outputs_of(result, loaded.call, name, output_count, stem)
             finally:
-                given.close()
+                if given is not None:
+                    given.close()
+                if loaded.of_modules:
+                    loaded.keep_module_state()
         finally:
             left = folder.leave()
         if left and not has_staged:  # who stages a file knows what becomes of the others
+            call = loaded.call
             self._warn_of_file(call.function if isinstance(call, Labelled) else call, name, left)
         return outputs
 
+    def _on_forked(self) -> None:
+        self._is_forked = True
+
+    def _enter_job(self, job: str) -> None:
+        self._functions.enter(job)
+        self._job, self._log_levels = f"{job}.", None
+
     def _load_function(self, name: str, function: TaskInput) -> LoadedFunction:
         try:
-            return self._functions.load(function)
+            loaded = self._functions.load(function)
         except AttemptFailed:
             raise
         except BaseException as error:
             prefix = f"the function of {name!r} cannot be loaded here: "
             raise AttemptFailed(failure_of(error, ERROR_FUNCTION, prefix, with_cure=True)) from None
+        if loaded.log_levels != self._log_levels:
+            set_levels(loaded.log_levels)
+            self._log_levels = loaded.log_levels
+        return loaded
 
-    def _call(self, call: Callable[..., Any], given: _Arguments, name: str, output_count: int) -> Any:
-        args, kwargs = given.load_all(name)
+    def _call(
+        self, call: Callable[..., Any], payload: bytes, given: _Arguments | None, name: str, output_count: int
+    ) -> Any:
         try:
-            result = self._result_of(call, args, kwargs, name, output_count)
+            args, kwargs = pickle.loads(payload) if given is None else given.load_all(payload)
+        except AttemptFailed:
+            raise
+        except BaseException as error:
+            prefix = f"the arguments of {name!r} cannot be loaded here: "
+            raise AttemptFailed(failure_of(error, ERROR_FUNCTION, prefix, with_cure=True)) from None
+        try:
+            result = call(*args, **kwargs)
+            if type(result) in FOLDED:
+                result = unfold(result, name, self._teller.tell_item if output_count == 1 else None)
+            # What is made one by one may still need the files among the arguments.
+            result = list(result) if output_count > 1 and isinstance(result, Iterator) else result
+        except AttemptFailed:  # of a function of swarm itself, which knows whose fault it is
+            raise
+        except BaseException as error:  # SystemExit and KeyboardInterrupt of a task end the task only
+            raise AttemptFailed(self._failure_of(error)) from None
         finally:
-            if signal.setitimer(signal.ITIMER_REAL, 0)[0] > 0:  # it would ring in a later task
+            if signal.setitimer(signal.ITIMER_REAL, 0.0)[0] > 0.0:  # it would ring in a later task
                 signal.signal(signal.SIGALRM, signal.SIG_DFL)
             os.umask(self._mask)
+        if self._is_forked:
+            _end_fork(SystemExit())
         del args, kwargs
-        if given.files is not None:
+        if given is not None and given.files is not None:
             given.check_unchanged(name)
             given.close_files()
         return result
+
+    def _failure_of(self, error: BaseException) -> Failure:
+        if self._is_forked:
+            _end_fork(error)
+        with contextlib.suppress(Exception):  # an error of the task's own may take no notes
+            for line in self._teller.notes:
+                error.add_note(line)
+        return failure_of(error, with_cure=True)
+
+    def _outputs_of(
+        self, result: object, call: object, name: str, output_count: int, stem: str
+    ) -> tuple[list[object], bool]:
+        """Return the outputs as they travel, and whether one was a staged file."""
+        if type(result) in _NUMBERS and output_count == 1:
+            data = pickle.dumps(result, PROTOCOL)
+            if len(data) <= INLINE_SIZE_MAX:
+                return [[digest_of(data), len(data), ENCODING_PICKLE, data]], False
+        labels = call.labels if isinstance(call, Labelled) else ()
+        outputs, has_staged = _keep_all(name, result, output_count, labels, OutputWriter(self._store, stem))
+        return [output.to_wire() for output in outputs], has_staged
 
     def _warn_of_file(self, call: object, task_name: str, path: str) -> None:
         name = task_name if call is operator.call else function_name(call)
@@ -130,33 +190,6 @@ class PythonRunner:
                 f"{WARNING}files that {name!r} leaves in its folder on the node are deleted; "
                 f"to keep one, return swarm.stage({path!r})"
             )
-
-    def _result_of(
-        self,
-        call: Callable[..., Any],
-        args: tuple[Any, ...],
-        kwargs: dict[str, Any],
-        name: str,
-        output_count: int,
-    ) -> Any:
-        try:
-            result = call(*args, **kwargs)
-            if isinstance(result, FOLDED):
-                result = unfold(result, name, self._teller.tell_item if output_count == 1 else None)
-            # What is made one by one may still need the files among the arguments.
-            result = list(result) if output_count > 1 and isinstance(result, Iterator) else result
-        except AttemptFailed:  # of a function of swarm itself, which knows whose fault it is
-            raise
-        except BaseException as error:  # SystemExit and KeyboardInterrupt of a task end the task only
-            if os.getpid() != self._pid:
-                _end_fork(error)
-            with contextlib.suppress(Exception):  # an error of the task's own may take no notes
-                for line in self._teller.notes:
-                    error.add_note(line)
-            raise AttemptFailed(failure_of(error, with_cure=True)) from None
-        if os.getpid() != self._pid:
-            _end_fork(SystemExit())
-        return result
 
 
 def _end_fork(error: BaseException) -> NoReturn:
@@ -179,42 +212,29 @@ class _Arguments:
     """The arguments of one call: values, files that are there while it lasts, and their globals.
 
     Args:
-        inputs, payload: of the task.
+        inputs: of the task.
         function: its globals and classes stay as they are, whatever an input has in them: the task that made
             it may have been sent while they had other values.
     """
 
-    __slots__ = ("_folder", "_function", "_inputs", "_namespaces", "_payload", "files")
+    __slots__ = ("_folder", "_function", "_inputs", "files", "namespaces")
 
-    def __init__(self, inputs: list[TaskInput], payload: bytes, function: LoadedFunction) -> None:
+    def __init__(self, inputs: list[TaskInput], function: LoadedFunction) -> None:
         self._inputs = inputs
-        self._payload = payload
         self._function = function
-        is_plain = not (inputs or function.parts or pickle.STACK_GLOBAL in payload)  # as of most tiny tasks
-        self._namespaces = None if is_plain else Namespaces(function.namespaces)
+        self.namespaces = Namespaces(function.namespaces)
         self.files: InputFiles | None = None
         self._folder: contextlib.ExitStack | None = None
-        child_processes.enter_call(self._namespaces or function.namespaces)
 
     def close(self) -> None:
         """Remove the files, and the globals that the arguments have added."""
-        if self._namespaces is not None:
-            self.close_files()
-            self._namespaces.remove_added()
-        self._function.keep_module_state()
+        self.close_files()
+        self.namespaces.remove_added()
 
-    def load_all(self, name: str) -> tuple[tuple[Any, ...], dict[str, Any]]:
-        """Return (args, kwargs); raises AttemptFailed."""
-        try:
-            if self._namespaces is None:
-                return load_call(self._payload, None)
-            with self._namespaces:
-                return load_call(self._payload, self._load if self._inputs or self._function.parts else None)
-        except AttemptFailed:
-            raise
-        except BaseException as error:
-            prefix = f"the arguments of {name!r} cannot be loaded here: "
-            raise AttemptFailed(failure_of(error, ERROR_FUNCTION, prefix, with_cure=True)) from None
+    def load_all(self, payload: bytes) -> tuple[tuple[Any, ...], dict[str, Any]]:
+        """Return (args, kwargs); raises whatever their unpickling raises."""
+        with self.namespaces:
+            return load_call(payload, self._load if self._inputs or self._function.parts else None)
 
     def close_files(self) -> None:
         """Remove the files among the arguments."""
@@ -224,7 +244,11 @@ class _Arguments:
     def _load(self, which: InputId) -> object:
         """Return the value of an input, or the path of its file; raises as :meth:`TaskInput.load`."""
         if isinstance(which, int):
-            return self._inputs[which].load() if which >= 0 else part_of(self._function.parts, which)
+            if which < 0:
+                return part_of(self._function.parts, which)
+            given = self._inputs[which]
+            small = given.encoding == ENCODING_PICKLE and given.data  # a task may have thousands of these
+            return pickle.loads(small) if small else given.load()
         index, is_writable = which
         if is_writable is None and is_plain_bytes(self._inputs[index]):
             return self._inputs[index].data
@@ -243,7 +267,7 @@ class _Arguments:
             raise AttemptFailed(Failure(ERROR_TASK, "", sendable(message), "", b""))
 
 
-def _outputs_of(
+def _keep_all(
     name: str, result: object, output_count: int, labels: tuple[str, ...], writer: OutputWriter
 ) -> tuple[list[Output], bool]:
     """Return the outputs in what a function returned, and whether one was a staged file.

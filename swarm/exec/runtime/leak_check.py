@@ -36,7 +36,7 @@ class Leftovers:
 
     Attributes:
         own_bytes, children_bytes: memory of this process, and of all below it, when last measured.
-        due: from when on :meth:`is_too_much` is worth its cost, by `time.perf_counter`.
+        due: from when on :meth:`is_too_much` is worth its cost, by `time.monotonic`.
         glance_due: the same for :meth:`lacks_descriptors`: before it, the other half cannot be used up.
     """
 
@@ -56,7 +56,7 @@ class Leftovers:
 
     def lacks_descriptors(self) -> bool:
         """Return whether half of all descriptors are open: the kernel gives the lowest free number."""
-        self.glance_due = time.perf_counter() + self._glance_interval_s
+        self.glance_due = time.monotonic() + self._glance_interval_s
         try:
             return self._marks.poll(0) != self._unused
         except OSError:  # a task has lowered the limit to nothing
@@ -77,7 +77,7 @@ class Leftovers:
         Args:
             disk_bytes: what the task that just ended had asked for, 0 for nothing.
         """
-        now, limits, written = time.perf_counter(), self._fence.limits, 0
+        now, limits, written = time.monotonic(), self._fence.limits, 0
         self.due = now + MEASURE_INTERVAL_S
         if disk_bytes or now >= self._count_due:
             start = time.thread_time()

@@ -52,7 +52,7 @@ from swarm.wire.executor_frames import (
     ExecutorFrameReader,
     pack_executor_frame,
 )
-from swarm.wire.facts import Output
+from swarm.wire.facts import Failure
 from swarm.wire.messages import (
     ERROR_EXECUTOR_DIED,
     ERROR_NODE,
@@ -106,7 +106,8 @@ class Runner:
         self._own = OwnExecutors(home, self._teller.tell_progress)
         self._environment = ExecutorEnvironment(home, store.parent)
         self._functions = FunctionCache(self._environment.project)
-        self._python = PythonRunner(self._teller, self._functions)
+        self._function: TaskInput | None = None  # of the last frame that named one
+        self._python = PythonRunner(self._teller, self._functions, store)
         self._threads = ThreadLimits()
         self._streams = (TaskStream(self._outbox, 1), TaskStream(self._outbox, 2))
         self._texts = (TaskText(self._streams[0]), TaskText(self._streams[1]))
@@ -114,6 +115,7 @@ class Runner:
         self._leftovers = Leftovers(fence, home / TEMPORARY)
         self._has_high_peak = False
         self._raw = RawStreams()
+        self._flush_c_streams = priority.c_stream_flusher()
         self._results_due = 0.0
         self._verify: Callable[[list[Any], list[TaskInput]], None] | None = None
         if trusted := os.environ.get(TRUSTED_KEYS_VARIABLE):
@@ -130,8 +132,7 @@ class Runner:
         self._outbox.put(pack_executor_frame([READY, os.getpid()]))
         self._outbox.flush()
         while (frame := self._next_frame()) is not None:
-            self._run(frame)
-            now = time.perf_counter()
+            now = self._run(frame)
             if now >= self._results_due:
                 self._outbox.flush()
             is_due = frame[9] or frame[11] or now >= self._leftovers.glance_due
@@ -144,7 +145,7 @@ class Runner:
         leftovers = self._leftovers
         if self._has_high_peak or leftovers.lacks_descriptors():
             return True
-        if time.perf_counter() >= leftovers.due:
+        if time.monotonic() >= leftovers.due:
             self._outbox.flush()  # no result waits for the measuring
         elif not disk_bytes:
             return False
@@ -158,10 +159,12 @@ class Runner:
                 frame = self._frames.popleft()
                 if frame[0] != RUN:
                     continue
-                if frame[4] is not None:  # tasks behind it may name its function without the bytes
-                    frame[4] = TaskInput(frame[4], self._store)
+                if frame[4] is True:
+                    frame[4] = self._function
+                elif frame[4] is not None:  # tasks behind it may name its function without the bytes
+                    frame[4] = self._function = TaskInput(frame[4], self._store)
                     self._functions.note(frame[4])
-                permitted = permitted or self._take_permit()
+                permitted = permitted or self._permits.take() or self._wait_for_permit()
                 if permitted < 0:
                     return None
                 if frame[1] == permitted:
@@ -174,7 +177,7 @@ class Runner:
             except DecodeError:
                 return None
 
-    def _take_permit(self) -> int:
+    def _wait_for_permit(self) -> int:
         """Return the handle of the next task, waiting when all in hand were recalled; -1 at the end."""
         while (handle := self._permits.take()) == 0:
             self._outbox.flush()
@@ -221,48 +224,68 @@ class Runner:
             stream.renew_lock()
         self._outbox.disown()
 
-    def _run(self, frame: list[Any]) -> None:
-        handle, memory_bytes, disk_bytes = frame[1], frame[9], frame[11]
+    def _run(self, frame: list[Any]) -> float:
+        """Run a task and put its result into the outbox; return when it ended, by `time.monotonic`.
+
+        A call of a Python function costs a tiny task 2 %, so what few tasks need stands behind conditions.
+        """
+        outbox = self._outbox
         enter_task(frame)
         self._raw.wait_until_read()
         if frame[12]:
-            self._outbox.begin(handle, UNCOUNTED, UNCOUNTED)
+            outbox.begin(frame[1], UNCOUNTED, UNCOUNTED)
         else:
             self._begin(frame)
-        has_time = self._outbox.is_empty()  # else tiny tasks follow each other
-        start = time.perf_counter()
+        has_time = outbox.is_empty()  # else tiny tasks follow each other
+        start = time.monotonic()
         if has_time:
             self._results_due = start + RESULT_DELAY_S
-        else:
-            self._outbox.flush_within(RESULT_DELAY_MAX_S)
+        elif outbox.due > start + RESULT_DELAY_MAX_S:
+            outbox.flush_within(RESULT_DELAY_MAX_S)
         try:
-            if has_time and not os.access(self._temporary, os.F_OK):  # an earlier task deleted it
-                Path(self._temporary).mkdir(parents=True, exist_ok=True)
-            inputs = self._verified_inputs(frame) if frame[6] or self._verify else []
-            if frame[12]:
-                inputs = self._environment.enter(frame[12], inputs)
-                self._begin(frame)
-            if frame[2] != KIND_SCRIPT:  # which only submits, and asks for no cores
-                self._threads.follow(frame[10])
-            if (memory_bytes > 0 or disk_bytes > 0) and self._fence.is_on:
-                outputs = self._outputs_within_limits(frame, inputs)
-            else:
-                outputs = self._outputs_of(frame, inputs)
-        except AttemptFailed as error:
-            failure = self._fence.explained(error.failure, memory_bytes, disk_bytes)
-            self._finish([FAILED, handle, failure.to_wire(), time.perf_counter() - start])
-        except OSError as error:
-            if error.errno == errno.EFBIG:  # an input that had to be copied is larger than the task's disk
-                failure = self._fence.explained(failure_of(error), memory_bytes, disk_bytes)
-            else:  # a fault of the node: the disk is full, or there are no descriptors
-                failure = failure_of(error, ERROR_NODE, "the node could not run the task: ")
-            self._finish([FAILED, handle, failure.to_wire(), time.perf_counter() - start])
-        except BaseException as error:  # a fault of swarm, or an end that somebody asked for
-            failure = failure_of(error, ERROR_EXECUTOR_DIED, "the executor could not run the task: ")
-            self._finish([FAILED, handle, failure.to_wire(), time.perf_counter() - start])
-        else:
-            wire = list(map(Output.to_wire, outputs))
-            self._finish([DONE, handle, wire, time.perf_counter() - start])
+            verdict, body = DONE, self._attempt(frame, has_time)
+        except BaseException as error:
+            verdict, body = FAILED, self._failure_of(error, frame).to_wire()
+        end = time.monotonic()
+        self._flush_c_streams()
+        if sys.stdout is not self._texts[0] or sys.stderr is not self._texts[1]:
+            self._take_back_streams()
+        if outbox.may_hold_back:
+            outbox.may_hold_back = False
+            for stream in self._streams:
+                stream.push()
+            self._teller.finish()
+        outbox.put(pack_executor_frame([verdict, frame[1], body, end - start]))
+        return end
+
+    def _attempt(self, frame: list[Any], has_time: bool) -> list[object]:
+        """Run a task and return its outputs as they travel."""
+        if has_time and not os.access(self._temporary, os.F_OK):  # an earlier task deleted it
+            Path(self._temporary).mkdir(parents=True, exist_ok=True)
+        inputs = self._verified_inputs(frame) if frame[6] or self._verify else []
+        if frame[12]:
+            inputs = self._environment.enter(frame[12], inputs)
+            if self._environment.folder is not None and isinstance(self._work, WorkFolder):
+                self._work = WorkingCopy(self._environment.folder)
+            self._work.is_entered = False
+            self._begin(frame)
+        if frame[10] != self._threads.cpus and frame[2] != KIND_SCRIPT:  # which asks for no cores
+            self._threads.follow(frame[10])
+        if (frame[9] or frame[11]) and self._fence.is_on:
+            return self._outputs_within_limits(frame, inputs)
+        if frame[2] == KIND_PYTHON:
+            return self._python.run(frame, inputs, self._work, None)
+        return self._outputs_of_other(frame, inputs, None)
+
+    def _failure_of(self, error: BaseException, frame: list[Any]) -> Failure:
+        if isinstance(error, AttemptFailed):
+            return self._fence.explained(error.failure, frame[9], frame[11])
+        if not isinstance(error, OSError):  # a fault of swarm, or an end that somebody asked for
+            return failure_of(error, ERROR_EXECUTOR_DIED, "the executor could not run the task: ")
+        if error.errno == errno.EFBIG:  # an input that had to be copied is larger than the task's disk
+            return self._fence.explained(failure_of(error), frame[9], frame[11])
+        # The disk is full, or there are no descriptors.
+        return failure_of(error, ERROR_NODE, "the node could not run the task: ")
 
     def _verified_inputs(self, frame: list[Any]) -> list[TaskInput]:
         """Return the inputs of a task; AttemptFailed when this node lists keys, and none has signed it."""
@@ -281,35 +304,26 @@ class Runner:
             before_bytes += leftovers.children_bytes
         self._outbox.begin(frame[1], before_bytes, time.time_ns())
 
-    def _finish(self, frame: list[object]) -> None:
-        priority.flush_c_streams()
-        if sys.stdout is not self._texts[0] or sys.stderr is not self._texts[1]:
-            self._take_back_streams()
-        for stream in self._streams:
-            stream.push()
-        self._teller.finish()
-        self._outbox.put(pack_executor_frame(frame))
-
-    def _outputs_within_limits(self, frame: list[Any], inputs: list[TaskInput]) -> list[Output]:
+    def _outputs_within_limits(self, frame: list[Any], inputs: list[TaskInput]) -> list[object]:
         reckoning = Reckoning(frame[9], frame[11], self._home)
         # The kernel counts a copy-on-write mapping in full; the watchdog sees the pages that are written.
         mapped_bytes = sum([given.mapped_bytes() for given in inputs]) if frame[9] else 0
         try:
             with self._fence.around(frame[2], frame[9] + mapped_bytes, frame[11]):
-                return self._outputs_of(frame, inputs, reckoning.settle)
+                if frame[2] == KIND_PYTHON:
+                    return self._python.run(frame, inputs, self._work, reckoning.settle)
+                return self._outputs_of_other(frame, inputs, reckoning.settle)
         finally:
             # Where it cannot be forgotten, it would hide that of the next attempt.
             self._has_high_peak = reckoning.took_too_much_memory
 
-    def _outputs_of(
-        self, frame: list[Any], inputs: list[TaskInput], settle: Settle | None = None
-    ) -> list[Output]:
+    def _outputs_of_other(
+        self, frame: list[Any], inputs: list[TaskInput], settle: Settle | None
+    ) -> list[object]:
+        """Run a task that is no call of a function."""
         kind, payload, output_count, stem = frame[2], frame[5], frame[7], frame[8]
         writer = OutputWriter(self._store, stem)
-        if kind == KIND_PYTHON:
-            if self._environment.folder is not None and isinstance(self._work, WorkFolder):
-                self._work = WorkingCopy(self._environment.folder)
-            return self._python.run(frame, inputs, writer, self._work, settle)
+        self._work.is_entered = False
         os.chdir(self._home)
         folder = self._home / f"{stem}.{frame[1]}"
         folder.mkdir()
@@ -317,15 +331,17 @@ class Runner:
             if kind == KIND_COMPARISON:
                 from swarm.exec.runtime.calls.comparisons import run_comparison  # few jobs have any
 
-                return run_comparison(payload, inputs, folder)
-            if kind == KIND_PROGRAM:
-                return run_program(payload, inputs, output_count, folder, writer, self._say, settle)
-            if kind == KIND_FOREIGN:
-                return self._own.run(payload, inputs, output_count, folder, writer, self._say)
-            assert kind == KIND_SCRIPT, f"an executor runs no task of kind {kind}"
-            return run_script(payload, stem.partition(".")[0], folder, writer, self._say, settle)
+                outputs = run_comparison(payload, inputs, folder)
+            elif kind == KIND_PROGRAM:
+                outputs = run_program(payload, inputs, output_count, folder, writer, self._say, settle)
+            elif kind == KIND_FOREIGN:
+                outputs = self._own.run(payload, inputs, output_count, folder, writer, self._say)
+            else:
+                assert kind == KIND_SCRIPT, f"an executor runs no task of kind {kind}"
+                outputs = run_script(payload, stem.partition(".")[0], folder, writer, self._say, settle)
         finally:
             remove_folder(folder)
+        return [output.to_wire() for output in outputs]
 
     def _say(self, stream: int, data: bytes) -> None:
         self._outbox.say(stream, data)

@@ -45,6 +45,7 @@ class LoadedFunction:
         parts: objects in it that arguments may name; see `swarm.serialization.shared_parts`.
         log_levels: of the submitter's loggers, by name.
         namespaces: its modules and classes.
+        of_modules: those of its classes that belong to modules which can be imported.
         size: what it counts for in the cache, in bytes.
     """
 
@@ -56,7 +57,7 @@ class LoadedFunction:
         self.parts = whole.parts if isinstance(whole, WithParts) else []
         self.size = max(len(data), _SIZE_MIN)
         self._members = {kind: dict(vars(kind)) for kind in self.namespaces.classes}
-        self._of_modules = [kind for kind in self._members if is_importable(kind)]
+        self.of_modules = [kind for kind in self._members if is_importable(kind)]
         self._fingerprint = script_fingerprint(whole)
         self._witness = witness_of(whole, is_outside_script)
 
@@ -70,7 +71,7 @@ class LoadedFunction:
 
     def keep_module_state(self) -> None:
         """Keep what a call did to the classes of modules, before another function fills them."""
-        for kind in self._of_modules:
+        for kind in self.of_modules:
             self._members[kind] = dict(vars(kind))
 
 
@@ -107,21 +108,19 @@ class FunctionCache:
         self.job = JobState()
         self._project = project
         self._jobs: OrderedDict[str, JobState] = OrderedDict()
-        self._inline: RecentFunctions[bytes] = RecentFunctions()
+        self._pickles: RecentFunctions[bytes] = RecentFunctions()
         self._collected_at_bytes = memory_in_use()[1]
 
     def note(self, function: TaskInput) -> None:
         """Take the function of a frame, whatever becomes of its task: the node sends small ones once."""
-        known = self._inline.get(function.digest)
+        known = self._pickles.get(function.digest)
         if known is None:
-            self._inline.put(function.digest, function.data or b"")
+            self._pickles.put(function.digest, function.data or b"")
         elif known:
             function.data = known
 
-    def enter(self, job: str) -> bool:
-        """Begin a task of a job; return whether the one before was of another."""
-        if self._jobs.get(job) is self.job:
-            return False
+    def enter(self, job: str) -> None:
+        """Begin a task of another job than the one before."""
         self.job.modules = _take_modules(self._project)
         self.job = self._jobs.setdefault(job, JobState())
         self._jobs.move_to_end(job)
@@ -129,15 +128,16 @@ class FunctionCache:
         if len(self._jobs) > JOBS_MAX:
             self._jobs.popitem(last=False)
             self._collect()
-        return True
 
     def load(self, function: TaskInput) -> LoadedFunction:
         """Return a function of the present job as it was submitted; raises whatever its loading raises."""
         job, digest = self.job, function.digest
-        if digest in job.functions:
-            if job.functions[digest].reset():
+        loaded = job.functions.get(digest)
+        if loaded is not None:
+            if loaded.reset():
                 job.functions.move_to_end(digest)
-                return job.functions[digest]
+                return loaded
+            loaded = None  # or it would outlive the collection of garbage
             self._drop(digest)
         data = function.read()
         while job.functions and job.size + len(data) > JOB_BYTES_MAX:

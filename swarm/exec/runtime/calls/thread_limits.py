@@ -24,14 +24,12 @@ class ThreadLimits:
     """The thread count of one executor."""
 
     def __init__(self) -> None:
-        self._cpus = -1.0
+        self.cpus = -1.0
         self._of_user: frozenset[str] | None = None
 
     def follow(self, cpus: float) -> None:
-        """Set the count for a task, after its environment has been entered."""
-        if cpus == self._cpus:
-            return
-        self._cpus = cpus
+        """Set the count for a task with other `cpus` than the last, once its environment is entered."""
+        self.cpus = cpus
         is_first = self._of_user is None
         if self._of_user is None:
             self._of_user = frozenset([name for name, value in os.environ.items() if value])

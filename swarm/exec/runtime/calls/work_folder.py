@@ -17,42 +17,48 @@ _WATCHED_MAX: Final = 16
 class WorkFolder:
     """The current directory of Python tasks: each finds it empty, and leaves nothing behind.
 
-    Tiny tasks pay for this, so it goes by a descriptor: that costs a third of what paths do.
+    Tiny tasks pay for this, so one system call tells that the last one has neither left it nor changed it.
 
     Args:
         folder: where; made when it is missing.
+
+    Attributes:
+        is_entered: it is the current directory, and empty; whoever changes the directory clears this.
     """
 
     def __init__(self, folder: Path) -> None:
+        self.is_entered = False
         self._folder = folder
-        self._descriptor = -1
-        self._made_at = 0.0
+        self._as_made: tuple[tuple[int, ...], float] | None = None  # mode, inode, device, links; time
 
     def enter(self) -> None:
         """Make it the current directory."""
-        try:
-            os.fchdir(self._descriptor)
-        except (ValueError, OSError):  # there is none yet, or a task closed it
+        if not self._is_as_made(self._folder):
             remove_folder(self._folder)
             self._folder.mkdir(parents=True)
-            self._descriptor = os.open(self._folder, os.O_RDONLY)
-            self._made_at = _backdated(self._folder)
-            os.fchdir(self._descriptor)
+            self._as_made = (self._folder.stat()[:4], _backdated(self._folder))
+        os.chdir(self._folder)
+        self.is_entered = True
 
     def leave(self) -> str:
         """Delete what the task has left; return the path of one such file in the folder, "" for none."""
-        try:
-            status = os.fstat(self._descriptor)
-            if status.st_mtime == self._made_at and status.st_nlink:
-                return ""
-            os.close(self._descriptor)
-        except OSError:  # a task closed it
-            pass
-        self._descriptor = -1
+        if self._is_as_made("."):
+            return ""
+        self.is_entered = False
+        if self._is_as_made(self._folder):
+            return ""
+        self._as_made = None
         os.chdir(self._folder.parent)
         left = min(_tree(self._folder)[1], default="")
         remove_folder(self._folder)
         return left
+
+    def _is_as_made(self, path: str | Path) -> bool:
+        try:
+            status = os.stat(path)  # noqa: PTH116 - quicker
+        except OSError:
+            return False
+        return (status[:4], status.st_mtime) == self._as_made
 
 
 @final
@@ -64,6 +70,7 @@ class WorkingCopy:
     """
 
     def __init__(self, folder: Path) -> None:
+        self.is_entered = False  # it is entered for each task
         self._folder = folder
         self._look()
 
