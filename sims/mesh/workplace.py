@@ -17,13 +17,16 @@ from swarm.core.effects import (
     Effect,
     ExecutorTask,
     FreezeExecutors,
+    InputValue,
     KillExecutor,
     RecallTasks,
     RunTasks,
     SpawnExecutor,
 )
 from swarm.node import Node
-from swarm.wire.executor_frames import BESIDE, DONE, RECALLED
+from swarm.wire.codec import Body
+from swarm.wire.executor_frames import BESIDE, DECLINED, DONE, RECALLED
+from swarm.wire.facts import Output, outputs_untrusted
 
 
 class Workplace(Carrier):
@@ -68,7 +71,11 @@ class Workplace(Carrier):
         task = executor.queue[0]
         executor.begun_s = now
         executor.slept_s = 0.0
-        seconds = 0.0 if host.is_spoilt else run_time_s(task) * host.slowness / host.spec.speed
+        seconds = (
+            0.0
+            if host.is_spoilt or _lacks_input(task)
+            else run_time_s(task) * host.slowness / host.spec.speed
+        )
         arrival = Arrival(host.epoch, number, b"")
         self.engine.schedule(now + seconds, kinds.RESULT, host.index, arrival, task)
 
@@ -104,6 +111,12 @@ class Workplace(Carrier):
         executor = host.executors.get(number)
         if executor is None or not executor.queue or executor.queue[0] is not task:
             return
+        if _lacks_input(task):
+            self._see_task(host, executor.queue.pop(0), now, now, "recalled")
+            node.receive_executor_frames(number, [[DECLINED, task.handle]], local)
+            if executor.queue:
+                self._begin_task(host, number, executor, now)
+            return
         if not host.is_spoilt and begins_to_wait(executor):
             end_s = now + (now - executor.begun_s) / 2
             self.engine.schedule(end_s, kinds.RESULT, host.index, Arrival(host.epoch, number, b""), task)
@@ -121,6 +134,8 @@ class Workplace(Carrier):
             host.store[name] = (digest, size)
             host.kept.pop(name, None)
         self._see_task(host, task, executor.begun_s, now, "done" if frame[0] == DONE else "failed")
+        if executor.queue and frame[0] == DONE and _lacks_input(executor.queue[0]):
+            _pass_on(task, outputs_untrusted(Body([frame[2]]).take_list())[0], executor.queue[0])
         node.receive_executor_frames(number, [frame], local)
         if executor.queue:
             self._begin_task(host, number, executor, now)
@@ -144,3 +159,14 @@ class Workplace(Carrier):
     def _see_task(self, host: Host, task: ExecutorTask, begin_s: float, end_s: float, how: str) -> None:
         for observer in self.observers:
             observer.on_task(host, task, begin_s, end_s, how)
+
+
+def _lacks_input(task: ExecutorTask) -> bool:
+    return any([not given.digest for given in task.inputs])
+
+
+def _pass_on(task: ExecutorTask, made: Output, follower: ExecutorTask) -> None:
+    """Put the output of a task among the inputs of the one that was given behind it."""
+    for index, given in enumerate(follower.inputs):
+        if not given.digest and given.name == (task.job, task.task, 0):
+            follower.inputs[index] = InputValue(given.name, made.digest, made.encoding, made.data)

@@ -305,7 +305,10 @@ class DropObject(Effect):
 
 @final
 class InputValue(Record):
-    """An input as an executor receives it: bytes, or the name of an object in the node's store."""
+    """An input as an executor receives it: bytes, or the name of an object in the node's store.
+
+    With an empty digest it is the output of the task before this one in the executor, which has yet to end.
+    """
 
     __slots__ = ("data", "digest", "encoding", "name")
 

@@ -17,6 +17,9 @@ executor is killed because this task broke a limit.
 
 A task saves its state with ``[CHECKPOINT, handle, data]``. A RUN that resumes has these data after its units.
 That of a signed task has units and these data, even if empty, and then its signature.
+
+An input that is nil is the output of the RUN before. If that one failed or was recalled, the executor answers
+``[DECLINED, handle]`` and does not run the task.
 """
 
 from __future__ import annotations
@@ -38,6 +41,7 @@ STOPPED: Final = 7
 BESIDE: Final = 8
 LEFT: Final = 9
 CHECKPOINT: Final = 10
+DECLINED: Final = 11
 
 PRINTED_SIZE_MAX: Final = 16 * 1024 * 1024
 """Bytes of printed output that a node passes on for one attempt at once; executors send up to twice that."""

@@ -13,7 +13,7 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
-from swarm.core.effects import RunTasks
+from swarm.core.effects import InputValue, RunTasks
 from swarm.core.ids import AttemptKey
 from swarm.exec.worker.config import ExecConfig
 from swarm.exec.worker.pause import GOES_ON
@@ -79,7 +79,7 @@ class ExecMachine(RuleBasedStateMachine):
         self.live: dict[AttemptKey, Assignment] = {}
         self.arrival: dict[AttemptKey, int] = {}
         self.attempts: dict[int, int] = {}
-        self.given: dict[AttemptKey, bytes] = {}
+        self.given: dict[AttemptKey, list[InputValue]] = {}
         self.seen_completions = 0
         self.seen_effects = 0
         self.seen_reports = 0
@@ -116,6 +116,11 @@ class ExecMachine(RuleBasedStateMachine):
     @rule(count=st.integers(2, 12))
     def assign_bag(self, count: int) -> None:
         self.assign([(8, [], 1.0, 0, 0.0, 20, "tiny", b"")] * count)
+
+    @rule(first=st.integers(1, 6))
+    def assign_chain(self, first: int) -> None:
+        links = [(task, [(task - 1, "promised")] * (task > first)) for task in range(first, 9)]
+        self.assign([(task, needs, 1.0, 0, 0.0, 20, "tiny", b"") for task, needs in links])
 
     def reference(self, task: int, how: str) -> InputRef:
         if how == "promised":
@@ -274,7 +279,7 @@ class ExecMachine(RuleBasedStateMachine):
         given = [task for effect in effects if isinstance(effect, RunTasks) for task in effect.tasks]
         for task in given:
             key = (task.job, task.task, task.attempt)
-            self.given[key] = digest_of_inputs([value.digest for value in task.inputs])
+            self.given[key] = task.inputs  # the executor fills in what the task before it makes
             wanted = self.live.get(key)
             if wanted is not None:
                 for ref, value in zip(wanted.inputs, task.inputs, strict=True):
@@ -318,7 +323,7 @@ class ExecMachine(RuleBasedStateMachine):
         for completion in ended:
             key = (JOB, completion.task, completion.attempt)
             if key in self.live:
-                assert completion.inputs_digest == self.given[key]
+                assert completion.inputs_digest == digest_of_inputs([one.digest for one in self.given[key]])
                 del self.live[key]
             else:
                 raise AssertionError(f"{key} was not to end")

@@ -237,7 +237,9 @@ class Outbox:
         with self._timer:
             self.due = due
             if self._flusher is None:
-                self._flusher = threading.Thread(target=self._flush_when_due, daemon=True, name="swarm-outbox")
+                self._flusher = threading.Thread(
+                    target=self._flush_when_due, daemon=True, name="swarm-outbox"
+                )
                 try:
                     self._flusher.start()
                 except RuntimeError:  # no memory for a thread

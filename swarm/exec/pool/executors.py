@@ -5,7 +5,7 @@ Everything the node asks is synchronous and immediate; answers come by callback,
 time:
 
 * ``on_ready(executor, pid)`` once per successful start;
-* ``on_frame(executor, frames)`` with DONE, FAILED, OUTPUT, LEFT, RECALLED and STOPPED frames, in order;
+* ``on_frame(executor, frames)`` with the frames of `swarm.wire.executor_frames` but READY, in order;
 * ``on_exit(executor, reason, last_output)`` once per :meth:`ExecutorPool.spawn_nowait`, after everything the
   executor said, and after its whole process group was killed.
 

@@ -27,6 +27,7 @@ from swarm.exec.worker.run_frames import RunFrames
 from swarm.wire.executor_frames import (
     BESIDE,
     CHECKPOINT,
+    DECLINED,
     DONE,
     FAILED,
     LEFT,
@@ -38,7 +39,8 @@ from swarm.wire.executor_frames import (
 from swarm.wire.live import STREAM_ITEMS, STREAM_PROGRESS
 from swarm.wire.messages import KIND_PROCESS
 
-_FRAME_SIZES: Final = {LEFT: 2, BESIDE: 3, CHECKPOINT: 3, DONE: 4, FAILED: 4, OUTPUT: 4}
+_FRAME_SIZES: Final = {LEFT: 2, DECLINED: 2, BESIDE: 3, CHECKPOINT: 3, DONE: 4, FAILED: 4, OUTPUT: 4}
+_ENDS: Final = (DONE, FAILED, DECLINED)
 RECEIVE_SIZE: Final = 256 * 1024
 RAW_SIZE: Final = 65536
 TAIL_SIZE_MAX: Final = 4096
@@ -334,7 +336,7 @@ class ExecutorLink:
     def _hand_over(self, frames: list[list[object]]) -> None:
         for frame in frames:
             kind = frame[0]
-            if kind in (DONE, FAILED):
+            if kind in _ENDS:
                 self._open_count -= 1
                 self._ended = frame[1]
                 if frame[1] == self._flooded:  # its very last bytes were too many: nobody else shall pay

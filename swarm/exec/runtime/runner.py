@@ -44,6 +44,7 @@ from swarm.exec.runtime.task_data import OutputWriter, TaskInput
 from swarm.exec.runtime.this_task import enter_task
 from swarm.exec.runtime.usage_check import Reckoning
 from swarm.wire.executor_frames import (
+    DECLINED,
     DONE,
     FAILED,
     LEFT,
@@ -107,6 +108,7 @@ class Runner:
         self._environment = ExecutorEnvironment(home, store.parent)
         self._functions = FunctionCache(self._environment.project)
         self._function: TaskInput | None = None  # of the last frame that named one
+        self._made: tuple[str, list[Any]] | None = None  # stem and outputs of the last frame, if it succeeded
         self._python = PythonRunner(self._teller, self._functions, store)
         self._threads = ThreadLimits()
         self._streams = (TaskStream(self._outbox, 1), TaskStream(self._outbox, 2))
@@ -168,7 +170,11 @@ class Runner:
                 if permitted < 0:
                     return None
                 if frame[1] == permitted:
-                    return frame
+                    if None not in frame[6] or self._pass_on(frame):
+                        return frame
+                    self._outbox.put(pack_executor_frame([DECLINED, permitted]))
+                    permitted = 0
+                self._made = None
             data = self._receive()
             if not data:
                 return None
@@ -176,6 +182,15 @@ class Runner:
                 self._frames.extend(self._reader.feed(data))
             except DecodeError:
                 return None
+
+    def _pass_on(self, frame: list[Any]) -> bool:
+        """Let the output of the task before be the input that a frame leaves open; False if there is none."""
+        if self._made is None:
+            return False
+        stem, ((digest, _, encoding, data), *_) = self._made
+        made = [digest, encoding, data, f"{stem}.0" if data is None else None]
+        frame[6] = [fields or made for fields in frame[6]]
+        return True
 
     def _wait_for_permit(self) -> int:
         """Return the handle of the next task, waiting when all in hand were recalled; -1 at the end."""
@@ -244,8 +259,10 @@ class Runner:
             outbox.flush_within(RESULT_DELAY_MAX_S)
         try:
             verdict, body = DONE, self._attempt(frame, has_time)
+            self._made = (frame[8], body)
         except BaseException as error:
             verdict, body = FAILED, self._failure_of(error, frame).to_wire()
+            self._made = None
         end = time.monotonic()
         self._flush_c_streams()
         if sys.stdout is not self._texts[0] or sys.stderr is not self._texts[1]:

@@ -16,10 +16,10 @@ Timers: TIMEOUT of an executor's first task; IDLE, STALL, RESPAWN and FROZEN of 
 
 Invariants (`swarm.exec.worker.invariants`; T1..T5 are the table's):
     I1  A run is filed under its order, its job and its attempt; an attempt has at most one run.
-    I2  WAITING: it waits for exactly `missing_count` > 0 objects. Otherwise it waits for none.
+    I2  WAITING: it waits for exactly `missing_count` > 0 objects. Otherwise for none, or its `source`.
     I3  READY: in its lane's heap. The lane's count is the number of its READY runs.
     I4  SENT or RUNNING: in the queue of exactly one BUSY executor, under its present handle; RUNNING if and
-        only if it is the first. Its objects are present.
+        only if it is the first. Its objects are present, but for that one.
     I5  An executor is BUSY if and only if its queue is not empty; its first is no ghost, or one recalled.
     I6  Slots and memory used are the sums over BUSY and DYING executors; slots used <= slots.
     I7  Queues longer than one belong to tiny executors and are at most pipeline_max long.
@@ -253,7 +253,12 @@ class ExecCore:
         run = self._sent_run(executor, handle)
         if run is None:
             return
+        if run.source != 0:  # it ran on the output of a cancelled run
+            self._dispatcher.restart(run, "its input was cancelled")
+            return
         assignment = run.assignment
+        if len(outputs) == assignment.output_count:
+            self._dispatcher.pass_on(run, outputs)
         # The executor goes on first: the new outputs may kill it, because what is next in it uses old ones.
         self._dispatcher.advance(self._dispatcher.detach(run), now)
         self._dispatcher.durations.observe(assignment.name, duration_s)
@@ -268,9 +273,20 @@ class ExecCore:
         """A run ended with an error of its own; one that `stops` takes its executor along."""
         self._advance_clock(now)
         run = self._sent_run(executor, handle)
-        if run is not None:
+        if run is None:
+            return
+        if run.source == 0:
             self._dispatcher.finish(run, failure.message if stops else "", now)
             self._end(run, duration_s, None, failure)
+        else:
+            self._dispatcher.restart(run, "its input was cancelled")
+
+    def on_task_declined(self, executor: int, handle: int, now: float) -> None:
+        """An executor does not run a task, because the one before it left no output for it."""
+        self._advance_clock(now)
+        place = self._slots.find(executor)
+        if place is not None and place.state is ExecutorState.BUSY:
+            self._dispatcher.take_back(place, [handle], now)
 
     def on_tasks_recalled(self, executor: int, handles: list[int], now: float) -> None:
         """These tasks of an executor will not run there: it had not begun them when they were recalled."""

@@ -5,6 +5,10 @@ tiny ones ahead to executors that hold few, then starts executors for what is le
 not fit stops the pass: a wide task is not overtaken for ever by narrow ones. An executor takes tasks of one
 environment only; where all places are taken by idle ones of others, some of these make room.
 
+When no run is ready, an executor is also given the tiny run that waits only for the last one in its queue.
+It passes the output on by itself, so a chain needs no round trip for each link. If there is no output, it
+declines the run, which waits again.
+
 Three things can go wrong with tasks given ahead. The first of the queue may take long after all, or even
 wait for one behind it, or the executor gets no processor: after `pipeline_stall_s` those behind are recalled,
 and what the executor has not begun goes back to the ready ones. One may be cancelled: it becomes a *ghost*
@@ -37,7 +41,8 @@ from swarm.exec.worker.runs import Runs
 from swarm.exec.worker.slots import PROCESS_LANE, WORK_LANE, Lane, Slots
 from swarm.exec.worker.states import Executor, ExecutorState, Run, RunState
 from swarm.objects.table import ObjectTable
-from swarm.wire.facts import digest_of_inputs
+from swarm.wire.facts import Output, digest_of_inputs
+from swarm.wire.messages import KIND_COMPARISON
 from swarm.wire.orders import Assignment, InputRef
 
 TIMER_TIMEOUT: Final = 1
@@ -85,6 +90,15 @@ class Dispatcher:
     def make_ready(self, run: Run) -> None:
         """All objects of the run are here: let it start when its turn comes."""
         self.slots.lane_of(run).push(run, self._runs)
+
+    def pass_on(self, run: Run, outputs: list[Output]) -> None:
+        """A run has succeeded and is still in its queue: note the input of one that was given behind it."""
+        queue = self.slots.executors[run.executor].queue
+        at = 1 if queue[0] == run.handle else queue.index(run.handle) + 1
+        follower = self.sent.get(queue[at]) if at < len(queue) else None
+        if follower is not None and follower.source == run.handle:
+            follower.source = 0
+            follower.digests = [digest or outputs[0].digest for digest in follower.digests]
 
     def unready(self, run: Run) -> None:
         """Take a READY run out of those that may start; the caller gives it its next state."""
@@ -169,6 +183,14 @@ class Dispatcher:
         del self.sent[run.handle]
         run.handle = 0
         run.executor = -1
+        run.source = 0
+
+    def _take_back(self, run: Run) -> None:
+        self._unsend(run)
+        if run.missing_count > 0:
+            run.state = RunState.WAITING
+        else:
+            self.make_ready(run)
 
     # Executors
 
@@ -201,6 +223,8 @@ class Dispatcher:
         blamed: Run | None = None
         if len(executor.queue) == 1:
             blamed = self.sent.get(executor.queue[0])
+        if blamed is not None and blamed.source != 0:
+            blamed = None  # it lacked its input
         if blamed is not None:
             self.detach(blamed)
         for handle in executor.queue:
@@ -257,6 +281,10 @@ class Dispatcher:
         """Tasks that an executor had not begun are back: ready again, unless they were cancelled."""
         if executor.recall_count > 0:
             executor.recall_count -= 1
+        self.take_back(executor, handles, now)
+
+    def take_back(self, executor: Executor, handles: list[int], now: float) -> None:
+        """Take tasks out of the queue of an executor that does not run them."""
         for handle in handles:
             if handle not in executor.queue:
                 continue
@@ -264,8 +292,7 @@ class Dispatcher:
             run = self.sent.get(handle)
             if run is not None:
                 self.taken_back_count += 1
-                self._unsend(run)
-                self.make_ready(run)
+                self._take_back(run)
         executor.has_ghosts = False
         for handle in executor.queue:
             if handle not in self.sent:
@@ -297,8 +324,7 @@ class Dispatcher:
         for handle in executor.queue:
             run = self.sent.get(handle)
             if run is not None:
-                self._unsend(run)
-                self.make_ready(run)
+                self._take_back(run)
         executor.queue.clear()
 
     def _delay_starts(self, now: float) -> None:
@@ -378,18 +404,46 @@ class Dispatcher:
         while count > 0 and lane.ready_count > 0:
             run = lane.first(self._runs)
             assert run is not None, "ready runs are in the heap"
-            if not self._is_tiny(run) or run.assignment.memory_bytes != executor.memory_bytes:
-                return
-            if run.environment != executor.environment:
-                return
-            executor.depth = self.durations.depth(run.assignment.name, self._config.pipeline_max)
-            if len(executor.queue) >= executor.depth:
+            if not self._may_queue(executor, run):
                 return
             lane.pop()
-            run.state = RunState.SENT
-            self.ahead_count += 1
-            self._give(executor, run)
+            self._give_ahead(executor, run)
             count -= 1
+        last = self.sent[executor.queue[-1]]
+        while lane.ready_count == 0:
+            follower = self._follower_of(last)
+            if follower is None or not self._may_queue(executor, follower):
+                return
+            follower.source = last.handle
+            self._give_ahead(executor, follower)
+            last = follower
+
+    def _follower_of(self, run: Run) -> Run | None:
+        """Return the first run that waits for the output of this one, if it waits for nothing else."""
+        made = run.assignment
+        entry = self._table.find((made.job, made.task, 0))
+        if entry is None or not entry.waiters or made.output_count != 1 or made.kind == KIND_COMPARISON:
+            return None
+        order = next(iter(entry.waiters))
+        follower = self._runs.get(order)
+        if follower is None or follower.state is not RunState.WAITING or follower.missing_count != 1:
+            return None
+        function = follower.assignment.function
+        is_input = entry.users[order].digest is None and (function is None or function.task != made.task)
+        return follower if is_input and follower.checkpoint is None else None
+
+    def _may_queue(self, executor: Executor, run: Run) -> bool:
+        if not self._is_tiny(run) or run.assignment.memory_bytes != executor.memory_bytes:
+            return False
+        if run.environment != executor.environment:
+            return False
+        executor.depth = self.durations.depth(run.assignment.name, self._config.pipeline_max)
+        return len(executor.queue) < executor.depth
+
+    def _give_ahead(self, executor: Executor, run: Run) -> None:
+        run.state = RunState.SENT
+        self.ahead_count += 1
+        self._give(executor, run)
 
     def _spawn(self, lane: Lane) -> None:
         run = lane.first(self._runs)
@@ -481,6 +535,8 @@ class Dispatcher:
         name = run.names[index]
         entry = self._table.find(name)
         assert entry is not None, "the objects of a run are in the table"
+        if run.source != 0 and run.order in entry.waiters:
+            return InputValue(name, b"", 0, None)
         assert entry.is_present, "a run that is given away has its objects"
         return InputValue(name, entry.digest, entry.encoding, entry.data)
 

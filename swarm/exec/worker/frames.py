@@ -5,7 +5,17 @@ from __future__ import annotations
 from swarm.core.errors import DecodeError
 from swarm.exec.worker.core import ExecCore
 from swarm.wire.codec import Body
-from swarm.wire.executor_frames import BESIDE, CHECKPOINT, DONE, FAILED, LEFT, OUTPUT, RECALLED, STOPPED
+from swarm.wire.executor_frames import (
+    BESIDE,
+    CHECKPOINT,
+    DECLINED,
+    DONE,
+    FAILED,
+    LEFT,
+    OUTPUT,
+    RECALLED,
+    STOPPED,
+)
 from swarm.wire.facts import failure_untrusted, outputs_untrusted
 from swarm.wire.messages import ERROR_NODE
 
@@ -38,6 +48,8 @@ def take_executor_frame(core: ExecCore, executor: int, fields: list[object], now
         core.is_dirty = core.may_report = True
     elif kind == CHECKPOINT:
         core.on_task_checkpoint(executor, handle, body.take_bytes(), now)
+    elif kind == DECLINED:
+        core.on_task_declined(executor, handle, now)
     elif kind == LEFT:
         core.retire(executor)
         core.is_dirty = True

@@ -52,7 +52,8 @@ def _check_objects(run: Run, table: ObjectTable) -> None:
         assert is_used or is_given, f"I2: run {run.order} is no user of {name}"
     assert waiting == run.missing_count, f"I2: run {run.order} waits for {waiting}, not {run.missing_count}"
     is_waiting = run.state is RunState.WAITING
-    assert is_waiting == (waiting > 0), f"I2: run {run.order} in {run.state} waits for {waiting}"
+    is_behind = run.source != 0 and waiting == 1
+    assert is_behind or is_waiting == (waiting > 0), f"I2: run {run.order} in {run.state} waits for {waiting}"
 
 
 def check_executors(

@@ -47,7 +47,7 @@ class RunFrames:
             task.name,
             None if task.function is None else self._function_field(task.function),
             task.payload,
-            [_input_field(value) for value in task.inputs],
+            [_input_field(value) if value.digest else None for value in task.inputs],
             task.output_count,
             self._stem + str(task.task),
             task.memory_bytes,

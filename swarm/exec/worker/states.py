@@ -9,6 +9,8 @@ A *run* is one attempt of a task on this node. Who moves it, and when::
     READY     WAITING   an input was replaced by other content, or its file went away
     READY     RUNNING   dispatch: given to an idle executor
     READY     SENT      dispatch: given to an executor ahead of time
+    WAITING   SENT      dispatch: given behind the run that makes the one object it waits for
+    SENT      WAITING   as to READY, when that object has not come
     SENT      RUNNING   the task before it ended
     SENT      READY     its executor was killed or died, or gave it back unbegun
     RUNNING   READY     its executor was killed for something else, or died with more than one task
@@ -74,6 +76,7 @@ class Run:
         slot: likewise, of the last one that did.
         fetch_began, fetch_ended: when it began to wait for objects, and when the last download came, or 0.
         digests: of the inputs as they were when it was given to an executor.
+        source: handle of the run before it in its executor, while it lacks that one's output, else 0.
         is_alone: it was in the queue of an executor that died and shares none again, so that the next
             death finds the right one.
         printed_bytes: output so far by stream, empty before the first.
@@ -97,6 +100,7 @@ class Run:
         "order",
         "printed_bytes",
         "slot",
+        "source",
         "state",
         "text_room",
         "width",
@@ -122,6 +126,7 @@ class Run:
         self.handle = 0
         self.executor = -1
         self.slot = 0
+        self.source = 0
         self.fetch_began = 0.0
         self.fetch_ended = 0.0
         self.digests: list[bytes] = []

@@ -14,6 +14,7 @@ from swarm.core.effects import (
     ExecutorTask,
     FetchObject,
     FreezeExecutors,
+    InputValue,
     KillExecutor,
     Notify,
     RecallTasks,
@@ -119,6 +120,7 @@ class FakeNode:
         self.queues: dict[int, list[ExecutorTask]] = {}
         self.functions: dict[int, set[bytes]] = {}
         self.environments: dict[int, bytes] = {}
+        self.sources: dict[int, int] = {}  # handles of tasks that use the output of the one before
         self.dying: list[int] = []
         self.begun_count = (
             1  # tasks of each queue that an executor has begun, by the time it is recalled from
@@ -151,6 +153,10 @@ class FakeNode:
             self.completions.extend([completion for _, completion in reports.completions])
         assert self.core.take_effects() == []
         self.core.check_invariants()
+        for executor, queue in self.queues.items():
+            if queue and not all(value.digest for value in queue[0].inputs):
+                self.core.on_task_declined(executor, queue.pop(0).handle, self.now)
+                return effects + self.pump()
         return effects
 
     def _perform(self, effect: Effect) -> None:
@@ -195,7 +201,10 @@ class FakeNode:
     def _check_task(self, executor: int, task: ExecutorTask) -> None:
         assert self.environments.setdefault(executor, task.environment) == task.environment
         for value in task.inputs:
-            if value.data is None:
+            if not value.digest:
+                assert value.name == (task.job, self.queues[executor][-1].task, 0)
+                self.sources[task.handle] = self.queues[executor][-1].handle
+            elif value.data is None:
                 assert self.files[value.name] == value.digest
             else:
                 assert digest_of(value.data) == value.digest
@@ -246,6 +255,10 @@ class FakeNode:
         for index, output in enumerate(results):
             if output.data is None:
                 self.files[(task.job, task.task, index)] = output.digest
+        for follower in self.queues[executor][:1]:
+            for index, value in enumerate(follower.inputs):
+                if not value.digest and self.sources[follower.handle] == task.handle:
+                    follower.inputs[index] = InputValue(value.name, results[0].digest, 0, results[0].data)
         self.core.on_task_done(executor, task.handle, results, duration_s, self.now)
         self.pump()
         return task
