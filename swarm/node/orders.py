@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from swarm.core.effects import Effect, KeepObject, Message
+from swarm.core.errors import DecodeError
 from swarm.core.ids import Ballot, JobId, NodeId, ObjectName
 from swarm.exec.worker.core import ExecCore
 from swarm.node.exchange import Brought
@@ -111,7 +112,9 @@ def _assign(
     wanted: list[Assignment] = []
     ended: dict[JobId, str] = {}
     for row in rows:
-        assignment = assignment_untrusted(Body([row]).take_list())
+        if not isinstance(row, list):
+            raise DecodeError("an assignment is an array")
+        assignment = assignment_untrusted(row)
         verdict = records.verdict(assignment.job)
         record = records.record(assignment.job)
         if verdict:

@@ -128,7 +128,7 @@ class ObjectTable:
         self._bytes_max: Final = bytes_max
         self._fetch_count_max: Final = fetch_count_max
         self._effects: Final = effects
-        self._jobs: dict[JobId, dict[ObjectName, ObjectEntry]] = {}
+        self._jobs: dict[JobId, dict[int, ObjectEntry]] = {}
         self.queue: Final[dict[ObjectName, ObjectEntry]] = {}  # waits for its fetch to begin
         self._flying_count = 0
         self._addresses: dict[NodeId, list[Address]] = {}
@@ -151,7 +151,7 @@ class ObjectTable:
     def find(self, name: ObjectName) -> ObjectEntry | None:
         """Return the entry of an object, None when nothing is known of it."""
         job = self._jobs.get(name[0])
-        return None if job is None else job.get(name)
+        return None if job is None else job.get(_key_of(name))
 
     def entries(self, jobs: list[JobId] | None) -> list[ObjectEntry]:
         """Return the entries of some jobs, or of all (None), in order of their first mention."""
@@ -223,7 +223,8 @@ class ObjectTable:
         if entry is None or user not in entry.users:
             return
         del entry.users[user]
-        entry.waiters.pop(user, None)
+        if entry.waiters:
+            entry.waiters.pop(user, None)
         if not entry.users:
             self._tidy(entry)
         elif entry.waiters and self._next_wanted(entry) is not None:
@@ -324,10 +325,11 @@ class ObjectTable:
         if shelf is None:
             shelf = {}
             self._jobs[name[0]] = shelf
-        entry = shelf.get(name)
+        key = _key_of(name)
+        entry = shelf.get(key)
         if entry is None:
             entry = ObjectEntry(name)
-            shelf[name] = entry
+            shelf[key] = entry
         return entry
 
     def _tidy(self, entry: ObjectEntry) -> None:
@@ -342,7 +344,7 @@ class ObjectTable:
         if entry.is_present or entry.fetch is FetchState.FLYING:
             return
         shelf = self._jobs[entry.name[0]]
-        del shelf[entry.name]
+        del shelf[_key_of(entry.name)]
         if not shelf:
             del self._jobs[entry.name[0]]
 
@@ -488,6 +490,11 @@ class ObjectTable:
         assert flying == self._flying_count, f"T4: {flying} fetches are not {self._flying_count}"
         assert flying <= self._fetch_count_max, f"T4: {flying} fetches at once"
         assert queued == len(self.queue), f"T4: {queued} fetches wait, {len(self.queue)} in the queue"
+
+
+def _key_of(name: ObjectName) -> int:
+    """Return the key of an object within its job: compiled code builds a tuple anew for each look-up."""
+    return (name[1] << 32) + name[2]
 
 
 def _check_entry(entry: ObjectEntry) -> None:

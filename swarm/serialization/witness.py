@@ -98,11 +98,14 @@ def _witness_of(function: FunctionType, is_named: Callable[[Any], bool]) -> Witn
 
 def _values_of(function: FunctionType, shape: _Shape) -> list[object]:
     space = function.__globals__
-    values = [*_ATTRIBUTES(function), len(space) == shape[1], *map(space.get, shape[0], _ABSENTS)]
-    for mapping in (function.__annotations__, function.__kwdefaults__, function.__dict__):
-        if mapping:
-            values += (*mapping, *mapping.values())
-        values.append(_ABSENT)
+    values = [*_ATTRIBUTES(function), len(space) == shape[1]]
+    if shape[0]:
+        values += map(space.get, shape[0], _ABSENTS)
+    if function.__annotations__ or function.__kwdefaults__ or function.__dict__:
+        for mapping in (function.__annotations__, function.__kwdefaults__, function.__dict__):
+            if mapping:
+                values += (*mapping, *mapping.values())
+            values.append(_ABSENT)
     if function.__closure__:
         values += map(_content, function.__closure__)
     return values

@@ -282,7 +282,9 @@ def attempts_untrusted(rows: list[object]) -> list[AttemptKey]:
     """
     keys: list[AttemptKey] = []
     for row in rows:
-        body = Body([row]).take_body()
+        if not isinstance(row, list):
+            raise DecodeError("an attempt is an array")
+        body = Body(row)
         keys.append((body.take_id(JOB_ID_SIZE), body.take_index(), body.take_index()))
     return keys
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import deque
 from typing import Final, final
 
 from swarm.core.ids import AttemptKey, JobId, ObjectName
@@ -108,15 +109,16 @@ class EndedAttempts:
         self._count_max: Final = count_max
         self._bytes_max: Final = bytes_max
         self._completions: dict[AttemptKey, Completion] = {}
+        self._keys: deque[AttemptKey] = deque()  # a dict takes long to find its first key among deleted ones
         self._bytes = 0
 
     def remember(self, key: AttemptKey, completion: Completion) -> None:
-        """Remember how an attempt ended; what is larger than the bound by itself is not kept."""
-        self._drop(key)
+        """Remember how an attempt ended that is not known here; what exceeds the bound alone is not kept."""
+        self._keys.append(key)
         self._completions[key] = completion
         self._bytes += _cost_bytes(completion)
         while len(self._completions) > self._count_max or self._bytes > self._bytes_max:
-            self._drop(next(iter(self._completions)))
+            self._drop(self._keys.popleft())
 
     def find(self, key: AttemptKey) -> Completion | None:
         """Return how an attempt ended, None when that is not remembered."""
@@ -124,9 +126,10 @@ class EndedAttempts:
 
     def forget_job(self, job: JobId) -> None:
         """Forget all attempts of a job."""
-        for key in list(self._completions):
+        for key in self._keys:
             if key[0] == job:
                 self._drop(key)
+        self._keys = deque(self._completions)
 
     def check_invariants(self) -> None:
         """Audit the bounds (I9)."""
@@ -138,9 +141,7 @@ class EndedAttempts:
         assert total <= self._bytes_max, f"I9: {total} bytes of completions kept"
 
     def _drop(self, key: AttemptKey) -> None:
-        completion = self._completions.pop(key, None)
-        if completion is not None:
-            self._bytes -= _cost_bytes(completion)
+        self._bytes -= _cost_bytes(self._completions.pop(key))
 
 
 def _cost_bytes(completion: Completion) -> int:

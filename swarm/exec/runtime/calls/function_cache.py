@@ -63,8 +63,8 @@ class LoadedFunction:
 
     def reset(self) -> bool:
         """Put back what was in its classes; return whether it is as it was submitted then."""
-        for kind, members in self._members.items():
-            put_back(kind, members)
+        for kind in self._members:
+            put_back(kind, self._members[kind])
         if self._witness is not None and self._witness.holds(self.call):
             return True
         return self._fingerprint is not None and script_fingerprint(self._whole) == self._fingerprint
