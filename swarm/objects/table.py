@@ -217,6 +217,14 @@ class ObjectTable:
         self._wait(entry, user, ref)
         return True
 
+    def rejoin(self, name: ObjectName, user: int, ref: InputRef) -> bool:
+        """Let `user` need an object again if it has left it; return whether it now waits for it."""
+        entry = self._entry(name)
+        if user in entry.users:
+            return False
+        entry.users[user] = ref
+        return self.wait_again(name, user)
+
     def leave(self, name: ObjectName, user: int) -> None:
         """Let `user` need the object no longer; what was released before goes with its last user."""
         entry = self.find(name)

@@ -87,6 +87,28 @@ def test_a_chain_of_a_thousand_stays_on_one_node() -> None:
     assert sorted(host.runs for host in cluster.hosts) == [0, 0, 1000]
 
 
+@pytest.mark.parametrize("size", [SMALL, LARGE])
+def test_a_chain_of_tiny_tasks_ends_with_the_same_answer_whoever_dies(size: int) -> None:
+    links = [
+        simulated_task("link", 0.002, [size], [index - 1, 0] if index else [], index == 149)
+        for index in range(150)
+    ]
+    digests = set()
+    for victims in ([], [0], [1], [2]):
+        cluster = _mesh(3)
+        client = SimulatedClient(cluster, "chain", JobPart(0, {"name": "chain"}, links), 1)
+        while sum(host.runs for host in cluster.hosts) < 50:
+            client.poll()
+            cluster.run_until(cluster.engine.now + 0.02)
+        assert sum(node.exec.statistics()["given_ahead"] for node in cluster.running()) > 0
+        for victim in victims:
+            cluster.kill(victim, False)
+        _run(cluster, client)
+        assert client.state == "done"
+        digests.add(result_digest(client))
+    assert len(digests) == 1
+
+
 def test_an_acknowledgement_names_the_three_nodes_that_keep_the_job() -> None:
     cluster = _mesh(5)
     client = SimulatedClient(cluster, "kept", tree_job(LEVELS, SMALL), 0)

@@ -187,6 +187,9 @@ class Dispatcher:
 
     def _take_back(self, run: Run) -> None:
         self._unsend(run)
+        for index, name in enumerate(run.names):  # it has left those that were replaced while it had a copy
+            if self._table.rejoin(name, run.order, reference_of(run, index)):
+                run.missing_count += 1
         if run.missing_count > 0:
             run.state = RunState.WAITING
         else:

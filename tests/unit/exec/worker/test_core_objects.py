@@ -217,6 +217,20 @@ def test_bytes_that_were_sent_along_may_be_replaced_meanwhile() -> None:
     assert node.completions[0].inputs_digest == digest_of_inputs([digest_of(b"new")])
 
 
+def test_a_recalled_task_waits_for_the_input_that_was_replaced_meanwhile() -> None:
+    node = FakeNode(cpus=1.0)
+    node.assign(assignment(1))
+    node.run_all()
+    node.assign(assignment(2), assignment(3, [brought(9, "old")]))
+    assert node.running() == {0: [2, 3]}
+    node.core.put_object((JOB, 9, 0), output_of("new"), node.now)
+    node.pump()
+    node.fire()
+    node.run_all()
+    assert node.core.inventory()[0] == [(JOB, 3, 1)]
+    assert [row for reports in node.reports for row in reports.lost] == [[JOB, 9, 0, ME]]
+
+
 def test_a_waiting_task_whose_other_input_is_replaced() -> None:
     node = FakeNode(cpus=2.0)
     inputs = [held(2, "big"), brought(1, "old")]
