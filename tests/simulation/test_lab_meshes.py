@@ -50,8 +50,12 @@ def test_the_protocol_costs_little_beside_the_same_placement_without_it() -> Non
 
 
 def test_a_mesh_shares_bandwidth_as_the_problem_says() -> None:
-    graph = fork_join(8, 1, Costs(duration_s=10.0, size_bytes=30e6))  # long enough to be worth spreading
-    eight = [Worker(cpus=1, up_bytes_s=RATE, down_bytes_s=RATE)] * 8
+    # Objects too small to be planned: their node fetches them together, where a plan would take turns.
+    builder = GraphBuilder("join")
+    made = [builder.add("make", 1.0, sizes_bytes=[200_000]) for _ in range(8)]
+    builder.add("join", 0.1, [(one, 0) for one in made])
+    graph, rate = builder.build(), 100_000
+    eight = [Worker(cpus=1, up_bytes_s=rate, down_bytes_s=rate)] * 8
     shared, alone = [
         run_on_mesh(Problem(graph=graph, workers=eight, network=network)) for network in ("maxmin", "simple")
     ]

@@ -234,7 +234,7 @@ class Estimates:
             if len(self.profiles) >= NAMES_MAX or len(self.families) >= NAMES_MAX:
                 self.profiles, self.families = _newer_half(self.profiles), _newer_half(self.families)
                 self.changed = {one: True for one in self.changed if one in self.profiles}
-            stem = self._family_of(name)
+            stem = self.family_of(name)
             if stem not in self.families:
                 self.families[stem] = Profile(FAMILY_WEIGHT, None)
             profile = self.profiles[name] = Profile(WEIGHT, self.families[stem])
@@ -243,10 +243,10 @@ class Estimates:
     def _find(self, name: str) -> Profile | None:
         profile = self.profiles.get(name)
         if profile is None and self.families:
-            return self.families.get(self._family_of(name))
+            return self.families.get(self.family_of(name))
         return profile
 
-    def _family_of(self, name: str) -> str:
+    def family_of(self, name: str) -> str:
         """Return :func:`family_of`, which is slow and is asked for many times while one task is placed."""
         if name != self._last_name:
             self._last_name, self._last_family = name, family_of(name)

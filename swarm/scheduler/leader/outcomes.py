@@ -36,7 +36,7 @@ def take_success(
         The tasks that are DONE now, and whose outputs nobody is known to have.
     """
     worker = dispatcher.workers.get(completion.node)
-    dispatcher.observe(task, completion)
+    dispatcher.observe(job, task, completion)
     if is_live and worker is None and _is_made_anew(task, completion):
         return []
     if task.is_final() and (task.outputs is None or task.is_released):

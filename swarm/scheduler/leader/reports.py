@@ -198,8 +198,7 @@ def _is_only_ahead(
 ) -> bool:
     """End a transfer that failed; return whether it was ordered ahead, and no attempt there waits for it."""
     transfers, name = dispatcher.planner.transfers, (job.job, task.index, output)
-    is_ahead = transfers.find(node, name) is not None
-    transfers.end(node, name, False, now)
+    is_ahead = transfers.end(node, name, False, now) is not None
     return is_ahead and not any([node in job.tasks[index].running.values() for index in task.dependents])
 
 

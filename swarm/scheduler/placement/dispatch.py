@@ -136,11 +136,12 @@ class Dispatcher:
         """Return how long a task is expected to run on a node; a guess unless `Estimates.is_measured`."""
         return self.estimates.task_s(task) / worker.speed
 
-    def observe(self, task: Task, completion: Completion) -> None:
+    def observe(self, job: Job, task: Task, completion: Completion) -> None:
         """Learn from a success."""
         worker = self.workers.get(completion.node)
         speed = 1.0 if worker is None else worker.speed
         outputs = completion.outputs or []
+        self.planner.note_run(job, task, completion.duration_s * speed)
         other = self.estimates.observe_run(task, completion.node, speed, completion.duration_s, outputs)
         if other and worker is not None:
             worker.set_pace(self.estimates.pace(worker.node))
@@ -156,6 +157,7 @@ class Dispatcher:
             if job.stall and not job.ready_count and not job.is_suspended:
                 self._note_stall(job, "")
         shares = self.shares
+        self.experience.forgive(self.workers, now)
         self.planner.begin(jobs, self.workers, now)
         shares.begin(jobs, self.workers, now)
         while (served := shares.next_job()) is not None:

@@ -14,7 +14,7 @@ from swarm.core.effects import Effect, Message
 from swarm.core.errors import DecodeError
 from swarm.core.ids import NODE_ID_SIZE, NodeId
 from swarm.scheduler.config import SchedulerConfig
-from swarm.scheduler.jobs.estimates import Estimates
+from swarm.scheduler.jobs.estimates import PACE_GAIN, Estimates
 from swarm.scheduler.placement.planning.links import Links
 from swarm.scheduler.placement.workers import Worker
 from swarm.wire.batches import cut_rows
@@ -27,6 +27,8 @@ TELL_AFTER_S: Final = 2.0
 NAMES_TOLD_MAX: Final = 2_000
 """Of more names, the latest are told: some 80 kB."""
 FIGURE_MAX: Final = 1e18
+FORGIVE_S: Final = 600.0
+"""A node that has run nothing for so long, while jobs came, is believed a little more."""
 
 
 @final
@@ -42,11 +44,28 @@ class Experience:
         self.links: Final = Links(config.bandwidth_bytes_s)
         self.due_at = math.inf
         self._heirs: list[Worker] = []
+        self._forgive_at = -math.inf
+        self._ended: dict[NodeId, int] = {}
 
     def look(self, now: float) -> None:
         """See after a pass whether there is something to tell."""
         if self.due_at == math.inf and (self.estimates.changed or self.links.has_changed):
             self.due_at = now + TELL_AFTER_S
+
+    def forgive(self, workers: dict[NodeId, Worker], now: float) -> None:
+        """Before a pass, move the speed of unused nodes that were found slow towards the one that they tell.
+
+        Only a run could correct it, and plans give a slow node none. One slow run undoes a step.
+        """
+        if now < self._forgive_at:
+            return
+        for node, worker in workers.items():
+            pace = self.estimates.paces.get(node, 0.0)
+            if pace < 0 and not worker.given and self._ended.get(node) == worker.ended_count:
+                self.estimates.set_pace(node, min(pace + PACE_GAIN, 0.0))
+                worker.set_pace(self.estimates.pace(node))
+        self._forgive_at = now + FORGIVE_S
+        self._ended = {node: worker.ended_count for node, worker in workers.items()}
 
     def stop_telling(self) -> None:
         """Take that this node leads no more."""

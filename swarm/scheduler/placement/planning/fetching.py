@@ -17,6 +17,9 @@ PASSED_MAX: Final = 16
 TRIAL_MIN_BYTES: Final = 2_000_000
 TRIAL_MAX_S: Final = 30.0
 """Bounds of an object that is copied to measure a link: its size, and its time at the assumed rate."""
+RETRIAL_S: Final = 600.0
+RETRIAL_SHARE: Final = 0.1
+"""A link that was not used for so long is measured again, by a copy that takes this share of that at most."""
 
 
 @final
@@ -29,7 +32,7 @@ class Fetcher:
 
     def __init__(self, transfers: Transfers) -> None:
         self._transfers: Final = transfers
-        self._tried: Final[dict[NodeId, bool]] = {}
+        self._seen_at: Final[dict[NodeId, float]] = {}
         self._trial: tuple[NodeId, ObjectName] | None = None
         self.orders: Final[dict[NodeId, list[object]]] = {}
 
@@ -72,25 +75,22 @@ class Fetcher:
         return has_begun
 
     def try_link(self, plan: Plan, now: float) -> None:
-        """Copy the input of a waiting task to an idle node whose link has never been measured.
+        """Copy the input of a waiting task to an idle node whose link was not measured, or long ago.
 
-        A link that is assumed to be too slow would otherwise never be used, and never turn out to be fast.
+        A link that is taken for too slow would otherwise never be used, and never turn out to be fast.
         """
         transfers = self._transfers
-        if self._trial is not None and transfers.find(self._trial[0], self._trial[1]) is not None:
+        if not plan.held or (self._trial is not None and transfers.find(self._trial[0], self._trial[1])):
             return
         best: Lane | None = None
-        for node, lane in plan.lanes.items():
-            is_new = (
-                node not in transfers.links.down
-                and node not in self._tried
-                and not transfers.flights.get(node)
-            )
-            if is_new and not lane.steps and lane.power > (0.0 if best is None else best.power):
+        for lane in plan.lanes:
+            is_better = not lane.steps and lane.power > (0.0 if best is None else best.power)
+            if is_better and self._trial_s(lane.worker.node, now) > 0:
                 best = lane
-        if best is None or not plan.held:
+        if best is None:
             return
         task, node = next(iter(plan.held.values())).task, best.worker.node
+        most_bytes = self._trial_s(node, now) * transfers.links.rate_bytes_s(node, False)
         for position in range(0, min(len(task.spec.inputs), 2 * PASSED_MAX), 2):
             source, output = plan.job.tasks[task.spec.inputs[position]], task.spec.inputs[position + 1]
             if (
@@ -100,16 +100,26 @@ class Fetcher:
             ):
                 continue
             size_bytes, holder = source.outputs[output].size, next(iter(source.holders))
-            is_fit = TRIAL_MIN_BYTES <= size_bytes <= TRIAL_MAX_S * transfers.links.assumed_bytes_s
             if (
-                is_fit
+                TRIAL_MIN_BYTES <= size_bytes <= most_bytes
                 and not best.worker.why_unfit(task.spec.options)
                 and transfers.can_send(holder, node, math.inf)
             ):
                 name = (plan.job.job, source.index, output)
-                self._tried[node], self._trial = True, (node, name)
+                self._seen_at[node], self._trial = now, (node, name)
+                transfers.links.doubt_upload(node)
                 self._begin(node, source, name, task, now)
                 return
+
+    def _trial_s(self, node: NodeId, now: float) -> float:
+        """Return how long a copy may take that measures a node's link now, 0 if none is due."""
+        transfers = self._transfers
+        if transfers.flights.get(node):
+            return 0.0
+        if node not in self._seen_at and node not in transfers.links.down:
+            return TRIAL_MAX_S
+        unused_s = now - max(self._seen_at.setdefault(node, now), transfers.received_at(node))
+        return RETRIAL_SHARE * unused_s if unused_s >= RETRIAL_S else 0.0
 
     def _begin(self, node: NodeId, source: Task, name: ObjectName, consumer: Task, now: float) -> Flight:
         assert source.outputs is not None, "only what is made is fetched"
@@ -127,7 +137,7 @@ def _may_fetch(plan: Plan, lane: Lane, source: Task, now: float) -> bool:
     if not source.holders or source.is_released or worker.copies_nothing:
         return False
     holder = next(iter(source.holders))
-    return holder in plan.lanes and worker.cut_from.get(holder, now) <= now
+    return holder in plan.lane_of and worker.cut_from.get(holder, now) <= now
 
 
 def _urgency(lane: Lane) -> float:

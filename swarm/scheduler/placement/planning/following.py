@@ -6,11 +6,12 @@ import math
 from itertools import islice
 from typing import Final, final
 
+from swarm.core.ids import NodeId
 from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.jobs.task_states import READY, WAITING
 from swarm.scheduler.placement.decisions import WHY_AWAITS_NODE
 from swarm.scheduler.placement.node_choice import is_within_reach
-from swarm.scheduler.placement.planning.forecast import can_be_planned
+from swarm.scheduler.placement.planning.forecast import LARGE_BYTES, can_be_planned
 from swarm.scheduler.placement.planning.plan import DRIFT, Lane, Plan, Step
 from swarm.scheduler.placement.planning.transfers import Transfers
 from swarm.scheduler.placement.workers import Worker
@@ -110,7 +111,7 @@ class Follower:
         """Return a held step and an idle node that would finish it sooner than its own, None for none."""
         thieves = [
             lane.worker
-            for lane in plan.lanes.values()
+            for lane in plan.lanes
             if lane.worker.cpus < lane.worker.slots and lane.power > 0 and not lane.has_news
         ]
         if not thieves:
@@ -119,6 +120,8 @@ class Follower:
         for step in islice(plan.held.values(), LOOK_AHEAD):
             for thief in thieves[:THIEVES_MAX]:
                 if self._gains(plan, step, thief, now):
+                    for sender, size_bytes in _fetches(plan, step, thief).items():
+                        self._transfers.note_unordered(sender, size_bytes, now)
                     return (step, thief)
         return None
 
@@ -128,7 +131,7 @@ class Follower:
             return False
         if owner.cpus + step.width <= owner.slots:
             return False  # it waits for its inputs
-        own = plan.lanes[thief.node].steps
+        own = plan.lane_of[thief.node].steps
         run_s = step.run_s * owner.speed / thief.speed * (1.0 + thief.reluctance)
         if own and own[0].rank_s > step.rank_s and own[0].start_at < now + run_s:
             if thief.cpus + step.width + own[0].width > thief.slots:
@@ -139,12 +142,17 @@ class Follower:
             0.5 * step.run_s if first_at < now - DRIFT * step.run_s else min(first_at - now, 0.5 * step.run_s)
         )
         there_s = wait_s + step.start_at - first_at + step.run_s
+        there_s -= plan.doubt * (run_s - step.run_s)  # a wrong estimate costs more on a slower node
         if run_s >= there_s:
             return False
         traffic_s = step.input_bytes / links.between_bytes_s(owner.node, thief.node)
         traffic_s += step.output_bytes / links.between_bytes_s(thief.node, owner.node)
-        if traffic_s > STOLEN_TRAFFIC * run_s or run_s + traffic_s >= there_s:
+        spare_s = min(STOLEN_TRAFFIC * run_s, there_s - run_s) - traffic_s
+        if spare_s <= 0:
             return False
+        for sender in _fetches(plan, step, thief):
+            if self._transfers.sending_s(sender, now) >= spare_s:
+                return False
         options = task.spec.options
         is_able = thief.could_run(options) and options.environment not in thief.failed_builds
         return (
@@ -153,6 +161,20 @@ class Follower:
             and can_be_planned(plan.job, task, now)
             and is_within_reach(plan.job, task, thief, now)
         )
+
+
+def _fetches(plan: Plan, step: Step, thief: Worker) -> dict[NodeId, int]:
+    """Return how many bytes of large inputs a node would have to fetch for a step, by sender."""
+    fetches: dict[NodeId, int] = {}
+    inputs = step.task.spec.inputs
+    for position in range(0, len(inputs), 2):
+        source, output = plan.job.tasks[inputs[position]], inputs[position + 1]
+        if source.outputs is None or output >= len(source.outputs) or source.is_at(thief.node, output):
+            continue
+        sender, size_bytes = next(iter(source.holders), b""), source.outputs[output].size
+        if size_bytes >= LARGE_BYTES and sender in plan.lane_of:
+            fetches[sender] = fetches.get(sender, 0) + size_bytes
+    return fetches
 
 
 def _by_speed(worker: Worker) -> tuple[float, float]:

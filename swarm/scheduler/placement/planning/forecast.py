@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final, final
 
 from swarm.core.resources import whole_cores
-from swarm.scheduler.jobs.estimates import Estimates, family_of
+from swarm.scheduler.jobs.estimates import Estimates, Mean
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_states import Task
 from swarm.scheduler.placement.workers import Worker
@@ -18,6 +18,8 @@ GUESS_BYTES: Final = 4e6
 GUESS_MAX_S: Final = 30.0
 """Tasks that have not ended raise the guess for those that wait to this at most. What is expected of the
 former goes on growing, so in the end nothing waits for them."""
+DOUBT_WEIGHT: Final = 0.05
+"""Of the latest run in the mean error of the estimates."""
 PILOTS: Final = 2
 PILOT_FAMILIES_MAX: Final = 16
 RETRACTIONS_MAX: Final = 2
@@ -40,6 +42,8 @@ class Forecast:
         self._outputs, self._total_bytes = 0, 0.0
         self._running_s = 0.0
         self.has_erred = False
+        self._error_s: Final = Mean(DOUBT_WEIGHT)
+        self._larger_s: Final = Mean(DOUBT_WEIGHT)
         self._pilots: Final[dict[str, list[int]]] = {}
 
     def note_done(self, task: Task, speed: float) -> None:
@@ -50,6 +54,16 @@ class Forecast:
             for output in task.outputs:
                 self._outputs += 1
                 self._total_bytes += output.size
+
+    def note_run(self, task: Task, duration_s: float) -> None:
+        """Take how long a task took, at speed 1, before the estimates learn from it."""
+        expected_s = self.duration_s(task)
+        self._error_s.add(abs(duration_s - expected_s))
+        self._larger_s.add(max(duration_s, expected_s))
+
+    def doubt(self) -> float:
+        """Return by what share the job's run times have been off, from 0 to 1."""
+        return self._error_s.value / self._larger_s.value if self._larger_s.value > 0 else 0.0
 
     def revise(self, workers: list[Worker], now: float) -> None:
         """Take how long the tasks have run of which nothing was known: they take at least that."""
@@ -64,7 +78,7 @@ class Forecast:
         """Return whether a READY task should go first, to show what the tasks of its family are like."""
         if not self.has_erred or not task.dependents:
             return False
-        family = family_of(task.spec.name)
+        family = self.estimates.family_of(task.spec.name)
         if family not in self._pilots:
             if self.estimates.is_known(task.spec.name) or len(self._pilots) >= PILOT_FAMILIES_MAX:
                 return False

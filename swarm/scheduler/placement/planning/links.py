@@ -59,7 +59,14 @@ class Links:
 
     def note_throughput(self, node: NodeId, is_up: bool, rate_bytes_s: float) -> None:
         """Take a rate that one direction of a link has reached."""
-        self.set_rate(node, is_up, max(rate_bytes_s, self.rate_bytes_s(node, is_up)))
+        if rate_bytes_s > (self.up if is_up else self.down).get(node, 0.0):
+            self.set_rate(node, is_up, max(rate_bytes_s, self.rate_bytes_s(node, is_up)))
+
+    def doubt_upload(self, node: NodeId) -> None:
+        """Move an old upload rate half way up to the download rate: only that can be measured by a copy."""
+        up, down = self.up.get(node, 0.0), self.down.get(node, 0.0)
+        if 0 < up < down:
+            self.set_rate(node, True, math.sqrt(up * down))
 
     def note_transfer(
         self, source: NodeId, target: NodeId, size_bytes: int, up_s: float, down_s: float

@@ -22,7 +22,9 @@ class Host:
         reluctance: share of a task's run time that counts against it beyond that time (battery).
         busy: (until when, cores) of what it has been given.
         sending_s, receiving_s: until when transfers under way take its link.
-        cores, up, down, work_s, held_bytes, bound_s, start_s, sent_s: working state.
+        cores, up, down, work_s: working state; what is booked on it.
+        tried_for, held_bytes, there_s, charges_s, bound_s, start_s, sent_s: working state while the work of
+            that number is given a node.
     """
 
     def __init__(
@@ -37,15 +39,27 @@ class Host:
         self.busy: Final[list[tuple[float, float]]] = []
         self.sending_s, self.receiving_s = 0.0, 0.0
         self.cores, self.up, self.down = Cores(slots), Port(0.0), Port(0.0)
-        self.work_s, self.held_bytes, self.bound_s, self.start_s, self.sent_s = 0.0, 0.0, 0.0, 0.0, 0.0
+        self.work_s, self.tried_for = 0.0, -1
+        self.held_bytes, self.there_s, self.charges_s = 0.0, 0.0, 0.0
+        self.bound_s, self.start_s, self.sent_s = 0.0, 0.0, 0.0
 
     def reset(self) -> None:
         """Forget all that was planned."""
         self.cores, self.up, self.down = Cores(self.slots), Port(self.sending_s), Port(self.receiving_s)
-        self.work_s = 0.0
+        self.work_s, self.tried_for = 0.0, -1
         for until_s, width in self.busy:
             self.cores.book(0.0, until_s, width)
             self.work_s += until_s * width
+
+
+@final
+class Copy:
+    """From when a node has an object; a linked list, which schedules extend without changing it."""
+
+    def __init__(self, host: Host, at_s: float, others: Copy | None) -> None:
+        self.host: Final = host
+        self.at_s: Final = at_s
+        self.others: Final = others
 
 
 @final
@@ -53,24 +67,30 @@ class Item:
     """An object that is large enough for its transfer to count.
 
     Attributes:
-        task, output: which one.
         size_bytes: measured or expected.
         origin: the node that has it or is making it, None while its task is to be planned.
-        copies: node -> when it is there, without any planned transfer.
+        copies: where it is, without any planned transfer.
         users: the planned tasks that need it.
         source, made_s, arrivals: working state; who sends it, from when, and `copies` with planned ones.
     """
 
-    def __init__(self, task: int, output: int, size_bytes: float, origin: Host | None, made_s: float) -> None:
-        self.task: Final = task
-        self.output: Final = output
+    def __init__(self, size_bytes: float, origin: Host | None, made_s: float) -> None:
         self.size_bytes: Final = size_bytes
         self.origin: Final = origin
-        self.copies: Final[dict[int, float]] = {} if origin is None else {origin.number: made_s}
+        self.copies = None if origin is None else Copy(origin, made_s, None)
         self.users: Final[list[Work]] = []
         self.source = origin
         self.made_s = made_s
-        self.arrivals: dict[int, float] = {}
+        self.arrivals = self.copies
+
+    def arrival_s(self, host: Host) -> float:
+        """Return when a node has it, by `arrivals`; -1 if it does not get it."""
+        copy = self.arrivals
+        while copy is not None:
+            if copy.host is host:
+                return copy.at_s
+            copy = copy.others
+        return -1.0
 
 
 @final
@@ -113,6 +133,8 @@ class Model:
     Attributes:
         is_whole: whether it has all tasks of the job that are still to be given out.
         edge_count: of all works together.
+        doubt: share by which run times may be off. That hurts most on a slow node, so this share of a task's
+            run time is added to its end.
     """
 
     def __init__(self) -> None:
@@ -121,3 +143,12 @@ class Model:
         self.items: Final[list[Item]] = []
         self.is_whole = True
         self.edge_count = 0
+        self.doubt = 0.0
+
+    def discard(self) -> None:
+        """Cut its cycles of references, which a daemon's collector would leave in memory for long."""
+        for work in self.works:
+            work.parents.clear()
+            work.children.clear()
+        for item in self.items:
+            item.users.clear()

@@ -55,13 +55,13 @@ class Step:
 
 @final
 class Need:
-    """An input of a step; `is_ordered` once its transfer was begun."""
+    """An input of a step; `is_ordered` once its transfer was begun. Its size is the planned one at first."""
 
-    def __init__(self, step: Step, source: Task, name: ObjectName) -> None:
+    def __init__(self, step: Step, source: Task, name: ObjectName, size_bytes: int) -> None:
         self.step: Final = step
         self.source: Final = source
         self.name: Final = name
-        self.size_bytes = 0
+        self.size_bytes = size_bytes
         self.is_ordered = False
 
     def is_lacking(self) -> bool:
@@ -100,15 +100,16 @@ class Plan:
     """See the module's text.
 
     Attributes:
-        lanes: by node.
+        lanes, lane_of: in the order of the nodes, and by node.
         steps: the open ones by task.
         held: those of them that are held, in the order in which they became so.
         fetching: the lanes that may be able to begin a transfer.
         size: how many steps it began with.
         made_at, end_at: when it was made, and when its last task ends.
-        is_whole, is_uncertain: see `Model` and `Survey`.
+        is_whole, doubt, is_uncertain: see `Model` and `Survey`.
         has_data: whether it has large objects.
         is_balanced: whether no idle node has a step to take over, and no lane has had news since.
+        has_new_link: whether a link that it does not use has been measured since.
         error_s: the most by which anything has been off.
     """
 
@@ -116,7 +117,8 @@ class Plan:
         self._forecast: Final = forecast
         self.job: Final[Job] = forecast.job
         lanes = [Lane(worker) for worker in survey.workers]
-        self.lanes: Final[dict[NodeId, Lane]] = {lane.worker.node: lane for lane in lanes}
+        self.lanes: Final = lanes
+        self.lane_of: Final[dict[NodeId, Lane]] = {lane.worker.node: lane for lane in lanes}
         self.steps: Final[dict[int, Step]] = {}
         self.held: Final[dict[int, Step]] = {}
         self.fetching: dict[NodeId, Lane] = {}
@@ -124,13 +126,13 @@ class Plan:
         self.made_at: Final = now
         self.end_at: Final = now + max(schedule.ends_s)
         self.is_whole: Final = survey.model.is_whole
+        self.doubt: Final = survey.model.doubt
         self.is_uncertain: Final = survey.is_uncertain
         self.has_data: Final = len(survey.model.items) > 0
-        self.is_balanced = False
+        self.is_balanced, self.has_new_link = False, False
         self.error_s = 0.0
         self._needs: Final[dict[int, list[Need]]] = {}
         self._ends_at: Final = {index: now + left_s for index, left_s in survey.ends_s.items()}
-        self._sizes: Final = {(item.task, item.output): item.size_bytes for item in survey.model.items}
         self._count = 0
         for work in survey.model.works:
             number = work.number
@@ -147,13 +149,13 @@ class Plan:
                 step.output_bytes += item.size_bytes
             for item in work.inputs:
                 step.input_bytes += item.size_bytes
-            self._add(step)
+            self._add(step, survey)
         for lane in lanes:
             lane.steps.sort(key=_start)
         for index in survey.taken:
             self.hold(self.steps[index])
 
-    def _add(self, step: Step) -> None:
+    def _add(self, step: Step, survey: Survey) -> None:
         task = step.task
         step.lane.steps.append(step)
         step.lane.work_s += step.run_s * step.width
@@ -161,21 +163,25 @@ class Plan:
         self._ends_at[task.index] = step.start_at + step.run_s
         inputs = task.spec.inputs
         for position in range(0, len(inputs), 2):
-            source = self.job.tasks[inputs[position]]
-            need = Need(step, source, (self.job.job, source.index, inputs[position + 1]))
-            if source.state == DONE:
-                self._want(need)
-            else:
+            source, output = self.job.tasks[inputs[position]], inputs[position + 1]
+            name = (self.job.job, source.index, output)
+            if source.state != DONE:
+                need = Need(step, source, name, int(survey.expected_bytes(source.index, output)))
                 self._needs.setdefault(source.index, []).append(need)
+            elif self.has_data:
+                self._want(Need(step, source, name, 0))
 
-    def _want(self, need: Need) -> None:
+    def _want(self, need: Need) -> bool:
+        """Take that an input is made; return whether it is to be fetched."""
         outputs, step = need.source.outputs, need.step
         need.size_bytes = 0 if outputs is None or need.name[2] >= len(outputs) else outputs[need.name[2]].size
-        if need.size_bytes >= LARGE_BYTES and need.is_lacking():
-            self._count += 1
-            step.needs.append(need)
-            heapq.heappush(step.lane.wanted, (step.start_at, self._count, need))
-            self.fetching[step.lane.worker.node] = step.lane
+        if need.size_bytes < LARGE_BYTES or not need.is_lacking():
+            return False
+        self._count += 1
+        step.needs.append(need)
+        heapq.heappush(step.lane.wanted, (step.start_at, self._count, need))
+        self.fetching[step.lane.worker.node] = step.lane
+        return True
 
     def hold(self, step: Step) -> None:
         """Take that the task of a step is READY, and was taken out of its heap."""
@@ -184,7 +190,9 @@ class Plan:
             step.is_held = step.lane.has_news = True
             self.held[task.index] = step
             self.job.planned_kinds[task.klass] = True
-            lacking = sum([need.size_bytes for need in step.needs if need.is_lacking()])
+            lacking = 0
+            for need in step.needs:
+                lacking += need.size_bytes if need.is_lacking() else 0
             if self.has_data and not lacking and self._forecast.is_pilot(task):
                 steps = step.lane.steps
                 step.start_at = steps[0].start_at
@@ -196,6 +204,7 @@ class Plan:
     def close(self, step: Step) -> None:
         """Take a step out; its task goes back into its heap if it is still READY."""
         step.is_open = False
+        step.needs.clear()
         step.lane.steps.remove(step)
         step.lane.work_s -= step.run_s * step.width
         step.lane.has_news = True
@@ -210,6 +219,12 @@ class Plan:
         for step in self.held.values():
             self._let_go(step.task)
         self.job.planned_kinds = {}
+        # A daemon's collector would leave these cycles in memory for long.
+        for step in self.steps.values():
+            step.needs.clear()
+        for lane in self.lanes:
+            lane.steps.clear()
+            lane.wanted.clear()
 
     def _let_go(self, task: Task) -> None:
         if task.state == READY and self.job.tasks.get(task.index) is task:
@@ -219,28 +234,30 @@ class Plan:
     def note_done(self, task: Task, byte_s: float, now: float) -> None:
         """Take that a task has ended on a node that sends a byte in `byte_s`."""
         self.error_s = max(self.error_s, abs(now - self._ends_at.pop(task.index, now)))
-        for need in self._needs.pop(task.index, []):
-            step = need.step
-            if step.is_open:
-                step.lane.has_news = True
-                self._want(need)
-                surprise_bytes = need.size_bytes - self._sizes.get((task.index, need.name[2]), 0.0)
-                self.error_s = max(self.error_s, abs(surprise_bytes) * byte_s)
+        more_bytes = 0
+        for need in self._needs.pop(task.index, ()):
+            if need.step.is_open:
+                need.step.lane.has_news = True
+                expected_bytes = need.size_bytes
+                if self._want(need):
+                    more_bytes += need.size_bytes - expected_bytes
+                self.error_s = max(self.error_s, abs(need.size_bytes - expected_bytes) * byte_s)
+        self.error_s = max(self.error_s, more_bytes * byte_s)  # all of it takes one link
 
     def note_lateness(self, now: float) -> None:
         """Take how long the steps have waited beyond their starts."""
-        for lane in self.lanes.values():
+        for lane in self.lanes:
             lane.has_news = True
             if lane.steps:
                 self.error_s = max(self.error_s, now - lane.steps[0].start_at)
 
     def is_out_of_date(self, now: float) -> bool:
         """Return whether things have gone so differently that another plan may be better."""
-        return self.error_s > DRIFT * (self.end_at - now)
+        return self.has_new_link or self.error_s > DRIFT * (self.end_at - now)
 
     def has_idle_lane(self) -> bool:
         """Return whether some node has a free core and no step."""
-        for lane in self.lanes.values():
+        for lane in self.lanes:
             if not lane.steps and lane.power > 0 and lane.worker.cpus < lane.worker.slots:
                 return True
         return False
@@ -249,9 +266,9 @@ class Plan:
         """Return whether the nodes are those that it was made for, and about as strong."""
         if len(workers) != len(self.lanes):
             return False
-        for worker in workers.values():
-            lane = self.lanes.get(worker.node)
-            if lane is None or lane.worker is not worker:
+        for position, worker in enumerate(workers.values()):
+            lane = self.lanes[position]
+            if lane.worker is not worker:
                 return False
             if abs(power_of(worker) - lane.power) > POWER_DRIFT * lane.power:
                 return False

@@ -109,9 +109,15 @@ class Planner:
     def note_given(self, job: Job, task: Task) -> None:
         """Take that a task was given to a node, by whatever choice."""
         course = self._planned.get(job.job)
-        if course is not None and course.plan is not None and task.index in course.plan.steps:
-            course.plan.close(course.plan.steps[task.index])
+        if course is not None and course.plan is not None and (step := course.plan.steps.get(task.index)):
+            course.plan.close(step)
             course.credit += CREDIT_PER_TASK + CREDIT_PER_JOB / max(job.work_count, 1)
+
+    def note_run(self, job: Job, task: Task, duration_s: float) -> None:
+        """Take how long a task took, at speed 1, before the estimates learn from it."""
+        course = self.courses.get(job.job)
+        if course is not None and course.effort:
+            course.forecast.note_run(task, duration_s)
 
     def note_done(self, job: Job, task: Task, speed: float, now: float) -> None:
         """Take that a task is DONE, by a run on a node of some speed."""
@@ -123,10 +129,11 @@ class Planner:
 
     def note_arrived(self, node: NodeId, name: ObjectName, now: float) -> None:
         """Take that a node has an object now; one that was fetched ahead goes into its job's timeline."""
-        flight, course = self.transfers.find(node, name), self.courses.get(name[0])
+        flight, course = self.transfers.end(node, name, True, now), self.courses.get(name[0])
         if flight is not None and course is not None and flight.consumer in course.job.tasks:
             course.job.history.note_fetched(course.job.tasks[flight.consumer], node, flight.began_at, now)
-        self.transfers.end(node, name, True, now)
+            if course.plan is not None and flight.needed_at == math.inf:  # see `Fetcher.try_link`
+                course.plan.has_new_link = True
 
     def forget_job(self, job: JobId, now: float) -> None:
         """Forget a job that has ended or is gone."""
@@ -236,7 +243,7 @@ class Planner:
         plan = course.plan
         if plan is None:
             return None
-        for lane in plan.lanes.values():
+        for lane in plan.lanes:
             has_news = lane.has_news or lane.seen_cpus != lane.worker.cpus or lane.wake_at <= now
             step = self.follower.next_step(plan, lane, now) if has_news else None
             if step is not None:
@@ -278,10 +285,10 @@ class Planner:
             plan = course.plan
             if plan is not None and not course.job.is_suspended:
                 self.fetcher.fetch(plan, now)
-                if plan.has_data and len(self.transfers.links.down) < len(plan.lanes):
+                if plan.has_data:
                     self.fetcher.try_link(plan, now)
                 wake_at = min(wake_at, course.look_at)
-                for lane in plan.lanes.values():
+                for lane in plan.lanes:
                     if now < lane.wake_at < wake_at:
                         wake_at = lane.wake_at
         self.wake_at = now + STIR_S if self.transfers.stirred else min(wake_at, self.transfers.due_at)
@@ -294,9 +301,9 @@ class Planner:
         for course in self._planned.values():
             plan = course.plan
             for node in stirred:
-                if plan is not None and node in plan.lanes:
-                    plan.lanes[node].has_news = True
-                    plan.fetching[node] = plan.lanes[node]
+                if plan is not None and node in plan.lane_of:
+                    plan.lane_of[node].has_news = True
+                    plan.fetching[node] = plan.lane_of[node]
 
     # Planning
 
@@ -350,6 +357,7 @@ class Planner:
         course.effort = effort_of(model)
         allowed = course.credit if is_first else min(course.credit, REVISION_SCHEDULES * course.effort)
         course.plan = Plan(course.forecast, survey, course.search.run(model, allowed), now)
+        model.discard()
         course.credit = max(0.0, course.credit - course.search.effort)
         self._planned[course.job.job] = course
         self._look_later(course, course.plan, now)
@@ -358,8 +366,8 @@ class Planner:
         """Count each node as taken by other jobs' plans for as long as it would be shared with them."""
         own_s = math.fsum([work.duration_s for work in survey.model.works])
         for course in self._planned.values():
-            for node, lane in ({} if course.plan is None else course.plan.lanes).items():
-                host = survey.hosts.get(node)
+            for lane in [] if course.plan is None else course.plan.lanes:
+                host = survey.hosts.get(lane.worker.node)
                 if host is not None and host.slots and lane.steps:
                     host.busy.append((min(lane.work_s, own_s / host.speed) / host.slots, host.slots))
                     survey.is_uncertain = True

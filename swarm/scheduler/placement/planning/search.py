@@ -128,8 +128,10 @@ class _Orders:
         for host in model.hosts:
             host.held_bytes = 0.0
         for item in model.items:
-            for number in item.copies:
-                model.hosts[number].held_bytes += item.size_bytes
+            copy = item.copies
+            while copy is not None:
+                copy.host.held_bytes += item.size_bytes
+                copy = copy.others
         self.hosts: Final = sorted([host for host in model.hosts if host.slots > 0], key=_by_strength)
         self._near_data: Final = sorted(self.hosts, key=_by_data)
         self._works: Final[dict[int, list[Work]]] = {}
@@ -165,7 +167,7 @@ def _lower_bound_s(model: Model, hosts: list[Host]) -> float:
         for parent in work.parents:
             start_s = max(start_s, parent.end_s)
         work.end_s = start_s + work.duration_s / speed
-        longest_s = max(longest_s, work.end_s + work.tail_s)
+        longest_s = max(longest_s, work.end_s + model.doubt * work.duration_s / speed + work.tail_s)
     return longest_s
 
 

@@ -10,7 +10,6 @@ from typing import Final, final
 
 from swarm.core.ids import NodeId
 from swarm.scheduler.jobs.job import Job
-from swarm.scheduler.jobs.task_graph import producers_of
 from swarm.scheduler.jobs.task_states import DONE, WAITING, Task
 from swarm.scheduler.placement.node_choice import is_within_reach
 from swarm.scheduler.placement.planning.forecast import (
@@ -22,8 +21,8 @@ from swarm.scheduler.placement.planning.forecast import (
     width_on,
 )
 from swarm.scheduler.placement.planning.links import RATE_MIN_BYTES_S
-from swarm.scheduler.placement.planning.model import Host, Item, Model, Work
-from swarm.scheduler.placement.planning.transfers import Transfers
+from swarm.scheduler.placement.planning.model import Copy, Host, Item, Model, Work
+from swarm.scheduler.placement.planning.transfers import Flight, Transfers
 from swarm.scheduler.placement.workers import Worker
 
 WHOLE_MAX: Final = 2_000
@@ -68,7 +67,8 @@ class Survey:
         self.is_uncertain = False
         self.hosts: Final[dict[NodeId, Host]] = {}
         self._works: Final[dict[int, Work]] = {}
-        self._items: Final[dict[tuple[int, int], Item]] = {}
+        self._items: Final[dict[int, Item]] = {}
+        self._arriving: Final[dict[int, list[Flight]]] = {}
         self._widths: Final[dict[int, list[float]]] = {}
         self._cut_off: Final = [worker for worker in self.workers if worker.cut_from]
         self._met: Final[dict[int, int]] = {}
@@ -82,6 +82,12 @@ class Survey:
             self._add_host(worker)
         self._add_flights()
         self._add_works()
+        self.model.doubt = forecast.doubt()
+
+    def expected_bytes(self, task: int, output: int) -> float:
+        """Return the size that the model has for an input, 0 if it takes it for small."""
+        item = self._items.get(_key(task, output))
+        return 0.0 if item is None else item.size_bytes
 
     # Nodes
 
@@ -92,6 +98,7 @@ class Survey:
             up = down = RATE_MIN_BYTES_S
         host = Host(len(self.model.hosts), worker.slots if is_usable(worker) else 0.0, worker.speed, up, down)
         host.reluctance = worker.reluctance
+        host.sending_s = self._transfers.unordered_s(worker.node, self._now)
         self.model.hosts.append(host)
         self.hosts[worker.node] = host
         for key, given in worker.given.items():
@@ -125,7 +132,9 @@ class Survey:
     def _add_flights(self) -> None:
         transfers, now = self._transfers, self._now
         for flights in transfers.flights.values():
-            for flight in flights.values():
+            for flight in flights:
+                if flight.name[0] == self._job.job:
+                    self._arriving.setdefault(_key(flight.name[1], flight.name[2]), []).append(flight)
                 if not flight.is_overdue:
                     self.hosts[flight.up.node].sending_s += transfers.left_s(flight, flight.up, now)
                     self.hosts[flight.down.node].receiving_s += transfers.left_s(flight, flight.down, now)
@@ -187,17 +196,12 @@ class Survey:
                 return False
         work = Work(len(self.tasks), task.index, self._forecast.duration_s(task), widths)
         self.is_uncertain = self.is_uncertain or not self._forecast.estimates.is_measured(task)
-        if task.waiting_count:
-            for index in producers_of(task):
-                parent = self._works.get(index)
-                if parent is not None:
-                    work.parents.append(parent)
-                    parent.children.append(work)
-                else:
-                    work.ready_s = max(work.ready_s, self.ends_s.get(index, 0.0))
+        if task.spec.function >= 0:
+            self._follow(work, task.spec.function)
         inputs = task.spec.inputs
         for position in range(0, len(inputs), 2):
-            item = self._item(self._job.tasks[inputs[position]], inputs[position + 1])
+            producer = self._follow(work, inputs[position])
+            item = self._item(inputs[position], inputs[position + 1], producer)
             if item is not None and not (item.users and item.users[-1] is work):
                 item.users.append(work)
                 work.inputs.append(item)
@@ -208,6 +212,16 @@ class Survey:
         self._meet_dependents(task)
         return True
 
+    def _follow(self, work: Work, index: int) -> Work | None:
+        """Let a work wait for a task that it needs; return that task's work, if it has one."""
+        parent = self._works.get(index)
+        if parent is None:
+            work.ready_s = max(work.ready_s, self.ends_s.get(index, 0.0))
+        elif not parent.children or parent.children[-1] is not work:
+            work.parents.append(parent)
+            parent.children.append(work)
+        return parent
+
     def _widths_of(self, task: Task) -> list[float]:
         widths = self._widths.get(task.klass)
         if widths is None:
@@ -217,34 +231,53 @@ class Survey:
 
     # Objects
 
-    def _item(self, source: Task, output: int) -> Item | None:
+    def _item(self, index: int, output: int, producer: Work | None) -> Item | None:
         """Return an input as an item, None if it is small or nobody has it."""
-        item = self._items.get((source.index, output))
+        item = self._items.get(_key(index, output))
         if item is not None:
             return item
+        source = self._job.tasks[index]
         size_bytes = self._forecast.output_bytes(source, output)
         if size_bytes < LARGE_BYTES:
             return None
-        producer = self._works.get(source.index)
         if producer is not None:
-            item = Item(source.index, output, size_bytes, None, 0.0)
+            item = Item(size_bytes, None, 0.0)
             producer.outputs.append(item)
         else:
-            nodes = list(source.holders) if source.state == DONE else list(source.running.values())
-            origin = self.hosts.get(nodes[0]) if nodes else None
+            origin = self._origin(source)
             if origin is None:
                 return None
-            item = Item(source.index, output, size_bytes, origin, self.ends_s.get(source.index, 0.0))
+            item = Item(size_bytes, origin, self.ends_s.get(index, 0.0))
             if source.state == DONE:
-                self._add_copies(item, source)
-        self._items[(source.index, output)] = item
+                self._add_copies(item, source, output)
+        self._items[_key(index, output)] = item
         self.model.items.append(item)
         return item
 
-    def _add_copies(self, item: Item, source: Task) -> None:
-        for node in [*source.holders, *source.copies]:
-            if node in self.hosts and source.is_at(node, item.output):
-                item.copies[self.hosts[node].number] = 0.0
-        for flight in self._transfers.carrying.get((self._job.job, item.task, item.output), []):
+    def _origin(self, source: Task) -> Host | None:
+        if source.state == DONE:
+            for node in source.holders:
+                return self.hosts.get(node)
+        else:
+            for node in source.running.values():
+                return self.hosts.get(node)
+        return None
+
+    def _add_copies(self, item: Item, source: Task, output: int) -> None:
+        for node in source.holders:
+            self._add_copy(item, node, 0.0 if source.is_at(node, output) else -1.0)
+        for node in source.copies:
+            self._add_copy(item, node, 0.0 if source.is_at(node, output) else -1.0)
+        for flight in self._arriving.get(_key(source.index, output), ()):
             sender, receiver = self.hosts[flight.up.node], self.hosts[flight.down.node]
-            item.copies[receiver.number] = max(sender.sending_s, receiver.receiving_s)
+            self._add_copy(item, flight.down.node, max(sender.sending_s, receiver.receiving_s))
+
+    def _add_copy(self, item: Item, node: NodeId, at_s: float) -> None:
+        host = self.hosts.get(node)
+        if host is not None and at_s >= 0 and item.arrival_s(host) < 0:
+            item.copies = item.arrivals = Copy(host, at_s, item.copies)
+
+
+def _key(task: int, output: int) -> int:
+    """Return one number for an object of the job; a pair would be slower to look up."""
+    return task + (output << 32)

@@ -11,13 +11,18 @@ SLACK: Final = 1e-9
 
 @final
 class Cores:
-    """How many cores are busy when. A task needs its cores without interruption."""
+    """How many cores are busy when. A task needs its cores without interruption.
+
+    Attributes:
+        full_s: until when no core is free.
+    """
 
     def __init__(self, count: float) -> None:
         self._count: Final = count + SLACK
         # From times[i] to times[i + 1] used[i] cores are busy; after the last time none is.
         self._times: Final = [0.0]
         self._used: Final = [0.0]
+        self.full_s = 0.0
 
     def earliest_s(self, from_s: float, duration_s: float, width: float) -> float:
         """Return the first time from `from_s` on at which `width` cores are free for so long."""
@@ -25,7 +30,7 @@ class Cores:
         last = len(times) - 1
         if from_s >= times[last]:
             return from_s
-        place = bisect_right(times, from_s) - 1
+        place = 0 if from_s < times[1] else bisect_right(times, from_s) - 1
         most = self._count - width
         begin_s = from_s
         while place < last:
@@ -46,6 +51,8 @@ class Cores:
             self._used[place] += width
         self._join(last)
         self._join(first)
+        if self._used[0] > self._count - 1.0:
+            self.full_s = self._times[1]
 
     def _cut(self, time_s: float) -> int:
         place = bisect_right(self._times, time_s) - 1
@@ -69,9 +76,12 @@ class Port:
     def __init__(self, busy_s: float) -> None:
         self._begins: Final[list[float]] = [0.0] if busy_s > 0 else []
         self._ends: Final[list[float]] = [busy_s] if busy_s > 0 else []
+        self._last_s = busy_s
 
     def free_s(self, from_s: float) -> float:
         """Return the first time from `from_s` on at which the port is free."""
+        if from_s >= self._last_s:
+            return from_s
         place = bisect_right(self._ends, from_s)
         if place < len(self._ends) and self._begins[place] <= from_s:
             return self._ends[place]
@@ -79,6 +89,8 @@ class Port:
 
     def finish_s(self, from_s: float, needed_s: float) -> float:
         """Return when the port has been free for `needed_s` since `from_s`."""
+        if from_s >= self._last_s:
+            return from_s + needed_s
         begins, ends = self._begins, self._ends
         place = bisect_right(ends, from_s)
         while place < len(ends):
@@ -102,4 +114,5 @@ class Port:
             end_s = max(end_s, ends.pop(first))
         begins.insert(first, begin_s)
         ends.insert(first, end_s)
+        self._last_s = max(self._last_s, end_s)
         return finish_s

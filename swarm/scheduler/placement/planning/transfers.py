@@ -36,6 +36,7 @@ class Direction:
         waiting: nodes that want to fetch from it and found no room.
         clock_s: the time that each transfer has had of it, counted from some moment up to `clock_at`.
         busy_since, busy_bytes: since when it has been in use without a break, and what has arrived since.
+        unordered_until: until when it sends what nodes fetch by themselves for tasks that they took over.
     """
 
     def __init__(self, node: NodeId, is_up: bool) -> None:
@@ -45,6 +46,7 @@ class Direction:
         self.waiting: dict[NodeId, bool] = {}
         self.clock_s, self.clock_at = 0.0, 0.0
         self.busy_since, self.busy_bytes = 0.0, 0
+        self.unordered_until = 0.0
 
     def advance(self, now: float) -> None:
         """Bring the clock up to date; to be called before `flights` changes."""
@@ -59,8 +61,15 @@ class Flight:
     """A transfer under way; `needed_at` is when task `consumer` needs it, `due_at` when it is given up."""
 
     def __init__(
-        self, up: Direction, down: Direction, size_bytes: int, rate_bytes_s: float, now: float
+        self,
+        name: ObjectName,
+        up: Direction,
+        down: Direction,
+        size_bytes: int,
+        rate_bytes_s: float,
+        now: float,
     ) -> None:
+        self.name: Final = name
         self.up: Final = up
         self.down: Final = down
         self.size_bytes: Final = size_bytes
@@ -79,16 +88,14 @@ class Transfers:
     """See the module's text.
 
     Attributes:
-        flights: by the receiving node and the object.
-        carrying: the same by the object alone.
+        flights: by the receiving node; each has few.
         stirred: nodes for which a transfer has ended, or may begin now, since somebody last emptied this.
         due_at: no transfer becomes overdue before.
     """
 
     def __init__(self, links: Links) -> None:
         self.links: Final = links
-        self.flights: Final[dict[NodeId, dict[ObjectName, Flight]]] = {}
-        self.carrying: Final[dict[ObjectName, list[Flight]]] = {}
+        self.flights: Final[dict[NodeId, list[Flight]]] = {}
         self.stirred: dict[NodeId, bool] = {}
         self.due_at = math.inf
         self._ups: Final[dict[NodeId, Direction]] = {}
@@ -97,7 +104,16 @@ class Transfers:
     def find(self, target: NodeId, name: ObjectName) -> Flight | None:
         """Return the transfer of an object to a node, None if there is none."""
         flights = self.flights.get(target)
-        return None if flights is None else flights.get(name)
+        if flights is not None:
+            for flight in flights:
+                if flight.name[1] == name[1] and flight.name[2] == name[2] and flight.name[0] == name[0]:
+                    return flight
+        return None
+
+    def received_at(self, node: NodeId) -> float:
+        """Return when a transfer to a node was last under way, 0 if none ever was."""
+        down = self._downs.get(node)
+        return 0.0 if down is None else down.clock_at
 
     def can_receive(self, target: NodeId, needed_at: float) -> bool:
         """Return whether a node's link has room for an object that is needed at some time."""
@@ -124,41 +140,60 @@ class Transfers:
 
     def begin(self, source: NodeId, target: NodeId, name: ObjectName, size_bytes: int, now: float) -> Flight:
         """Take that a node was told to fetch an object."""
-        if source not in self._ups:
-            self._ups[source] = Direction(source, True)
-        if target not in self._downs:
-            self._downs[target] = Direction(target, False)
-        up, down = self._ups[source], self._downs[target]
+        up, down = self._up(source), self._downs.get(target)
+        if down is None:
+            down = self._downs[target] = Direction(target, False)
+            self.flights[target] = []
         up.advance(now)
         down.advance(now)
-        flight = Flight(up, down, size_bytes, self.links.between_bytes_s(source, target), now)
+        flight = Flight(name, up, down, size_bytes, self.links.between_bytes_s(source, target), now)
         up.flights.append(flight)
         down.flights.append(flight)
-        self.flights.setdefault(target, {})[name] = flight
-        self.carrying.setdefault(name, []).append(flight)
+        self.flights[target].append(flight)
         self.due_at = min(self.due_at, flight.due_at)
         return flight
 
-    def end(self, target: NodeId, name: ObjectName, has_arrived: bool, now: float) -> None:
-        """Take that a node has an object now, or could not get it, whether it was told to fetch it or not."""
+    def _up(self, node: NodeId) -> Direction:
+        up = self._ups.get(node)
+        if up is None:
+            up = self._ups[node] = Direction(node, True)
+        return up
+
+    def note_unordered(self, source: NodeId, size_bytes: int, now: float) -> None:
+        """Take that some node is about to fetch an object by itself, whether the sender has room or not."""
+        up = self._up(source)
+        up.unordered_until = max(up.unordered_until, now) + size_bytes / self.links.rate_bytes_s(source, True)
+
+    def unordered_s(self, source: NodeId, now: float) -> float:
+        """Return for how long such transfers still take a sender's link."""
+        up = self._ups.get(source)
+        return 0.0 if up is None else max(up.unordered_until - now, 0.0)
+
+    def sending_s(self, source: NodeId, now: float) -> float:
+        """Return the same of all its transfers."""
+        up = self._up(source)
+        return self.unordered_s(source, now) + math.fsum([self.left_s(one, up, now) for one in up.flights])
+
+    def end(self, target: NodeId, name: ObjectName, has_arrived: bool, now: float) -> Flight | None:
+        """Take that a node has an object now, or could not get it; return the transfer if it was ordered."""
         self.stirred[target] = True
         flight = self.find(target, name)
         if flight is None:
-            return
-        del self.flights[target][name]
-        self.carrying[name].remove(flight)
-        if not self.carrying[name]:
-            del self.carrying[name]
+            return None
+        self.flights[target].remove(flight)
         self._leave(flight, now)
         if has_arrived and now > flight.began_at:
             self._measure(flight, now)
+        return flight
 
     def _measure(self, flight: Flight, now: float) -> None:
         up, down, size_bytes, took_s = flight.up, flight.down, flight.size_bytes, now - flight.began_at
         up_s = took_s if flight.is_overdue else up.clock_s - flight.up_clock_s
         down_s = took_s if flight.is_overdue else down.clock_s - flight.down_clock_s
         self.links.note_transfer(up.node, down.node, size_bytes, up_s, down_s)
-        for direction in [] if flight.is_overdue else [up, down]:
+        if flight.is_overdue:
+            return
+        for direction in [up, down]:
             direction.busy_bytes += size_bytes
             rate_bytes_s = max(size_bytes / took_s, direction.busy_bytes / (now - direction.busy_since))
             self.links.note_throughput(direction.node, direction.is_up, rate_bytes_s)
@@ -170,16 +205,17 @@ class Transfers:
             direction.advance(now)
             direction.flights.remove(flight)
         self.stirred[flight.down.node] = True
-        self.stirred.update(flight.up.waiting)
-        flight.up.waiting = {}
+        if flight.up.waiting:
+            self.stirred.update(flight.up.waiting)
+            flight.up.waiting = {}
 
     def expire(self, now: float) -> None:
         """Stop waiting for the transfers that are overdue."""
         self.due_at = math.inf
         for target, flights in self.flights.items():
-            for name, flight in list(flights.items()):
+            for flight in flights.copy():
                 if flight.due_at <= now and flight.is_overdue:
-                    self.end(target, name, False, now)
+                    self.end(target, flight.name, False, now)
                     continue
                 if flight.due_at <= now:
                     self._leave(flight, now)
@@ -202,13 +238,13 @@ class Transfers:
     def forget_job(self, job: JobId, now: float) -> None:
         """Forget the transfers of a job that is gone."""
         for target, flights in self.flights.items():
-            for name in [name for name in flights if name[0] == job]:
+            for name in [flight.name for flight in flights if flight.name[0] == job]:
                 self.end(target, name, False, now)
 
     def forget_node(self, node: NodeId, now: float) -> None:
         """Forget the transfers from and to a node that is gone."""
         for target, flights in self.flights.items():
-            for name in [name for name, flight in flights.items() if node in (target, flight.up.node)]:
+            for name in [flight.name for flight in flights if node in (target, flight.up.node)]:
                 self.end(target, name, False, now)
         self.flights.pop(node, None)
         self._ups.pop(node, None)

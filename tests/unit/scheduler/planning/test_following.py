@@ -97,6 +97,46 @@ def test_a_slow_node_stays_idle_when_waiting_is_sooner():
     assert [first.node, env.take_given(1)[0].node] == [ME, ME]
 
 
+@pytest.mark.parametrize(("took_s", "nodes"), [(10, [ME, ONE]), (1, [ME])])
+def test_a_slow_node_is_not_risked_for_a_small_gain_once_hints_have_been_wrong(took_s, nodes):
+    env = mesh(speed=0.55)
+    env.submit(part(step("first", 10), step("a", 10, inputs=[0]), step("a", 10, inputs=[0])))
+    finish(env, env.take_given(1, ME)[0], took_s)
+    assert sorted(given.node for given in env.take_given()) == sorted(nodes)
+
+
+def test_a_node_that_was_found_slow_is_tried_again_in_the_end():
+    env = mesh()
+    env.core.dispatcher.estimates.set_pace(ONE, -1.5)
+    env.join(ONE)
+    pairs = [[step("a", 400, inputs=[at - 2, at - 1] if at else [])] * 2 for at in range(0, 20, 2)]
+    env.submit(part(*[task for pair in pairs for task in pair]))
+    alone = 0
+    while len(running := env.take_given()) == 1:
+        finish(env, running[0], 400)
+        alone += 1
+    assert alone >= 4
+    assert sorted(given.node for given in running) == sorted([ME, ONE])
+
+
+def test_a_link_that_was_found_slow_is_measured_again():
+    env = mesh()
+    links = env.core.dispatcher.experience.links
+    links.set_rate(ONE, False, 2e5)
+    env.submit(part(step("make", 1, 10**7), *[step("use", 5, inputs=[0])] * 2), job=OTHER_JOB)
+    for seconds, size in [(1, 10**7), (5, 0), (5, 0)]:
+        finish(env, env.take_given(1, ME)[0], seconds, size)
+    assert env.take(OBJECT_WANTED) == []
+    env.wait(700.0)
+    env.take(OBJECT_WANTED)  # replicas of the result
+    fan_out(env, 10**7, 5)
+    assert len(env.take(OBJECT_WANTED, ONE)) == 1
+    env.wait(0.5)
+    env.receive(ONE, OBJECT_COPIED, [[[JOB, 0, 0, DIGEST]]])
+    assert links.rate_bytes_s(ONE, False) == pytest.approx(2e7)
+    assert env.take_given(1)[0].node == ONE
+
+
 def test_a_task_that_never_ends_keeps_no_other_waiting():
     env = mesh(speed=0.2)
     env.submit(part(step("a", 10), step("a", 10)))

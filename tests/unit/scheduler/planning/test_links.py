@@ -28,7 +28,7 @@ def test_transfers_that_share_a_link_add_up():
         transfers.end(target, (b"j", 0, 0), True, 2.0)
     assert transfers.links.rate_bytes_s(b"hub", True) == pytest.approx(20e6)
     assert transfers.links.rate_bytes_s(b"a", False) == 12.5e6
-    assert transfers.carrying == {}
+    assert not any(transfers.flights.values())
 
 
 def test_only_a_more_urgent_transfer_joins_a_full_link():

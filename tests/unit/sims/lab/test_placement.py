@@ -43,6 +43,17 @@ def test_more_machines_are_not_slower_with_hints_or_without():
     assert IdealRun(problem, untold).run().makespan_s <= 1.1 * alone_s
 
 
+def test_idle_nodes_do_not_all_fetch_from_one_sender_at_once():
+    builder = GraphBuilder("split")
+    split = builder.add("split", 5.0, sizes_bytes=[2000 * MIB] * 80)
+    for number in range(80):
+        builder.add("work", 30.0 + number % 7 * 5, [(split, number)])
+    problem = Problem(
+        graph=builder.build(), workers=named_workers("16x4", 128), bandwidth_bytes_s=128 * MIB, imode="mean"
+    )
+    assert IdealRun(problem, SwarmPlacement()).run().makespan_s <= 0.8 * placement.single_s(problem)
+
+
 def test_tasks_that_were_taken_back_often_are_not_forgotten():
     builder = GraphBuilder("long and unknown")
     for number in range(70):
