@@ -93,7 +93,7 @@ class AcceptingPipe:
         self._pipe = pipe
         self.receive_some = pipe.receive_some
 
-    async def send_all(self, data: memoryview) -> None:
+    async def send_all(self, data: bytes) -> None:
         if data[:4] == b"GET ":
             server = wsproto.WSConnection(wsproto.ConnectionType.SERVER)
             server.receive_data(bytes(data))

@@ -32,11 +32,14 @@ from wsproto.utilities import LocalProtocolError
 
 from swarm.core.errors import ConnectionLost, DecodeError, RemoteProtocolError
 from swarm.net.security.keys import key_of
+from swarm.net.streams.direct_tls import RECEIVE_SIZE, direct
 
 MESSAGE_SIZE_MAX: Final = 65 * 1024 * 1024
 """Bytes of a message: a job part of 64 MiB and what is around it."""
-WRITE_SIZE: Final = 256 * 1024
-"""Bytes given to TLS at once; more are cut, fewer are gathered."""
+CORKED_SIZE_MAX: Final = 64 * 1024
+"""Bytes of small messages that are gathered for one write."""
+UNREAD_COUNT_MAX: Final = 64
+"""Messages that wait for the receiver; it takes all of them each time."""
 CLOSE_TIMEOUT_S: Final = 1.0
 BOOT_HEADER: Final = b"swarm-boot"
 """Names one life of a process: a peer that comes back with another boot has lost its older links."""
@@ -47,7 +50,6 @@ CLOSE_PROTOCOL_ERROR: Final = 1002
 CLOSE_TRY_LATER: Final = 1013
 
 _CLOSE_ABNORMAL: Final = 1006
-_RECEIVE_SIZE: Final = 65536
 _LENGTH: Final = struct.Struct(">I")
 _END_ERRORS: Final = (errno.EPIPE,)
 """What a socket says after the other end was closed. A reset is none: it also comes from a process that is
@@ -91,6 +93,7 @@ class _Carrier:
         self.end: Exception | None = None
         self.reading: Final = trio.CancelScope()
         self.opening: Final = trio.CancelScope()
+        self._direct: Final = direct(stream)
         self._unsent = bytearray()
 
     def start_soon(self, read: Callable[[], Awaitable[None]]) -> None:
@@ -115,7 +118,7 @@ class _Carrier:
 
     async def receive_some(self, size: int) -> bytes | bytearray:
         try:
-            data = await self.stream.receive_some(size)
+            data = await self._direct.receive_some(size)
         except (trio.BrokenResourceError, trio.ClosedResourceError) as error:
             self.end = error
             raise
@@ -129,17 +132,46 @@ class _Carrier:
             return
         if self._unsent or self.is_corked:
             self._unsent += data
-            if self.is_corked and len(self._unsent) < WRITE_SIZE:
+            if self.is_corked and len(self._unsent) < CORKED_SIZE_MAX:
                 return
             data, self._unsent = bytes(self._unsent), bytearray()
         self.is_broken = True
         with contextlib.suppress(trio.BrokenResourceError, trio.ClosedResourceError):
-            for start in range(0, len(data), WRITE_SIZE):
-                await self.stream.send_all(memoryview(data)[start : start + WRITE_SIZE])
+            await self._direct.send_all(data)
             self.is_broken = False
 
     async def aclose(self) -> None:
         """Leave the stream to its owner, who knows whether to close or to reset it."""
+
+
+class _EagerLock:
+    """The library's lock around writes, without a task switch when it is free."""
+
+    def __init__(self, lock: trio.StrictFIFOLock) -> None:
+        self._lock: Final = lock
+
+    async def __aenter__(self) -> None:
+        try:
+            self._lock.acquire_nowait()
+        except trio.WouldBlock:
+            await self._lock.acquire()
+
+    async def __aexit__(self, *_error: object) -> None:
+        self._lock.release()
+
+
+class _EagerChannel:
+    """The library's queue of received messages, without a task switch while it has room."""
+
+    def __init__(self, channel: trio.MemorySendChannel[bytes | str]) -> None:
+        self._channel: Final = channel
+        self.aclose: Final = channel.aclose
+
+    async def send(self, message: bytes | str) -> None:
+        try:
+            self._channel.send_nowait(message)
+        except trio.WouldBlock:
+            await self._channel.send(message)
 
 
 class WebSocket:
@@ -149,6 +181,10 @@ class WebSocket:
         self._connection: Final = connection
         self._carrier: Final = carrier
         self._stream: Final = carrier.stream
+        inside = cast(Any, connection)
+        inside._stream_lock = _EagerLock(inside._stream_lock)  # noqa: SLF001
+        inside._send_channel = _EagerChannel(inside._send_channel)  # noqa: SLF001
+        self._unread: Final[trio.MemoryReceiveChannel[bytes | str]] = inside._recv_channel  # noqa: SLF001
 
     @property
     def transport(self) -> trio.SocketStream:
@@ -166,6 +202,7 @@ class WebSocket:
         Raises:
             LinkLost: it ended; how much arrived is not known.
         """
+        await trio.lowlevel.checkpoint_if_cancelled()
         try:
             for number, payload in enumerate(payloads, 1):
                 self._carrier.is_corked = number < len(payloads)
@@ -194,7 +231,7 @@ class WebSocket:
             RemoteProtocolError: the peer broke the protocol; close the WebSocket to tell it so.
         """
         try:
-            message = await self._connection.get_message()
+            messages = [await self._connection.get_message()]
         except ConnectionClosed as closed:
             reason = closed.reason
             if reason is None or reason.code == _CLOSE_ABNORMAL:
@@ -202,9 +239,12 @@ class WebSocket:
             if self._state() is not ConnectionState.CLOSED:  # the reason is the library's, not the peer's
                 raise RemoteProtocolError(f"a WebSocket frame is wrong: {reason.reason}") from None
             raise LinkLost(f"the peer closed the connection ({reason.code})", reason.code) from None
-        if isinstance(message, str):
+        with contextlib.suppress(trio.WouldBlock, trio.EndOfChannel, trio.ClosedResourceError):
+            while True:
+                messages.append(self._unread.receive_nowait())
+        if str in map(type, messages):
             raise RemoteProtocolError("a WebSocket message is text: only binary is spoken")
-        return [message]
+        return cast(list[bytes], messages)
 
     async def send_close(self, code: int = CLOSE_NORMAL) -> None:
         """Begin to close: nothing can be sent any more, the peer's messages are received to their end."""
@@ -282,7 +322,8 @@ async def receive_upgrade_untrusted(stream: TlsStream, message_size_max: int = M
             cast(Any, carrier),
             cast(Any, carrier),
             max_message_size=message_size_max,
-            receive_buffer_size=_RECEIVE_SIZE,
+            message_queue_size=UNREAD_COUNT_MAX,
+            receive_buffer_size=RECEIVE_SIZE,
         )
         return Upgrade(request, carrier)
     raise RemoteProtocolError("no request for a WebSocket came")
@@ -304,7 +345,8 @@ async def request_upgrade(stream: TlsStream, path: str, boot: bytes = b"") -> tu
             path,
             extra_headers=_headers(boot),
             max_message_size=MESSAGE_SIZE_MAX,
-            receive_buffer_size=_RECEIVE_SIZE,
+            message_queue_size=UNREAD_COUNT_MAX,
+            receive_buffer_size=RECEIVE_SIZE,
         )
         return WebSocket(connection, carrier), dict(connection.handshake_headers).get(BOOT_HEADER, b"")
     end = carrier.end
