@@ -124,6 +124,9 @@ class ScriptedNode:
     def on_object_kept(self, name: ObjectName, digest: bytes, now: float) -> None:
         self.calls.append(("on_object_kept", name, digest, now))
 
+    def on_synced(self, number, now):
+        self.calls.append(("on_synced", number, now))
+
     def set_addresses(self, addresses: list[Address], now: float) -> None:
         self.calls.append(("set_addresses", addresses, now))
 

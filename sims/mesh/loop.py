@@ -48,6 +48,7 @@ from swarm.core.effects import (
     SendToClient,
     SpawnExecutor,
     SpillObject,
+    Sync,
 )
 from swarm.core.rng import Rng
 from swarm.node import Node
@@ -223,7 +224,7 @@ class Loop(Workplace, ABC):
             else:
                 node.on_object_missing(extra.effect.name, extra.failed, local)
         elif kind == kinds.KEPT:
-            assert isinstance(extra, (KeepObject, ReadObject)), "what the disk did carries its effect"
+            assert isinstance(extra, (KeepObject, ReadObject, Sync)), "what the disk did carries its effect"
             self._end_disk_work(now, local, host, node, extra)
         elif kind == kinds.EXECUTOR:
             if arrival.source in host.executors:
@@ -235,8 +236,12 @@ class Loop(Workplace, ABC):
             self._recall_tasks(now, local, host, node, extra)
 
     def _end_disk_work(
-        self, now: float, local: float, host: Host, node: Node, effect: KeepObject | ReadObject
+        self, now: float, local: float, host: Host, node: Node, effect: KeepObject | ReadObject | Sync
     ) -> None:
+        if isinstance(effect, Sync):
+            self._sync_disk(now, host)
+            node.on_synced(effect.number, local)
+            return
         held = host.store.get(effect.name)
         if isinstance(effect, ReadObject):
             node.on_object_read(effect.name, b"" if held is None else self._archives[held[0]], local)
@@ -342,10 +347,13 @@ class Loop(Workplace, ABC):
             host.deadline = deadline
             self.engine.schedule(deadline, kinds.DEADLINE, host.index, host.epoch, None)
 
-    def _end_sync(self, now: float, host: Host) -> None:
+    def _sync_disk(self, now: float, host: Host) -> None:
         host.disk.sync()
         for observer in self.observers:
             observer.on_synced(host, now)
+
+    def _end_sync(self, now: float, host: Host) -> None:
+        self._sync_disk(now, host)
         waiting = host.waiting
         host.is_blocked = False
         host.waiting = []
@@ -388,7 +396,7 @@ class Loop(Workplace, ABC):
     def _perform_local(self, host: Host, effect: Effect, now: float) -> None:
         if isinstance(effect, FetchObject):
             self._begin_fetch(now, host, effect)
-        elif isinstance(effect, KeepObject):
+        elif isinstance(effect, (KeepObject, Sync)):
             when = max(now + host.settings.sync_s, host.disk_stuck_until)
             self.engine.schedule(when, kinds.KEPT, host.index, Arrival(host.epoch, -1, b""), effect)
         elif isinstance(effect, SpillObject):

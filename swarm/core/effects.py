@@ -1,8 +1,9 @@
 """Everything a core may ask of the world: a closed set of values, performed in order by the driver.
 
 Two kinds. *Inner* effects pass between the cores of one node and never leave `swarm.node`:
-:class:`Packet`, :class:`Message`, :class:`MemberChanged`, :class:`LeaderChanged`. All others reach the
-driver (the daemon or the simulator), which performs them oldest first.
+:class:`Packet`, :class:`Message`, :class:`MemberChanged`, :class:`LeaderChanged`, and those between
+gateway and records. All others reach the driver (the daemon or the simulator), which performs them oldest
+first.
 
 Ordering promise: whatever stands behind a durable :class:`Persist` is performed only once that row is
 safely on disk. The driver reads nothing but the effect itself.
@@ -189,6 +190,22 @@ class Persist(Effect):
 
     def fields(self) -> tuple[object, ...]:
         return (self.table, self.key, self.value, self.durable)
+
+
+@final
+class Sync(Effect):
+    """Bring the rows before this effect onto the disk, without holding back what stands behind it.
+
+    It follows a row in the same batch of effects. Answered by `on_synced` with its number or a later one.
+    """
+
+    __slots__ = ("number",)
+
+    def __init__(self, number: int) -> None:
+        self.number: Final = number
+
+    def fields(self) -> tuple[object, ...]:
+        return (self.number,)
 
 
 @final

@@ -42,6 +42,7 @@ from swarm.core.effects import (
     SendToClient,
     SpawnExecutor,
     SpillObject,
+    Sync,
 )
 from swarm.core.errors import StorageError
 from swarm.core.ids import Address, JobId, NodeId, ObjectName
@@ -102,6 +103,7 @@ class Driver:
         self._batch: list[Write] = []
         self._waiting: list[Effect] = []
         self._kept: list[tuple[ObjectName, bytes]] = []
+        self._sync = 0
         self._blocked_at = 0.0
         self._is_blocked = False
         self._commit_wanted = trio.Event()
@@ -404,6 +406,10 @@ class Driver:
         match effect:
             case Persist() | Erase():
                 self._add_to_batch(effect)
+            case Sync():
+                self._sync = effect.number
+                self._commit_wanted.set()
+                self._durable_wanted.set()
             case Notify():
                 self._log.event(effect.event, effect.values)
             case LeaveFinished():
@@ -440,17 +446,20 @@ class Driver:
                 behind.append(effect)
         self._batch, self._waiting = [], []
         kept, self._kept = self._kept, []
+        sync, self._sync = self._sync, 0
         self._commit_wanted = trio.Event()
         self._durable_wanted = trio.Event()
         try:
             is_durable = was_blocked or any(isinstance(row, Persist) and row.durable for row in writes)
             if writes:
-                await self._commit_patiently(writes, is_durable)
+                await self._commit_patiently(writes, is_durable or sync > 0)
         except BaseException:
             self._batch = writes + self._batch
             raise
         for name, digest in kept:
             self._node.on_object_kept(name, digest, self._input("on_object_kept", (name, digest)))
+        if sync:
+            self._node.on_synced(sync, self._input("on_synced", (sync,)))
         if not was_blocked:
             return
         queued, self._waiting = self._waiting, []

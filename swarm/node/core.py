@@ -49,7 +49,7 @@ from swarm.gossip.core import Gossip
 from swarm.node.capacity import COPIES_NOTHING, HELD, REASON, SHARE, STRAIN
 from swarm.node.config import NodeConfig
 from swarm.node.election import Foreigners, make_election, quorum_status, why_no_leader
-from swarm.node.exchange import Brought, pass_on, tell_fetched
+from swarm.node.exchange import Brought, pass_news, serve_gateway, tell_fetched
 from swarm.node.facts import check_room, fitted, merged
 from swarm.node.handover import Handover
 from swarm.node.members import addresses_of, reachable, tell_election, tell_scheduler, view_of
@@ -59,10 +59,12 @@ from swarm.node.restore import remembered_members
 from swarm.node.routing import Router
 from swarm.node.views import has_told, mesh_status, node_row, own_capacity, own_facts, work_status
 from swarm.scheduler.gateway.core import Gateway
+from swarm.scheduler.gateway.requests import Question
 from swarm.scheduler.leader.core import Scheduler
 from swarm.scheduler.leader.invariants import check_scheduler
 from swarm.scheduler.records.archived_jobs import ARCHIVE_TASK
 from swarm.scheduler.records.core import JobRecords
+from swarm.scheduler.records.write_path import PartAccepted, PartRefused
 from swarm.wire.channel_frames import SOURCE_AT, SWITCH_SESSION, TARGET_NODE_AT, is_channel_frame
 from swarm.wire.codec import Body
 from swarm.wire.facts import Output, digest_of
@@ -382,6 +384,11 @@ class Node:
         self._tell_scheduler_news(now)
         self.scheduler.archivist.reader.on_read(name[0], data, now)
 
+    def on_synced(self, number: int, now: float) -> None:
+        """A `Sync` ended."""
+        self._advance(now)
+        self.records.on_synced(number, now)
+
     def evict(self, job: JobId, now: float) -> None:
         """The store is full: drop one of :meth:`fetched_jobs` from all nodes."""
         self._advance(now)
@@ -474,14 +481,14 @@ class Node:
         if self._own:
             effects.extend(self._own)
             self._own.clear()
-        if self.gateway.has_requests() or self.records.has_news():
-            self._answer_questions(self._now)
+        told = self._serve_gateway() if self.gateway.has_effects() else None
+        self._tell_scheduler_news(self._now)
         if self.records.has_effects():
             effects.extend(self.records.take_effects())
         if self.scheduler.has_effects():
             effects.extend(self.scheduler.take_effects())
-        if self.gateway.has_effects():
-            effects.extend(self.gateway.take_effects())
+        if told is not None:
+            effects.extend(told)
         if self.exec.is_dirty:
             if self._are_addresses_stale and len(self.exec.fetches) > 0:
                 self._are_addresses_stale = False
@@ -491,6 +498,9 @@ class Node:
                 tell_fetched(self.gateway, self.exec)
                 effects.extend(self.gateway.take_effects())
         return effects
+
+    def _serve_gateway(self) -> list[Effect]:
+        return serve_gateway(self.gateway, self.records, self.exec, self._now)
 
     def _route_one(self, effect: Effect) -> None:
         if isinstance(effect, Packet):
@@ -502,6 +512,12 @@ class Node:
                 self._out.append(SendPacket(effect.destination, self._router.pack(effect.kind, effect.body)))
         elif isinstance(effect, Message):
             self._send_message(effect.peer, effect.kind, effect.body)
+        elif isinstance(effect, PartAccepted):
+            self.gateway.on_accepted(effect.token, effect.job, effect.number, effect.holders)
+        elif isinstance(effect, PartRefused):
+            self.gateway.on_refused(effect.token, effect.reason)
+        elif isinstance(effect, Question):
+            self.gateway.answer(effect, self.status() if effect.op == "status" else self.node_rows())
         elif isinstance(effect, MemberChanged):
             self._router.note_way(effect)
             self._note_members()
@@ -652,10 +668,10 @@ class Node:
         self._tell(leader)  # What has ended is not in the inventory, and would be given out again.
         self.records.offer(leader, known)
         self.scheduler.ledger.send_all(leader)
-        self._own.extend(self.records.take_effects())
         # A leader that believed this node dead has forgotten who watches here, and waits for the inventory.
         self.gateway.say_watches()
-        self._own.extend(self.gateway.take_effects())
+        told = self._serve_gateway()
+        self._own.extend(self.records.take_effects() + told)
         self._own.append(Message(leader, INVENTORY, inventory_body(self.exec, request, self._now)))
 
     def _send_reports(self) -> None:
@@ -762,13 +778,7 @@ class Node:
         report, which may be the last that a new leader waits for.
         """
         if self.records.has_news():
-            self._answer_questions(now)
-
-    def _answer_questions(self, now: float) -> None:
-        """Answer what clients ask about this node and its mesh, and pass between the parts what they ask."""
-        for question in self.gateway.take_own_questions():
-            self.gateway.answer(question, self.status() if question.op == "status" else self.node_rows())
-        pass_on(self.gateway, self.records, self.exec, self.scheduler, now)
+            pass_news(self.gateway, self.records, self.exec, self.scheduler, now)
 
     def status(self) -> dict[str, object]:
         """Return what `swarm status --json` shows, without what only the daemon knows."""

@@ -10,6 +10,7 @@ from swarm.core.ids import JobId, NodeId, ObjectName
 from swarm.exec.worker.core import ExecCore
 from swarm.node.reports import copy_rows
 from swarm.scheduler.gateway.core import Gateway
+from swarm.scheduler.gateway.requests import BringObject, CloseJob, Preview, Submission
 from swarm.scheduler.leader.core import Scheduler
 from swarm.scheduler.records.core import JobRecords
 from swarm.scheduler.records.job_facts import NEWS_FORGET, NEWS_TRIM
@@ -21,30 +22,33 @@ NAMES_KEPT: Final = 1_000
 """So many names of objects are kept before those that are gone are looked for."""
 
 
-def pass_on(gateway: Gateway, records: JobRecords, core: ExecCore, scheduler: Scheduler, now: float) -> None:
-    """Pass submissions, fetches, acceptances and news to those they are for."""
-    for submission in gateway.take_submissions():
-        if submission.job in records.archived.jobs:  # the same work again: its client is told the results
-            gateway.on_accepted([(submission.token, submission.job, submission.number, [core.node_id])])
-            continue
-        refusal = records.accept(
-            submission.token,
-            submission.job,
-            submission.number,
-            submission.parts_total,
-            submission.blob,
-            submission.part,
-            now,
-        )
-        gateway.on_taken(submission, refusal)
-    for submission in gateway.take_previews():
-        records.preview(submission.job, submission.number, submission.blob, submission.part)
-    for job, parts in gateway.take_closes():
-        records.intend(job, INTENT_CLOSE, parts, now)
-    for name, ref in gateway.take_fetches():
-        if core.fetch_object(name, ref, False, now):
-            gateway.on_object_here(name)
-    gateway.on_accepted(records.acceptances.take_accepted())
+def serve_gateway(gateway: Gateway, records: JobRecords, core: ExecCore, now: float) -> list[Effect]:
+    """Do what the gateway wants of records and execution, and return its other effects.
+
+    Those belong behind the effects of the records: a reply says that something is on the disk.
+    """
+    others: list[Effect] = []
+    for one in gateway.take_effects():
+        if isinstance(one, Preview):
+            early = one.submission
+            records.preview(early.job, early.number, early.blob, early.part)
+        elif isinstance(one, Submission):
+            records.accept(
+                one.token, one.job, one.number, one.parts_total, one.blob, one.part, now, one.may_run_first
+            )
+        elif isinstance(one, CloseJob):
+            records.intend(one.job, INTENT_CLOSE, one.parts, now)
+        elif not isinstance(one, BringObject):
+            others.append(one)
+        elif core.fetch_object(one.name, one.ref, False, now):
+            gateway.on_object_here(one.name)
+    return others + gateway.take_effects()
+
+
+def pass_news(
+    gateway: Gateway, records: JobRecords, core: ExecCore, scheduler: Scheduler, now: float
+) -> None:
+    """Pass the news of the records to those they are for."""
     news = records.take_news()
     records.note_ends(news, now)
     for item in news:

@@ -4,12 +4,10 @@ A client may ask any node anything. Submissions are kept by this node and its ke
 and questions go to the leader and come back, again by themselves when the leader changes or the link to it
 breaks; results too large for a message are brought to this node first. A session's end undoes its watches.
 
-*Group commit.* Small parts of a session that follow each other closely are scheduled at once, and written,
-copied and acknowledged together within `GROUP_S`. Until then it is the client that keeps them.
+*Group commit.* Small parts of a session are scheduled at once. Those that follow each other closely are
+written, copied and acknowledged together within `GROUP_S`. Until then it is the client that keeps them.
 
-Outputs besides effects: submissions for the records (:meth:`take_previews`, :meth:`take_submissions`),
-requests that only the node itself can answer (:meth:`take_own_questions`) and objects to bring here
-(:meth:`take_fetches`).
+What it needs of the other parts of the node are effects too (`swarm.scheduler.gateway.requests`).
 """
 
 from __future__ import annotations
@@ -24,7 +22,9 @@ from swarm.core.released import Released
 from swarm.core.timers import Timers
 from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.gateway.event_order import LatestNews, has_completions, is_mere_progress
+from swarm.scheduler.gateway.requests import BringObject, CloseJob, Preview, Question, Submission
 from swarm.scheduler.leader.queries import CODE_NO_MESH, CODE_USAGE
+from swarm.scheduler.records.write_behind import is_plain
 from swarm.wire.checkpoint import Scope
 from swarm.wire.codec import Body, Stamp, pack_frame, unpack_frame_untrusted
 from swarm.wire.job_part import JobPart, job_part_untrusted
@@ -76,7 +76,7 @@ LEADER_OPS: Final = (
 OWN_OPS: Final = ("status", "nodes")
 AGAIN_S: Final = 0.3
 GROUP_S: Final = 0.1
-"""How long a part waits for company when another came just before; each commit holds up all that follows."""
+"""How long a part waits for company when another came just before."""
 PROGRESS_PAUSE_S: Final = 0.025
 GROUPED_BYTES_MAX: Final = 64 * 1024
 GROUP_COUNT_MAX: Final = 32
@@ -85,39 +85,6 @@ _TIMER_ASK: Final = 1
 _TIMER_AGAIN: Final = 2
 _TIMER_GROUP: Final = 3
 _TIMER_PROGRESS: Final = 4
-
-
-@final
-class Submission:
-    """A part that a client brought, for `JobRecords.accept`; the answer goes to :meth:`Gateway.on_taken`."""
-
-    def __init__(
-        self, token: int, job: JobId, number: int, parts_total: int, blob: bytes, part: JobPart
-    ) -> None:
-        self.token: Final = token
-        self.job: Final = job
-        self.number: Final = number
-        self.parts_total: Final = parts_total
-        self.blob: Final = blob
-        self.part: Final = part
-
-
-def _is_light(submission: Submission) -> bool:
-    """Return whether a part is small, and nothing but more tasks of a job that has begun."""
-    part = submission.part
-    is_between = submission.number > 0 and not submission.parts_total and part.checkpoint is None
-    return is_between and len(submission.blob) <= GROUPED_BYTES_MAX and not part.stored_objects()
-
-
-@final
-class OpenQuestion:
-    """A question of a client, on its way to the leader."""
-
-    def __init__(self, session: int, request: int, op: str, args: dict[str, object]) -> None:
-        self.session: Final = session
-        self.request: Final = request
-        self.op: Final = op
-        self.args: Final = args
 
 
 @final
@@ -138,20 +105,15 @@ class Gateway:
         self._unwatched: dict[JobId, bool] = {}  # by nobody here any more, of which the leader may not know
         self._next_token = (incarnation % 2**30 << 32) + 1  # no answer for an earlier run is one for this one
         self._tokens: dict[int, tuple[int, int]] = {}
-        self._questions: dict[int, OpenQuestion] = {}
-        self._fetching: dict[ObjectName, list[OpenQuestion]] = {}
+        self._questions: dict[int, Question] = {}
+        self._fetching: dict[ObjectName, list[Question]] = {}
         self._values: dict[ObjectName, dict[str, object]] = {}
         self._put: dict[ObjectName, bool] = {}  # -> whether a client is about to bring its part
         self._timers = Timers()
         self._effects: list[Effect] = []
-        self._submissions: list[Submission] = []
         self._group: list[Submission] = []
-        self._previews: list[Submission] = []
         self._group_ends_at = -math.inf
         self._progress_waits_until = -math.inf
-        self._own_questions: list[OpenQuestion] = []
-        self._closes: list[tuple[JobId, int]] = []
-        self._fetches: list[tuple[ObjectName, InputRef]] = []
         self.names: dict[NodeId, str] = {}
         self.counts: dict[str, int] = {"malformed": 0, "late": 0, "sessions_refused": 0, "updates": 0}
 
@@ -258,7 +220,7 @@ class Gateway:
         elif kind == CLIENT_RELEASE:
             self._take_release(body.take_id(JOB_ID_SIZE), body.take_list(), body.take_index())
         elif kind == CLIENT_CALL:
-            question = OpenQuestion(session, body.take_int(), body.take_text(), body.take_map())
+            question = Question(session, body.take_int(), body.take_text(), body.take_map())
             self._take_call(question, now)
         else:
             self.counts["malformed"] += 1
@@ -283,18 +245,18 @@ class Gateway:
         token = self._next_token
         self._next_token += 1
         self._tokens[token] = (session, request)
-        submission = Submission(token, job, number, parts_total, blob, part)
+        submission = Submission(token, job, number, parts_total, blob, part, may_run_first)
         self._group.append(submission)
-        has_room = now < self._group_ends_at and len(self._group) < GROUP_COUNT_MAX
-        if may_run_first and has_room and _is_light(submission):
-            self._previews.append(submission)
-            if len(self._group) == 1:
-                self._timers.set(_TIMER_GROUP, b"", self._group_ends_at)
-        else:
+        is_light = may_run_first and len(blob) <= GROUPED_BYTES_MAX and is_plain(number, parts_total, part)
+        if is_light:
+            self._effects.append(Preview(submission))
+        if not is_light or now >= self._group_ends_at or len(self._group) >= GROUP_COUNT_MAX:
             self._end_group(now)
+        elif len(self._group) == 1:
+            self._timers.set(_TIMER_GROUP, b"", self._group_ends_at)
 
     def _end_group(self, now: float) -> None:
-        self._submissions.extend(self._group)
+        self._effects.extend(self._group)
         self._group = []
         self._group_ends_at = now + GROUP_S
         self._timers.cancel(_TIMER_GROUP, b"")
@@ -307,9 +269,9 @@ class Gateway:
         self._put.update(dict.fromkeys(names, False))
         return ""
 
-    def _take_call(self, question: OpenQuestion, now: float) -> None:
+    def _take_call(self, question: Question, now: float) -> None:
         if question.op in OWN_OPS:
-            self._own_questions.append(question)
+            self._effects.append(question)
         elif question.op == "close":
             self._end_group(now)
             self._take_close(question)
@@ -323,39 +285,37 @@ class Gateway:
             refusal: dict[str, object] = {"code": CODE_USAGE, "message": f"unknown operation {question.op!r}"}
             self._reply(question, False, refusal)
 
-    def _take_close(self, question: OpenQuestion) -> None:
+    def _take_close(self, question: Question) -> None:
         body = Body([question.args.get("job"), question.args.get("parts")])
         try:
-            close = (body.take_id(JOB_ID_SIZE), body.take_index())
+            close = CloseJob(body.take_id(JOB_ID_SIZE), body.take_index())
         except DecodeError as error:
             self._reply(
                 question, False, {"code": CODE_USAGE, "message": f"close needs job and parts: {error}"}
             )
             return
-        self._closes.append(close)
+        self._effects.append(close)
         self._reply(question, True, None)
 
-    def _ask(self, number: int, question: OpenQuestion) -> None:
+    def _ask(self, number: int, question: Question) -> None:
         op = "locate" if question.op == "fetch" else question.op
         self._tell_leader(ASK, [number, op, question.args])
 
     # Answers
 
-    def on_taken(self, submission: Submission, refusal: str) -> None:
-        """Take what the records said to a submission: "" when they took it, else why not."""
-        if refusal:
-            session, request = self._tokens.pop(submission.token)
-            self._send(session, CLIENT_REFUSED, [request, 1, refusal])
+    def on_refused(self, token: int, reason: str) -> None:
+        """Take that the records do not keep a part: tell its client."""
+        session, request = self._tokens.pop(token)
+        self._send(session, CLIENT_REFUSED, [request, 1, reason])
 
-    def on_accepted(self, accepted: list[tuple[int, JobId, int, list[NodeId]]]) -> None:
-        """Take that parts are on the disks of their keepers: tell the clients."""
-        for token, job, number, holders in accepted:
-            session, request = self._tokens.pop(token)
-            names: list[object] = [self.names.get(node, short(node)) for node in holders]
-            self._send(session, CLIENT_ACCEPTED, [request, job, number, names])
+    def on_accepted(self, token: int, job: JobId, number: int, holders: list[NodeId]) -> None:
+        """Take that a part is on the disks of its keepers: tell its client."""
+        session, request = self._tokens.pop(token)
+        names: list[object] = [self.names.get(node, short(node)) for node in holders]
+        self._send(session, CLIENT_ACCEPTED, [request, job, number, names])
 
-    def answer(self, question: OpenQuestion, value: object) -> None:
-        """Answer one of :meth:`take_own_questions`."""
+    def answer(self, question: Question, value: object) -> None:
+        """Answer a question that was an effect."""
         self._reply(question, True, value)
 
     def receive_message(
@@ -422,7 +382,7 @@ class Gateway:
 
     # Large results
 
-    def _bring(self, question: OpenQuestion, value: dict[str, object]) -> None:
+    def _bring(self, question: Question, value: dict[str, object]) -> None:
         args = Body([value.get("job"), question.args.get("task"), question.args.get("output", 0)])
         name = (args.take_id(JOB_ID_SIZE), args.take_int(), args.take_int())
         if value.get("data") is not None:
@@ -437,7 +397,8 @@ class Gateway:
         value.pop("holders", None)
         self._values[name] = value
         self._fetching.setdefault(name, []).append(question)
-        self._fetches.append((name, InputRef(name[1], name[2], digest, size, encoding, None, holders)))
+        ref = InputRef(name[1], name[2], digest, size, encoding, None, holders)
+        self._effects.append(BringObject(name, ref))
 
     def on_object_here(self, name: ObjectName) -> None:
         """An object that was fetched for clients is in the own store."""
@@ -494,7 +455,7 @@ class Gateway:
             else:
                 self._give_up(self._questions.pop(int.from_bytes(due[1], "big"), None))
 
-    def _give_up(self, question: OpenQuestion | None) -> None:
+    def _give_up(self, question: Question | None) -> None:
         if question is not None:
             seconds = self._config.ask_timeout_s
             why = self.why_no_leader or "the mesh may be electing one: try again"
@@ -509,46 +470,11 @@ class Gateway:
         """Return whether `take_effects` would return any."""
         return len(self._effects) > 0
 
-    def has_requests(self) -> bool:
-        """Return whether clients want something of the other parts of the node."""
-        requests = len(self._submissions) + len(self._closes) + len(self._fetches)
-        return requests + len(self._own_questions) + len(self._previews) > 0
-
     def take_effects(self) -> list[Effect]:
         """Return and clear the effects, oldest first."""
         effects = self._effects
         self._effects = []
         return effects
-
-    def take_previews(self) -> list[Submission]:
-        """Return and clear the parts that may run now, and are among the submissions soon."""
-        previews = self._previews
-        self._previews = []
-        return previews
-
-    def take_submissions(self) -> list[Submission]:
-        """Return and clear the parts that clients brought."""
-        submissions = self._submissions
-        self._submissions = []
-        return submissions
-
-    def take_own_questions(self) -> list[OpenQuestion]:
-        """Return and clear the questions that the node answers itself."""
-        questions = self._own_questions
-        self._own_questions = []
-        return questions
-
-    def take_closes(self) -> list[tuple[JobId, int]]:
-        """Return and clear the jobs that clients closed, with their number of parts."""
-        closes = self._closes
-        self._closes = []
-        return closes
-
-    def take_fetches(self) -> list[tuple[ObjectName, InputRef]]:
-        """Return and clear the objects to bring into the own store."""
-        fetches = self._fetches
-        self._fetches = []
-        return fetches
 
     def session_count(self) -> int:
         """Return how many clients are attached."""
@@ -571,7 +497,7 @@ class Gateway:
         if self._leader:
             self._effects.append(Message(self._leader, kind, body))
 
-    def _reply(self, question: OpenQuestion, ok: bool, value: object) -> None:
+    def _reply(self, question: Question, ok: bool, value: object) -> None:
         self._send(question.session, CLIENT_REPLY, [question.request, ok, value])
 
     def _send(self, session: int, kind: int, body: list[object]) -> None:

@@ -6,7 +6,8 @@ this, leader or not. What a node *keeps* it has on its disk, and finds there aga
 knows, as leaders do.
 
 *Acceptance.* The node that takes a part writes it durably, has k - 1 others do the same, and only then
-says so (`swarm.scheduler.records.write_path`). No leader is needed.
+says so (`swarm.scheduler.records.write_path`). No leader is needed. The node does not wait for the disk
+with the further parts of a job (`swarm.scheduler.records.write_behind`).
 
 *Offering.* A node offers the ids it holds to every new leader and whenever it gets a part; the leader
 asks for what it lacks. That is how a job survives its submitter, its leader and its council.
@@ -24,9 +25,9 @@ from __future__ import annotations
 
 from typing import Final, TypeAlias
 
-from swarm.core.effects import Effect, Erase, Message, Persist
+from swarm.core.effects import Effect, Erase, Message, Persist, Sync
 from swarm.core.errors import DecodeError
-from swarm.core.ids import JOB_ID_SIZE, NODE_ID_SIZE, JobId, NodeId, ObjectName
+from swarm.core.ids import JOB_ID_SIZE, NO_NODE, NODE_ID_SIZE, JobId, NodeId, ObjectName
 from swarm.core.timers import Timers
 from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.records.archived_jobs import TABLE_ARCHIVED, ArchivedJobs
@@ -51,7 +52,8 @@ from swarm.scheduler.records.job_facts import (
 from swarm.scheduler.records.job_log import log_rows, merge_logs
 from swarm.scheduler.records.pending_writes import Keeping, Promise, fetch_time_s
 from swarm.scheduler.records.replica_eviction import GivingUp
-from swarm.scheduler.records.write_path import Acceptances
+from swarm.scheduler.records.write_behind import UnsyncedPart, WriteBehind, is_plain
+from swarm.scheduler.records.write_path import Acceptances, PartAccepted, PartRefused
 from swarm.wire.batches import cut_rows
 from swarm.wire.checkpoint import scope_untrusted
 from swarm.wire.codec import Body, pack, unpack_untrusted
@@ -143,6 +145,8 @@ class JobRecords:
         self._astray: dict[JobId, list[Completion]] = {}
         self.acceptances = Acceptances(config, node_id)
         self._giving_up = GivingUp(config.replicas)
+        self._behind: Final = WriteBehind()
+        self._offers_due: dict[JobId, bool] | None = None  # while the parts of one sync are confirmed
 
     # Inputs
 
@@ -186,22 +190,49 @@ class JobRecords:
             self.send_log(leader, job)
 
     def accept(
-        self, token: int, job: JobId, number: int, parts_total: int, blob: bytes, part: JobPart, now: float
-    ) -> str:
+        self,
+        token: int,
+        job: JobId,
+        number: int,
+        parts_total: int,
+        blob: bytes,
+        part: JobPart,
+        now: float,
+        may_run_first: bool = False,
+    ) -> None:
         """Take a part from a client, keep it, and have others keep it.
 
         Args:
-            token: comes back in :meth:`take_accepted`.
+            token: comes back in the effect `PartAccepted` or `PartRefused`.
             job: the job.
             number: the part's number, from 0.
             parts_total: number of parts when known, else 0.
             blob: the bytes of the part.
             part: the same, decoded and checked.
             now: monotonic seconds.
-
-        Returns:
-            "" when taken; otherwise why not (nothing was kept then).
+            may_run_first: whether its tasks may run before it is on the disk.
         """
+        if job in self.archived.jobs:  # the same work again: its client is told the results
+            self._effects.append(PartAccepted(token, job, number, [self._me]))
+            return
+        refusal = self._why_refused(job, number, blob)
+        if refusal:
+            self._effects.append(PartRefused(token, refusal))
+            return
+        if may_run_first and self._write_behind(
+            UnsyncedPart(NO_NODE, token, job, number, blob, part), parts_total
+        ):
+            return
+        self._keep(job, number, parts_total, blob, part, True)
+        self._records[job].note_submission(now)
+        self._giving_up.pledge(job, now)
+        parts_total = self._records[job].parts_total
+        fetch_s = fetch_time_s([output for _, _, output in part.stored_objects()])
+        asked = self.acceptances.begin(token, job, number, parts_total, blob, fetch_s, now)
+        self._effects.extend(self.acceptances.take_effects())
+        self._tell_leader(job, number, asked, now)
+
+    def _why_refused(self, job: JobId, number: int, blob: bytes) -> str:
         if job in self._tombs:
             why = self.archived.why_gone(job)
             return f"this job has ended ({self._tombs[job]}) and {why}; submit it under a new id"
@@ -214,14 +245,6 @@ class JobRecords:
         if held is not None and number in held.parts and held.parts[number] != blob:
             self.counts["conflicting_parts"] += 1
             return f"part {number} of this job was submitted before with other content"
-        self._keep(job, number, parts_total, blob, part, True)
-        self._records[job].note_submission(now)
-        self._giving_up.pledge(job, now)
-        parts_total = self._records[job].parts_total
-        fetch_s = fetch_time_s([output for _, _, output in part.stored_objects()])
-        asked = self.acceptances.begin(token, job, number, parts_total, blob, fetch_s, now)
-        self._effects.extend(self.acceptances.take_effects())
-        self._tell_leader(job, number, asked, now)
         return ""
 
     def preview(self, job: JobId, number: int, blob: bytes, part: JobPart) -> None:
@@ -232,6 +255,19 @@ class JobRecords:
         self._keep(job, number, 0, blob, part, False)
         if self._leader and self._leader != self._me:
             self._effects.append(Message(self._leader, RECORD_GIVE, [job, number, 0, blob]))
+
+    def on_synced(self, sync: int, now: float) -> None:
+        """Take that a `Sync` has ended: go on with the parts that waited for it."""
+        due: dict[JobId, bool] = {}
+        self._offers_due = due
+        for one in self._behind.on_synced(sync):
+            if one.asker == NO_NODE:
+                self.accept(one.request, one.job, one.number, 0, one.blob, one.part, now)
+            else:
+                self._store(one, 0, [one.asker], False, now)
+        self._offers_due = None
+        for job in due:
+            self._offer_part(job, now)
 
     def intend(self, job: JobId, what: int, value: int, now: float) -> None:
         """Record that a job is closed after `value` parts, cancelled or suspended, and pass it on."""
@@ -345,14 +381,17 @@ class JobRecords:
         return len(self._effects) > 0 or self.acceptances.has_effects()
 
     def has_news(self) -> bool:
-        """Return whether there is news, or an acceptance to announce."""
-        return len(self._news) > 0 or len(self.acceptances.accepted) > 0
+        """Return whether there is news for the scheduler."""
+        return len(self._news) > 0
 
     def take_effects(self) -> list[Effect]:
         """Return and clear the effects, oldest first."""
         effects = self._effects.copy()
         self._effects.clear()
         effects.extend(self.acceptances.take_effects())
+        sync = self._behind.take_sync()
+        if sync:
+            effects.append(Sync(sync))
         return effects
 
     def take_news(self) -> list[News]:
@@ -364,8 +403,9 @@ class JobRecords:
     def check_invariants(self) -> None:
         """Audit R1 to R3."""
         self.acceptances.check_invariants(self._me)
-        for _, job, number, _ in self.acceptances.accepted:
-            record = self._records.get(job)
+        own = [one for one in self._effects if isinstance(one, PartAccepted) and one.job not in self._tombs]
+        for accepted in own + self.acceptances.untold():
+            record, number = self._records.get(accepted.job), accepted.number
             assert record is not None, "R1: accepted a part of an unknown job"
             assert number in record.parts or not record.needs_part(number), (
                 "R1: accepted a part that is not held"
@@ -491,7 +531,7 @@ class JobRecords:
         """Take the copy of a record off the disk; it stays known, so that each leader hears of that."""
         record = self._records[job]
         record.is_kept = False
-        record.kept = {}
+        record.kept, record.written = {}, {}
         self.counts["given_up"] += 1
         self._effects.extend([Erase(table, job) for table in (TABLE_PARTS, TABLE_INTENTS, TABLE_FACTS)])
         self._erase_log(job, record)
@@ -505,6 +545,14 @@ class JobRecords:
         number, parts_total, blob = body.take_index(), body.take_index(), body.take_bytes()
         part = job_part_untrusted(blob)
         sources = body.take_ids(NODE_ID_SIZE) if body.has_more() else [sender]
+        asked = UnsyncedPart(sender, request, job, number, blob, part)
+        self._store(asked, parts_total, sources, request != NO_REQUEST, now)
+
+    def _store(
+        self, asked: UnsyncedPart, parts_total: int, sources: list[NodeId], may_wait: bool, now: float
+    ) -> None:
+        sender, request, job, number = asked.asker, asked.request, asked.job, asked.number
+        blob, part = asked.blob, asked.part
         held = self._records.get(job)
         is_conflict = held is not None and number in held.parts and held.parts[number] != blob
         if job in self._tombs or is_conflict:
@@ -513,6 +561,8 @@ class JobRecords:
             return
         if held is not None and not held.needs_part(number):
             self._effects.append(Message(sender, RECORD_STORED, [request, job, number, False]))
+            return
+        if may_wait and self._write_behind(asked, parts_total):
             return
         promise = Promise(sender, request, job, number)
         fetches = self.keeping.begin(promise, part, sources, None if held is None else held.scope)
@@ -737,7 +787,21 @@ class JobRecords:
             self._news.append(News(NEWS_PART, job, number, part, None))
         if durable:
             record.kept[number] = True
-            self._effects.append(Persist(TABLE_PARTS, job + number.to_bytes(4, "big"), blob, True))
+            if not self._behind.is_synced(record.written.pop(number, 0)):
+                self._effects.append(Persist(TABLE_PARTS, job + number.to_bytes(4, "big"), blob, True))
+
+    def _write_behind(self, asked: UnsyncedPart, parts_total: int) -> bool:
+        """Begin to write a further part of a job that is kept here; return False for any other part."""
+        job, number = asked.job, asked.number
+        record = self._records.get(job)
+        if record is None or not record.is_kept or number in record.kept:
+            return False
+        if not is_plain(number, parts_total, asked.part):
+            return False
+        self._keep(job, number, 0, asked.blob, asked.part, False)
+        record.written[number] = self._behind.add(asked)
+        self._effects.append(Persist(TABLE_PARTS, job + number.to_bytes(4, "big"), asked.blob, False))
+        return True
 
     def _keep_whole(self, job: JobId, number: int) -> bool:
         """Keep a part whose objects have come; its sync is that of what the driver notes of them.
@@ -936,7 +1000,9 @@ class JobRecords:
     def _offer_part(self, job: JobId, now: float) -> None:
         """Tell the leader of a new part: at once, or soon with others when there are very many."""
         count = len(self._records[job].parts)
-        if count <= OFFERED_AT_ONCE_MAX:
+        if self._offers_due is not None:
+            self._offers_due[job] = True
+        elif count <= OFFERED_AT_ONCE_MAX:
             self._offer(job)
         elif not self._timers.is_set(TIMER_OFFER, job):
             self._timers.set(TIMER_OFFER, job, now + min(count / 1000, OFFER_PAUSE_S))

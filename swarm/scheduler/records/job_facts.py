@@ -61,6 +61,7 @@ class JobRecord:
         self._details = FailureDetails()
         self._digest: tuple[int, bytes] = (-1, b"")  # of so many completions
         self.kept: dict[int, bool] = {}
+        self.written: dict[int, int] = {}  # parts that are on their way to the disk -> number of their sync
         self.is_kept = False
         self.submitted_at, self.ended_at = -1.0, -1.0
         self.scope: Scope | None = None
@@ -79,10 +80,11 @@ class JobRecord:
     def trim(self, job: JobId, scope: Scope) -> list[Effect]:
         """Drop the parts and facts that a checkpoint replaces; return what takes them off the disk."""
         self.trimmed = scope
-        gone = [number for number in self.kept if not scope.needs_part(number)]
+        gone = [number for number in [*self.kept, *self.written] if not scope.needs_part(number)]
         effects: list[Effect] = [Erase(TABLE_PARTS, job + number.to_bytes(4, "big")) for number in gone]
         self.parts = {number: blob for number, blob in self.parts.items() if scope.needs_part(number)}
         self.kept = {number: True for number in self.kept if scope.needs_part(number)}
+        self.written = {number: sync for number, sync in self.written.items() if scope.needs_part(number)}
         self.task_intents = {task: value for task, value in self.task_intents.items() if scope.may_run(task)}
         before, self.facts = self.facts, {}
         self._details, self._digest = FailureDetails(), (-1, b"")

@@ -20,6 +20,32 @@ _TIMER_RETRY: Final = 1
 
 
 @final
+class PartAccepted(Effect):
+    """Tell the gateway that the part of a submission is on the disks of `holders`."""
+
+    def __init__(self, token: int, job: JobId, number: int, holders: list[NodeId]) -> None:
+        self.token: Final = token
+        self.job: Final = job
+        self.number: Final = number
+        self.holders: Final = holders
+
+    def fields(self) -> tuple[object, ...]:
+        return (self.token, self.job, self.number, self.holders)
+
+
+@final
+class PartRefused(Effect):
+    """Tell the gateway why the part of a submission is not kept."""
+
+    def __init__(self, token: int, reason: str) -> None:
+        self.token: Final = token
+        self.reason: Final = reason
+
+    def fields(self) -> tuple[object, ...]:
+        return (self.token, self.reason)
+
+
+@final
 class Acceptance:
     """A part that waits for its keepers to confirm, each for `patience_s`."""
 
@@ -40,11 +66,7 @@ class Acceptance:
 
 @final
 class Acceptances:
-    """All parts that this node is having kept.
-
-    Attributes:
-        accepted: (token, job, part, holders) of the parts that are kept, for the gateway to take.
-    """
+    """All parts that this node is having kept."""
 
     def __init__(self, config: SchedulerConfig, node_id: NodeId) -> None:
         self._config: Final = config
@@ -55,7 +77,6 @@ class Acceptances:
         self._next_request = 1
         self._timers = Timers()
         self._effects: list[Effect] = []
-        self.accepted: list[tuple[int, JobId, int, list[NodeId]]] = []
 
     def on_keepers(self, me: Keeper, others: list[Keeper], now: float) -> None:
         """Take the members that could keep copies now: `others` without this node."""
@@ -129,11 +150,9 @@ class Acceptances:
         """Return whether a part waits for its keepers."""
         return len(self._open) > 0
 
-    def take_accepted(self) -> list[tuple[int, JobId, int, list[NodeId]]]:
-        """Return and clear the acceptances: (token, job, part, holders)."""
-        accepted = self.accepted
-        self.accepted = []
-        return accepted
+    def untold(self) -> list[PartAccepted]:
+        """Return the acceptances among the effects that were not taken yet."""
+        return [effect for effect in self._effects if isinstance(effect, PartAccepted)]
 
     def take_effects(self) -> list[Effect]:
         """Return and clear the effects, oldest first."""
@@ -143,8 +162,8 @@ class Acceptances:
 
     def check_invariants(self, me: NodeId) -> None:
         """Audit R1: what is announced has an own copy, what is open is found by its request."""
-        for _, _, _, holders in self.accepted:
-            assert me in holders, "R1: accepted without an own copy"
+        for accepted in self.untold():
+            assert me in accepted.holders, "R1: accepted without an own copy"
         for key, acceptance in self._open.items():
             assert key == (acceptance.job, acceptance.part), "R1: an acceptance under another key"
             assert self._requests.get(acceptance.request) is acceptance, "R1: an acceptance lost its request"
@@ -180,7 +199,7 @@ class Acceptances:
         self._timers.cancel(_TIMER_RETRY, acceptance.request.to_bytes(8, "big"))
         holders = [self._me.node, *acceptance.confirmed]
         for token in acceptance.tokens:
-            self.accepted.append((token, acceptance.job, acceptance.part, holders))
+            self._effects.append(PartAccepted(token, acceptance.job, acceptance.part, holders))
         if len(holders) < min(self._config.replicas, len(self._others) + 1):
             values: dict[str, object] = {"job": short(acceptance.job), "copies": len(holders)}
             self._effects.append(Notify("few_copies", values))

@@ -49,6 +49,7 @@ EXAMPLES: list[tuple[type[Record], tuple[Any, ...]]] = [
     (effects.SendMessage, (b"n", [PLACE], b"p")),
     (effects.SendToClient, (1, b"p")),
     (effects.Persist, ("t", b"k", b"v", True)),
+    (effects.Sync, (3,)),
     (effects.Erase, ("t", b"k")),
     (effects.FetchObject, (NAME, b"d", 5, [(b"n", [PLACE])], 0)),
     (effects.KeepObject, (NAME, b"d" * 16)),

@@ -26,6 +26,7 @@ from swarm.core.effects import (
     SendToClient,
     SpawnExecutor,
     SpillObject,
+    Sync,
 )
 from swarm.core.errors import StorageError
 from swarm.daemon import driver as driver_module
@@ -212,6 +213,22 @@ def test_an_object_counts_as_kept_when_its_row_is_on_disk(tmp_path: Path) -> Non
         await settle()
         assert [call[:3] for call in bench.node.calls] == [("on_object_kept", NAME, b"d")]
         assert bench.journal.commits == [([row(b"object", True)], True)]
+
+    play(tmp_path, scenario)
+
+
+def test_a_sync_holds_nothing_back_and_is_answered_when_its_rows_are_durable(tmp_path: Path) -> None:
+    async def scenario(bench: Bench) -> None:
+        gate = bench.journal.gate = trio.Event()
+        for number in (1, 2):
+            bench.poke(row(b"%d" % number, False), Sync(number), packet(number))
+            await settle()
+        assert sent(bench) == [b"1", b"2"]
+        assert "on_synced" not in [call[0] for call in bench.node.calls]
+        gate.set()
+        await settle()
+        assert [call[1] for call in bench.node.calls if call[0] == "on_synced"] == [1, 2]
+        assert bench.journal.commits == [([row(b"1", False)], True), ([row(b"2", False)], True)]
 
     play(tmp_path, scenario)
 

@@ -7,6 +7,7 @@ from swarm.core.ids import NodeId
 from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.records.core import JobRecords
 from swarm.scheduler.records.replica_selection import Keeper
+from swarm.scheduler.records.write_path import PartAccepted, PartRefused
 from swarm.wire.facts import Completion
 from swarm.wire.job_part import JobPart
 from tests.unit.scheduler.scheduler_builder import (
@@ -31,23 +32,39 @@ class RecordsEnv:
 
     def __init__(self, leader: NodeId = b"", others: int = 0, config: SchedulerConfig | None = None) -> None:
         self.now = 0.0
+        self._outbox, self._accepted = [], []
         self.core = JobRecords(config or SchedulerConfig(), ME)
         keepers = [Keeper(node, node, 1) for node in (ONE, TWO)[:others]]
         self.core.acceptances.on_keepers(Keeper(ME, ME, 1), keepers, 0.0)
         if leader:
             self.core.on_leader(leader)
 
-    def accept(self, blob_part: JobPart = PART, *, job: bytes = JOB, number: int = 0, total: int = 1) -> str:
-        refusal = self.core.accept(1, job, number, total, blob_part.to_wire(), blob_part, self.now)
+    def accept(self, blob_part: JobPart = PART, *, job=JOB, number=0, total=1, may_run_first=False) -> str:
+        """Return why the part is refused, "" when it is not."""
+        self.core.accept(1, job, number, total, blob_part.to_wire(), blob_part, self.now, may_run_first)
         self.core.check_invariants()
-        return refusal
+        self._gather()
+        refused = [one for one in self._outbox if isinstance(one, PartRefused)]
+        self._outbox = [one for one in self._outbox if one not in refused]
+        return "".join([one.reason for one in refused])
 
     def receive(self, kind: int, body: list[object], sender: NodeId = ONE) -> None:
         self.core.receive_message(sender, kind, body, self.now)
         self.core.check_invariants()
 
     def take(self) -> list[Effect]:
-        return self.core.take_effects()
+        self._gather()
+        effects, self._outbox = self._outbox, []
+        return effects
+
+    def take_accepted(self):
+        self._gather()
+        accepted, self._accepted = self._accepted, []
+        return [one.fields() for one in accepted]
+
+    def _gather(self):
+        for effect in self.core.take_effects():
+            (self._accepted if isinstance(effect, PartAccepted) else self._outbox).append(effect)
 
     def take_messages(self, kind: int) -> list[tuple[NodeId, list[object]]]:
         return [

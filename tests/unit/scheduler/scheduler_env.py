@@ -6,7 +6,7 @@ fails on anything else.
 
 from __future__ import annotations
 
-from swarm.core.effects import Effect, Erase, Message, Notify, Persist
+from swarm.core.effects import Effect, Erase, Message, Notify, Persist, Sync
 from swarm.core.ids import JobId, NodeId
 from swarm.core.records import Record
 from swarm.scheduler.config import SchedulerConfig
@@ -15,6 +15,7 @@ from swarm.scheduler.jobs.task_states import STATE_NAMES, Task
 from swarm.scheduler.leader.core import Scheduler
 from swarm.scheduler.leader.invariants import check_scheduler
 from swarm.scheduler.records.core import JobRecords
+from swarm.scheduler.records.write_path import PartAccepted
 from swarm.wire.codec import Body
 from swarm.wire.facts import Completion, Failure, Output, digest_of_inputs
 from swarm.wire.job_part import JobPart
@@ -128,14 +129,15 @@ class SchedulerEnv:
             raise AssertionError("the scheduler does not come to rest")
         check_scheduler(self.core)
         self.records.check_invariants()
-        self.records.acceptances.take_accepted()
 
     def _keep(self, effect: Effect) -> None:
         if isinstance(effect, Message):
             self.outbox.append(effect)
         elif isinstance(effect, Notify):
             self.notices.append(effect.event)
-        else:
+        elif isinstance(effect, Sync):
+            self.records.on_synced(effect.number, self.now)
+        elif not isinstance(effect, PartAccepted):
             assert isinstance(effect, (Persist, Erase)), f"not for the disk: {effect}"
             self.rows.append(effect)
 
@@ -189,9 +191,8 @@ class SchedulerEnv:
 
     def submit(self, part: JobPart, job: JobId = JOB, number: int = 0, total: int = 1) -> None:
         """Let a client bring a part."""
-        refusal = self.records.accept(self.next_token, job, number, total, part.to_wire(), part, self.now)
+        self.records.accept(self.next_token, job, number, total, part.to_wire(), part, self.now)
         self.next_token += 1
-        assert not refusal, refusal
         self.pump()
 
     # What nodes say

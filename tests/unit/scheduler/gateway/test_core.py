@@ -8,6 +8,7 @@ from swarm.core.effects import Effect, Message, SendToClient
 from swarm.core.ids import NO_BALLOT, NodeId
 from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.gateway.core import SESSIONS_MAX, Gateway
+from swarm.scheduler.gateway.requests import BringObject, CloseJob, Question, Submission
 from swarm.wire.codec import Body, Stamp, pack_frame, unpack_frame_untrusted
 from swarm.wire.messages import (
     ANSWER,
@@ -85,16 +86,19 @@ class GatewayEnv:
         self.outbox = [one for one in self.outbox if one not in taken]
         return [one.body for one in taken]
 
+    def take(self, kind):
+        """Take the effects of a class."""
+        self._gather()
+        taken = [one for one in self.outbox if isinstance(one, kind)]
+        self.outbox = [one for one in self.outbox if not isinstance(one, kind)]
+        return taken
+
     def call(self, op: str, session: int = 1, **args: object) -> None:
         self.send(CLIENT_CALL, [5, op, args], session)
 
     def check_empty(self) -> None:
         self._gather()
         assert self.outbox == []
-        assert self.core.take_submissions() == []
-        assert self.core.take_own_questions() == []
-        assert self.core.take_closes() == []
-        assert self.core.take_fetches() == []
 
 
 # Sessions
@@ -132,11 +136,10 @@ def test_a_part_goes_to_the_records_and_the_acceptance_back() -> None:
     env = GatewayEnv()
     env.core.names = {ME: "me"}
     env.send(CLIENT_SUBMIT, [3, JOB, 0, BLOB, 1])
-    (submission,) = env.core.take_submissions()
+    (submission,) = env.take(Submission)
     assert (submission.job, submission.number, submission.parts_total, submission.blob) == (JOB, 0, 1, BLOB)
-    env.core.on_taken(submission, "")
     env.check_empty()
-    env.core.on_accepted([(submission.token, JOB, 0, [ME, bytes(16)])])
+    env.core.on_accepted(submission.token, JOB, 0, [ME, bytes(16)])
     assert env.take_frames(CLIENT_ACCEPTED) == [[3, JOB, 0, ["me", "a" * 26]]]
     env.check_empty()
 
@@ -144,8 +147,8 @@ def test_a_part_goes_to_the_records_and_the_acceptance_back() -> None:
 def test_a_part_that_the_records_refuse_is_refused() -> None:
     env = GatewayEnv()
     env.send(CLIENT_SUBMIT, [3, JOB, 0, BLOB, 1])
-    (submission,) = env.core.take_submissions()
-    env.core.on_taken(submission, "too many jobs")
+    (submission,) = env.take(Submission)
+    env.core.on_refused(submission.token, "too many jobs")
     assert env.take_frames(CLIENT_REFUSED) == [[3, 1, "too many jobs"]]
     env.check_empty()
 
@@ -170,7 +173,7 @@ def test_a_part_needs_the_bytes_it_refers_to() -> None:
     ]
     env.core.on_object_put((JOB, 1, 0))
     env.send(CLIENT_SUBMIT, [4, JOB, 0, blob, 1])
-    assert len(env.core.take_submissions()) == 1
+    assert len(env.take(Submission)) == 1
     env.core.forget_job(JOB)
     env.send(CLIENT_SUBMIT, [5, JOB, 0, blob, 1])
     assert len(env.take_frames(CLIENT_REFUSED)) == 1
@@ -179,9 +182,9 @@ def test_a_part_needs_the_bytes_it_refers_to() -> None:
 def test_an_acceptance_for_a_client_that_went_is_dropped() -> None:
     env = GatewayEnv()
     env.send(CLIENT_SUBMIT, [3, JOB, 0, BLOB, 1])
-    (submission,) = env.core.take_submissions()
+    (submission,) = env.take(Submission)
     env.core.on_closed(1, 0.0)
-    env.core.on_accepted([(submission.token, JOB, 0, [ME])])
+    env.core.on_accepted(submission.token, JOB, 0, [ME])
     env.check_empty()
 
 
@@ -339,7 +342,7 @@ def test_a_question_that_no_leader_answers_is_given_up() -> None:
 def test_the_node_answers_some_questions_itself() -> None:
     env = GatewayEnv(leader=b"")
     env.call("status")
-    (question,) = env.core.take_own_questions()
+    (question,) = env.take(Question)
     env.core.answer(question, {"name": "me"})
     assert env.take_frames(CLIENT_REPLY) == [[5, True, {"name": "me"}]]
     env.check_empty()
@@ -356,7 +359,7 @@ def test_unknown_operations_are_named() -> None:
 def test_a_session_is_closed_by_a_call() -> None:
     env = GatewayEnv()
     env.call("close", job=JOB, parts=4)
-    assert env.core.take_closes() == [(JOB, 4)]
+    assert env.take(CloseJob) == [CloseJob(JOB, 4)]
     assert env.take_frames(CLIENT_REPLY) == [[5, True, None]]
     env.call("close", job="text")
     ((_, ok, value),) = env.take_frames(CLIENT_REPLY)
@@ -414,7 +417,7 @@ def test_a_small_result_comes_with_the_answer() -> None:
 def test_a_large_result_is_brought_here_first() -> None:
     env = GatewayEnv()
     locate(env)
-    ((name, ref),) = env.core.take_fetches()
+    ((name, ref),) = [one.fields() for one in env.take(BringObject)]
     assert name == (JOB, 3, 0)
     assert (ref.digest, ref.size, ref.holders) == (b"d" * 16, 4, [TWO])
     env.check_empty()
@@ -430,7 +433,7 @@ def test_two_clients_may_want_the_same_result() -> None:
     env = GatewayEnv()
     locate(env)
     locate(env)
-    env.core.take_fetches()
+    env.take(BringObject)
     env.core.on_object_here((JOB, 3, 0))
     assert len(env.take_frames(CLIENT_REPLY)) == 2
 
@@ -438,7 +441,7 @@ def test_two_clients_may_want_the_same_result() -> None:
 def test_a_result_that_cannot_be_fetched_is_said() -> None:
     env = GatewayEnv()
     locate(env)
-    env.core.take_fetches()
+    env.take(BringObject)
     env.core.on_object_missing((JOB, 3, 0))
     ((_, ok, value),) = env.take_frames(CLIENT_REPLY)
     assert not ok

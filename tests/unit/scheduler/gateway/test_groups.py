@@ -4,6 +4,7 @@ import pytest
 
 from swarm.core.effects import Persist
 from swarm.scheduler.gateway.core import GROUP_COUNT_MAX, GROUP_S, PROGRESS_PAUSE_S
+from swarm.scheduler.gateway.requests import Preview, Submission
 from swarm.scheduler.records.job_facts import NEWS_PART
 from swarm.wire.messages import CLIENT_SUBMIT, CLIENT_UPDATE, CLIENT_WATCH, JOB_UPDATE, RECORD_GIVE
 from tests.unit.scheduler.gateway.test_core import GatewayEnv
@@ -18,7 +19,10 @@ def submit(env, number, *more, count=1, total=0):
 
 def taken(env):
     """Return the numbers of the parts that may run, and of those to keep."""
-    return [[one.number for one in some] for some in (env.core.take_previews(), env.core.take_submissions())]
+    return [
+        [one.submission.number for one in env.take(Preview)],
+        [one.number for one in env.take(Submission)],
+    ]
 
 
 def test_close_parts_run_at_once_and_are_kept_together():
@@ -30,7 +34,7 @@ def test_close_parts_run_at_once_and_are_kept_together():
     assert taken(env) == [[], [1, 2]]
     env.wait(GROUP_S)
     submit(env, 3, True)
-    assert taken(env) == [[], [3]]
+    assert taken(env) == [[3], [3]]
 
 
 @pytest.mark.parametrize(
@@ -68,16 +72,16 @@ def test_a_group_is_bounded():
 def test_a_previewed_part_reaches_the_leader_and_is_not_claimed_to_be_kept():
     env = RecordsEnv(leader=ONE)
     env.accept(total=0)
-    env.take(), env.take_news(), env.core.acceptances.take_accepted()
+    env.take(), env.take_news(), env.take_accepted()
     later = part(task(), first=1)
     env.core.preview(JOB, 1, later.to_wire(), later)
     env.core.preview(JOB, 1, bag(2).to_wire(), bag(2))  # other content changes nothing
     assert [(one.peer, one.kind) for one in env.take()] == [(ONE, RECORD_GIVE)]
     assert env.take_news() == [NEWS_PART]
-    assert (list(env.core.record(JOB).kept), env.core.acceptances.accepted) == ([0], [])
+    assert (list(env.core.record(JOB).kept), env.take_accepted()) == ([0], [])
     assert env.accept(later, number=1, total=0) == ""
     assert [one.value for one in env.take() if isinstance(one, Persist) and one.durable] == [later.to_wire()]
-    assert len(env.core.acceptances.accepted) == 1
+    assert len(env.take_accepted()) == 1
 
 
 def test_mere_progress_behind_a_result_waits_and_is_not_lost():

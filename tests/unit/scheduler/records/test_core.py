@@ -56,7 +56,7 @@ def test_a_part_is_on_disk_before_it_is_acknowledged() -> None:
         Persist(TABLE_INTENTS, JOB, pack([1, False, 0]), False),
         Persist(TABLE_PARTS, JOB + bytes(4), BLOB, True),
     ], "what must not be lost with it comes before it"
-    assert env.core.acceptances.take_accepted() == [(1, JOB, 0, [ME])]
+    assert env.take_accepted() == [(1, JOB, 0, [ME])]
 
 
 def test_keepers_are_asked_behind_the_own_write() -> None:
@@ -65,10 +65,10 @@ def test_keepers_are_asked_behind_the_own_write() -> None:
     effects = env.take()
     kinds = [type(effect) for effect in effects]
     assert kinds == [Persist, Persist, Message, Message]
-    assert env.core.acceptances.take_accepted() == []
+    assert env.take_accepted() == []
     for peer in (ONE, TWO):
         env.receive(RECORD_STORED, [1, JOB, 0, True], peer)
-    assert env.core.acceptances.take_accepted()[0][3] == [ME, ONE, TWO]
+    assert env.take_accepted()[0][3] == [ME, ONE, TWO]
 
 
 def test_answers_nobody_waits_for_are_late() -> None:
@@ -80,9 +80,9 @@ def test_answers_nobody_waits_for_are_late() -> None:
 def test_the_same_part_again_is_acknowledged_again() -> None:
     env = RecordsEnv()
     env.accept()
-    env.core.acceptances.take_accepted()
+    env.take_accepted()
     assert env.accept() == ""
-    assert len(env.core.acceptances.take_accepted()) == 1
+    assert len(env.take_accepted()) == 1
 
 
 def test_other_content_under_the_same_number_is_refused() -> None:
@@ -353,7 +353,7 @@ def test_forgetting_leaves_a_tombstone_only() -> None:
     env = RecordsEnv()
     env.accept()
     env.core.add_completion(JOB, success(0))
-    env.core.acceptances.take_accepted()
+    env.take_accepted()
     before = env.take()
     env.take_news()
     env.receive(JOB_FORGET, [[[JOB, "done"]]])

@@ -6,7 +6,7 @@ from swarm.core.effects import Message, Notify
 from swarm.core.ids import NodeId
 from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.records.replica_selection import Keeper
-from swarm.scheduler.records.write_path import Acceptances
+from swarm.scheduler.records.write_path import Acceptances, PartAccepted
 from swarm.wire.messages import RECORD_STORE
 from tests.unit.scheduler.scheduler_builder import JOB, ME
 from tests.unit.scheduler.scheduler_env import NODES
@@ -21,6 +21,7 @@ class AcceptanceEnv:
 
     def __init__(self, others: int, replicas: int = 3) -> None:
         self.now = 0.0
+        self.outbox = []
         self.core = Acceptances(SchedulerConfig(replicas=replicas), ME)
         self.set_others(NODES[1 : others + 1])
 
@@ -36,7 +37,7 @@ class AcceptanceEnv:
     def take_asked(self) -> list[tuple[NodeId, int]]:
         """The nodes asked to keep a part, with the number of the question."""
         asked: list[tuple[NodeId, int]] = []
-        for effect in self.core.take_effects():
+        for effect in self.take_others():
             assert isinstance(effect, Message)
             assert effect.kind == RECORD_STORE
             assert effect.body[1:] == [JOB, 0, 1, b"blob"]
@@ -54,14 +55,25 @@ class AcceptanceEnv:
         self.now += seconds
         self.core.handle_deadline(self.now)
 
+    def _take(self, accepted):
+        effects = self.outbox + self.core.take_effects()
+        self.outbox = [one for one in effects if isinstance(one, PartAccepted) != accepted]
+        return [one for one in effects if isinstance(one, PartAccepted) == accepted]
+
+    def take_others(self):
+        return self._take(accepted=False)
+
+    def take_accepted(self):
+        return [one.fields() for one in self._take(accepted=True)]
+
     def take_holders(self) -> list[list[NodeId]]:
-        return [holders for _, _, _, holders in self.core.take_accepted()]
+        return [holders for _, _, _, holders in self.take_accepted()]
 
 
 def test_a_lone_node_accepts_at_once() -> None:
     env = AcceptanceEnv(0)
     assert env.begin() == []
-    assert env.core.take_accepted() == [(1, JOB, 0, [ME])]
+    assert env.take_accepted() == [(1, JOB, 0, [ME])]
     assert env.take_asked() == []
 
 
@@ -71,7 +83,7 @@ def test_two_others_confirm() -> None:
     assert [node for node, _ in env.take_asked()] == asked
     assert len(asked) == 2
     env.answer(1, asked[1])
-    assert env.core.take_accepted() == []
+    assert env.take_accepted() == []
     env.answer(1, asked[0])
     assert env.take_holders() == [[ME, asked[1], asked[0]]]
     assert env.core.next_deadline() == float("inf")
@@ -125,7 +137,7 @@ def test_with_nobody_left_the_copies_there_are_must_do() -> None:
     env.answer(1, first[0])
     env.wait(3.0)
     assert env.take_holders() == [[ME, first[0]]]
-    effects = env.core.take_effects()
+    effects = env.take_others()
     assert [effect.event for effect in effects if isinstance(effect, Notify)] == ["few_copies"]
 
 
@@ -135,7 +147,7 @@ def test_all_members_are_enough_when_there_are_fewer_than_replicas() -> None:
     env.take_asked()
     env.answer(1, only)
     assert env.take_holders() == [[ME, only]]
-    assert env.core.take_effects() == []
+    assert env.take_others() == []
 
 
 def test_a_repeated_submission_joins_the_open_one() -> None:
@@ -146,14 +158,14 @@ def test_a_repeated_submission_joins_the_open_one() -> None:
     assert env.take_asked() == []
     for node in first:
         env.answer(1, node)
-    assert [accepted[0] for accepted in env.core.take_accepted()] == [1, 2]
+    assert [accepted[0] for accepted in env.take_accepted()] == [1, 2]
 
 
 def test_a_submission_repeated_after_the_answer_is_kept_again() -> None:
     env = AcceptanceEnv(1)
     (only,) = env.begin(1)
     env.answer(1, only)
-    env.core.take_accepted()
+    env.take_accepted()
     env.begin(2)
     env.answer(2, only)
     assert env.take_holders() == [[ME, only]]
