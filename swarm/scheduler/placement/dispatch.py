@@ -41,7 +41,7 @@ from swarm.wire.batches import BYTES_MAX, cut_rows, weight_of
 from swarm.wire.facts import Completion
 from swarm.wire.job_part import TaskOptions
 from swarm.wire.messages import ASSIGN, CANCEL_ATTEMPTS, OBJECT_GIVE, OBJECT_WANTED, RELEASE_OBJECTS, RETRACT
-from swarm.wire.orders import brought_rows
+from swarm.wire.orders import Assignment, brought_rows
 from swarm.wire.task_checkpoints import TaskCheckpoint
 
 ORDER_BATCH: Final = 1000
@@ -357,7 +357,7 @@ class Dispatcher:
         saved = self.checkpoints[job.job].get(task.index) if may_resume else None
         order = make_assignment(job, task, attempt, worker.node, is_lent, saved)
         row = order.to_wire()
-        if spec.inputs and weight_of(row) > BYTES_MAX:
+        if _carries_data(order) and weight_of(row) > BYTES_MAX:
             # Its inputs would not fit into a message: they go ahead by themselves, and it finds them there.
             self._bring.setdefault(worker.node, []).extend(brought_rows(order))
             row = make_assignment(job, task, attempt, worker.node, is_lent, saved).to_wire()
@@ -532,6 +532,13 @@ class Dispatcher:
         self.planner.fetcher.orders.clear()
         _flush(self._release, RELEASE_OBJECTS, effects)
         return effects
+
+
+def _carries_data(order: Assignment) -> bool:
+    for ref in order.inputs:
+        if ref.data is not None:
+            return True
+    return False
 
 
 def _flush(orders: dict[NodeId, list[object]], kind: int, effects: list[Effect]) -> None:

@@ -173,14 +173,15 @@ class Survey:
                 if task.index in self.taken:
                     continue
                 self.taken[task.index] = True
-                if not any(self._widths_of(task)):
+                if not self._widths_of(task):
                     refused.append(task)
                     break
                 heapq.heappush(self._frontier, (-task.rank, task.index))
 
     def _meet_dependents(self, task: Task) -> None:
         """Let the tasks join the frontier of which this is the last input that was not in the model."""
-        for index in task.dependents[: self._limit]:
+        for position in range(min(len(task.dependents), self._limit)):
+            index = task.dependents[position]
             dependent = self._job.tasks[index]
             count = self._met.get(index, 0) + 1
             self._met[index] = count
@@ -189,7 +190,7 @@ class Survey:
 
     def _add_work(self, task: Task) -> bool:
         widths = self._widths_of(task)
-        if not can_be_planned(self._job, task, self._now) or not any(widths):
+        if not can_be_planned(self._job, task, self._now) or not widths:
             return False
         for worker in self._cut_off:
             if task.state != WAITING and not is_within_reach(self._job, task, worker, self._now):
@@ -223,10 +224,11 @@ class Survey:
         return parent
 
     def _widths_of(self, task: Task) -> list[float]:
+        """Return the cores that a task takes by node, [] if it fits none."""
         widths = self._widths.get(task.klass)
         if widths is None:
             widths = [width_on(task.spec.options, worker, self._now) for worker in self.workers]
-            self._widths[task.klass] = widths
+            widths = self._widths[task.klass] = widths if any(widths) else []
         return widths
 
     # Objects
