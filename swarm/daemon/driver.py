@@ -16,6 +16,7 @@ returns. Nothing that stood behind the rows has left the node by then.
 
 from __future__ import annotations
 
+import math
 from collections.abc import Sequence
 from typing import Final, final
 
@@ -127,11 +128,18 @@ class Driver:
             nursery.start_soon(self._run_commits)
             task_status.started()
             while True:
-                now = self._turn()
-                due_s = LONGEST_WAIT_S if self._is_held() else self._node.next_deadline() - now
-                wait_s = min(max(due_s, 0.0), LONGEST_WAIT_S)
-                with trio.CancelScope(deadline=trio.current_time() + wait_s):
-                    await self._wait_for_input()
+                with trio.CancelScope() as timer:
+                    await self._take_turns(timer)
+
+    async def _take_turns(self, timer: trio.CancelScope) -> None:
+        """Take a turn after each burst of inputs until the timer ends, which most turns leave as it is."""
+        planned = math.nan
+        while True:
+            now = self._turn()
+            due = min(math.inf if self._is_held() else self._node.next_deadline(), now + LONGEST_WAIT_S)
+            if due != planned:
+                planned, timer.deadline = due, trio.current_time() + max(due - now, 0.0)
+            await self._wait_for_input()
 
     def close(self) -> None:
         """Write the rows that wait for their batch, after :meth:`run` has ended; blocks, raises nothing.

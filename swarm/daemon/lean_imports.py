@@ -33,7 +33,7 @@ def load_libraries() -> None:
     """Import the libraries that would bring in more than a daemon needs."""
     # It loads the compression libraries only to see whether they are there; None makes an import fail.
     _import_with("shutil", {"bz2": None, "lzma": None})
-    _import_with("trio", {"idna": _Deferred("idna")})
+    _import_with("trio", {name: _Deferred(name) for name in ("idna", "trio._dtls")})
     # It loads the reader of package metadata, with `email` and `zipfile`, only for the version of trio.
     versions = {"trio": importlib.import_module("trio").__version__}
     _import_with("trio_websocket", {"importlib.metadata": SimpleNamespace(version=versions.__getitem__)})

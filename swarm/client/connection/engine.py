@@ -99,7 +99,7 @@ class Engine:
         self._heard_at = 0.0
         self._release_at = -math.inf
         self._asked_at: float | None = None
-        self._is_uploading = False
+        self._is_uploading = self._is_writer_idle = False
         self._error: SwarmError | None = None
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
@@ -409,7 +409,10 @@ class Engine:
                 for job in self._jobs.values():
                     if job.needs_whole():
                         self.session.want_whole(job.job)
-                self._work.set()
+                if self._is_writer_idle:  # most news leave nothing to send: it is not woken to find that out
+                    self._collect()
+                if not self._is_writer_idle or self.session.has_outgoing():
+                    self._work.set()
                 self._notify()
         except SwarmError:
             scope.cancel()
@@ -417,6 +420,7 @@ class Engine:
     async def _write(self, link: Link, scope: trio.CancelScope) -> None:
         try:
             while True:
+                self._is_writer_idle = False
                 self._collect()
                 outgoing = self.session.take_outgoing()
                 if not all([isinstance(item, bytes) for item in outgoing]):
@@ -424,6 +428,7 @@ class Engine:
                 elif outgoing:
                     await link.send_messages(cast(list[bytes], outgoing))
                 else:
+                    self._is_writer_idle = True
                     await self._work.wait()
                     self._work = trio.Event()
         except* SwarmError:  # a broken upload may come in one group with the cancellation by `_read`
@@ -510,7 +515,7 @@ class Engine:
         for job in list(self._jobs.values()):
             if is_held and job.builder.pending_count() < PART_TASKS_MAX:
                 continue
-            while self.session.has_room_for_part(job.job) and (part := self._take_part(job)) is not None:
+            while (part := self._take_part(job)) is not None:
                 self.session.submit(job.job, part)
                 if job.job in self._unwatched:
                     self.session.watch(job.job, self._unwatched.pop(job.job), job)
@@ -528,7 +533,7 @@ class Engine:
 
     def _take_part(self, job: ClientJob) -> Part | None:
         """Return the next part of a job, None for none; a job whose part cannot be written ends alone."""
-        if not job.builder.has_pending():
+        if not job.builder.has_pending() or not self.session.has_room_for_part(job.job):
             return None
         backlog, now = self._backlogs.get(job.job), trio.current_time()
         room = UNBOUNDED

@@ -312,6 +312,10 @@ class Session:
         """Return whether anything is awaited of the attached node."""
         return bool(self._submissions or self._watches or self._calls)
 
+    def has_outgoing(self) -> bool:
+        """Return whether anything is to be sent."""
+        return bool(self._outgoing)
+
     def take_outgoing(self) -> list[Outgoing]:
         """Return and clear what is to be sent, in order."""
         outgoing, self._outgoing = self._outgoing, []

@@ -136,9 +136,11 @@ class _Carrier:
                 return
             data, self._unsent = bytes(self._unsent), bytearray()
         self.is_broken = True
-        with contextlib.suppress(trio.BrokenResourceError, trio.ClosedResourceError):
+        try:
             await self._direct.send_all(data)
-            self.is_broken = False
+        except (trio.BrokenResourceError, trio.ClosedResourceError):
+            return
+        self.is_broken = False
 
     async def aclose(self) -> None:
         """Leave the stream to its owner, who knows whether to close or to reset it."""
@@ -239,9 +241,11 @@ class WebSocket:
             if self._state() is not ConnectionState.CLOSED:  # the reason is the library's, not the peer's
                 raise RemoteProtocolError(f"a WebSocket frame is wrong: {reason.reason}") from None
             raise LinkLost(f"the peer closed the connection ({reason.code})", reason.code) from None
-        with contextlib.suppress(trio.WouldBlock, trio.EndOfChannel, trio.ClosedResourceError):
+        try:
             while True:
                 messages.append(self._unread.receive_nowait())
+        except (trio.WouldBlock, trio.EndOfChannel, trio.ClosedResourceError):
+            pass
         if str in map(type, messages):
             raise RemoteProtocolError("a WebSocket message is text: only binary is spoken")
         return cast(list[bytes], messages)

@@ -29,6 +29,8 @@ ROW_BYTES: Final = 100
 """What a settled task takes in a checkpoint besides its outcome, about."""
 ROWS_BYTES_MAX: Final = 32 * 1024 * 1024
 """Of settled tasks in one checkpoint: it has to fit into a message."""
+ROWS_COST: Final = 2
+"""Bytes that each byte of those has to free: it goes to the client, back, and to every keeper's disk."""
 BROUGHT_BYTES_MAX: Final = 256 * 1024 * 1024
 """Of large results that one checkpoint takes through the client's memory."""
 PAUSE_MIN_S: Final = 0.05
@@ -149,7 +151,7 @@ def _choose(job: Job, config: SchedulerConfig) -> _Plan | None:
             and whole.brought_bytes <= config.checkpoint_copy_ratio * gain
         ):
             plan = whole
-    cost = plan.rows_bytes + TASK_BYTES * len(plan.needed) // 4
+    cost = ROWS_COST * plan.rows_bytes + TASK_BYTES * len(plan.needed) // 4
     return plan if total - plan.kept_bytes > max(least_bytes, cost) else None
 
 
