@@ -43,6 +43,15 @@ def test_a_minute_of_faults_does_no_harm(seed: int) -> None:
     )
 
 
+@pytest.mark.parametrize(("profile", "seed"), [("small", 1), ("versions", 1), ("ended", 2)])
+def test_chains_of_tiny_tasks_do_no_harm(profile: str, seed: int) -> None:
+    """Executors get links ahead only of tasks that are shorter than those which are drawn."""
+    case = draw(seed, profile)
+    jobs = [replace(plan, task_s=0.003, shape="chain", width=max(plan.width, 12)) for plan in case.jobs]
+    verdict = run_case(replace(case, jobs=tuple(jobs)))
+    assert not verdict.checker, f"{verdict.checker}: {verdict.text}"
+
+
 @pytest.mark.parametrize("profile", [name for name in PROFILES if name not in ("soak", "large", "crowd")])
 @pytest.mark.parametrize("seed", range(OTHER_SEEDS))
 def test_other_profiles_do_no_harm(profile: str, seed: int) -> None:

@@ -10,6 +10,7 @@ counted where it passes (`swarm.exec.ipc.outbox`, `swarm.exec.pool.link`). See d
 from __future__ import annotations
 
 import contextlib
+import io
 import json
 import resource
 import signal
@@ -193,8 +194,8 @@ other bound that there is, also has what is only reserved: gigabytes in Java, Go
 def memory_in_use() -> tuple[int, int]:
     """Return the private writable memory of this process, mapped and resident, in bytes."""
     try:
-        with open("/proc/self/statm", encoding="ascii") as file:  # noqa: PTH123 - a Path costs as much again
-            pages = [int(word) for word in file.read().split()]
+        with io.FileIO("/proc/self/statm") as file:  # a third of the system calls of a text file
+            pages = [int(word) for word in file.read(256).split()]
         return pages[5] * resource.getpagesize(), (pages[1] - pages[2]) * resource.getpagesize()
     except (OSError, ValueError, IndexError):
         return 64 * MIB, 64 * MIB

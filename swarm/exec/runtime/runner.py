@@ -254,7 +254,7 @@ class Runner:
         has_time = outbox.is_empty()  # else tiny tasks follow each other
         start = time.monotonic()
         if has_time:
-            self._results_due = start + RESULT_DELAY_S
+            self._results_due = start + RESULT_DELAY_S if self._frames else start
         elif outbox.due > start + RESULT_DELAY_MAX_S:
             outbox.flush_within(RESULT_DELAY_MAX_S)
         try:
