@@ -184,7 +184,7 @@ class Carrier(Streams):
             return
         host.fetches += 1
         fetch = Fetch(host.index, host.epoch, effect)
-        if effect.name in host.store:
+        if host.store.get(effect.name, (b"", 0))[0] == effect.digest:
             fetch.is_here = True
             self._end_fetch(now, fetch)
         else:

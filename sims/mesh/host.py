@@ -11,7 +11,7 @@ from sims.mesh.engine import Event
 from sims.mesh.executors import Executor
 from sims.mesh.settings import HostSpec, NodeSettings
 from sims.mesh.stream import NEVER, Stream
-from swarm.core.effects import Effect, FetchObject, Persist
+from swarm.core.effects import NOT_KEPT, Effect, FetchObject, Persist
 from swarm.core.ids import Address, NodeId, ObjectName
 from swarm.core.quorums import STRICT
 from swarm.core.resources import resources_of
@@ -114,6 +114,14 @@ class Host:
         self.lied_as: Final[set[bytes]] = set()
         self.is_moved = False
         self.is_renewing = False
+
+    def place_copy(self, fetch: FetchObject) -> None:
+        """Put a fetched object into the store, in place of other bytes under its name."""
+        if self.store.get(fetch.name, (b"", 0))[0] != fetch.digest:
+            self.store[fetch.name] = (fetch.digest, fetch.size)
+            self.kept.pop(fetch.name, None)
+        if fetch.kept_encoding != NOT_KEPT:
+            self.kept[fetch.name] = 1
 
     def stick_disk(self, until_s: float) -> None:
         """Let no durable write end before that true time, as a worn SD card does; it may be stuck longer."""

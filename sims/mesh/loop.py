@@ -216,10 +216,7 @@ class Loop(Workplace, ABC):
             for observer in self.observers:
                 observer.on_copied(host, extra.effect.name, extra.failed, extra.is_here, now)
             if extra.is_here:
-                if extra.effect.kept_encoding != NOT_KEPT:
-                    host.kept[extra.effect.name] = 1
-                if extra.effect.name not in host.store:
-                    host.store[extra.effect.name] = (extra.effect.digest, extra.effect.size)
+                host.place_copy(extra.effect)
                 node.on_object_fetched(extra.effect.name, extra.effect.kept_encoding != NOT_KEPT, local)
             else:
                 node.on_object_missing(extra.effect.name, extra.failed, local)
