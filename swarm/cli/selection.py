@@ -8,7 +8,7 @@ from typing import Any, Final
 import click
 
 from swarm.cli.shared import C
-from swarm.core.machines import machine_tags, usual_tag
+from swarm.core.machines import CPU_TAG, machine_tags, usual_tag
 from swarm.core.tags import tag_of
 
 LEAST_LOADED: Final = "least-loaded:"
@@ -81,6 +81,7 @@ def _matches(row: dict[str, Any], word: str) -> bool:
         tags = [
             *(row.get("tags") or []),
             *machine_tags(row),
+            *[CPU_TAG + name for name in row.get("cpu_features") or []],
             f"node={row.get('name')}",
             f"id={row.get('id')}",
         ]

@@ -11,11 +11,30 @@ from typing import Final
 
 ARCH_TAG: Final = "arch="
 OS_TAG: Final = "os="
+CPU_TAG: Final = "cpu="
 TRANSFERS_TAG: Final = "transfers=yes"
 """Of nodes whose owners let them copy objects, and download packages, at present."""
 
 TRUSTS: Final = "trusts"
 """Fact: ids of the keys of which one must have signed what the node runs; missing if it runs anything."""
+
+CPU: Final = "cpu"
+"""Fact: bit i says that all its cores have `CPU_FEATURES[i]`. Names would not fit into a rumour."""
+CPU_FEATURES: Final = (
+    "neon",
+    "vfpv4",
+    "asimddp",
+    "sve",
+    "sve2",
+    "aes",
+    "sse4_2",
+    "avx",
+    "avx2",
+    "fma",
+    "bmi2",
+    "avx512f",
+)
+"""As Linux calls them. Only append."""
 
 PROGRAM_HEAD_SIZE: Final = 20
 """Bytes of a program that tell its architecture."""
@@ -96,10 +115,10 @@ def needed_tag(program: bytes) -> str:
 
 
 def machine_tags(facts: dict[str, object]) -> list[str]:
-    """Return the tags that a node has besides those that it tells, by its facts `arch` and `platform`.
+    """Return the tags that a node has besides those that it tells, by its facts.
 
     ``arch=`` with its architecture, also ``arch=arm`` for every ARM with 32 bits, and ``os=`` with its system
-    (``linux``, ``android``, ``darwin``).
+    (``linux``, ``android``, ``darwin``); and ``cpu=`` with each of the `CPU_FEATURES` that it has.
     """
     tags: list[str] = []
     arch, system = facts.get("arch"), facts.get("platform")
@@ -109,7 +128,24 @@ def machine_tags(facts: dict[str, object]) -> list[str]:
             tags.append(f"{ARCH_TAG}arm")
     if isinstance(system, str) and system:
         tags.append(OS_TAG + system)
-    return tags
+    return tags + [CPU_TAG + name for name in cpu_features(facts)]
+
+
+def cpu_features(facts: dict[str, object]) -> list[str]:
+    """Return the names of the features in the fact `CPU`."""
+    bits = facts.get(CPU)
+    return [name for at, name in enumerate(CPU_FEATURES) if bits >> at & 1] if isinstance(bits, int) else []
+
+
+def cpu_bits(cpuinfo: str) -> int:
+    """Return the fact `CPU` for the text of ``/proc/cpuinfo``."""
+    bits = -1
+    for line in cpuinfo.splitlines():
+        key, _, value = line.partition(":")
+        if key.strip() in ("flags", "Features"):
+            names = ["neon" if name == "asimd" else name for name in value.split()]
+            bits &= sum([1 << at for at, name in enumerate(CPU_FEATURES) if name in names])
+    return max(bits, 0)
 
 
 def usual_tag(tag: str) -> str:

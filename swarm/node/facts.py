@@ -14,6 +14,7 @@ from __future__ import annotations
 from typing import Final
 
 from swarm.core.errors import ConfigError
+from swarm.core.machines import CPU
 from swarm.core.resources import RESOURCES_FREE
 from swarm.node.capacity import CHANGING, COPIES_NOTHING, HELD, SHARE, STRAIN
 from swarm.wire.codec import pack
@@ -31,7 +32,7 @@ SERVICES_SIZE_MAX: Final = 160
 """Bytes of packed names in a description."""
 SERVICES_COUNT_MAX: Final = 32
 _SPARE_BYTES: Final = 24
-_GIVING_WAY: Final = (RESOURCES_FREE, *CHANGING)
+_GIVING_WAY: Final = (CPU, RESOURCES_FREE, *CHANGING)
 _GIVING_WAY_LAST: Final = (COPIES_NOTHING, SHARE, STRAIN, SERVICES_LEFT_OUT)
 
 

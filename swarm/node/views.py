@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from swarm.core.hosts import address_for_others, address_text
 from swarm.core.ids import Ballot, NodeId, short
-from swarm.core.machines import TRUSTS, trusted_ids
+from swarm.core.machines import TRUSTS, cpu_features, trusted_ids
 from swarm.core.quorums import STRICT
 from swarm.core.resources import RESOURCES, RESOURCES_FREE, counts_in, resource_words
 from swarm.election.base import ElectionBase
@@ -115,6 +115,7 @@ def node_row(
         "python": facts.get("python"),
         "arch": facts.get("arch"),
         "platform": facts.get("platform"),
+        "cpu_features": cpu_features(facts),
         "memory": facts.get("memory"),
         "tags": facts.get("tags"),
         RESOURCES: counts_in(facts.get(RESOURCES)),

@@ -16,6 +16,7 @@ from hashlib import blake2b
 from pathlib import Path
 from typing import Final
 
+from swarm.core.machines import CPU, cpu_bits
 from swarm.core.resources import waiting_places
 from swarm.exec.isolation.android import CORES_DEFAULT, SCRIPT_COUNT_MAX, is_android
 from swarm.exec.runtime.start_errors import own_architecture
@@ -115,6 +116,7 @@ def facts(tags: list[str]) -> dict[str, object]:
         "python": f"{sys.version_info.major}.{sys.version_info.minor}",
         "arch": own_architecture(),
         "platform": _platform(),
+        CPU: cpu_bits(_cpuinfo()),
         "tags": tags,
         "host": host_digest(),
         "started": int(time.time()),
@@ -134,6 +136,13 @@ def fitness(memory: int) -> int:
     score += 0 if is_android() else 50
     score += 30 if _has_wire() else 0
     return int(score)
+
+
+def _cpuinfo() -> str:
+    try:
+        return Path("/proc/cpuinfo").read_text(encoding="utf-8", errors="replace")
+    except OSError:
+        return ""
 
 
 def _platform() -> str:

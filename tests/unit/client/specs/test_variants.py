@@ -7,6 +7,7 @@ import pytest
 import swarm
 from swarm.client.specs.program_orders import options_of
 from swarm.core.errors import ConfigError
+from swarm.core.machines import CPU, cpu_bits, machine_tags
 from swarm.core.variants import conditions_in, first_met
 from swarm.scheduler.placement.workers import Worker
 
@@ -48,3 +49,22 @@ def test_the_leader_and_the_node_agree_on_who_has_a_variant(arch, tags, memory, 
 def test_a_faulty_variant_is_named(variants, said):
     with pytest.raises(ConfigError, match=re.escape(said)):
         swarm.program(["a"], variants=variants)
+
+
+@pytest.mark.parametrize(
+    ("cpuinfo", "chosen"),
+    [
+        ("processor\t: 0\nflags\t\t: fpu sse4_2 avx avx2\nvmx flags\t: ept\n", 0),
+        ("flags : avx avx2\n\nflags : avx\n", -1),
+        ("Features\t: half thumb vfp neon vfpv4\n", 1),
+        ("Features\t: fp asimd crc32\n", 1),
+        ("Features\t: half thumb vfp\n", -1),
+        ("", -1),
+    ],
+    ids=["PC", "unequal cores", "Pi 2", "Pi 4", "Pi Zero", "unreadable"],
+)
+def test_a_variant_may_ask_for_a_feature_of_the_processor(cpuinfo, chosen):
+    options = options_of(swarm.program(["./any"], variants={"cpu=avx2": ["./x86"], "cpu=neon": ["./arm"]}))
+    facts = {"cores": 1.0, CPU: cpu_bits(cpuinfo)}
+    assert first_met(conditions_in(options.tags[0]), machine_tags(facts), {}) == chosen
+    assert ("no variant" in Worker(b"", facts).why_unfit(options)) == (chosen < 0)
