@@ -10,11 +10,12 @@ from abc import ABC, abstractmethod
 from typing import Final, final
 
 from swarm.core.ids import JobId, NodeId, borrowed_output
+from swarm.core.machines import CPU_TAG
 from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.tally import Tally, Vote
 from swarm.scheduler.jobs.task_states import Task
-from swarm.scheduler.placement.node_choice import make_assignment
+from swarm.scheduler.placement.node_choice import is_within_reach, make_assignment
 from swarm.scheduler.placement.workers import Worker
 from swarm.wire.codec import pack
 from swarm.wire.job_part import TaskOptions
@@ -97,8 +98,7 @@ class Redundancy:
 
     def unused(self, task: Task, tally: Tally, workers: dict[NodeId, Worker]) -> list[Worker]:
         """Return the nodes that fit an open task, and neither run it nor have a result that counts."""
-        used = [vote.node for vote in tally.votes_on(tally.inputs) if not vote.is_lost]
-        used.extend(task.running.values())
+        used = _used(task, tally)
         fitting = [worker for worker in workers.values() if worker.is_open_to(task.spec.options)]
         if tally.rules.is_same_platform:
             known = [self._platform(node, workers) for node in used]
@@ -131,6 +131,33 @@ class Redundancy:
         return [one for one in able if one.is_trusted or one.has_room(options, 0.0, False, self._config)]
 
 
+def on_other_machines(
+    job: Job, task: Task, tally: Tally, able: list[Worker], workers: dict[NodeId, Worker], now: float
+) -> list[Worker]:
+    """Return the able nodes whose machines have no run of a task yet; all if none of these can run it.
+
+    Nodes of one machine share its faults, so a run rather waits for a busy or suspected node elsewhere.
+    """
+    hosts = [workers[node].host for node in _used(task, tally) if node in workers]
+    others = [worker for worker in able if worker.host not in hosts]
+    if len(others) == len(able):
+        return able
+    found: list[Worker] = []
+    for worker in others:
+        is_sound = worker.suspect_pause_s > 0 or not worker.quarantine
+        has_failed = worker.node in (task.failed_on or {}) or worker.node in (task.refusals or {})
+        if is_sound and not has_failed and worker.could_run(task.spec.options):
+            if is_within_reach(job, task, worker, now):
+                found.append(worker)
+    return found or able
+
+
+def _used(task: Task, tally: Tally) -> list[NodeId]:
+    """Return the nodes that run a task, or have a result that counts."""
+    voters = [vote.node for vote in tally.votes_on(tally.inputs) if not vote.is_lost]
+    return voters + list(task.running.values())
+
+
 def why_too_few(options: TaskOptions, workers: list[Worker]) -> str:
     """Return that the nodes which fit cannot make the quorum of such tasks, "" when they can."""
     rules = options.validation
@@ -159,7 +186,7 @@ def _count_platforms(workers: list[Worker]) -> dict[str, int]:
 
 
 def _platform_of(worker: Worker) -> str:
-    return " ".join(worker.machine_tags) or "unknown"
+    return " ".join([tag for tag in worker.machine_tags if not tag.startswith(CPU_TAG)]) or "unknown"
 
 
 def make_comparison(job: Job, task: Task, attempt: int, node: NodeId, votes: list[Vote]) -> Assignment:

@@ -27,7 +27,7 @@ from swarm.scheduler.jobs.task_graph import expected_inputs_digest
 from swarm.scheduler.jobs.task_states import DONE, Task
 from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.placement.node_choice import choose_worker, lacking_data, without_failed_builds
-from swarm.scheduler.placement.redundancy import RunGiver
+from swarm.scheduler.placement.redundancy import RunGiver, on_other_machines
 from swarm.scheduler.placement.workers import Worker
 from swarm.scheduler.records.core import JobRecords
 from swarm.scheduler.recovery.earlier_winners import CHOOSER, choice_of
@@ -290,7 +290,9 @@ class Validator(RunGiver):
             answers = who_answered(tally, self._names)
             need = f"task {task.spec.name!r} needs another node for its quorum of {tally.rules.quorum}"
             job.disagreement = f"waiting: {need}: {answers}" if answers else f"waiting: {need}"
-        able = self._redundancy.preferred(task, without_failed_builds(task, unused, now), now)
+        able = without_failed_builds(task, unused, now)
+        able = on_other_machines(job, task, tally, able, dispatcher.workers, now)
+        able = self._redundancy.preferred(task, able, now)
         admitting = dispatcher.nesting.admitting(job, task, able)
         worker = choose_worker(job, task, admitting, dispatcher.estimates, self._config, now)
         worker = worker or dispatcher.nesting.lender(job, task, able)

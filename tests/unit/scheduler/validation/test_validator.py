@@ -7,6 +7,7 @@ import pickle
 import pytest
 
 from swarm.core.effects import Persist
+from swarm.core.machines import cpu_bits
 from swarm.scheduler.validation.ledger import Ledger
 from swarm.scheduler.validation.reputation import FORGIVEN_S
 from swarm.wire.codec import unpack_untrusted
@@ -301,3 +302,38 @@ def test_a_leader_that_knows_no_quorums_finds_a_tag_that_no_node_has():
 def test_plain_values_are_shown_without_unpickling(value):
     assert scalar_text(pickle.dumps(value, 5)) == repr(value)
     assert scalar_text(pickle.dumps([value], 5)) == ""
+
+
+def on_machines(*hosts):
+    env = mesh(len(hosts))
+    for node, host in zip(NODES, hosts, strict=False):
+        env.join(node, host=host)
+    return env
+
+
+def test_a_run_waits_for_a_busy_machine_rather_than_join_another_on_its_machine():
+    env = on_machines(b"pc", b"pc", b"pc", b"pi")
+    env.submit(bag(6, options=quorum()))
+    runs = work(env)
+    assert env.states() == ["done"] * 6
+    assert sorted([one.order.task for one in runs if one.node == D]) == list(range(6))
+    assert len(runs) == 12
+
+
+def test_nodes_of_one_machine_make_a_quorum_when_no_other_machine_can():
+    env = on_machines(b"pc", b"pc", b"pi")
+    env.submit(bag(1, options=quorum()))
+    first, second = env.take_given(2)
+    assert (first.node, second.node) == (A, C)
+    env.done(first)
+    env.fail(second)
+    env.done(*env.take_given(1, B))
+    assert env.states() == ["done"]
+
+
+def test_features_of_processors_do_not_split_a_platform():
+    env = mesh(2)
+    env.join(A, arch="x86_64", cpu=cpu_bits("flags: avx avx2"))
+    env.join(B, arch="x86_64", cpu=cpu_bits("flags: avx"))
+    env.submit(bag(1, options=quorum(is_same_platform=True)))
+    assert {one.node for one in env.take_given(2)} == {A, B}
