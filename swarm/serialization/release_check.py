@@ -48,3 +48,8 @@ def with_release_check(data: bytes) -> bytes:
             if found[1] not in _IN_EVERY_RELEASE and found[1].decode() in sys.modules:
                 return _CHECK + data
     return data
+
+
+def has_release_check(data: bytes) -> bool:
+    """Return whether release 0.1.0 would refuse to load a pickle."""
+    return data.startswith(_CHECK)

@@ -9,8 +9,8 @@ is one part; a session that submits task by task adds one part for each bunch.
   on_error ("fail" or "continue"), priority (int, higher first); a later part of a session may have
   checkpoint (bytes, see `swarm.wire.checkpoint`) and no tasks;
 * ``options``: list of ``[cpus, memory_bytes, retries, timeout_s, tags, python, disk_bytes, replicas,
-  environment, resources, is_speculative, crashes_max, validation, signer]``; those from disk_bytes on
-  may be missing; resources are words such as ``gpu=1``; for validation see
+  environment, resources, is_speculative, crashes_max, validation, signer, needs_0_2]``; those from
+  disk_bytes on may be missing; resources are words such as ``gpu=1``; for validation see
   `swarm.wire.validation`;
 * ``names``: list of text;
 * ``tasks``: list of ``[kind, name, function, payload, inputs, output_count, option, is_kept]`` where name
@@ -89,6 +89,7 @@ class TaskOptions(Record):
         is_speculative: whether a second copy may run beside an attempt that is slow.
         crashes_max: how many executors may die of it before it fails, 0 for the mesh's default.
         signer: id of the key that signed it, "" for none; it only guides placement.
+        needs_0_2: whether it would fail on a node of release 0.1.0.
         validation: when its results count, None for the first one.
         hints: on their way from a client's options into a `TaskSpec`. They travel with the task, so options
             that were decoded have none, and tasks that differ only in hints are of one kind.
@@ -103,6 +104,7 @@ class TaskOptions(Record):
         "is_process",
         "is_speculative",
         "memory_bytes",
+        "needs_0_2",
         "python",
         "replicas",
         "resources",
@@ -130,7 +132,9 @@ class TaskOptions(Record):
         hints: Hints | None = None,
         validation: Validation | None = None,
         signer: str = "",
+        needs_0_2: bool = False,
     ) -> None:
+        self.needs_0_2: Final = needs_0_2
         self.hints: Final = hints
         self.validation: Final = validation
         self.signer: Final = signer
@@ -164,6 +168,7 @@ class TaskOptions(Record):
             self.crashes_max,
             self.validation,
             self.signer,
+            self.needs_0_2,
             self.hints,  # stays the last
         )
 
@@ -443,6 +448,7 @@ def options_untrusted(item: object) -> TaskOptions:
     rules = body.take_any() if body.has_more() else None
     validation = None if rules is None else validation_untrusted(Body([rules]).take_body())
     signer = body.take_text() if body.has_more() else ""
+    needs_0_2 = body.take_bool() if body.has_more() else False
     if replicas < 1:
         raise DecodeError(f"outputs are kept on at least one node, not {replicas}")
     words = tuple([tag for tag in tags if validation is None or tag != VALIDATION_TAG])
@@ -461,6 +467,7 @@ def options_untrusted(item: object) -> TaskOptions:
         crashes_max,
         validation=validation,
         signer=signer,
+        needs_0_2=needs_0_2,
     )
 
 

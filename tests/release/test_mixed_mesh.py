@@ -6,14 +6,14 @@ import subprocess
 
 import pytest
 
-from tests.mesh_processes import Host, agreed_leader, finished_json, free_port, wait_for
+from tests.mesh_processes import Host, agreed_leader, finished_json, finished_well, free_port, wait_for
 from tests.release.recorded import ROOT
 
 pytestmark = [pytest.mark.e2e, pytest.mark.slow]
 
 COMMIT = "1df7a69"
 CLIENT = """
-import dataclasses, json, operator, swarm, swarm.builtins
+import dataclasses, json, operator, sys, swarm, swarm.builtins
 
 @dataclasses.dataclass
 class Point:
@@ -36,11 +36,15 @@ with swarm.connect() as mesh:
             "installed": on(node, operator.add, 1, 2),
             "builtin": on(node, swarm.builtins.sleep, 0, 3),
             "transfer": on(node, len, large),
-            "lambda": on(node, lambda: 3),
-            "argument": on(node, getattr, Point(3), "x"),
-            "result": on(node, Point, 3),
         }
+        # A new leader would let these wait for the old node's upgrade.
+        where = "new" if sys.argv[1:] == ["routed"] else node
+        futures["lambda"] = on(where, lambda: 3)
+        futures["argument"] = on(where, getattr, Point(3), "x")
+        futures["result"] = on(where, Point, 3)
         found[node] = {name: outcome(future) for name, future in futures.items()}
+    if sys.argv[1:] == ["routed"]:
+        found["anywhere"] = sorted(set(swarm.gather(mesh.map(lambda _: swarm.this_task().node, range(20)))))
 print(json.dumps(found, default=lambda point: point.x))
 """
 
@@ -85,12 +89,17 @@ def test_tasks_run_or_say_what_to_upgrade(environments, host, order):
     # Each client is attached to the node of the other release.
     for client, attached in (("old", "new"), ("new", "old")):
         environment = {**environments[client], "SWARM_HOME": str(nodes[attached].home.root)}
-        found = finished_json(host.spawn(host.python, str(script), environment=environment))
+        words = ["routed"] if client == order[0] == "new" else []
+        found = finished_json(host.spawn(host.python, str(script), *words, environment=environment))
         assert (found["version"] == "0.1.0") == (client == "old")
         if client == "old":  # which cannot load an instance that the new node pickled
             assert found["old"] == expected
             assert advice in found["new"]["result"]
             assert {**found["new"], "result": 3} == expected
+        elif words:
+            assert (found["new"], found["old"], found["anywhere"]) == (expected, expected, ["new"])
+            command = ("map", "--home", environment["SWARM_HOME"], "--range", "1-6", "--", "echo")
+            assert finished_well(host.swarm(*command)).split() == list("123456")
         else:
             assert found["new"] == expected
             for name in ("lambda", "argument", "result"):

@@ -23,7 +23,7 @@ from swarm.client.jobs.data_cache import DataCache
 from swarm.client.jobs.futures import BaseFuture, FutureJob
 from swarm.client.jobs.nested_tasks import inner_tasks
 from swarm.client.specs.large_calls import dump_large_call
-from swarm.client.specs.options import in_environment, make_options, pinned_to_python
+from swarm.client.specs.options import for_release_0_2, in_environment, make_options, pinned_to_python
 from swarm.client.specs.parts import (
     PART_TASKS_MAX,
     PART_UPLOAD_BYTES_MAX,
@@ -44,6 +44,7 @@ from swarm.client.specs.snapshots import Batch, Snapshots
 from swarm.client.specs.tasks import Call, OutputOf, Preset, Program, ResultOf, position_of
 from swarm.core.errors import GraphError, SwarmError
 from swarm.core.ids import INDEX_MAX
+from swarm.serialization.release_check import has_release_check
 from swarm.serialization.serialize import (
     PYTHON_VERSION,
     Reference,
@@ -462,6 +463,8 @@ class JobBuilder:
     ) -> BaseFuture[Any]:
         if self.environment and not options.environment:
             options = in_environment(options, self.environment)
+        if function is not None and (has_release_check(function.data) or has_release_check(payload)):
+            options = for_release_0_2(options)
         flat: list[int] = []
         pending = PendingTask(kind, name, -1, payload, flat, len(names) or 1, options, None)
         with self._lock:

@@ -291,6 +291,12 @@ def with_tag(options: TaskOptions, tag: str) -> TaskOptions:
     return _changed(options, options.python, options.environment, (tag,))
 
 
+@lru_cache(maxsize=256)
+def for_release_0_2(options: TaskOptions) -> TaskOptions:
+    """Return the same options for work that a node of release 0.1.0 cannot run."""
+    return _changed(options, options.python, options.environment, needs_0_2=True)
+
+
 def of_process(options: TaskOptions, retries: int) -> TaskOptions:
     """Return the same options for a long-lived process that may fail so often."""
     return _changed(options, options.python, options.environment, (PROCESS_TAG,), retries)
@@ -309,6 +315,7 @@ def _changed(
     retries: int = 0,
     validation: Validation | None = None,
     signer: str = "",
+    needs_0_2: bool = False,
 ) -> TaskOptions:
     return TaskOptions(
         options.cpus,
@@ -326,4 +333,5 @@ def _changed(
         hints=options.hints,
         validation=validation or options.validation,
         signer=signer,
+        needs_0_2=needs_0_2 or options.needs_0_2,
     )

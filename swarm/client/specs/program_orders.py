@@ -6,7 +6,7 @@ from collections.abc import Callable, Sequence
 from posixpath import normpath
 from typing import Final
 
-from swarm.client.specs.options import with_tag
+from swarm.client.specs.options import for_release_0_2, with_tag
 from swarm.client.specs.parts import Data
 from swarm.client.specs.sendable import packed
 from swarm.client.specs.tasks import Program
@@ -93,6 +93,8 @@ def options_of(program: Program) -> TaskOptions:
     architecture, name or id.
     """
     options, first = program.options, program.argv[0]
+    if program.executor is None and CREATED in program.outputs.values():
+        options = for_release_0_2(options)
     if program.variants:
         return with_tag(options, VARIANTS_TAG + BETWEEN.join([one.condition for one in program.variants]))
     if program.executor is not None or program.shell or not isinstance(first, str) or "/" not in first:

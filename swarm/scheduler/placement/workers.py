@@ -269,21 +269,26 @@ class Worker:
         if options.python and options.python != self.python:
             return f"it runs Python {self.python}, not {options.python}"
         for tag in options.tags:
-            if tag == TRANSFERS_TAG and self.copies_nothing:
-                return "its owner lets it copy and download nothing now"
-            if tag.startswith(VARIANTS_TAG):
-                if why := self._why_no_variant(tag):
-                    return why
-            elif tag not in self.tags and tag not in self.machine_tags and tag not in _OF_ALL_NODES:
-                return f"it has no tag {tag}"
+            if why := self._why_lacks(tag):
+                return why
         for name, count in options.resources:
             if self.resources.get(name, 0) < count:
                 return f"it has {self.resources.get(name, 0)} {name} of the {count} asked for"
+        if self.is_legacy and options.needs_0_2:
+            return "it runs swarm 0.1.0, and the task needs 0.2 or later; upgrade it"
         return self.why_distrusts(options) if self.trusts else ""
 
     def why_distrusts(self, options: TaskOptions) -> str:
         """Return why it would refuse the signature of a task with these options, "" when it would not."""
         return why_refused(options.signer, self.trusts) if self.trusts else ""
+
+    def _why_lacks(self, tag: str) -> str:
+        if tag == TRANSFERS_TAG and self.copies_nothing:
+            return "its owner lets it copy and download nothing now"
+        if tag.startswith(VARIANTS_TAG):
+            return self._why_no_variant(tag)
+        is_met = tag in self.tags or tag in self.machine_tags or tag in _OF_ALL_NODES
+        return "" if is_met else f"it has no tag {tag}"
 
     def _why_no_variant(self, tag: str) -> str:
         if self.is_legacy:
