@@ -435,6 +435,15 @@ def test_an_object_that_is_here_is_not_copied_again(make: Make) -> None:
 
 
 @everywhere
+def test_other_bytes_under_the_name_of_an_object_do_not_count(make: Make) -> None:
+    net = make(2)
+    net.store(0, 7, "another version", 1000)
+    net.fetch(0, 7, "object", 1000, [1])
+    net.wait(lambda: net.heard[0])
+    assert net.of(0, "missing") == [(7, [1])]
+
+
+@everywhere
 def test_a_copy_goes_on_at_another_holder_when_one_dies_in_the_middle(make: Make) -> None:
     net = make(3)
     size = 64 * 1024 * 1024

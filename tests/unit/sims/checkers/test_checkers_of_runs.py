@@ -36,8 +36,8 @@ from swarm.core.rng import Rng
 from tests.unit.sims.checker_samples import ADDRESS, HIGH, JOB, LOW, assign, frame, mesh, order, runs, stand
 
 
-def ordered(digest: bytes | None) -> bytes:
-    row = [JOB, 1, 1, 2, "t", None, b"", [[0, 0, digest, 1, 0, None, []]], 1, 1.0, 0, 0.0]
+def ordered(digest: bytes | None, count: int = 1) -> bytes:
+    row = [JOB, 1, 1, 2, "t", None, b"", [[0, 0, digest, 1, 0, None, []]] * count, 1, 1.0, 0, 0.0]
     return frame(61, (3, b"a" * 16), [[row]])
 
 
@@ -57,6 +57,17 @@ def test_s8_a_task_runs_on_the_versions_that_its_order_names() -> None:
         checker.on_effects(host, run_with(b"e" * 16), 5.0)
     checker.on_input(host, MESSAGE, 1, ordered(None), 5.0)
     checker.on_effects(host, run_with(b"e" * 16), 5.0)
+
+
+def test_s8_an_order_with_more_inputs_neither_matches_nor_hides_the_one_that_does() -> None:
+    cluster, truth = mesh()
+    checker = VersionChecker(truth)
+    (host,) = [host for host in cluster.hosts if host.index not in cluster.leaders()][:1]
+    checker.on_input(host, MESSAGE, 1, ordered(b"d" * 16, 2), 5.0)
+    with pytest.raises(Violation, match="S8"):
+        checker.on_effects(host, run_with(b"d" * 16), 5.0)
+    checker.on_input(host, MESSAGE, 2, ordered(b"d" * 16), 5.0)
+    checker.on_effects(host, run_with(b"d" * 16), 5.0)
 
 
 def test_l6_a_task_runs_again_only_where_its_node_ended() -> None:
