@@ -40,7 +40,7 @@ from swarm.client.jobs.futures import ALL_COMPLETED, FIRST_COMPLETED, FIRST_EXCE
 from swarm.client.jobs.graphs import add_graph, new_job
 from swarm.client.jobs.job import ClientJob
 from swarm.client.jobs.task_errors import fresh
-from swarm.client.mesh_base import MeshBase, in_flight_for, info_in, session_name, slots_in
+from swarm.client.mesh_base import MeshBase, in_flight_for, info_in, info_of_item, session_name, slots_in
 from swarm.client.remote import remote
 from swarm.client.specs.signing import chosen_key
 from swarm.client.submitter import Start
@@ -114,7 +114,7 @@ class Future(BaseFuture[T]):
             def on_done(_future: object) -> None:
                 send.send_nowait(None)
 
-            feed = ItemFeed(self.task, send.send_nowait)
+            feed = ItemFeed(self.own_task(), send.send_nowait)
             self.job.open_feed(feed)
             self.add_waker(on_done)
             step_aside()
@@ -244,7 +244,9 @@ class Mesh(MeshBase[Future[Any]]):
 
     async def info(self, future: Future[Any]) -> dict[str, Any]:
         """Return what the mesh knows about the run of a task; as `info` of the sync face."""
-        return info_in(await self.call("job", {"job": future.job.job, "task": future.task}))
+        if (task := future.running_task()) < 0:
+            return info_of_item(future)
+        return info_in(await self.call("job", {"job": future.job.job, "task": task}))
 
     def as_completed(self, given: Iterable[Future[T]]) -> AsyncGenerator[Future[T], None]:
         """Yield futures as they end."""
@@ -328,6 +330,9 @@ class Mesh(MeshBase[Future[Any]]):
             ):
                 await self.call("cancel", {"job": job.job})
             return
+        while job.has_items_left():
+            step_aside()
+            await trio.sleep(0.01)
         job.is_complete = True
         while job.builder.has_pending() and not job.is_finished():
             self.wake()

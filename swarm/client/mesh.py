@@ -34,7 +34,15 @@ from swarm.client.jobs.job import ClientJob
 from swarm.client.jobs.open_job import OpenJob
 from swarm.client.jobs.reruns import Rerun, caller, script_folder, script_job
 from swarm.client.jobs.shared_futures import Loans, is_task, share
-from swarm.client.mesh_base import CLOSED, MeshBase, in_flight_for, info_in, session_name, slots_in
+from swarm.client.mesh_base import (
+    CLOSED,
+    MeshBase,
+    in_flight_for,
+    info_in,
+    info_of_item,
+    session_name,
+    slots_in,
+)
 from swarm.client.processes.handles import ActorHandle
 from swarm.client.processes.mailbox import Site, open_sites, process_box
 from swarm.client.processes.process import Process, ask
@@ -213,11 +221,15 @@ class Mesh(MeshBase[Future[Any]]):
             ConnectionLost: no node of the mesh answers any more.
         """
         job = future.job
-        if future.done() or not isinstance(job, ClientJob) or not is_task(future):
+        is_unneeded = (
+            future.array is not None and future.task < 0
+        )  # else a task that needs it has made it one
+        if future.done() or is_unneeded or not isinstance(job, ClientJob) or not is_task(future):
             future.cancel()
             return
         if job.meta:  # else it is borrowed
             self.wait_accepted(job)
+        tasks = dict.fromkeys([future.task, max(future.running_task(), 0) or future.task])
         future.cancel()
         for _ in range(_CANCEL_TRIES):
             with contextlib.suppress(
@@ -226,8 +238,9 @@ class Mesh(MeshBase[Future[Any]]):
                 self.call("cancel", {"job": job.job, "task": [], "parts": job.builder.parts_taken})
                 break
             time.sleep(CLOSE_TIMEOUT_S / _CANCEL_TRIES)
-        with contextlib.suppress(Refused):  # it has ended meanwhile
-            self.call("cancel", {"job": job.job, "task": future.task})
+        for task in tasks:
+            with contextlib.suppress(Refused):  # it has ended meanwhile
+                self.call("cancel", {"job": job.job, "task": task})
 
     @property
     def spawner(self) -> Spawner:
@@ -375,7 +388,9 @@ class Mesh(MeshBase[Future[Any]]):
         Raises:
             Refused: the mesh does not know the job yet, or has forgotten it.
         """
-        return info_in(self.call("job", {"job": future.job.job, "task": future.task}))
+        if (task := future.running_task()) < 0:
+            return info_of_item(future)
+        return info_in(self.call("job", {"job": future.job.job, "task": task}))
 
     def call(self, op: str, args: Mapping[str, object] | None = None, timeout: float | None = None) -> Any:
         """Return the mesh's answer to a question of the session protocol.
@@ -677,6 +692,9 @@ class Mesh(MeshBase[Future[Any]]):
                 except (SwarmError, TimeoutError):
                     return  # the mesh cancels the job of a session that does not come back
             return
+        while job.has_items_left() and self._thread.is_alive():
+            step_aside()
+            self._thread.join(0.01)
         job.is_complete = True
         while job.builder.has_pending() and not job.is_finished() and self._thread.is_alive():
             self.wake()

@@ -29,7 +29,7 @@ from swarm.client.specs.signing import SigningKey
 from swarm.client.specs.tasks import Call, Preset, Program, take_options, why_no_more
 from swarm.client.submitter import Start, Submitter
 from swarm.client.task_output import show_output
-from swarm.core.errors import LocalProtocolError, SwarmError
+from swarm.core.errors import LocalProtocolError, SwarmError, TaskFailed
 from swarm.core.ids import Address, JobId
 from swarm.exec.runtime.this_task import this_task
 
@@ -48,6 +48,27 @@ CLOSED: Final = "this mesh is closed; open another with swarm.connect(), as a fo
 def info_in(answer: Mapping[str, Any]) -> dict[str, Any]:
     """Return the row about a task in the mesh's answer to a question about that task."""
     return dict(answer["tasks_detail"][0])
+
+
+def info_of_item(future: BaseFuture[Any]) -> dict[str, Any]:
+    """Return such a row about an item of a map that is no task."""
+    node, duration_s = future.ran or ("", 0.0)
+    state = "cancelled" if future.cancelled() else "done" if future.ran else "ready"
+    row: dict[str, Any] = {
+        "task": None,
+        "number": None,
+        "name": future.task_name(),
+        "state": state,
+        "attempts": int(state == "done"),
+        "node": node,
+        "duration_s": round(duration_s, 6),
+        "error": str(future.failure() or ""),
+        "why": "it runs together with other items of its map",
+        "notes": "",
+    }
+    if isinstance(error := future.failure(), TaskFailed):
+        row.update(state="failed", attempts=1, node=error.node, traceback=error.remote_traceback)
+    return row
 
 
 def slots_in(nodes: Iterable[Mapping[str, Any]]) -> int:

@@ -119,7 +119,7 @@ class Progress:
             return total or self._job.builder.task_count(), done, failed
         jobs = dict.fromkeys([getattr(future, "job", None) for future in self._futures])
         if len(jobs) == 1 and (job := next(iter(jobs))) is not None:  # futures of an executor have none
-            total, done, failed, _ = job.counts
+            total, done, failed = job.call_counts() if hasattr(job, "call_counts") else job.counts[:3]
             if total:
                 return total, done, failed
         return len(self._futures), sum([future.done() for future in self._futures]), 0

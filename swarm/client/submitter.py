@@ -3,19 +3,23 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Callable, Iterable, Mapping
+import itertools
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from types import FunctionType
-from typing import TYPE_CHECKING, Any, Final, Generic, Protocol, TypeVar, final
+from typing import TYPE_CHECKING, Any, Final, Generic, Protocol, TypeVar, cast, final
 
 from swarm.client.connection.engine import Engine
+from swarm.client.jobs.array_task import HEAD_COUNT, ArrayTask, fits_ranges
 from swarm.client.jobs.builder import JobBuilder
 from swarm.client.jobs.futures import BaseFuture
+from swarm.client.jobs.job import ClientJob, Owner
 from swarm.client.processes.options import PROCESS_OPTIONS
-from swarm.client.specs.options import OPTION_NAMES
+from swarm.client.specs.options import OPTION_NAMES, pinned_to_python
+from swarm.client.specs.shared_objects import may_share
 from swarm.client.specs.snapshots import Batch, LazyBatch, Snapshots
 from swarm.client.specs.tasks import Call, Preset, Program, split_options, why_no_more, with_options
 from swarm.core.errors import ConfigError, LocalProtocolError
-from swarm.serialization.serialize import function_name
+from swarm.serialization.serialize import PYTHON_VERSION, dump_plain_call, function_name
 from swarm.wire.job_part import TaskOptions
 
 if TYPE_CHECKING:
@@ -101,9 +105,15 @@ class Submitter(Generic[F]):
         if not iterables:
             raise LocalProtocolError("map() takes a function and at least one iterable")
         is_at_hand = all([type(items) in _AT_HAND for items in iterables])
-        start = self._starter(function, kwargs, {} if is_at_hand else LazyBatch())
+        batch: Batch = {} if is_at_hand else LazyBatch()
+        start, rows = self._starter(function, kwargs, batch), zip(*iterables, strict=False)
         with self._target.engine.bunch() if is_at_hand else contextlib.nullcontext():
-            return [start(args) for args in zip(*iterables, strict=False)]
+            futures = [start(args) for args in itertools.islice(rows, HEAD_COUNT)]
+            add_rest = self._ranger(function, kwargs, batch, futures) if len(futures) == HEAD_COUNT else None
+            if add_rest is None:
+                return futures + [start(args) for args in rows] if len(futures) == HEAD_COUNT else futures
+        add_rest(rows, start)
+        return futures
 
     def imap(
         self,
@@ -157,6 +167,28 @@ class Submitter(Generic[F]):
     def actor(self, kind: type, /, *args: Any, **kwargs: Any) -> ActorHandle:
         """Start an actor; see :meth:`swarm.Mesh.actor`."""
         return self._target.spawner.actor(self._chosen, kind, args, kwargs)
+
+    def _ranger(
+        self, function: Callable[..., Any], kwargs: dict[str, Any], batch: Batch, head: list[F]
+    ) -> Callable[[Iterator[tuple[Any, ...]], Start[F]], None] | None:
+        """Return what appends the rest of a map to its head as an array task, None where that cannot be."""
+        outputs, _, options = self._split_for(function)
+        function = function.function if isinstance(function, Preset) else function
+        job = cast(ClientJob, head[-1].job)
+        snapshots = job.builder.snapshots
+        data, sourceless, is_constant, _ = snapshots.take(function, outputs, batch)
+        if data is None or outputs or not fits_ranges(options) or not job.builder.is_plain():
+            return None
+        options = pinned_to_python(options, PYTHON_VERSION) if sourceless else options
+        array = ArrayTask(job, cast(Owner, self._target), data, head[-1].task_name(), options)
+
+        def dump(args: tuple[Any, ...]) -> bytes | None:
+            if is_constant or not may_share(args, kwargs):
+                return dump_plain_call(args, kwargs)
+            is_shared = snapshots.sharing(function, outputs, batch, (args, kwargs)) is not None
+            return None if is_shared else dump_plain_call(args, kwargs)
+
+        return lambda rows, start: array.add_all(head, rows, dump, start, self._target.engine.call)
 
     def _starter(self, function: Callable[..., Any], kwargs: dict[str, Any], batch: Batch) -> Start[F]:
         outputs, name, options = self._split_for(function)

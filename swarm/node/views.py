@@ -112,6 +112,7 @@ def node_row(
         "leader": member.node_id == leader,
         "slots": facts.get("cores"),
         "speed": facts.get("speed"),
+        "version": facts.get("version"),
         "python": facts.get("python"),
         "arch": facts.get("arch"),
         "platform": facts.get("platform"),

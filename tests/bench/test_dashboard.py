@@ -110,7 +110,7 @@ def large_job_response(site):
     """Return seconds: of each change of the panel, of the longest block, and between two updates at most."""
     page, switches = site.page, []
     with swarm.connect(home=site.home, name="large") as mesh:
-        work = threading.Thread(target=lambda: mesh.gather(mesh.map(abs, range(LARGE_JOB))))
+        work = threading.Thread(target=lambda: mesh.gather([mesh.submit(abs, n) for n in range(LARGE_JOB)]))
         work.start()
         [identity] = wait_for(lambda: [row["job"] for row in site.mesh.jobs() if row["name"] == "large"])
         page.goto(f"{site.url}#/jobs/{identity}")

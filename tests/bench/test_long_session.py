@@ -33,7 +33,7 @@ def small_tasks(mesh, count, held):
     batch = max(1, min(BATCH, count // 4))  # the first fifth has to reach the steady state
     for first in range(0, count, batch):
         values = range(first, min(first + batch, count))
-        futures = mesh.map(same, values)
+        futures = [mesh.submit(same, value) for value in values]
         assert mesh.gather(futures) == list(values)
         held.append(futures[0])
 

@@ -23,7 +23,7 @@ with swarm.connect() as mesh:
     for line in sys.stdin:
         case, count = line.split()
         if case == "bag":
-            mesh.gather(mesh.map(abs, range(int(count))))
+            mesh.gather([mesh.submit(abs, number) for number in range(int(count))])
         else:  # on the other node, so that each crosses the link between the two
             for number in range(int(count)):
                 mesh.submit_task(swarm.task(abs, number, tags=["node=b"])).result()

@@ -36,7 +36,7 @@ def total(*values: int) -> int:
 
 def test_ten_thousand_tasks(mesh: LocalMesh, record_property: Any) -> None:
     started_at = time.monotonic()
-    results = mesh.gather(mesh.map(same, range(BAG)), timeout=120)
+    results = mesh.gather([mesh.submit(same, number) for number in range(BAG)], timeout=120)
     seconds = time.monotonic() - started_at
     print(f"{BAG} tasks in {seconds:.2f} s: {seconds / BAG * 1e6:.0f} µs each")
     record_property("bag_us_per_task", round(seconds / BAG * 1e6, 1))

@@ -29,7 +29,7 @@ from swarm.wire.channel_frames import ABSENT, ATTACH, header_untrusted, is_chann
 from swarm.wire.checkpoint import checkpoint_untrusted, scope_untrusted
 from swarm.wire.codec import Body, Stamp, pack, pack_frame, unpack_frame_untrusted, unpack_untrusted
 from swarm.wire.executor_frames import DONE, FAILED, OUTPUT, READY, ExecutorFrameReader, pack_executor_frame
-from swarm.wire.facts import completion_untrusted, failure_untrusted, outputs_untrusted
+from swarm.wire.facts import Failure, completion_untrusted, failure_untrusted, outputs_untrusted
 from swarm.wire.job_part import (
     Hints,
     JobPart,
@@ -49,6 +49,7 @@ from swarm.wire.orders import (
     given_objects_untrusted,
     wanted_objects_untrusted,
 )
+from swarm.wire.ranges import RangeReport, range_report_untrusted
 from swarm.wire.signed_work import Signature, signature_untrusted
 from swarm.wire.task_checkpoints import checkpoint_row_untrusted
 from swarm.wire.validation import Validation, validation_untrusted, verdict_untrusted
@@ -420,6 +421,13 @@ WIRE_TARGETS = [
     ),
     Target(
         "progress", plain(progress_untrusted), lambda _: [pack_progress(0.5, "half")], errors=(DecodeError,)
+    ),
+    Target(
+        "range-report",
+        plain(range_report_untrusted),
+        lambda _: [RangeReport([b"a"], b"\0", 2, Failure(1, "E", "m", "t", b""), 0.5, 0.1, "n").to_wire()],
+        MSGPACK,
+        (DecodeError,),
     ),
     Target("items", plain(_read_items), lambda _: [b"".join(pack_item(0, 0, b"item"))]),
     Target("executor-frames", plain(_feed), _executor_frames, errors=(DecodeError,)),

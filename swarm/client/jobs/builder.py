@@ -15,7 +15,7 @@ import operator
 import threading
 import time
 from collections import deque
-from collections.abc import Callable, Hashable, Mapping, Sequence
+from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final
 
 from swarm.client.errors import Diverged
@@ -61,6 +61,7 @@ from swarm.wire.messages import (
     KIND_PYTHON,
     KIND_SCRIPT,
 )
+from swarm.wire.ranges import MARK
 
 if TYPE_CHECKING:
     from swarm.client.jobs.future_table import FutureTable
@@ -117,6 +118,7 @@ class JobBuilder:
         self._names: dict[int, str] = {}
         self._pending: list[PendingTask] = []
         self._first_pending, self._pending_bytes = 0, 0
+        self._reserved: set[int] = set()
         self._uploads: list[Upload] = []
         self._data: dict[bytes, int] = {}
         self._uploaded: Final = DataCache(1)
@@ -152,6 +154,10 @@ class JobBuilder:
     def is_found(self) -> bool:
         """Return whether the tasks were submitted in an earlier life."""
         return self._found is not None
+
+    def is_plain(self) -> bool:
+        """Return whether tasks are neither signed nor found again, so that they may depend on timing."""
+        return self.signer is None and not self._is_recorded
 
     def content(self) -> bytes:
         """Return a digest of all tasks that were added and not taken."""
@@ -278,6 +284,33 @@ class JobBuilder:
                     self._uploads.append(Upload(index, *brought[index]))
         self._wake()
 
+    def reserve(
+        self,
+        future: BaseFuture[Any],
+        name: str,
+        function: Data,
+        options: TaskOptions,
+        outputs: tuple[str, ...] = (),
+    ) -> None:
+        """Add a call for a future that has no task; neither it nor a later task is taken before :meth:`fill`.
+
+        Raises:
+            GraphError: the job is full.
+        """
+        self._add(KIND_PYTHON, name, function, b"", None, options, outputs, future)
+
+    def fill(self, task: int, payload: bytes, inputs: Iterable[int]) -> None:
+        """Give a reserved task its payload, and its inputs as numbers of task and output in turn."""
+        with self._lock:
+            pending = self._pending[task - self._first_pending]
+            pending.payload, pending.size = payload, len(payload)
+            pending.inputs[:0] = inputs
+            if payload.startswith(MARK) or has_release_check(payload):
+                pending.options = for_release_0_2(pending.options)
+            self._pending_bytes += len(payload)
+            self._reserved.remove(task)
+        self._wake()
+
     def source_of(self, reference: Reference) -> tuple[int, int] | Data:
         """Return (task, output) that a reference stands for, adding tasks not submitted yet; or its data.
 
@@ -286,7 +319,10 @@ class JobBuilder:
         """
         if isinstance(reference, BaseFuture):
             if reference.job is self._owner:
-                return reference.task, reference.output
+                known = reference.outcome() if reference.task < 0 else None
+                if isinstance(known, Output) and known.data is not None:
+                    return Data(known.data, known.encoding)
+                return reference.own_task(), reference.output
             is_brought = self.brings_foreign or reference.job in self._older
             own = reference if is_brought else reference.as_input(self._owner, self._add_waiter)
             if own is None:
@@ -320,7 +356,7 @@ class JobBuilder:
         Raises:
             KeyError: there is no such output; the message lists those there are.
         """
-        position = position_of(self.output_names(future.task), which, self.task_name(future.task))
+        position = position_of(self.output_names(future.task), which, future.task_name())
         other = self._make_future(self._owner, future.task, position)
         self._table.register_other(other)
         return other
@@ -386,7 +422,8 @@ class JobBuilder:
             room: the weight that the part may have; it has one task that runs in any case.
         """
         with self._lock:
-            count = bounded_count(self._pending, room)
+            filled = min(self._reserved) - self._first_pending if self._reserved else None
+            count = bounded_count(self._pending if filled is None else self._pending[:filled], room)
             if not count:
                 return None
             taken, self._pending = self._pending[:count], self._pending[count:]
@@ -460,6 +497,7 @@ class JobBuilder:
         inputs: Inputs | None,
         options: TaskOptions,
         names: tuple[str, ...],
+        reserved: BaseFuture[Any] | None = None,
     ) -> BaseFuture[Any]:
         if self.environment and not options.environment:
             options = in_environment(options, self.environment)
@@ -476,15 +514,20 @@ class JobBuilder:
             if options.environment:
                 flat += self._environment_inputs(options.environment)
             index = self._append(pending)
-            future = self._make_future(self._owner, index, 0)
+            if reserved is None:
+                future = self._make_future(self._owner, index, 0)
+            else:
+                future, future.task = reserved, index
+                self._reserved.add(index)
             self._table.register(future)
             if names:
                 self._output_names[index] = names
             if self.is_checkpointed:
                 self._evicted += self._function_data.evict() + self._uploaded.evict()
-        self._wake()
-        if self.is_full():
-            self._wait_for_room()
+        if reserved is None:
+            self._wake()
+            if self.is_full():
+                self._wait_for_room()
         return future
 
     def _environment_inputs(self, environment: bytes) -> list[int]:

@@ -12,7 +12,7 @@ from collections import deque
 from collections.abc import Iterable, Sequence
 from typing import Any, Final
 
-from swarm.client.jobs.futures import BaseFuture, replaces
+from swarm.client.jobs.futures import Array, BaseFuture, replaces
 from swarm.core.errors import SwarmError
 from swarm.wire.facts import Output
 
@@ -25,6 +25,8 @@ class FutureTable:
         cancelled: tasks that were cancelled by their submitter, whatever became of them.
         unsent: those of them of which the mesh has not been told.
         remembers: whether all outcomes are kept, see :meth:`remember`.
+        arrays: the maps that have items without a task, or may get more.
+        surplus_done: how many more calls have ended in ranges than ranges have.
     """
 
     def __init__(self) -> None:
@@ -38,6 +40,8 @@ class FutureTable:
         self._kept: dict[int, None] = {}
         self._error: SwarmError | None = None
         self.remembers = False
+        self.arrays: Final[list[Array]] = []
+        self.surplus_done = 0
 
     def remember(self) -> None:
         """Keep all outcomes from now on: futures may be made after their tasks have ended."""
@@ -166,7 +170,7 @@ class FutureTable:
     def leave_behind(self, error: SwarmError) -> None:
         """Do what :meth:`end` does in a forked child: threads that held a lock are gone."""
         self._lock, self._error = threading.Lock(), error
-        for future in self.held():
+        for future in [*self.held(), *[item for array in self.arrays for item in array.unsettled()]]:
             future.leave_behind(error)
 
     def end(self, error: SwarmError) -> None:
@@ -180,3 +184,5 @@ class FutureTable:
             future = reference()
             if future is not None:
                 future.settle(error)
+        for array in list(self.arrays):
+            array.end(error)

@@ -107,12 +107,42 @@ class FutureJob(Protocol):
         ...
 
 
+class Array(Protocol):
+    """What futures and their job need of a `swarm.client.jobs.array_task.ArrayTask`, which documents it."""
+
+    @property
+    def name(self) -> str:
+        """Of every call."""
+
+    def task_of(self, future: BaseFuture[Any]) -> int:
+        """Give an item a task of its own, and return its number."""
+
+    def running_task(self, future: BaseFuture[Any]) -> int:
+        """Return the task that makes the call of an item."""
+
+    def on_cancel(self, future: BaseFuture[Any]) -> None:
+        """Take that an item was cancelled."""
+
+    def unsettled(self) -> list[BaseFuture[Any]]:
+        """Return the items that have neither an outcome nor a task."""
+
+    def surplus(self) -> int:
+        """Return how many more unfinished calls there are than tasks."""
+
+    def close(self) -> None:
+        """Take no more items."""
+
+    def end(self, error: SwarmError) -> None:
+        """Settle every item that is left with an error."""
+
+
 class BaseFuture(Reference, Generic[T]):
     """One output of a submitted task; the part that the sync and the trio face share.
 
     Attributes:
         job: the job that the task belongs to.
-        task: index of the task in its job.
+        task: index of the task in its job; -1 for an item of a long map that is none, see :meth:`own_task`.
+        array: of such an item, None for any other future.
         output: which output of the task.
         ran: the name of the node that ran the task and how many seconds it took; None until it has succeeded,
             and in the futures of further outputs.
@@ -125,6 +155,7 @@ class BaseFuture(Reference, Generic[T]):
         "_outcome",
         "_value",
         "_wakers",
+        "array",
         "job",
         "output",
         "ran",
@@ -133,7 +164,8 @@ class BaseFuture(Reference, Generic[T]):
 
     def __init__(self, job: FutureJob, task: int, output: int = 0) -> None:
         self.job: Final = job
-        self.task: Final = task
+        self.task = task
+        self.array: Array | None = None
         self.output: Final = output
         self.ran: tuple[str, float] | None = None
         self._outcome: Output | SwarmError | None = None
@@ -144,9 +176,22 @@ class BaseFuture(Reference, Generic[T]):
 
     def __del__(self) -> None:
         try:
-            self.job.drop(self.task)
+            if self.task >= 0:
+                self.job.drop(self.task)
         except AttributeError:
             return
+
+    def own_task(self) -> int:
+        """Return the index of the task; an item of a map that was none becomes one."""
+        return self.task if self.array is None else self.array.task_of(self)
+
+    def running_task(self) -> int:
+        """Return the index of the task that the mesh knows this call's run by, -1 for none."""
+        return self.task if self.array is None else self.array.running_task(self)
+
+    def task_name(self) -> str:
+        """Return the name of the task."""
+        return self.job.task_name(self.task) if self.array is None else self.array.name
 
     def done(self) -> bool:
         """Return whether the task has ended: with a result, an error, or cancelled."""
@@ -158,7 +203,7 @@ class BaseFuture(Reference, Generic[T]):
 
         News begin to come when this is read first, so the first answer of a running task may be None.
         """
-        return self.job.progress_of(self.task)
+        return self.job.progress_of(self.running_task())
 
     def cancelled(self) -> bool:
         """Return whether the task was cancelled, or needed one that was."""
@@ -171,8 +216,10 @@ class BaseFuture(Reference, Generic[T]):
         only while a task that was submitted before, or the future of another output, needs it.
         """
         if self._outcome is None:
-            self.settle(TaskCancelled(f"{self.job.task_name(self.task)} was cancelled by its submitter"))
-            if self.cancelled():
+            self.settle(TaskCancelled(f"{self.task_name()} was cancelled by its submitter"))
+            if self.cancelled() and self.array is not None:
+                self.array.on_cancel(self)
+            if self.cancelled() and self.task >= 0:
                 self.job.cancel_task(self.task)
         return self.cancelled()
 
@@ -226,13 +273,13 @@ class BaseFuture(Reference, Generic[T]):
         raise TypeError("a future is not iterable; iterate over its result(), or submit with outputs=N")
 
     def __repr__(self) -> str:
-        return f"<Future {self.job.task_name(self.task)!r} {self._state_name()}>"
+        return f"<Future {self.task_name()!r} {self._state_name()}>"
 
     def _repr_html_(self) -> str:
         from swarm.views.notebook import future_html
 
         error = str(self.failure() or "").partition("\n")[0]
-        return future_html(self.job.task_name(self.task), self._state_name(), self.ran, error)
+        return future_html(self.task_name(), self._state_name(), self.ran, error)
 
     def _state_name(self) -> str:
         if self._outcome is None:
@@ -252,6 +299,12 @@ class BaseFuture(Reference, Generic[T]):
                     self._outcome = outcome
                 return
             self._outcome = outcome
+        if self._wakers is not None or self._callbacks is not None:
+            self.notify()
+
+    def notify(self) -> None:
+        """Run the wakers and callbacks of a future that has got its outcome."""
+        with _lock:
             wakers, self._wakers = self._wakers, None
             callbacks, self._callbacks = self._callbacks, None
         if wakers is not None:
@@ -402,7 +455,7 @@ class Future(BaseFuture[T], concurrent.futures.Future[T]):
         def on_done(_future: object) -> None:
             arrived.put(None)
 
-        feed = ItemFeed(self.task, arrived.put)
+        feed = ItemFeed(self.own_task(), arrived.put)
         self.job.open_feed(feed)
         self.add_waker(on_done)
         try:
@@ -452,7 +505,8 @@ class Future(BaseFuture[T], concurrent.futures.Future[T]):
 
     def running(self) -> bool:
         """Return whether the task was given to a node and has not ended; this asks the mesh."""
-        return self._outcome is None and self.job.is_running(self.task)
+        task = self.running_task()
+        return self._outcome is None and task >= 0 and self.job.is_running(task)
 
     def add_done_callback(self, callback: Callable[[Any], object]) -> None:
         """Call `callback(future)` when the task has ended; see :meth:`BaseFuture.add_done_callback`.
@@ -550,6 +604,20 @@ class Future(BaseFuture[T], concurrent.futures.Future[T]):
             return True
         self.remove_waker(open_gate)
         return self._outcome is not None
+
+
+def settle_quietly(
+    futures: list[BaseFuture[Any]], outputs: list[Output], ran: tuple[str, float]
+) -> list[BaseFuture[Any]]:
+    """Give many futures their results at once; return those that the caller has to `notify`."""
+    watched = []
+    with _lock:
+        for future, output in zip(futures, outputs, strict=False):
+            if future._outcome is None:
+                future.ran, future._outcome = ran, output
+                if future._wakers is not None or future._callbacks is not None:
+                    watched.append(future)
+    return watched
 
 
 def is_under_asyncio() -> bool:

@@ -231,6 +231,18 @@ class ClientJob:
             return self._is_ended  # whoever runs again may ask for any of the results
         return self._is_ended or self.state in FINAL_STATES
 
+    def has_items_left(self) -> bool:
+        """Let maps take no more items, and return whether they may still add tasks for those they have."""
+        for array in list(self.table.arrays):
+            array.close()
+        return bool(self.table.arrays) and not self.is_finished()
+
+    def call_counts(self) -> tuple[int, int, int]:
+        """Return (total, done, failed) as in `counts`, but with a range counting as its calls."""
+        total, done, failed, _ = self.counts
+        left, ended = sum([array.surplus() for array in list(self.table.arrays)]), self.table.surplus_done
+        return total + left + ended, done + ended, failed
+
     def may_be_given_up(self) -> bool:
         """Return whether what is left may be nothing but tasks that were cancelled; the mesh knows."""
         total, done, failed, _ = self.counts

@@ -61,8 +61,8 @@ def share(future: concurrent.futures.Future[Any], job: ClientJob) -> SharedFutur
     if not is_whole:
         if future.job.is_finished():
             return _share_by_key(future, job)
-        future.job.shared[future.task, future.output] = future
-    shared = SharedFuture(future.job.job, future.task, future.output, future.job.task_name(future.task))
+        future.job.shared[future.own_task(), future.output] = future
+    shared = SharedFuture(future.job.job, future.task, future.output, future.task_name())
     if isinstance(known, Output):
         return shared._replace(
             known=(known.digest, known.size, known.encoding, known.data if is_whole else None)

@@ -20,6 +20,7 @@ from swarm.core.machines import CPU, cpu_bits
 from swarm.core.resources import waiting_places
 from swarm.exec.isolation.android import CORES_DEFAULT, SCRIPT_COUNT_MAX, is_android
 from swarm.exec.runtime.start_errors import own_architecture
+from swarm.version import __version__
 
 DESCRIPTOR_COUNT: Final = 8192
 """More than all connections of a node take; the system gives 256 (macOS) or 1024 to who does not ask."""
@@ -113,6 +114,7 @@ def facts(tags: list[str]) -> dict[str, object]:
         tags: texts ``key=value`` or ``key``.
     """
     return {
+        "version": __version__,
         "python": f"{sys.version_info.major}.{sys.version_info.minor}",
         "arch": own_architecture(),
         "platform": _platform(),

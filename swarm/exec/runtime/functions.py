@@ -22,7 +22,7 @@ from swarm.exec.runtime.calls.work_folder import WorkFolder, WorkingCopy
 from swarm.exec.runtime.failures import MESSAGE_SIZE_MAX, AttemptFailed, failure_of, sendable
 from swarm.exec.runtime.files import InputFiles, is_plain_bytes
 from swarm.exec.runtime.progress_reporting import Teller
-from swarm.exec.runtime.resolve_result import FOLDED, unfold
+from swarm.exec.runtime.resolve_result import FOLDED, TellItem, unfold
 from swarm.exec.runtime.staging import Staged
 from swarm.exec.runtime.task_data import OutputWriter, TaskInput
 from swarm.serialization.labels import Labelled, in_order
@@ -51,9 +51,13 @@ class PythonRunner:
         teller: is told the items of generators and warnings, and has the notes of the task in progress.
         functions: the functions of this executor.
         store: where large outputs go.
+
+    Attributes:
+        tell_item: is given the items of generators.
     """
 
     def __init__(self, teller: Teller, functions: FunctionCache, store: Path) -> None:
+        self.tell_item: TellItem = teller.tell_item
         self._teller = teller
         self._functions = functions
         self._store = store
@@ -143,7 +147,7 @@ class PythonRunner:
         try:
             result = call(*args, **kwargs)
             if type(result) in FOLDED:
-                result = unfold(result, name, self._teller.tell_item if output_count == 1 else None)
+                result = unfold(result, name, self.tell_item if output_count == 1 else None)
             # What is made one by one may still need the files among the arguments.
             result = list(result) if output_count > 1 and isinstance(result, Iterator) else result
         except AttemptFailed:  # of a function of swarm itself, which knows whose fault it is

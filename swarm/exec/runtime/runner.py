@@ -40,6 +40,7 @@ from swarm.exec.runtime.leak_check import Leftovers
 from swarm.exec.runtime.preload import note_preloaded
 from swarm.exec.runtime.programs import Settle, run_program, run_script
 from swarm.exec.runtime.progress_reporting import Teller
+from swarm.exec.runtime.ranges import run_items
 from swarm.exec.runtime.task_data import OutputWriter, TaskInput
 from swarm.exec.runtime.this_task import enter_task
 from swarm.exec.runtime.usage_check import Reckoning
@@ -63,6 +64,7 @@ from swarm.wire.messages import (
     KIND_PYTHON,
     KIND_SCRIPT,
 )
+from swarm.wire.ranges import MARK
 
 RESULT_DELAY_S: Final = 0.003
 """How long results gather while tiny tasks follow each other."""
@@ -291,6 +293,8 @@ class Runner:
         if (frame[9] or frame[11]) and self._fence.is_on:
             return self._outputs_within_limits(frame, inputs)
         if frame[2] == KIND_PYTHON:
+            if frame[5][:1] == MARK:
+                return run_items(self._python, frame, inputs, OutputWriter(self._store, frame[8]), self._work)
             return self._python.run(frame, inputs, self._work, None)
         return self._outputs_of_other(frame, inputs, None)
 

@@ -16,6 +16,8 @@ RESOURCES_VARIABLE: Final = "SWARM_RESOURCES"
 UNITS_FIELD: Final = 14
 """Where the frame of a task has its units, if it holds any."""
 
+was_asked: Final = [False]
+"""Whether :func:`this_task` was called; no two calls of a range may take its number for their own."""
 _homes: Final[list[Path]] = []
 
 
@@ -82,6 +84,7 @@ def this_task() -> RunningTask:
 
     Outside of a task it has an empty name, so that functions can be tried without a mesh.
     """
+    was_asked[0] = True
     return RunningTask(frames[0] if frames else [])
 
 

@@ -55,7 +55,7 @@ def test_submit_map_put_and_wait() -> None:
 def test_a_map_is_one_part() -> None:
     fake = FakeMesh("a")
     with opened(fake) as mesh:
-        futures = mesh.map(max, range(10_000), range(10_000))
+        futures = mesh.map(max, range(10_000), range(10_000), timeout_s=60)  # no ranges
         mesh.gather(futures, timeout=30)
         assert [part for _, part in fake.submissions] == [0]
 

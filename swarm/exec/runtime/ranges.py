@@ -1,0 +1,166 @@
+"""Running ranges and their sequels (`swarm.wire.ranges`) inside an executor.
+
+Each call goes through `PythonRunner.run` like any task, so it finds its function, its folder and its process
+as a task does. A range stops early rather than let one call keep the others waiting.
+"""
+
+from __future__ import annotations
+
+import threading
+import time
+from collections.abc import Callable
+from typing import Any, Final, cast, final
+
+from swarm.exec.runtime import progress_reporting
+from swarm.exec.runtime.calls.work_folder import WorkFolder, WorkingCopy
+from swarm.exec.runtime.failures import AttemptFailed
+from swarm.exec.runtime.functions import PythonRunner
+from swarm.exec.runtime.task_data import OutputWriter, TaskInput
+from swarm.exec.runtime.this_task import this_task, was_asked
+from swarm.wire.codec import unpack_untrusted
+from swarm.wire.facts import Failure, Output
+from swarm.wire.messages import ENCODING_RAW
+from swarm.wire.ranges import (
+    RANGE,
+    RANGE_S,
+    STOP_AGAIN,
+    STOP_APART,
+    STOP_END,
+    STOP_LATE,
+    STOP_OWN,
+    STOP_STALLED,
+    RangeReport,
+    is_final,
+    range_report_untrusted,
+)
+
+STALL_S: Final = 0.15
+"""A range that has not ended by then tells what it has, and makes no further call."""
+TELL_AGAIN_S: Final = 2.0
+"""What a running task tells may be lost with the leader."""
+VALUE_BYTES_MAX: Final = 16 * 1024
+REPORT_BYTES_MAX: Final = 40 * 1024
+"""Together they keep a report small enough to travel with the news that its task is done."""
+
+_PAYLOAD: Final = 5
+_OUTPUT_COUNT: Final = 7
+
+
+def run_items(
+    python: PythonRunner,
+    frame: list[Any],
+    inputs: list[TaskInput],
+    writer: OutputWriter,
+    folder: WorkFolder | WorkingCopy,
+) -> list[object]:
+    """Run a range or a sequel and return its outputs; see `PythonRunner.run`."""
+    fields = cast(list[Any], unpack_untrusted(frame[_PAYLOAD][len(RANGE) :]))
+    single = list(frame)
+    single[_OUTPUT_COUNT] = 1
+
+    def run(call: bytes) -> Any:
+        single[_PAYLOAD] = call
+        return python.run(single, [], folder, None)[0]
+
+    if not frame[_PAYLOAD].startswith(RANGE):
+        known = _known_result(fields[1:], inputs, writer)
+        return [run(fields[0]) if known is None else known.to_wire()]
+    calls, sent_at, lease_s = fields[:3]
+    late_s, last = max(0.0, time.time() - sent_at), None
+    if this_task().attempt > 1:
+        report = RangeReport([], b"", STOP_AGAIN)
+    elif late_s > lease_s:
+        report = RangeReport([], b"", STOP_LATE, None, 0.0, late_s)
+    else:
+        tell_item, python.tell_item = python.tell_item, _drop_item
+        try:
+            report, last = _Range(late_s).run(calls, run)
+        finally:
+            python.tell_item = tell_item
+    last = last or writer.keep(0, ENCODING_RAW, b"").to_wire()
+    return [last, writer.keep(1, ENCODING_RAW, report.to_wire()).to_wire()]
+
+
+def _drop_item(_number: int, _encoding: int, _data: bytes) -> None:
+    """Take an item of a generator: it comes with the result, and the range ends behind it."""
+    was_asked[0] = True
+
+
+@final
+class _Range:
+    """One run of a range, and the thread that watches it."""
+
+    def __init__(self, late_s: float) -> None:
+        self._late_s, self._node = late_s, this_task().node
+        self._values: list[bytes] = []
+        self._encodings = bytearray()
+        self._began = time.perf_counter()
+        self._due = self._began + 2 * RANGE_S
+        self._ended = threading.Event()
+
+    def run(self, calls: list[bytes], run: Callable[[bytes], Any]) -> tuple[RangeReport, object]:
+        """Make the first calls; return the report, and the result that is too large for it."""
+        watcher = threading.Thread(target=self._watch, daemon=True, name="swarm-range")
+        try:
+            watcher.start()
+        except RuntimeError:  # no memory for a thread
+            return self._report(STOP_AGAIN), None
+        try:
+            return self._run(calls, run)
+        except AttemptFailed as error:
+            return self._report(STOP_APART, error.failure), None
+        finally:
+            self._ended.set()
+            watcher.join()
+
+    def _run(self, calls: list[bytes], run: Callable[[bytes], Any]) -> tuple[RangeReport, object]:
+        room, clock = REPORT_BYTES_MAX, time.perf_counter
+        was_asked[0] = False
+        for call in calls:
+            _, size, encoding, data = output = run(call)
+            if size > VALUE_BYTES_MAX:
+                return self._report(STOP_APART), output
+            self._encodings.append(encoding)
+            self._values.append(data)
+            if was_asked[0]:
+                return self._report(STOP_OWN), None
+            room -= size + 4
+            # The watcher counts values only after `_due`, so no call begins behind the one that it names.
+            if room < 0 or clock() > self._due:
+                break
+        return self._report(STOP_END), None
+
+    def _watch(self) -> None:
+        if not self._ended.wait(STALL_S):
+            told = self._report(STOP_STALLED).to_wire()
+            progress_reporting.tell_item(0, ENCODING_RAW, told)
+            while not self._ended.wait(TELL_AGAIN_S):
+                progress_reporting.tell_item(0, ENCODING_RAW, told)
+
+    def _report(self, stop: int, failure: Failure | None = None) -> RangeReport:
+        values, elapsed_s = list(self._values), time.perf_counter() - self._began
+        encodings = bytes(self._encodings[: len(values)])
+        return RangeReport(values, encodings, stop, failure, elapsed_s, self._late_s, self._node)
+
+
+def _known_result(fields: list[Any], inputs: list[TaskInput], writer: OutputWriter) -> Output | None:
+    """Return the result that a range has for the call of a sequel, None if the call is to be made.
+
+    Raises:
+        AttemptFailed: the call failed in the range, which counts as the first attempt.
+    """
+    position, has_retries, packed = fields[:3]
+    report = range_report_untrusted(packed or inputs[1].read())
+    if position < len(report.values):
+        return writer.keep(0, report.encodings[position], report.values[position])
+    if position > len(report.values) or report.stop != STOP_APART:
+        return None
+    if report.failure is not None:
+        if this_task().attempt == 1 or is_final(report.failure, has_retries):
+            raise AttemptFailed(report.failure)
+        return None
+    result = inputs[0]
+    if result.data is not None or result.path is None:
+        return writer.keep(0, result.encoding, result.read())
+    writer.expect([result.path, result.path])  # it is also the range's, so it is copied
+    return writer.keep_file(0, result.encoding, result.path)
