@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import importlib
+import linecache
 import sys
 from types import SimpleNamespace
 from typing import Any, Final, final
@@ -39,6 +40,7 @@ def load_libraries() -> None:
     _import_with("trio_websocket", {"importlib.metadata": SimpleNamespace(version=versions.__getitem__)})
     _import_with(_SERIALIZATION, {f"{_SERIALIZATION}.ssh": _Deferred(f"{_SERIALIZATION}.ssh")})
     _import_with("cryptography.x509", {"email.utils": _Deferred("email.utils")})
+    linecache.clearcache()  # attrs keeps the source of every method that it generates
 
 
 def _import_with(name: str, stand_ins: dict[str, Any]) -> None:
