@@ -62,7 +62,7 @@ def info_of_item(future: BaseFuture[Any]) -> dict[str, Any]:
         "attempts": int(state == "done"),
         "node": node,
         "duration_s": round(duration_s, 6),
-        "error": str(future.failure() or ""),
+        "error": str(future.failure() or "").partition("\n")[0],
         "why": "it runs together with other items of its map",
         "notes": "",
     }
@@ -187,6 +187,7 @@ class MeshBase(ABC, Generic[F]):
         """Submit one call for each item and return the futures in order.
 
         Work starts while a generator is still producing items. For endless input see :meth:`imap`.
+        Behind the first 1,000 items, short calls travel in ranges; each keeps its own future.
 
         Args:
             function: called with one item of each iterable; stops at the shortest.

@@ -285,9 +285,13 @@ class JobPart(Record):
         options: dict[TaskOptions, int] = {}
         names: dict[str, int] = {}
         tasks: list[object] = []
+        last: TaskOptions | None = None
+        option = 0
         for task in self.tasks:
             name = names.setdefault(task.name, len(names))
-            option = options.setdefault(task.options, len(options))
+            if task.options is not last:  # hashing them costs as much as the rest of a row
+                last = task.options
+                option = options.setdefault(task.options, len(options))
             function = task.function + 1
             row: list[object] = [
                 task.kind,

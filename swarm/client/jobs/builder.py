@@ -127,6 +127,7 @@ class JobBuilder:
         self._releases: Final[deque[tuple[int, list[int]]]] = deque()  # each due when so many tasks are taken
         self._output_names: dict[int, tuple[str, ...]] = {}
         self._last_options = (make_options(), make_options(python=PYTHON_VERSION))
+        self._last_completed: tuple[TaskOptions | None, bool, TaskOptions] = (None, False, make_options())
         self._end: SwarmError | None = None
         self._found: list[bytes] | None = None
         self._is_recorded = False
@@ -499,10 +500,15 @@ class JobBuilder:
         names: tuple[str, ...],
         reserved: BaseFuture[Any] | None = None,
     ) -> BaseFuture[Any]:
-        if self.environment and not options.environment:
-            options = in_environment(options, self.environment)
-        if function is not None and (has_release_check(function.data) or has_release_check(payload)):
-            options = for_release_0_2(options)
+        is_new = function is not None and (has_release_check(function.data) or has_release_check(payload))
+        given, was_new, completed = self._last_completed
+        if options is not given or is_new is not was_new:  # the caches below hash all options
+            completed = options
+            if self.environment and not options.environment:
+                completed = in_environment(completed, self.environment)
+            completed = for_release_0_2(completed) if is_new else completed
+            self._last_completed = (options, is_new, completed)
+        options = completed
         flat: list[int] = []
         pending = PendingTask(kind, name, -1, payload, flat, len(names) or 1, options, None)
         with self._lock:

@@ -356,6 +356,9 @@ class BaseFuture(Reference, Generic[T]):
             if self.unfetched() is output:
                 self._outcome = Output(output.digest, output.size, output.encoding, data)
 
+    def _has_bytes(self) -> bool:
+        return type(self._outcome) is Output and self._outcome.data is not None
+
     def _must_fetch(self) -> bool:
         """Begin to read the result, which stays the same from now on; return whether it has to be fetched."""
         self._is_read = True
@@ -791,8 +794,7 @@ def gather(futures: Iterable[Future[T]], timeout: float | None = None) -> list[T
         for future in as_completed(everything, timeout):
             future.result()
     elif not all(map(BaseFuture.done, everything)):
-        _wait_for_all(everything, timeout)
-    return [
-        future.result(None if deadline is None else max(0.0, deadline - time.monotonic()))
-        for future in everything
-    ]
+        _wait_for_all([future for future in everything if not future._has_bytes()] or everything, timeout)
+    if deadline is None:
+        return [future.result() for future in everything]
+    return [future.result(max(0.0, deadline - time.monotonic())) for future in everything]
