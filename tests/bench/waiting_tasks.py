@@ -14,23 +14,28 @@ WIDTH = 250
 SHAPES = ("bag", "net")
 
 
+def counted(mesh, what):
+    return sum([row["tasks"][what] for row in mesh.jobs() if row["name"] == "waiting"])
+
+
 def bytes_per_task(count, shape):
     """Submit independent tasks, or layers of tasks that need two of the layer before; return the figure."""
     with swarm.local(nodes=1, cores=1) as mesh:
         (node,) = mesh.nodes_started.ready
         mesh.submit(max, 0, 0).result()
-        futures = [mesh.submit(time.sleep, 3600)]
-        wait_for(lambda: mesh.jobs()[0]["tasks"]["running"])
+        job = mesh.open_job("waiting", detached=True)  # a session would hold tasks back on a small machine
+        futures = [job.submit(swarm.task(time.sleep, 3600))]
+        wait_for(lambda: counted(mesh, "running"))
         before = proportional_bytes(node["pid"])
         for index in range(1, count + 1):
             is_free = shape == "bag" or index <= WIDTH + 1
             inputs = (index, index) if is_free else futures[index - WIDTH - 1 : index - WIDTH + 1]
-            futures.append(mesh.submit(min, *inputs))
+            futures.append(job.submit(swarm.task(min, *inputs)))
             if index % 50_000 == 0:
                 print(f"{shape}: {index:,} of {count:,} submitted", file=sys.stderr, flush=True)
-        wait_for(lambda: mesh.jobs()[0]["tasks"]["total"] == count + 2, 600)
+        wait_for(lambda: counted(mesh, "total") == count + 1, 600)
         grown = proportional_bytes(node["pid"]) - before
-        mesh.close(cancel=True)
+        job.close(cancel=True)
     return grown / count
 
 
