@@ -22,8 +22,8 @@ MARK: Final = b"\xff"
 """Begins both payloads, and no pickle."""
 RANGE: Final = MARK + b"R"
 SEQUEL: Final = MARK + b"S"
-RANGE_S: Final = 0.02
-"""How long the calls of one range should take together."""
+RANGE_S: Final = 0.05
+"""How long the calls of one range should take together; a task costs the mesh some milliseconds."""
 
 STOP_END: Final = 0
 """It has made all calls, or has used up its time or its bytes."""

@@ -28,7 +28,7 @@ from swarm.client.jobs.builder import PENDING_COUNT_MAX
 from swarm.client.jobs.events import ItemFeed
 from swarm.client.jobs.futures import BaseFuture, settle_quietly
 from swarm.client.jobs.job import ClientJob, Owner
-from swarm.client.jobs.range_sizes import RangeSizes
+from swarm.client.jobs.range_sizes import SIZE_MIN, RangeSizes
 from swarm.client.jobs.task_errors import error_of
 from swarm.client.specs.parts import Data
 from swarm.core.errors import DecodeError, SwarmError
@@ -54,7 +54,7 @@ HEAD_COUNT: Final = 1000
 CALL_BYTES_MAX: Final = 4096
 RANGE_BYTES_MAX: Final = 56 * 1024
 HELD_BYTES_MAX: Final = 4 * 1024 * 1024
-RANGES_PER_SLOT: Final = 4
+RANGES_PER_SLOT: Final = 3
 SINGLES_PER_SLOT: Final = 32
 TICK_S: Final = 0.25
 BURST_MIN: Final = 16
@@ -323,6 +323,9 @@ class ArrayTask:
         elif size == 1:
             self._send_singles(SINGLES_PER_SLOT * self._slots - len(self._singles))
         else:
+            size = min(
+                size, max(SIZE_MIN, -(-len(self._held) // max(self._slots, 1)))
+            )  # a share for each slot
             while len(self._held) > 1 and len(self._ranges) < RANGES_PER_SLOT * self._slots:
                 nursery.start_soon(self._follow, self._send_range(size))
             if len(self._held) == 1:

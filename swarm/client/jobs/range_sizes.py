@@ -6,7 +6,7 @@ from typing import Final, final
 
 from swarm.wire.ranges import RANGE_S, STOP_AGAIN, STOP_APART, STOP_LATE, STOP_OWN, STOP_STALLED, RangeReport
 
-SIZE_MIN: Final = 4
+SIZE_MIN: Final = 10
 SIZE_MAX: Final = 4096
 MISSES_MAX: Final = 16
 LEASE_S: Final = 0.25

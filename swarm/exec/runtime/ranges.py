@@ -35,7 +35,8 @@ from swarm.wire.ranges import (
 )
 
 STALL_S: Final = 0.15
-"""A range that has not ended by then tells what it has, and makes no further call."""
+"""A range that has not ended by then tells what it has, and makes no further call. It is longer than
+the time of a range, twice `RANGE_S`."""
 TELL_AGAIN_S: Final = 2.0
 """What a running task tells may be lost with the leader."""
 VALUE_BYTES_MAX: Final = 16 * 1024
