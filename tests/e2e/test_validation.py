@@ -90,11 +90,13 @@ def test_every_answer_is_right_although_the_leader_dies_and_the_faulty_node_is_n
     (leader,) = [node for node in nodes if node.name == agreed_leader(nodes)]
     sound, faulty = [node for node in nodes if node is not leader]
     gate, name = nodes[0].host.folder / "gate", faulty.name
+    reached = gate.with_name("reached")
 
     def square(number):
         import time
 
         while number >= 10 and not gate.exists():
+            reached.touch()
             time.sleep(0.05)
         return number * number + (swarm.this_task().node == name)
 
@@ -102,9 +104,18 @@ def test_every_answer_is_right_although_the_leader_dies_and_the_faulty_node_is_n
         return next(one for one in sound.ask("nodes") if one["name"] == name)
 
     with swarm.connect(home=sound.home.root) as mesh:
-        squares = mesh.options(quorum=2).map(square, range(20))
+        # These end first: the run that outvotes a wrong result must not queue behind one at the gate.
+        squares = []
+
+        def is_caught():
+            squares[:] = mesh.options(quorum=2).map(square, range(10))
+            assert [future.result(120) for future in squares] == [number * number for number in range(10)]
+            return row()["record"]["invalid"]
+
+        wait_for(is_caught, 120.0, "a wrong result")
+        squares += mesh.options(quorum=2).map(square, range(10, 20))
         total = mesh.options(quorum=2).submit(sum, squares)
-        wait_for(lambda: row()["record"]["invalid"], 120.0, "a wrong result")
+        wait_for(reached.exists, 120.0, "a task at the gate")
         leader.kill()
         wait_for(lambda: agreed_leader([sound, faulty]) not in ("", leader.name), 60.0, "a new leader")
         wait_for(lambda: "wrong results" in row()["reason"], 60.0, "the new leader's suspicion")
