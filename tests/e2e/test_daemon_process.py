@@ -118,7 +118,8 @@ def test_start_status_and_stop(homes: Callable[[str], Path]) -> None:
         assert not path_left.exists()
     wait_gone(ready["pid"], *below)
     events = [json.loads(line)["event"] for line in home.log.read_text().splitlines()]
-    assert events[0] == "daemon_ready"
+    # A founder may have elected itself before it is ready.
+    assert [event for event in events if event.startswith("daemon_")] == ["daemon_ready", "daemon_stopped"]
     assert events[-1] == "daemon_stopped"
     with pytest.raises(ConnectFailed):
         stop_daemon(home)
@@ -330,7 +331,8 @@ def test_foreground(homes: Callable[[str], Path]) -> None:
     command = [sys.executable, "-m", "swarm.daemon", *options.to_arguments()]
     with subprocess.Popen(command, cwd=ROOT, stderr=subprocess.PIPE, text=True) as process:
         assert process.stderr is not None
-        first = json.loads(process.stderr.readline())["event"]
+        events = (json.loads(line)["event"] for line in iter(process.stderr.readline, ""))
+        first = next(event for event in events if event.startswith("daemon_"))
         process.send_signal(signal.SIGINT)
         rest = process.stderr.read()
         assert process.wait(10) == 130
