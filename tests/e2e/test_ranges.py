@@ -263,6 +263,17 @@ def test_cancelled_items_behind_slow_ones_do_not_run(mesh, tmp_path, monkeypatch
     assert calls(tmp_path) == Counter(set(range(8000)).difference(cancelled))
 
 
+def test_equal_results_are_separate_arguments(mesh):
+    def extend(first, second, again):
+        first.append(1)
+        return second, again
+
+    futures = mesh.map(lambda _: [], range(COUNT))
+    mesh.gather(futures, WAIT_S)
+    first, second = futures[-10:-8]
+    assert mesh.submit(extend, first, second, first).result(WAIT_S) == ([], [1])
+
+
 def test_a_crash_fails_only_its_item(mesh, tmp_path):
     futures = mesh.map(logged(tmp_path, lambda _: os.kill(os.getpid(), signal.SIGKILL)), range(COUNT))
     assert isinstance(futures.pop(ODD).exception(WAIT_S), AttemptsExhausted)

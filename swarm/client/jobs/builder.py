@@ -322,7 +322,7 @@ class JobBuilder:
             if reference.job is self._owner:
                 known = reference.outcome() if reference.task < 0 else None
                 if isinstance(known, Output) and known.data is not None:
-                    return Data(known.data, known.encoding)
+                    return Data(known.data, known.encoding, origin=reference)
                 return reference.own_task(), reference.output
             is_brought = self.brings_foreign or reference.job in self._older
             own = reference if is_brought else reference.as_input(self._owner, self._add_waiter)
@@ -515,8 +515,7 @@ class JobBuilder:
             if function is not None:
                 pending.function = self._function_task(function)
             if inputs is not None:
-                for source in inputs.sources:
-                    flat += (self._append_data(source, False), 0) if isinstance(source, Data) else source
+                flat += self._numbered(inputs)
             if options.environment:
                 flat += self._environment_inputs(options.environment)
             index = self._append(pending)
@@ -535,6 +534,20 @@ class JobBuilder:
             if self.is_full():
                 self._wait_for_room()
         return future
+
+    def _numbered(self, inputs: Inputs) -> list[int]:
+        """Return inputs as numbers of task and output in turn, appending the data among them."""
+        flat: list[int] = []
+        keys: set[bytes] = set()
+        for source in inputs.sources:
+            if not isinstance(source, Data):
+                flat += source
+                continue
+            if source.key in keys:  # equal results of two futures
+                self._data.pop(source.key, None)
+            keys.add(source.key)
+            flat += (self._append_data(source, False), 0)
+        return flat
 
     def _environment_inputs(self, environment: bytes) -> list[int]:
         if self._environments is None:

@@ -57,11 +57,17 @@ class Part:
 
 
 class Data(Reference):
-    """Bytes that the client brings, on their way to become a task; equal ones become one."""
+    """Bytes that the client brings, on their way to become a task; equal ones become one.
 
-    __slots__ = ("data", "encoding", "key", "name")
+    Attributes:
+        origin: the future whose result they are, if any. Results of different futures stay different inputs
+            of a task, which may change one and not the other.
+    """
 
-    def __init__(self, data: bytes, encoding: int, name: str = "data") -> None:
+    __slots__ = ("data", "encoding", "key", "name", "origin")
+
+    def __init__(self, data: bytes, encoding: int, name: str = "data", origin: object = None) -> None:
+        self.origin: Final = origin
         self.data: Final = data
         self.encoding: Final = encoding
         self.name: Final = name
@@ -92,7 +98,7 @@ class Inputs:
     def add(self, source: tuple[int, int] | Data) -> int:
         """Return the position of a source among the inputs, a new one when it was not there."""
         position = self._positions.setdefault(
-            source.key if isinstance(source, Data) else source, len(self.sources)
+            (source.key, source.origin) if isinstance(source, Data) else source, len(self.sources)
         )
         if position == len(self.sources):
             self.sources.append(source)
