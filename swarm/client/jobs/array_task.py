@@ -337,9 +337,12 @@ class ArrayTask:
             with self._lock:
                 if not self._held or self._job.builder.is_full():
                     return
-                future = next(iter(self._held))
-                self._adopt(future, self._held[future])
-                del self._held[future]
+                future, call = self._held.popitem(last=False)  # in one step: items are added without the lock
+                try:
+                    self._adopt(future, call)
+                except SwarmError:
+                    self._held[future] = call  # `end` settles it
+                    raise
             self._watch_single(future)
 
     def _send_range(self, size: int) -> _Range:
@@ -396,6 +399,10 @@ class ArrayTask:
         with self._lock:
             if self._error is not None:
                 return
+            if len(report.values) < one.first:  # of a second run, which has not come as far as the first
+                if report.stop == STOP_STALLED:
+                    return
+                report = RangeReport([], b"", STOP_AGAIN if report.stop == STOP_AGAIN else STOP_END)
             values, encodings = report.values[one.first :], report.encodings[one.first :]
             futures = list(one.calls)
             made, rest = futures[: len(values)], futures[len(values) :]
