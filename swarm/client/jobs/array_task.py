@@ -24,6 +24,7 @@ from typing import Any, Final, TypeAlias, final
 
 import trio
 
+from swarm.client.interrupts import deferred_interrupts
 from swarm.client.jobs.builder import PENDING_COUNT_MAX
 from swarm.client.jobs.events import ItemFeed
 from swarm.client.jobs.futures import BaseFuture, settle_quietly
@@ -207,7 +208,7 @@ class ArrayTask:
 
     def task_of(self, future: Item) -> int:
         """Give an item a task of its own, unless it has one, and return the number of that."""
-        with self._lock:
+        with deferred_interrupts(), self._lock:  # a task left reserved would keep back all later ones
             outcome = future.outcome()
             if future.task >= 0:
                 pass

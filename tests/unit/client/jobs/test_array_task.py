@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import signal
 import sys
 import threading
 from unittest.mock import Mock
@@ -61,3 +62,19 @@ def test_items_leave_while_another_thread_adds_more():
         while adder.is_alive() or array.unsettled():
             array._send_singles(100)
     assert job.builder.run_count == 15_000
+
+
+def test_ctrl_c_leaves_no_task_reserved(monkeypatch):
+    job, array = new_array()
+    futures, fill = add(array, 3), job.builder.fill
+    monkeypatch.setattr(
+        job.builder, "fill", lambda *given: signal.raise_signal(signal.SIGINT) or fill(*given)
+    )
+    before = signal.signal(signal.SIGINT, signal.default_int_handler)
+    try:
+        with pytest.raises(KeyboardInterrupt):
+            futures[0].own_task()
+    finally:
+        assert signal.signal(signal.SIGINT, before) is signal.default_int_handler
+    assert job.builder.take_part().run_count == 1
+    assert array.unsettled() == futures[1:]
