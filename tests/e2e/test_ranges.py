@@ -274,6 +274,27 @@ def test_equal_results_are_separate_arguments(mesh):
     assert mesh.submit(extend, first, second, first).result(WAIT_S) == ([], [1])
 
 
+def test_a_queued_range_keeps_back_no_later_task(mesh, tmp_path, monkeypatch):
+    monkeypatch.setattr(array_task, "RESERVED_S", 0.0)
+
+    def rows():
+        yield from range(1000)
+        mesh.submit(abs, 0).result(WAIT_S)
+        until(lambda: len(calls(tmp_path)) == 1000)
+        hogs.extend([mesh.submit(until_there(tmp_path / "never"), number) for number in range(2)])
+        until(lambda: len(list(tmp_path.glob("never-*"))) == 2)
+        yield from range(1000, 1200)
+
+    hogs = []
+    futures = mesh.map(logged(tmp_path), rows())
+    total = mesh.submit(sum, futures[1000:])
+    until(lambda: not total.job.builder.has_pending())
+    for hog in hogs:
+        mesh.cancel(hog)
+    assert total.result(WAIT_S) == sum(range(1000, 1200))
+    assert calls(tmp_path) == Counter(range(1200))
+
+
 def test_a_crash_fails_only_its_item(mesh, tmp_path):
     futures = mesh.map(logged(tmp_path, lambda _: os.kill(os.getpid(), signal.SIGKILL)), range(COUNT))
     assert isinstance(futures.pop(ODD).exception(WAIT_S), AttemptsExhausted)

@@ -6,6 +6,7 @@ do not come back, and whenever something needs its number, such as a task that h
 
 An item that needs a number while it is in a range gets a *reserved* task, which keeps later tasks of the job
 in the client until the range has reported. It then becomes the plain call, or a sequel if the call was made.
+If the range is silent for `RESERVED_S`, it becomes a sequel that waits for the range in the mesh.
 So no call is made twice unless something fails.
 
 The thread of the user adds items, and a trio task in the thread of the session sends them. `_lock` guards
@@ -63,6 +64,8 @@ BURST_MAX: Final = 2048
 """In each tick without progress of ranges, twice as many items become tasks as in the one before: those in
 the mesh may be waiting for them, and slow ones belong where the leader can place them."""
 OVERDUE_S: Final = 0.15
+RESERVED_S: Final = 5.0
+"""A range may be queued behind calls that only a later task, or a cancellation behind that, will end."""
 _FULL_LOOK_S: Final = 0.005
 
 Item: TypeAlias = BaseFuture[Any]
@@ -85,6 +88,7 @@ class _Range:
         calls: the items that it may still report on, in order, with their pickled arguments.
         first: the position of the first of them in the range.
         reserved: those of them whose tasks wait for the report.
+        reserved_s: for how long some have.
     """
 
     def __init__(self, future: Item, calls: dict[Item, bytes]) -> None:
@@ -92,6 +96,7 @@ class _Range:
         self.calls = calls
         self.first = 0
         self.reserved: Final[set[Item]] = set()
+        self.reserved_s = 0.0
 
 
 @final
@@ -307,6 +312,7 @@ class ArrayTask:
             self._cancel_ranges()
             self._send_some(nursery)
             if trio.current_time() >= tick_at:
+                self._fill_overdue()
                 is_stuck = bool(self._held) and not self._has_progress
                 self._send_singles(burst if is_stuck else 0)
                 burst = min(2 * burst, BURST_MAX) if is_stuck else BURST_MIN
@@ -362,6 +368,15 @@ class ArrayTask:
             self._job.builder.reserve(one.future, self.name, self._function, self._options, ("0", "1"))
             self._job.builder.fill(one.future.task, payload, ())
         return one
+
+    def _fill_overdue(self) -> None:
+        with self._lock:
+            for one in [one for one in self._ranges if one.reserved]:
+                one.reserved_s += TICK_S
+                if one.reserved_s >= RESERVED_S:
+                    for position, future in enumerate(one.calls, one.first):
+                        if future in one.reserved:
+                            self._continue(one, future, position)
 
     def _cancel_ranges(self) -> None:
         if self._has_cancels:
