@@ -221,9 +221,7 @@ class Mesh(MeshBase[Future[Any]]):
             ConnectionLost: no node of the mesh answers any more.
         """
         job = future.job
-        is_unneeded = (
-            future.array is not None and future.task < 0
-        )  # else a task that needs it has made it one
+        is_unneeded = future.array is not None and future.index < 0  # a task that needs it makes it one
         if future.done() or is_unneeded or not isinstance(job, ClientJob) or not is_task(future):
             future.cancel()
             return

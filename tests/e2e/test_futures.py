@@ -185,7 +185,7 @@ def test_cancelled_tasks_do_not_run(mesh, tmp_path):
     with occupied(mesh, tmp_path):
         futures = mesh.options(retries=2).map(lambda n: (tmp_path / f"ran-{n}").touch(), range(1500))
         assert all([future.cancel() for future in futures])
-        sent = [future for future in futures if future.task >= 0]
+        sent = [future for future in futures if future.index >= 0]
         until(lambda: are_cancelled(mesh, sent[0], sent[-1], futures[-1]))
     assert mesh.submit(abs, -1).result(WAIT_S) == 1
     assert not list(tmp_path.glob("ran-*"))

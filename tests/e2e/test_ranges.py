@@ -85,7 +85,7 @@ def test_short_calls_run_once_each_in_few_tasks(mesh, tmp_path):
     futures = mesh.map(logged(tmp_path), range(10_000))
     assert mesh.gather(futures, WAIT_S) == list(range(10_000))
     assert calls(tmp_path) == Counter(range(10_000))
-    item = next(future for future in reversed(futures) if future.task < 0)
+    item = next(future for future in reversed(futures) if future.index < 0)
     info = mesh.info(item)
     assert (info["name"], info["state"], info["attempts"]) == ("item", "done", 1)
     assert info["node"] == item.ran[0] != ""
@@ -293,6 +293,18 @@ def test_a_queued_range_keeps_back_no_later_task(mesh, tmp_path, monkeypatch):
         mesh.cancel(hog)
     assert total.result(WAIT_S) == sum(range(1000, 1200))
     assert calls(tmp_path) == Counter(range(1200))
+
+
+def test_every_item_has_a_task_number_of_its_own(nodes, tmp_path):
+    with swarm.connect(**nodes) as mesh:
+        futures = mesh.map(logged(tmp_path), range(COUNT))
+        early = [future.task for future in futures[::100]]
+        assert mesh.gather(futures, WAIT_S) == list(range(COUNT))
+    numbers = [future.task for future in futures]
+    assert len(set(numbers)) == COUNT
+    assert min(numbers) >= 0
+    assert numbers[::100] == early
+    assert calls(tmp_path) == Counter(range(COUNT))
 
 
 def test_a_crash_fails_only_its_item(mesh, tmp_path):

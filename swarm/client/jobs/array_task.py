@@ -208,14 +208,14 @@ class ArrayTask:
         """Return the task that makes or made the call of an item and no later one, -1 for none."""
         host = self._hosts.get(future)
         if host is not None:
-            return host.task
-        return -1 if future in self._reported else future.task
+            return host.index
+        return -1 if future in self._reported else future.index
 
     def task_of(self, future: Item) -> int:
         """Give an item a task of its own, unless it has one, and return the number of that."""
         with deferred_interrupts(), self._lock:  # a task left reserved would keep back all later ones
             outcome = future.outcome()
-            if future.task >= 0:
+            if future.index >= 0:
                 pass
             elif isinstance(outcome, Output):
                 self._repeat(future, outcome)
@@ -233,7 +233,17 @@ class ArrayTask:
                 else:
                     self._adopt(future, None)
                     one.reserved.add(future)
-        return future.task
+        return future.index
+
+    def number_of(self, future: Item) -> int:
+        """Do what :meth:`task_of` does; when the job has ended, the item gets a number that no task has."""
+        try:
+            return self.task_of(future)
+        except SwarmError:
+            if not self._job.is_finished():
+                raise
+        future.index = self._job.builder.task_count() + next(self._job.table.spare_numbers)
+        return future.index
 
     def _wait_for_room(self, call_bytes: int) -> None:
         most = min(PENDING_COUNT_MAX, 8 * HELD_BYTES_MAX // call_bytes)
@@ -250,12 +260,12 @@ class ArrayTask:
     def _adopt(self, future: Item, payload: bytes | None, inputs: Iterable[int] = ()) -> None:
         """Make an item a task, or fill the one that is reserved for it; without a payload reserve one."""
         builder = self._job.builder
-        if future.task < 0:
+        if future.index < 0:
             builder.reserve(future, self.name, self._function, self._options)
             if future.cancelled():  # by another thread, which may not have seen the number
-                self._job.cancel_task(future.task)
+                self._job.cancel_task(future.index)
         if payload is not None:
-            builder.fill(future.task, payload, inputs)
+            builder.fill(future.index, payload, inputs)
 
     def _repeat(self, future: Item, output: Output) -> None:
         """Make an item a sequel that returns its result."""
@@ -266,7 +276,7 @@ class ArrayTask:
     def _continue(self, one: _Range, future: Item, position: int) -> None:
         """Make an item a sequel that waits for its range."""
         payload = SEQUEL + pack([one.calls[future], position, self._options.retries > 0, b""])
-        self._adopt(future, payload, (one.future.task, 0, one.future.task, 1))
+        self._adopt(future, payload, (one.future.index, 0, one.future.index, 1))
         one.reserved.discard(future)
 
     def _watch_single(self, future: Item) -> None:
@@ -366,7 +376,7 @@ class ArrayTask:
                     break
             payload = RANGE + pack([list(calls.values()), time.time(), self._sizes.lease_s])
             self._job.builder.reserve(one.future, self.name, self._function, self._options, ("0", "1"))
-            self._job.builder.fill(one.future.task, payload, ())
+            self._job.builder.fill(one.future.index, payload, ())
         return one
 
     def _fill_overdue(self) -> None:
@@ -391,7 +401,7 @@ class ArrayTask:
         with trio.move_on_after(OVERDUE_S):
             await ended.wait()
         if not one.future.done():
-            feed = ItemFeed(one.future.task, lambda told: self._on_stall(one, told[0]))
+            feed = ItemFeed(one.future.index, lambda told: self._on_stall(one, told[0]))
             self._job.open_feed(feed)
             await ended.wait()
             self._job.close_feed(feed)
@@ -399,7 +409,7 @@ class ArrayTask:
             packed = self._job.output_future(one.future, 1).outcome()
             if not isinstance(packed, Output):
                 raise DecodeError("the range has failed")
-            report = range_report_untrusted(packed.data or await self._job.fetch(one.future.task, 1))
+            report = range_report_untrusted(packed.data or await self._job.fetch(one.future.index, 1))
         except SwarmError:  # as on a node of an older release; each call will meet its own fate
             self._is_plain = self._is_plain or not one.future.cancelled()
             report = RangeReport([], b"", STOP_END)
@@ -450,7 +460,7 @@ class ArrayTask:
         """Take the item behind the values of a report: it still runs, or its outcome needs a task."""
         is_stalled = report.stop == STOP_STALLED
         if last is not None:
-            is_needed = not is_stalled and last.task < 0 and not last.done()
+            is_needed = not is_stalled and last.index < 0 and not last.done()
             if is_needed or last in one.reserved:
                 self._continue(one, last, len(report.values))
             if not is_stalled:
@@ -471,9 +481,9 @@ class ArrayTask:
             self._suspects.update(rest)
         for future in reversed(rest):
             self._hosts.pop(future, None)
-            if future in one.reserved or (is_split and future.task < 0 and not future.done()):
+            if future in one.reserved or (is_split and future.index < 0 and not future.done()):
                 self._adopt(future, one.calls[future])
-            elif future.task < 0 and not future.done():
+            elif future.index < 0 and not future.done():
                 self._held[future] = one.calls[future]
                 self._held.move_to_end(future, last=False)
 

@@ -320,7 +320,7 @@ class JobBuilder:
         """
         if isinstance(reference, BaseFuture):
             if reference.job is self._owner:
-                known = reference.outcome() if reference.task < 0 else None
+                known = reference.outcome() if reference.index < 0 else None
                 if isinstance(known, Output) and known.data is not None:
                     return Data(known.data, known.encoding, origin=reference)
                 return reference.own_task(), reference.output
@@ -357,7 +357,7 @@ class JobBuilder:
         Raises:
             KeyError: there is no such output; the message lists those there are.
         """
-        position = position_of(self.output_names(future.task), which, future.task_name())
+        position = position_of(self.output_names(future.index), which, future.task_name())
         other = self._make_future(self._owner, future.task, position)
         self._table.register_other(other)
         return other
@@ -522,7 +522,7 @@ class JobBuilder:
             if reserved is None:
                 future = self._make_future(self._owner, index, 0)
             else:
-                future, future.task = reserved, index
+                future, future.index = reserved, index
                 self._reserved.add(index)
             self._table.register(future)
             if names:

@@ -6,6 +6,7 @@ session's thread decides in :meth:`FutureTable.take_released` what that means.
 
 from __future__ import annotations
 
+import itertools
 import threading
 import weakref
 from collections import deque
@@ -27,6 +28,7 @@ class FutureTable:
         remembers: whether all outcomes are kept, see :meth:`remember`.
         arrays: the maps that have items without a task, or may get more.
         surplus_done: how many more calls have ended in ranges than ranges have.
+        spare_numbers: counts the items that were asked for their task when the job had ended.
     """
 
     def __init__(self) -> None:
@@ -42,6 +44,7 @@ class FutureTable:
         self.remembers = False
         self.arrays: Final[list[Array]] = []
         self.surplus_done = 0
+        self.spare_numbers: Final = itertools.count()
 
     def remember(self) -> None:
         """Keep all outcomes from now on: futures may be made after their tasks have ended."""
@@ -50,11 +53,11 @@ class FutureTable:
     def register(self, future: BaseFuture[Any]) -> None:
         """Take up the future of a task's first output."""
         if not self.remembers:
-            self._first[future.task] = weakref.ref(future)
+            self._first[future.index] = weakref.ref(future)
             return
         with self._lock:
-            self._first[future.task] = weakref.ref(future)
-            outcomes, error = self._outcomes.get(future.task), self._error
+            self._first[future.index] = weakref.ref(future)
+            outcomes, error = self._outcomes.get(future.index), self._error
         if outcomes is not None:
             future.settle(outcomes[0])
         elif error is not None:
@@ -63,9 +66,9 @@ class FutureTable:
     def register_other(self, future: BaseFuture[Any]) -> None:
         """Take up the future of another output, settling it when its task has ended already."""
         with self._lock:
-            outcomes = self._outcomes.get(future.task)
+            outcomes = self._outcomes.get(future.index)
             if outcomes is None and self._error is None:
-                self._others.setdefault(future.task, []).append(weakref.ref(future))
+                self._others.setdefault(future.index, []).append(weakref.ref(future))
                 return
         if outcomes is not None:
             future.settle(outcomes[min(future.output, len(outcomes) - 1)])

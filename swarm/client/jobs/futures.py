@@ -117,6 +117,9 @@ class Array(Protocol):
     def task_of(self, future: BaseFuture[Any]) -> int:
         """Give an item a task of its own, and return its number."""
 
+    def number_of(self, future: BaseFuture[Any]) -> int:
+        """Do the same, also when the job has ended."""
+
     def running_task(self, future: BaseFuture[Any]) -> int:
         """Return the task that makes the call of an item."""
 
@@ -141,7 +144,7 @@ class BaseFuture(Reference, Generic[T]):
 
     Attributes:
         job: the job that the task belongs to.
-        task: index of the task in its job; -1 for an item of a long map that is none, see :meth:`own_task`.
+        index: of the task in its job; -1 for an item of a long map that is none, see :meth:`own_task`.
         array: of such an item, None for any other future.
         output: which output of the task.
         ran: the name of the node that ran the task and how many seconds it took; None until it has succeeded,
@@ -156,15 +159,15 @@ class BaseFuture(Reference, Generic[T]):
         "_value",
         "_wakers",
         "array",
+        "index",
         "job",
         "output",
         "ran",
-        "task",
     )
 
     def __init__(self, job: FutureJob, task: int, output: int = 0) -> None:
         self.job: Final = job
-        self.task = task
+        self.index = task
         self.array: Array | None = None
         self.output: Final = output
         self.ran: tuple[str, float] | None = None
@@ -176,22 +179,27 @@ class BaseFuture(Reference, Generic[T]):
 
     def __del__(self) -> None:
         try:
-            if self.task >= 0:
-                self.job.drop(self.task)
+            if self.index >= 0:
+                self.job.drop(self.index)
         except AttributeError:
             return
 
+    @property
+    def task(self) -> int:
+        """The number of the task in its job. An item of a long map becomes a task when this is read."""
+        return self.index if self.index >= 0 or self.array is None else self.array.number_of(self)
+
     def own_task(self) -> int:
         """Return the index of the task; an item of a map that was none becomes one."""
-        return self.task if self.array is None else self.array.task_of(self)
+        return self.index if self.array is None else self.array.task_of(self)
 
     def running_task(self) -> int:
         """Return the index of the task that the mesh knows this call's run by, -1 for none."""
-        return self.task if self.array is None else self.array.running_task(self)
+        return self.index if self.array is None else self.array.running_task(self)
 
     def task_name(self) -> str:
         """Return the name of the task."""
-        return self.job.task_name(self.task) if self.array is None else self.array.name
+        return self.job.task_name(self.index) if self.array is None else self.array.name
 
     def done(self) -> bool:
         """Return whether the task has ended: with a result, an error, or cancelled."""
@@ -219,8 +227,8 @@ class BaseFuture(Reference, Generic[T]):
             self.settle(TaskCancelled(f"{self.task_name()} was cancelled by its submitter"))
             if self.cancelled() and self.array is not None:
                 self.array.on_cancel(self)
-            if self.cancelled() and self.task >= 0:
-                self.job.cancel_task(self.task)
+            if self.cancelled() and self.index >= 0:
+                self.job.cancel_task(self.index)
         return self.cancelled()
 
     def add_done_callback(self, callback: Callable[[Any], object]) -> None:
@@ -427,7 +435,7 @@ class Future(BaseFuture[T], concurrent.futures.Future[T]):
         if not self._must_fetch():
             return self._load()
         timeout = None if timeout is None else max(timeout, FETCH_GRACE_S)
-        return self._load(self.job.fetch_blocking(self.task, self.output, timeout))
+        return self._load(self.job.fetch_blocking(self.index, self.output, timeout))
 
     def stream(self, timeout: float | None = None) -> Iterator[Any]:
         """Yield the items of a generator task, each soon after it was made, while the generator goes on.
@@ -491,7 +499,7 @@ class Future(BaseFuture[T], concurrent.futures.Future[T]):
             raise outcome.with_traceback(None)  # else it grows each time
         data = outcome.data
         if data is None:
-            data = self.job.fetch_blocking(self.task, self.output, None)
+            data = self.job.fetch_blocking(self.index, self.output, None)
         return data, outcome.encoding
 
     def exception(self, timeout: float | None = None) -> BaseException | None:

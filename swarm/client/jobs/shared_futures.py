@@ -62,7 +62,7 @@ def share(future: concurrent.futures.Future[Any], job: ClientJob) -> SharedFutur
         if future.job.is_finished():
             return _share_by_key(future, job)
         future.job.shared[future.own_task(), future.output] = future
-    shared = SharedFuture(future.job.job, future.task, future.output, future.task_name())
+    shared = SharedFuture(future.job.job, future.index, future.output, future.task_name())
     if isinstance(known, Output):
         return shared._replace(
             known=(known.digest, known.size, known.encoding, known.data if is_whole else None)
