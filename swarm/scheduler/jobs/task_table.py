@@ -21,6 +21,7 @@ from swarm.wire.job_part import JobPart, PartRows
 _ROW: Final = struct.Struct("<B?IIIId")
 """`state`, `is_kept`, `klass`, `number`, `waiting_count`, `consumers_left` and `rank` of a task."""
 _ROW_BYTES: Final = 26
+_NO_END: Final = 2**32
 EDGES_MAX: Final = 256
 """A task with more inputs or dependents is not packed: each of them would unpack all the others."""
 
@@ -158,12 +159,12 @@ class TaskTable:
                 tasks.append(task)
         return tasks
 
-    def scan(self, first: int = 0) -> Iterator[Task]:
-        """Yield the tasks from an index on. What a step unpacks is packed again: it must not be kept."""
+    def scan(self, first: int = 0, stop: int = _NO_END) -> Iterator[Task]:
+        """Yield the tasks in a range of indexes. What a step unpacks is packed again: it must not be kept."""
         for task in list(self._sparse.values()):
-            if task.index >= first:
+            if first <= task.index < stop:
                 yield task
-        for index in range(max(first, self._base), self._base + len(self._dense)):
+        for index in range(max(first, self._base), min(stop, self._base + len(self._dense))):
             mark = self.mark()
             yield self[index]
             self.repack(mark)

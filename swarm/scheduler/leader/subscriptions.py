@@ -312,7 +312,7 @@ def details_of(
     explainer = Explainer(job, now, names, dispatcher)
     rows: list[object] = []
     size = 0
-    for task in job.tasks.scan():
+    for task in job.tasks.scan(only, only + 1) if isinstance(only, int) else job.tasks.scan():
         number = task.number
         is_shown = not task.is_data if only is None else task.index == only
         if not is_shown:

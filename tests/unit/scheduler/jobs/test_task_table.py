@@ -106,6 +106,7 @@ def test_a_table_with_gaps_is_read_like_a_dict():
     assert [index for index in range(-1, 30) if index in table] == indexes
     assert [index for index in range(-1, 30) if table.get(index) is not None] == indexes
     assert [one.index for one in table.scan(8)] == [8, 20, 21]
+    assert [[one.index for one in table.scan(at, at + 1)] for at in (7, 9, 20)] == [[7], [], [20]]
     for index in (-1, 9, 22):
         with pytest.raises(KeyError):
             table[index]
