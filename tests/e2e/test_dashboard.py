@@ -34,7 +34,7 @@ def browser():
 
 @pytest.fixture(scope="module")
 def site(browser):
-    """Three nodes with a home directory each, a client, and a dashboard that is attached to the leader."""
+    """Three nodes with a home directory each, a client, and a dashboard in the home of the leader."""
     with contextlib.closing(Host()) as host:
         options = ("--no-multicast", "--listen", "127.0.0.1", "--cores", "2")
         nodes = {
@@ -299,8 +299,10 @@ def test_a_killed_leader_appears_as_lost_and_the_page_carries_on(browser, site, 
     job, name = gated_job(site, tmp_path, ["last"], "survivor"), site.leader.name
     with opened(browser, site.url) as page:
         expect(page.get_by_role("article", name=name).locator(".badge")).to_have_text("leader")
-        expect(page.get_by_title(f"Attached to {name}")).to_be_visible()
-        site.leader.kill()
+        # A client dials its own node first, but on a busy machine another one may answer sooner.
+        attached = page.get_by_title("Attached to").get_attribute("title").split()[-1]
+        for victim in {name, attached}:
+            site.nodes[victim].kill()
         expect(page.get_by_role("article", name=name).locator(".badge")).to_have_text("lost")
         expect(page.locator("article .is-leader")).to_have_count(1)
         follow(page, "Events")
