@@ -124,14 +124,26 @@ def test_a_crash_of_the_executor_fails_the_task(one):
 
 
 def test_a_task_goes_where_most_of_its_input_is(three):
+    # A function for each task: long and short runs of one function would make a governor look slow.
+    @remote(resources={"tags": ["rain=demo"]})
+    def make_large(ctx):
+        return bytes(20_000_000)
+
+    @remote(cpus=2)
+    def make_small(ctx):
+        return bytes(100_000)
+
+    @remote()
+    def read_both(ctx, *_inputs):
+        return b""
+
     with three.client().new_session() as session:
         # Only the governor with the external executor has this tag, and only another one has two CPUs.
-        large = remote(resources={"tags": ["rain=demo"]})(zeros.fn)(20_000_000)
-        small = remote(cpus=2)(zeros.fn)(100_000)
+        large, small = make_large(), make_small()
         session.keep_all()
         session.submit()
         session.wait_all()
-        both = zeros(1, small, large)
+        both = read_both(small, large)
         session.submit()
         both.wait()
         session.update([large, small, both])
