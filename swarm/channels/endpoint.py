@@ -69,6 +69,7 @@ Send: TypeAlias = tuple[NodeId, bytes, Bytes]
 """The node to hand a frame to, its header, and the rest."""
 
 _TIMER_PEER: Final = 1
+_EVERY_RUN: Final = -1
 
 
 @final
@@ -83,6 +84,7 @@ class Peer:
         watched: a bit for each port on which somebody waits for it, so that its end has to be noticed soon.
         fate: how it has ended, as a state of `swarm.wire.processes`; "" while it has not.
         verdict: the same, as the leader says it while messages may be on their way.
+        killed_run: the run that was killed from here and may still answer; 0 for none, -1 for every run.
         silent_since: when the oldest probe left that is not answered; infinity for none.
     """
 
@@ -90,7 +92,7 @@ class Peer:
         self.pid: Final = pid
         self.own_run: Final = own_run
         self.node: NodeId = NO_NODE
-        self.run = 0
+        self.run, self.killed_run = 0, 0
         self.outgoing: Final = [Outgoing() for _ in range(PORT_COUNT)]
         self.incoming = [Incoming() for _ in range(PORT_COUNT)]
         self.is_present, self.is_asked_for, self.is_idle = False, False, False
@@ -161,7 +163,7 @@ class Endpoint:
         self._links, self._home = links, links[0] if links else NO_NODE
         for peer in self.peers.values():
             if peer.node in gone:
-                self.look_again(peer, now)
+                self._look_again(peer, now)
             if not peer.fate:
                 self._probe(peer, now)  # frames may have gone with a link, or be overtaken on a new one
 
@@ -209,12 +211,11 @@ class Endpoint:
             if peer.run and not peer.fate:
                 self._put(peer, BYE, 0, 0, 0, 0)
 
-    def look_again(self, peer: Peer, now: float) -> None:
-        """Take that a peer is probably not where it was; nothing is sent to it until it is heard again."""
-        if peer.is_present:
-            peer.is_present, peer.pause_s = False, PAUSE_FIRST_S
-            self._ask(peer)
-            self._rouse(peer, now)
+    def on_killed(self, peer: Peer, may_restart: bool, now: float) -> None:
+        """Take that a peer is being killed. Until it dies it answers, but gets no more messages or calls."""
+        if peer.killed_run != _EVERY_RUN:
+            peer.killed_run = peer.run if may_restart else _EVERY_RUN
+        self._look_again(peer, now)
 
     # The network
 
@@ -318,6 +319,13 @@ class Endpoint:
         peer.is_idle = not is_wanted
         self._timers.set(_TIMER_PEER, peer.pid, now + (PROBE_S if is_wanted else IDLE_S))
 
+    def _look_again(self, peer: Peer, now: float) -> None:
+        """Take that a peer is probably not where it was; nothing is sent to it until it is heard again."""
+        if peer.is_present:
+            peer.is_present, peer.pause_s = False, PAUSE_FIRST_S
+            self._ask(peer)
+            self._rouse(peer, now)
+
     def _rouse(self, peer: Peer, now: float) -> None:
         if peer.is_idle and not peer.fate:
             peer.is_idle = False
@@ -363,7 +371,7 @@ class Endpoint:
         if peer.verdict:
             self._end(peer, peer.verdict, now)
         else:
-            self.look_again(peer, now)
+            self._look_again(peer, now)
 
     def _end(self, peer: Peer, fate: str, now: float) -> None:
         peer.fate, peer.verdict, peer.is_present = fate, "", False
@@ -389,6 +397,8 @@ class Endpoint:
             self._acknowledge(peer, header.port, 0, 0)
 
     def _pump(self, peer: Peer, port: int) -> None:
+        if port != REPLIES and peer.killed_run in (peer.run, _EVERY_RUN):
+            return  # the order to crash travels on REPLIES
         stream = peer.outgoing[port]
         piece = stream.take_piece() if peer.is_present else None
         while piece is not None:

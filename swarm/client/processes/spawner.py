@@ -116,7 +116,7 @@ class Spawner:
                 post.write()
                 post.changed.wait_for(lambda: peer.is_present or peer.fate or post.error, ASK_S)
                 post.send(peer, REPLIES, CRASH, 0, [])
-            post.core.look_again(peer, time.monotonic())  # calls from now on are not for the old run
+            post.core.on_killed(peer, restart, time.monotonic())
             post.write()
 
     def close(self, cancel: bool) -> None:

@@ -126,6 +126,37 @@ def test_an_exit_is_told_at_once_and_a_kill_within_two_seconds():
         assert (wire.kinds(A), wire.a.peers[B].fate) == ([ENDED], fate)
 
 
+@pytest.mark.parametrize("was_heard", [True, False])
+def test_a_killed_peer_gets_nothing_more_while_it_still_answers(was_heard):
+    wire = Wire()
+    peer = wire.a.peer(B, 0.0)
+    wire.run(1 if was_heard else 0)
+    wire.state = "killed"
+    wire.a.on_killed(peer, False, wire.now)
+    wire.send(b"too late", port=CALLS)
+    wire.run(3)
+    wire.kill(2)
+    wire.run(1.5)
+    assert (wire.heard(), wire.kinds(A), peer.fate) == ([], [ENDED], "killed")
+
+
+def test_what_is_sent_after_a_crash_on_purpose_waits_for_the_next_run():
+    wire = Wire()
+    peer = wire.a.peer(B, 0.0)
+    wire.run(1)
+    wire.a.on_killed(peer, True, wire.now)
+    wire.send(b"held", port=CALLS)
+    wire.run(3)
+    wire.kill(2)
+    wire.attach(3, B, start=2)
+    wire.run(2)
+    (event,) = wire.events[A]
+    assert (event.kind, event.reached[CALLS]) == (RESTARTED, 0)
+    wire.send(b"again", port=CALLS)
+    wire.run(0.1)
+    assert wire.heard() == [b"again"]
+
+
 def test_a_restart_tells_what_may_have_arrived_and_begins_anew():
     wire = Wire()
     wire.send(b"old")
