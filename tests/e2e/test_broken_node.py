@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import signal
+import time
 from pathlib import Path
 
 import pytest
@@ -47,6 +48,7 @@ def test_tasks_leave_a_node_on_which_no_executor_starts(host: Host) -> None:
         assert mesh.gather(tasks, timeout=120) == list(range(20, 0, -1))
 
         def reason() -> str:
+            mesh.gather(mesh.map(time.sleep, [0.1] * 6), timeout=120)  # it tries only while it has tasks
             return str({row["name"]: row["reason"] for row in good.ask("nodes")}["bad"])
 
         wait_for(lambda: reason() == NO_EXECUTOR, what="the reason of the bad node")

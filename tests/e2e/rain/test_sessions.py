@@ -138,6 +138,13 @@ def test_a_task_goes_where_most_of_its_input_is(three):
         return b""
 
     with three.client().new_session() as session:
+        # The copy takes 50 ms here, which a governor that seems faster would make up for on a task of unknown
+        # length. So the task is measured first, in executors that have done their imports.
+        for short in (lambda: zeros(1), read_both):
+            for _ in range(100):
+                short()
+            session.submit()
+            session.wait_all()
         # Only the governor with the external executor has this tag, and only another one has two CPUs.
         large, small = make_large(), make_small()
         session.keep_all()
