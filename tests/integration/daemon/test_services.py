@@ -14,6 +14,7 @@ from typing import Any, NoReturn
 
 import pytest
 import trio
+import trio.testing
 
 from swarm.compat.marcopolo.local_marco import LocalMarco
 from swarm.compat.marcopolo.local_polo import LocalPolo
@@ -230,7 +231,7 @@ def test_a_retry_sends_again() -> None:
             assert await marco.ask(host="127.0.0.1", timeout_s=0.1, retries=2) == []
             assert marco.statistics()["questions"] == 9
 
-    trio.run(main)
+    trio.run(main, clock=trio.testing.MockClock(autojump_threshold=0))
 
 
 # The local ports
