@@ -196,6 +196,7 @@ class Journal:
         connection.execute("PRAGMA wal_autocheckpoint=1000")
         connection.execute("PRAGMA cache_size=-1024")
         connection.execute("PRAGMA temp_store=MEMORY")
+        connection.execute("PRAGMA secure_delete=FAST")  # Debian's default writes erased rows again, as zeros
         self._is_full_sync = True
         connection.execute(_CREATE)
         connection.execute(f"PRAGMA user_version={LAYOUT_VERSION}")
