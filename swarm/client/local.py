@@ -50,7 +50,9 @@ def local(
         started.launch()
         from swarm.client.local_mesh import LocalMesh
         from swarm.client.task_output import is_shown
+        from swarm.serialization.serialize import prepare
 
+        prepare()  # else the first call would wait for it
         started.start()
         mesh = LocalMesh(started, Path(sys.argv[0]).name or "local")
         mesh.use_environment(environment)

@@ -23,7 +23,7 @@ from swarm.core.ids import Address, short
 from swarm.core.resources import resource_words, resources_of
 from swarm.home.api_client import call_local
 from swarm.home.directory import Home, running_pid
-from swarm.home.launch import Starting, check_can_run_nodes, cut_lifeline, stop_daemon
+from swarm.home.launch import Starting, check_can_run_nodes, stop_daemon
 from swarm.home.options import DaemonOptions
 
 if TYPE_CHECKING:
@@ -71,7 +71,7 @@ class LocalNodes:
         self._cores = cores if cores is not None else max(1, (os.cpu_count() or 1) // count)
         self._tags = tuple(arguments)
         self._resources = tuple(resource_words(resources_of(resources, "resources")))
-        self._starting: list[Starting] = []
+        self._starting: Starting | None = None
         self.invitation: Invitation
         self.ready: list[dict[str, Any]] = []
         self.homes: list[Home] = []
@@ -83,9 +83,9 @@ class LocalNodes:
             StartFailed: says why one did not start.
         """
         atexit.register(self.stop)
-        for number in range(self._count):
+        for _ in range(self._count):
             self.homes.append(Home(Path(tempfile.mkdtemp(prefix=HOME_PREFIX))))
-            self._starting.append(Starting(self._options(number), dies_with_us=True))
+        self._starting = Starting([self._options(number) for number in range(self._count)], dies_with_us=True)
         sweep_homes(Path(tempfile.gettempdir()))
 
     def start(self) -> None:
@@ -98,16 +98,17 @@ class LocalNodes:
         try:
             if not self.homes:
                 self.launch()
+            assert self._starting is not None, "the nodes are launched"
             from swarm.net.security.invitation import Invitation, new_secret  # slow, and now beside theirs
 
             secret = new_secret()
             self.invitation = Invitation(secret, None, f"local-{short(secret[:3])}", [])
             self.ready = []
-            for some in (self._starting[:1], self._starting[1:]):
-                for node in some:
-                    node.invite(self.invitation.to_text())
-                for node in some:
-                    self.ready.append(node.wait().ready)
+            for some in (range(1), range(1, self._count)):
+                for number in some:
+                    self._starting.invite(number, self.invitation.to_text())
+                for number in some:
+                    self.ready.append(self._starting.wait(number).ready)
                 self.invitation = self.invitation.placed(self.addresses()[:1])
             self._wait_met()
         except BaseException:
@@ -119,8 +120,9 @@ class LocalNodes:
         atexit.unregister(self.stop)
         if os.getpid() != self._process:
             return
-        while self._starting:
-            self._starting.pop().abort()
+        starting, self._starting = self._starting, None
+        if starting is not None and len(self.ready) < self._count:
+            starting.kill()
         homes, self.homes = self.homes, []
         if homes:
             try:
@@ -129,8 +131,8 @@ class LocalNodes:
             except RuntimeError:  # there are no new threads while Python exits
                 for home in homes:
                     _stop(home)
-        for ready in self.ready:
-            cut_lifeline(int(ready["pid"]))
+        if starting is not None:
+            starting.kill()
 
     def addresses(self) -> list[Address]:
         """Return the nodes' addresses."""

@@ -1,4 +1,4 @@
-"""``python -m swarm.daemon``: the process of one node."""
+"""``python -m swarm.daemon``: the process of one node, or the parent of several."""
 
 from __future__ import annotations
 
@@ -11,5 +11,7 @@ if __name__ == "__main__":
     calm_collector()
     load_libraries()
     from swarm.daemon.daemon import main
+    from swarm.daemon.siblings import fork_nodes
 
-    sys.exit(main(sys.argv[1:]))
+    calm_collector()  # else the collector of each fork would write to, and so copy, all that was loaded
+    sys.exit(main(fork_nodes(sys.argv[1:])))

@@ -18,17 +18,19 @@ import subprocess
 import sys
 import threading
 import time
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Any, Final, NoReturn, final
 
 from swarm.core.errors import ConfigError, ConnectFailed, ProtocolError, SwarmError
 from swarm.home.api_client import call_local
 from swarm.home.directory import Home, default_home, other_machine, read_json_file, running_pid
-from swarm.home.options import DaemonOptions
+from swarm.home.options import NEXT_NODE, DaemonOptions
 
 START_TIMEOUT_S: Final = 60.0
 STOP_TIMEOUT_S: Final = 15.0
 EXIT_TIMEOUT_S: Final = 2.0
+_DAEMON: Final = ("-m", "swarm.daemon")
 _POLL_S: Final = 0.02
 _LOG_TAIL_BYTES: Final = 4096
 
@@ -37,7 +39,7 @@ _children: list[subprocess.Popen[bytes]] = []
 """Daemons started by this process that may still run; kept so that dead ones can be reaped."""
 
 _lifelines: dict[int, int] = {}
-"""Our ends of lifelines by pid of the daemon; closed by :func:`cut_lifeline` or the kernel."""
+"""Our ends of lifelines by pid of the daemon; closed by :meth:`Starting.kill` or the kernel."""
 
 
 class StartFailed(SwarmError):
@@ -76,27 +78,30 @@ class Started:
 
 @final
 class Starting:
-    """The process of a node, which loads its modules and then waits for its invitation.
+    """The processes of some nodes, which load their modules and then wait for their invitations.
 
-    End it with :meth:`wait` or :meth:`abort`. Args as for :func:`start_daemon`.
+    Several nodes are forks of one process, so that the modules are loaded once; see `swarm.daemon.siblings`.
+    End it with :meth:`wait` for each node, or with :meth:`kill`. Args as for :func:`start_daemon`.
 
     Raises:
         StartFailed: the process cannot be started.
     """
 
-    def __init__(self, options: DaemonOptions, dies_with_us: bool) -> None:
+    def __init__(self, nodes: Sequence[DaemonOptions], dies_with_us: bool) -> None:
         _reap()
-        self._home: Final = Home(options.home or default_home())
-        log = _open_log(self._home)
-        self._status, status_write = os.pipe()
-        mesh_read, self._mesh = os.pipe()
-        passed = [mesh_read, status_write]
-        command = _command(options, mesh_read, status_write)
-        lifeline = -1
-        if dies_with_us:
-            lifeline_read, lifeline = os.pipe()
-            passed.append(lifeline_read)
-            command.append(f"--lifeline-fd={lifeline_read}")
+        self._homes: Final = [Home(options.home or default_home()) for options in nodes]
+        self._mesh: Final[dict[int, int]] = {}
+        self._status: Final[dict[int, int]] = {}
+        log = _open_log(self._homes[0])
+        lifeline_read, lifeline = os.pipe() if dies_with_us else (-1, -1)
+        passed, command = [lifeline_read] if dies_with_us else [], [sys.executable, *_DAEMON]
+        for number, options in enumerate(nodes):
+            self._status[number], status_write = os.pipe()
+            mesh_read, self._mesh[number] = os.pipe()
+            passed += [mesh_read, status_write]
+            command += [NEXT_NODE] if number else []
+            command += [*options.to_arguments(), f"--mesh-fd={mesh_read}", f"--status-fd={status_write}"]
+            command += [f"--lifeline-fd={lifeline_read}"] if dies_with_us else []
         try:
             self._process: Final = subprocess.Popen(
                 command,
@@ -115,40 +120,49 @@ class Starting:
         finally:
             for descriptor in [*passed, log]:
                 os.close(descriptor)
-        if lifeline >= 0:
+        with _children_lock:
+            _children.append(self._process)
+        if dies_with_us:
             _lifelines[self._process.pid] = lifeline
 
-    def invite(self, invitation: str) -> None:
-        """Let the node go on, in the mesh of an invitation; "" for that of its home, or a new one."""
-        pipe, self._mesh = self._mesh, -1
-        _write_invitation(pipe, invitation)
+    def invite(self, number: int, invitation: str) -> None:
+        """Let a node go on, in the mesh of an invitation; "" for that of its home, or a new one."""
+        _write_invitation(self._mesh.pop(number), invitation)
 
-    def wait(self, timeout_s: float = START_TIMEOUT_S) -> Started:
-        """Wait until the node is ready.
+    def wait(self, number: int, timeout_s: float = START_TIMEOUT_S) -> Started:
+        """Wait until a node is ready.
 
         Raises:
-            StartFailed: it is not ready after all; says why and what to do.
+            StartFailed: it is not ready after all, and all are ended; says why and what to do.
         """
+        home = self._homes[number]
         try:
-            started = _judge(self._home, self._process, _read_line(self._status, timeout_s), timeout_s)
+            line = _read_line(self._status[number], timeout_s)
+            if not line or "error" in (said := json.loads(line)):
+                self._end(signal.SIGTERM if line is None else 0, EXIT_TIMEOUT_S)  # it may tidy up
+                raise _failure(home, line, timeout_s)
         except BaseException:
-            self.abort()
+            self.kill()
             raise
-        self._close_pipes()
-        return started
+        _close(self._status.pop(number))
+        return Started(home, said["ready"], said["mesh"], said["founded"], said["damage"])
 
-    def abort(self) -> None:
-        """Kill the node, unless :meth:`wait` has ended."""
-        if self._status >= 0:
-            self._process.kill()
-            self._process.wait()
-            cut_lifeline(self._process.pid)
-            self._close_pipes()
+    def kill(self) -> None:
+        """Kill the nodes that are left, ready or not."""
+        self._end(signal.SIGKILL, None)
+        _close(_lifelines.pop(self._process.pid, -1))
+        self._close_pipes()
+
+    def _end(self, number: int, timeout_s: float | None) -> None:
+        if self._process.poll() is None:
+            _signal(-self._process.pid, number)
+        with contextlib.suppress(subprocess.TimeoutExpired):
+            self._process.wait(timeout_s)
 
     def _close_pipes(self) -> None:
-        pipes, self._status, self._mesh = (self._status, self._mesh), -1, -1
-        for pipe in pipes:
-            _close(pipe)
+        for pipes in (self._status, self._mesh):
+            while pipes:
+                _close(pipes.popitem()[1])
 
 
 def check_can_run_nodes() -> None:
@@ -173,14 +187,9 @@ def start_daemon(
     Raises:
         StartFailed: it is not ready after all; says why and what to do.
     """
-    starting = Starting(options, dies_with_us)
-    starting.invite(options.invitation)
-    return starting.wait(timeout_s)
-
-
-def cut_lifeline(pid: int) -> None:
-    """Close our end of the lifeline of a daemon, which stops if it still runs; harmless without one."""
-    _close(_lifelines.pop(pid, -1))
+    starting = Starting([options], dies_with_us)
+    starting.invite(0, options.invitation)
+    return starting.wait(0, timeout_s)
 
 
 def run_in_foreground(options: DaemonOptions) -> NoReturn:
@@ -192,7 +201,7 @@ def run_in_foreground(options: DaemonOptions) -> NoReturn:
     mesh_read, mesh_write = os.pipe()
     _write_invitation(mesh_write, options.invitation)
     os.set_inheritable(mesh_read, True)
-    command = _command(options, mesh_read, -1)
+    command = [sys.executable, *_DAEMON, *options.to_arguments(), f"--mesh-fd={mesh_read}"]
     sys.stdout.flush()
     sys.stderr.flush()
     try:
@@ -245,11 +254,6 @@ def ready_of(home: Home) -> dict[str, Any] | None:
     return ready if ready is not None and running_pid(home) == ready.get("pid") else None
 
 
-def _command(options: DaemonOptions, mesh_read: int, status_write: int) -> list[str]:
-    command = [sys.executable, "-m", "swarm.daemon", *options.to_arguments(), f"--mesh-fd={mesh_read}"]
-    return command if status_write < 0 else [*command, f"--status-fd={status_write}"]
-
-
 def _environment() -> dict[str, str]:
     """The own environment, with the place that swarm was imported from: the daemon starts in ``/``."""
     environment = dict(os.environ)
@@ -277,14 +281,14 @@ def _open_log(home: Home) -> int:
         raise StartFailed(1, str(error)) from None
 
 
-def _read_line(descriptor: int, timeout_s: float) -> bytes:
-    """Return what the daemon says about its start: b"" when it ended without a word or was too slow."""
+def _read_line(descriptor: int, timeout_s: float) -> bytes | None:
+    """Return what a daemon says about its start: b"" when it ended without a word, None when too slow."""
     data = b""
     give_up = time.monotonic() + timeout_s
     while not data.endswith(b"\n"):
         left_s = give_up - time.monotonic()
         if left_s <= 0 or not select.select([descriptor], [], [], left_s)[0]:
-            return b""
+            return None
         received = os.read(descriptor, 65536)
         if not received:
             return b""
@@ -292,27 +296,13 @@ def _read_line(descriptor: int, timeout_s: float) -> bytes:
     return data
 
 
-def _judge(home: Home, process: subprocess.Popen[bytes], line: bytes, timeout_s: float) -> Started:
+def _failure(home: Home, line: bytes | None, timeout_s: float) -> StartFailed:
+    if line is None:
+        return StartFailed(1, f"the node was not ready within {timeout_s:g} s; see {home.log}")
     if not line:
-        was_running = process.poll() is None
-        with contextlib.suppress(subprocess.TimeoutExpired):
-            was_running = process.wait(0.5) is None
-        if was_running:
-            process.terminate()
-            with contextlib.suppress(subprocess.TimeoutExpired):
-                process.wait(2.0)
-            process.kill()
-            process.wait()
-            raise StartFailed(1, f"the node was not ready within {timeout_s:g} s; see {home.log}")
-        raise StartFailed(1, f"the node ended while it started: {_last_words(home)} (more in {home.log})")
-    said = json.loads(line)
-    if "error" in said:
-        process.wait()
-        failure = said["error"]
-        raise StartFailed(int(failure["code"]), str(failure["message"]), bool(failure["mesh_is_near"]))
-    with _children_lock:
-        _children.append(process)
-    return Started(home, said["ready"], said["mesh"], said["founded"], said["damage"])
+        return StartFailed(1, f"the node ended while it started: {_last_words(home)} (more in {home.log})")
+    failure = json.loads(line)["error"]
+    return StartFailed(int(failure["code"]), str(failure["message"]), bool(failure["mesh_is_near"]))
 
 
 def _reap() -> None:

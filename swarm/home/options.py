@@ -15,6 +15,9 @@ from typing import Any, Final, NoReturn
 
 from swarm.home.directory import default_home
 
+NEXT_NODE: Final = "--next-node"
+"""Stands between the arguments of nodes that one command starts."""
+
 _TEXTS: Final = (
     "name",
     "listen",

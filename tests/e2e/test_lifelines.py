@@ -13,8 +13,9 @@ from typing import Any
 
 import pytest
 
+from swarm.client.local import LocalNodes
 from swarm.home.directory import Home, running_pid
-from swarm.home.launch import start_daemon
+from swarm.home.launch import StartFailed, start_daemon
 from swarm.home.options import DaemonOptions
 from tests.mesh_processes import Host, clean_environment, descendants, is_running, wait_for
 
@@ -141,3 +142,15 @@ def test_nothing_is_left_of_a_program_that_a_test_did_not_wait_for() -> None:
     pid = int(program.stdout.readline())
     host.close()
     wait_for(lambda: not is_running(pid), 10.0, "the end of what it started")
+
+
+def test_a_local_node_that_cannot_start_ends_its_siblings():
+    nodes = LocalNodes(3)
+    nodes.launch()
+    roots = [home.root for home in nodes.homes]
+    nodes.homes[2].config.write_text("no toml")
+    with pytest.raises(StartFailed, match="is not TOML"):
+        nodes.start()
+    assert len(nodes.ready) == 2
+    wait_for(lambda: not any([is_running(ready["pid"]) for ready in nodes.ready]), what="the end of all")
+    assert not any([root.exists() for root in roots])
