@@ -325,14 +325,12 @@ class _CallPickler(pickle.Pickler):
 
     def persistent_id(self, item: object) -> InputId | None:
         if isinstance(item, Reference):
-            return _input_id(item, self._input_of)
+            return _file_id(item, self._input_of) if type(item) is FileOf else self._input_of(item)
         return self._parts.get(id(item)) if self._parts else None
 
 
-def _input_id(reference: Reference, input_of: InputOf) -> InputId:
-    if isinstance(reference, FileOf):
-        return input_of(reference.source), reference.is_writable
-    return input_of(reference)
+def _file_id(file: FileOf, input_of: InputOf) -> InputId:
+    return input_of(file.source), file.is_writable
 
 
 @functools.cache
@@ -355,7 +353,7 @@ def _by_value_pickler() -> Any:
 
         def persistent_id(self, item: object) -> InputId | None:
             if isinstance(item, Reference):
-                return _input_id(item, self._input_of)
+                return _file_id(item, self._input_of) if type(item) is FileOf else self._input_of(item)
             return self._parts.get(id(item)) if self._parts else None
 
     return CallByValuePickler

@@ -320,6 +320,8 @@ class JobBuilder:
         """
         if isinstance(reference, BaseFuture):
             if reference.job is self._owner:
+                if reference.array is None:
+                    return reference.index, reference.output
                 known = reference.outcome() if reference.index < 0 else None
                 if isinstance(known, Output) and known.data is not None:
                     return Data(known.data, known.encoding, origin=reference)
@@ -540,7 +542,7 @@ class JobBuilder:
         flat: list[int] = []
         keys: set[bytes] = set()
         for source in inputs.sources:
-            if not isinstance(source, Data):
+            if isinstance(source, tuple):
                 flat += source
                 continue
             if source.key in keys:  # equal results of two futures

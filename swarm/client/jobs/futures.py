@@ -50,7 +50,9 @@ FETCH_GRACE_S: Final = 30.0
 """A timeout is for the task: the download of its result gets at least so long."""
 
 _AHEAD_BYTES: Final = 4 * 1024 * 1024
-"""Of results that `gather` fetches together before all tasks have ended."""
+"""Of results that `gather` loads together before all tasks have ended."""
+_AHEAD_BYTES_MIN: Final = 1024
+"""A smaller result is loaded in no time."""
 
 _lock = threading.Lock()
 _held: Final[set[BaseFuture[Any]]] = set()
@@ -173,7 +175,7 @@ class BaseFuture(Reference, Generic[T]):
         self.ran: tuple[str, float] | None = None
         self._outcome: Output | SwarmError | None = None
         self._callbacks: list[Callable[[Any], object]] | None = None
-        self._wakers: list[Callable[[Any], object]] | None = None
+        self._wakers: tuple[Callable[[Any], object], ...] = ()
         self._value: Any = _NOT_LOADED
         self._is_read = False
 
@@ -255,19 +257,14 @@ class BaseFuture(Reference, Generic[T]):
 
     def add_waker(self, waker: Callable[[Any], object]) -> None:
         """Call `waker(future)` in the thread that ends the task, or at once; it must not block or fail."""
-        with _lock:
-            if self._outcome is None:
-                if self._wakers is None:
-                    self._wakers = []
-                self._wakers.append(waker)
-                return
-        waker(self)
+        _add_waker([self], waker)
 
     def remove_waker(self, waker: Callable[[Any], object]) -> None:
         """Forget a waker, if it has not run yet."""
         with _lock:
-            if self._wakers is not None and waker in self._wakers:
-                self._wakers.remove(waker)
+            if waker in self._wakers:
+                position = self._wakers.index(waker)
+                self._wakers = self._wakers[:position] + self._wakers[position + 1 :]
 
     def __getitem__(self, name: str | int) -> BaseFuture[Any]:
         """Return the future of another output: a program's file by name, or an output by number.
@@ -304,20 +301,19 @@ class BaseFuture(Reference, Generic[T]):
         with _lock:
             if self._outcome is not None:
                 if replaces(outcome, self._outcome) and not self._is_read:
-                    self._outcome = outcome
+                    self._outcome, self._value = outcome, _NOT_LOADED
                 return
             self._outcome = outcome
-        if self._wakers is not None or self._callbacks is not None:
+        if self._wakers or self._callbacks is not None:
             self.notify()
 
     def notify(self) -> None:
         """Run the wakers and callbacks of a future that has got its outcome."""
         with _lock:
-            wakers, self._wakers = self._wakers, None
+            wakers, self._wakers = self._wakers, ()
             callbacks, self._callbacks = self._callbacks, None
-        if wakers is not None:
-            for waker in wakers:
-                waker(self)
+        for waker in wakers:
+            waker(self)
         if callbacks:
             _held.discard(self)
             self.job.call_back(functools.partial(self._call, callbacks))
@@ -333,7 +329,7 @@ class BaseFuture(Reference, Generic[T]):
 
     def leave_behind(self, error: SwarmError) -> None:
         """Be done with an error, if not yet with anything, without callbacks: this is a forked child."""
-        self._callbacks = self._wakers = None
+        self._callbacks, self._wakers = None, ()
         if self._outcome is None:
             self._outcome = error
 
@@ -363,6 +359,16 @@ class BaseFuture(Reference, Generic[T]):
         with _lock:
             if self.unfetched() is output:
                 self._outcome = Output(output.digest, output.size, output.encoding, data)
+
+    def _load_ahead(self) -> None:
+        """Unpickle a result whose bytes are here, without reading it: the mesh may still replace it."""
+        outcome = self._outcome
+        if self._value is _NOT_LOADED and isinstance(outcome, Output) and outcome.data is not None:
+            value = load_value(outcome.data, outcome.encoding)
+            with _lock:
+                if self._outcome is outcome and self._value is _NOT_LOADED:
+                    self._value = value
+            self.unload()
 
     def _has_bytes(self) -> bool:
         return type(self._outcome) is Output and self._outcome.data is not None
@@ -617,6 +623,19 @@ class Future(BaseFuture[T], concurrent.futures.Future[T]):
         return self._outcome is not None
 
 
+def _add_waker(futures: Iterable[BaseFuture[Any]], waker: Callable[[Any], object]) -> None:
+    """Do `add_waker` for each future. They share one tuple, or the collector would have a million more."""
+    wakers, done = (waker,), []
+    with _lock:
+        for future in futures:
+            if future._outcome is None:
+                future._wakers += wakers
+            else:
+                done.append(future)
+    for future in done:
+        waker(future)
+
+
 def settle_quietly(
     futures: list[BaseFuture[Any]], outputs: list[Output], ran: tuple[str, float]
 ) -> list[BaseFuture[Any]]:
@@ -626,7 +645,7 @@ def settle_quietly(
         for future, output in zip(futures, outputs, strict=False):
             if future._outcome is None:
                 future.ran, future._outcome = ran, output
-                if future._wakers is not None or future._callbacks is not None:
+                if future._wakers or future._callbacks is not None:
                     watched.append(future)
     return watched
 
@@ -684,8 +703,7 @@ def as_completed(futures: Iterable[Future[T]], timeout: float | None = None) -> 
         return
     finished: SimpleQueue[Future[T]] = SimpleQueue()
     deadline = None if timeout is None else time.monotonic() + timeout
-    for future in pending:
-        future.add_waker(finished.put)
+    _add_waker(pending, finished.put)
     count = len(pending)
     try:
         while pending:
@@ -743,7 +761,7 @@ def _wait_for_all(futures: list[Future[T]], timeout: float | None) -> None:
     """Wait until all have results, or raise the first error.
 
     This thread is woken only once for that. Without a timeout it is also woken whenever a batch of medium
-    results is ready, and fetches it while the other tasks run.
+    results is ready, and fetches and unpickles it while the other tasks run.
     """
     ended: SimpleQueue[SwarmError | list[BaseFuture[T]] | None] = SimpleQueue()
     left = itertools.count(len(futures) - 1, -1)
@@ -752,11 +770,11 @@ def _wait_for_all(futures: list[Future[T]], timeout: float | None) -> None:
 
     def count(future: BaseFuture[T]) -> None:
         nonlocal ready, ready_bytes, is_over
-        error = future.failure()
-        if error is not None or not next(left):
+        output = future._outcome
+        if not isinstance(output, Output) or not next(left):
             is_over = True
-            ended.put(error)
-        elif timeout is None and (output := future.unfetched()) and output.size <= _AHEAD_BYTES:
+            ended.put(future.failure())
+        elif timeout is None and _AHEAD_BYTES_MIN <= output.size <= _AHEAD_BYTES:
             ready.append(future)
             ready_bytes += output.size
             if ready_bytes >= _AHEAD_BYTES:
@@ -764,8 +782,7 @@ def _wait_for_all(futures: list[Future[T]], timeout: float | None) -> None:
                 ready, ready_bytes = [], 0
 
     try:
-        for future in futures:
-            future.add_waker(count)
+        _add_waker(futures, count)
         if not is_over:
             step_aside()
         wait_s = None if timeout is None else min(max(0.0, timeout), threading.TIMEOUT_MAX)
@@ -783,10 +800,11 @@ def _wait_for_all(futures: list[Future[T]], timeout: float | None) -> None:
 
 
 def _fetch_ahead(futures: Iterable[BaseFuture[Any]]) -> None:
-    with contextlib.suppress(SwarmError, TimeoutError):  # whoever reads the result is told
+    with contextlib.suppress(Exception):  # unpickling runs the user's code; whoever reads the result is told
         for future in futures:
             if output := future.unfetched():
                 future.supply(output, future.job.fetch_blocking(future.task, future.output, FETCH_GRACE_S))
+            future._load_ahead()
 
 
 def gather(futures: Iterable[Future[T]], timeout: float | None = None) -> list[T]:

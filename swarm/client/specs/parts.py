@@ -92,17 +92,15 @@ class Inputs:
         self.sources: list[tuple[int, int] | Data] = []
 
     def __call__(self, reference: Reference) -> int:
-        source = reference if isinstance(reference, Data) else self._job.source_of(reference)
-        return self.add(source)
+        return self.add(reference if type(reference) is Data else self._job.source_of(reference))
 
     def add(self, source: tuple[int, int] | Data) -> int:
         """Return the position of a source among the inputs, a new one when it was not there."""
-        position = self._positions.setdefault(
-            (source.key, source.origin) if isinstance(source, Data) else source, len(self.sources)
-        )
-        if position == len(self.sources):
+        key = source if isinstance(source, tuple) else (source.key, source.origin)
+        if key not in self._positions:
+            self._positions[key] = len(self.sources)
             self.sources.append(source)
-        return position
+        return self._positions[key]
 
 
 class PendingTask:

@@ -2,19 +2,21 @@
 
 from __future__ import annotations
 
+import pickle
 import sys
 import threading
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 import pytest
 
-from swarm.client.jobs.futures import FIRST_COMPLETED, Future, as_completed, wait
+from swarm.client.jobs.futures import FIRST_COMPLETED, Future, as_completed, gather, wait
 from swarm.client.jobs.job import ClientJob
 from swarm.client.waiting import futures_in, wait_for_some
 from swarm.core.errors import LocalProtocolError
 from swarm.wire.facts import Output, digest_of
-from swarm.wire.messages import ENCODING_RAW
+from swarm.wire.messages import ENCODING_PICKLE, ENCODING_RAW
 from tests.unit.client.client_harness import FakeOwner, call, success, tell
 
 
@@ -108,3 +110,44 @@ def test_a_result_that_the_mesh_replaces_changes_only_until_it_is_read() -> None
     for future in both:
         future.settle(Output(digest_of(b"y"), 1, ENCODING_RAW, b"y"))
     assert (read.fetched()[0], unread.result()) == (b"x", b"y")
+
+
+loaded = threading.Semaphore(0)
+
+
+def note_loading(value):
+    loaded.release()
+    return value.upper()
+
+
+class Noted:
+    def __init__(self, value):
+        self.value = value
+
+    def __reduce__(self):
+        return note_loading, (self.value,)
+
+
+def give(future, value):
+    data = pickle.dumps(Noted(value))
+    future.settle(Output(digest_of(data), len(data), ENCODING_PICKLE, data))
+
+
+@pytest.mark.parametrize("value", ["a" * 2000, [0] * 2000], ids=["fine", "cannot be loaded"])
+def test_gather_loads_results_early_and_still_takes_those_that_replace_them(value, monkeypatch):
+    monkeypatch.setattr("swarm.client.jobs.futures._AHEAD_BYTES", len(pickle.dumps(Noted(value))))
+    early, late = made(2)
+    is_waiting = threading.Event()
+    monkeypatch.setattr("swarm.client.jobs.futures.step_aside", is_waiting.set)
+    while loaded.acquire(blocking=False):
+        pass
+    with ThreadPoolExecutor(1) as thread:
+        gathered = thread.submit(gather, [early, late])
+        try:
+            assert is_waiting.wait(60)
+            give(early, value)
+            assert loaded.acquire(timeout=60)
+            give(early, "b")
+        finally:
+            give(late, "c")
+    assert gathered.result() == ["B", "C"]
