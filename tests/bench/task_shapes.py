@@ -19,6 +19,7 @@ import time
 from pathlib import Path
 from typing import NamedTuple
 
+from tests.bench.idle_nodes import measure_idle
 from tests.mesh_processes import cpu_seconds, descendants
 
 PEERS = {"pool": "concurrent", "ray": "ray", "dask": "distributed"}
@@ -105,8 +106,10 @@ def measure(shapes, engines, rounds, scale):
                 count = max(100, round(SHAPES[key].count * scale))
                 for name, one in running.items():
                     if count <= SLOW_PEER_TASKS_MAX or name not in ("ray", "dask"):
-                        print(f"round {number + 1} of {rounds}: {key}, {name}", file=sys.stderr, flush=True)
-                        samples[key].setdefault(name, []).append(one.ask(SHAPES[key].function, count) / count)
+                        task_s = one.ask(SHAPES[key].function, count) / count
+                        samples[key].setdefault(name, []).append(task_s)
+                        told = f"round {number + 1} of {rounds}: {key}, {name}: {task_s * 1e6:,.0f} µs"
+                        print(told, file=sys.stderr, flush=True)
     return {
         key: {name: statistics.median(some) for name, some in row.items()} for key, row in samples.items()
     }
@@ -175,6 +178,7 @@ def main(arguments=None):
         "--beside", nargs="*", default=[], metavar="NAME=PYTHON", help="other builds of swarm"
     )
     parser.add_argument("--nodes", nargs="*", type=int, default=[2, 4, 8], help="for the CPU time by process")
+    parser.add_argument("--idle", type=float, default=60.0, metavar="SECONDS", help="to watch idle nodes")
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--scale", type=float, default=float(os.environ.get("SWARM_BENCH_SCALE", "1")))
     parser.add_argument("--plot", type=Path)
@@ -190,6 +194,9 @@ def main(arguments=None):
         print(
             f"{nodes} nodes, µs per task:", *[f"{kind} {seconds * 1e6:.0f}" for kind, seconds in row.items()]
         )
+    builds = {name: python for name, (engine, python) in engines.items() if engine == "swarm"}
+    for name, (megabytes, percent) in measure_idle(builds, options.idle).items() if options.idle else ():
+        print(f"idle daemon of {name}: PSS {megabytes:.1f} MB, {percent:.2f} % of a core")
     if options.plot and figures:
         plot(figures, options.plot)
     return figures
