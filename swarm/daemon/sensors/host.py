@@ -172,6 +172,7 @@ def is_there(path: Path) -> bool:
 def first_line(path: Path) -> str:
     """Return the first line of a file without spaces at its ends, "" when it cannot be read."""
     try:
-        return path.read_text(encoding="utf-8", errors="replace").split("\n", 1)[0].strip()
+        with path.open("rb", buffering=0) as file:  # half the system calls of a text file; idle nodes poll
+            return file.read(4096).partition(b"\n")[0].decode(errors="replace").strip()
     except OSError:
         return ""

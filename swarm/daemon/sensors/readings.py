@@ -17,7 +17,7 @@ from dataclasses import dataclass, fields
 from pathlib import Path
 from typing import Final, final
 
-from swarm.daemon.sensors.host import is_there
+from swarm.daemon.sensors.host import first_line, is_there
 
 SYSTEM_FOLDER: Final = Path("/sys/class")
 PROCESS_FOLDER: Final = Path("/proc")
@@ -147,21 +147,21 @@ class FileSensors:
         statuses: list[str] = []
         mains: list[bool] = []
         for supply in _entries(self._system / "power_supply")[:SUPPLY_COUNT_MAX]:
-            kind = _word(supply / "type")
-            if _word(supply / "scope") == "Device":  # the battery of a mouse
+            kind = first_line(supply / "type")
+            if first_line(supply / "scope") == "Device":  # the battery of a mouse
                 continue
             if kind in ("Battery", "UPS"):
-                if _word(supply / "present") == "0":
+                if first_line(supply / "present") == "0":
                     continue
                 level = _level(supply)
                 if level is not None:
                     levels.append(level)
-                statuses.append(_word(supply / "status"))
+                statuses.append(first_line(supply / "status"))
                 heat = (_number(supply / "temp") or 0.0) / 10.0  # the kernel has tenths of degrees
                 if 0.0 < heat <= BATTERY_HOTTEST_C:
                     heats.append(heat)
-            elif kind and _word(supply / "online") in ("0", "1", "2"):
-                mains.append(_word(supply / "online") != "0")
+            elif kind and first_line(supply / "online") in ("0", "1", "2"):
+                mains.append(first_line(supply / "online") != "0")
         if not statuses:
             return None, None, None
         battery = max(1, round(sum(levels) / len(levels))) if levels else None
@@ -175,11 +175,11 @@ class FileSensors:
         others: list[Path] = []
         for zone in _entries(self._system / "thermal"):
             if zone.name.startswith("thermal_zone"):
-                kind = _word(zone / "type").lower()
+                kind = first_line(zone / "type").lower()
                 (preferred if kind.startswith(_PROCESSOR_ZONES) else others).append(zone / "temp")
         if not preferred:
             for chip in _entries(self._system / "hwmon"):
-                if _word(chip / "name").lower().startswith(_PROCESSOR_ZONES):
+                if first_line(chip / "name").lower().startswith(_PROCESSOR_ZONES):
                     preferred.append(chip / "temp1_input")
         return (preferred or others)[:ZONE_COUNT_MAX]
 
@@ -264,10 +264,10 @@ def _level(supply: Path) -> float | None:
 
 def _kind_of(interface: Path) -> str | None:
     """Return the kind of an interface that is up and real, else None."""
-    if _word(interface / "type") != _ETHERNET and not interface.name.startswith(_CELLULAR_NAMES):
+    if first_line(interface / "type") != _ETHERNET and not interface.name.startswith(_CELLULAR_NAMES):
         return None
-    state = _word(interface / "operstate")
-    if state != "up" and not (state == "unknown" and _word(interface / "carrier") == "1"):
+    state = first_line(interface / "operstate")
+    if state != "up" and not (state == "unknown" and first_line(interface / "carrier") == "1"):
         return None
     if is_there(interface / "wireless") or is_there(interface / "phy80211"):
         return "wifi"
@@ -283,15 +283,8 @@ def _entries(folder: Path) -> list[Path]:
         return []
 
 
-def _word(path: Path) -> str:
-    try:
-        return path.read_text(encoding="utf-8", errors="replace").split("\n", 1)[0].strip()
-    except OSError:
-        return ""
-
-
 def _number(path: Path) -> float | None:
-    text = _word(path)
+    text = first_line(path)
     try:
         value = float(text) if text else math.nan
     except ValueError:
