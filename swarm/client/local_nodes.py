@@ -14,7 +14,6 @@ import stat
 import tempfile
 import time
 from collections.abc import Sequence
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, final
 
@@ -126,6 +125,8 @@ class LocalNodes:
         homes, self.homes = self.homes, []
         if homes:
             try:
+                from concurrent.futures import ThreadPoolExecutor  # it would delay the launch
+
                 with ThreadPoolExecutor(max_workers=len(homes)) as pool:
                     list(pool.map(_stop, homes))
             except RuntimeError:  # there are no new threads while Python exits

@@ -12,6 +12,7 @@ import os
 import signal
 from collections.abc import Sequence
 
+from swarm.daemon.sensors.core_speeds import measure_cores
 from swarm.home.directory import Home, default_home
 from swarm.home.options import NEXT_NODE, Descriptors, parse_arguments
 
@@ -23,6 +24,7 @@ def fork_nodes(arguments: Sequence[str]) -> list[str]:
     if len(nodes) < 2:
         return list(arguments)
     parsed = [parse_arguments(node) for node in nodes]
+    measure_cores(1.0)  # once, or the nodes would disturb each other and seem to differ
     for number, (options, _) in enumerate(parsed):
         if os.fork() == 0:
             for _, others in parsed[number + 1 :]:

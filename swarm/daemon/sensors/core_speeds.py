@@ -11,6 +11,7 @@ leader counts on it (`Worker.next_speed`).
 from __future__ import annotations
 
 import contextlib
+import functools
 import math
 import os
 import threading
@@ -75,6 +76,7 @@ def measure_cores(
     return CoreSpeeds(round(mean, 3), len(slow), round(share, 3))
 
 
+@functools.cache  # nodes that are forks of one process share its measurement
 def _speeds(measure: Callable[[], float], machine: Path) -> list[float]:
     """Return the speed of each core that this process may use; a single one where they are alike."""
     if not hasattr(os, "sched_setaffinity"):

@@ -16,6 +16,8 @@ THROTTLE: Final = 5
 """[share of the time for which executors may run, above 0 to 1] to the server"""
 HOLD: Final = 6
 """[generation, whether this one executor stands still] to the server"""
+PREPARE: Final = 7
+"""[] to the server: load now what the first executor needs"""
 
 DESCRIPTOR_COUNT: Final = 5
 """With a SPAWN: channel, standard output, standard error, shared page, permits."""

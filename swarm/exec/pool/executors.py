@@ -31,7 +31,7 @@ import trio
 from swarm.core.effects import ExecutorTask
 from swarm.core.errors import DecodeError
 from swarm.core.resources import whole_cores
-from swarm.exec.ipc.server_frames import ENDED, FREEZE, HOLD, KILL, SPAWN, THROTTLE
+from swarm.exec.ipc.server_frames import ENDED, FREEZE, HOLD, KILL, PREPARE, SPAWN, THROTTLE
 from swarm.exec.isolation.killing import kill_marked, reason_of_end
 from swarm.exec.isolation.limits import NONE, Limits, output_offence
 from swarm.exec.isolation.limits import VARIABLE as LIMITS_VARIABLE
@@ -135,8 +135,8 @@ class ExecutorPool:
         self._nursery.start_soon(self._serve_link, link)
 
     def warm_up_nowait(self) -> None:
-        """Have the fork server load its modules now, which any order does: tasks are expected soon."""
-        self._order([THROTTLE, self._share], [])
+        """Have the fork server load its modules now: tasks are expected soon."""
+        self._order([PREPARE], [])
 
     def run_nowait(self, executor: int, tasks: list[ExecutorTask]) -> None:
         """Give tasks to a started executor, which runs them one after the other.

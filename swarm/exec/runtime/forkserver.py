@@ -27,7 +27,7 @@ from collections import deque
 from pathlib import Path
 from typing import Any, Final, NoReturn
 
-from swarm.exec.ipc.server_frames import DESCRIPTOR_COUNT, ENDED, FREEZE, HOLD, KILL, SPAWN, THROTTLE
+from swarm.exec.ipc.server_frames import DESCRIPTOR_COUNT, ENDED, FREEZE, HOLD, KILL, PREPARE, SPAWN, THROTTLE
 from swarm.exec.ipc.variables import PRIORITY_VARIABLE
 from swarm.exec.isolation import priority
 from swarm.exec.isolation.freezing import Freezer
@@ -127,6 +127,8 @@ class ForkServer:
                     if not is_ending(pid):
                         self._killed[pid] = "killed, because it closed its connection to the node"
                     _kill_group(pid)
+        elif frame[0] == PREPARE:
+            self._prepare()
         elif frame[0] == FREEZE:
             self._freezer.freeze(frame[1])
         elif frame[0] == THROTTLE:
