@@ -296,8 +296,10 @@ def test_nodes_are_chosen_by_load_and_by_their_rows(browser):
 
 
 def test_a_killed_leader_appears_as_lost_and_the_page_carries_on(browser, site, tmp_path):
-    job, name = gated_job(site, tmp_path, ["last"], "survivor"), site.leader.name
+    job = gated_job(site, tmp_path, ["last"], "survivor")
     with opened(browser, site.url) as page:
+        # The first leader has been replaced if it stalled for a second during the other tests.
+        name = wait_for(lambda: agreed_leader(list(site.nodes.values())))
         expect(page.get_by_role("article", name=name).locator(".badge")).to_have_text("leader")
         # A client dials its own node first, but on a busy machine another one may answer sooner.
         attached = page.get_by_title("Attached to").get_attribute("title").split()[-1]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import json
+import os
 import signal
 import subprocess
 import sys
@@ -199,7 +200,9 @@ def test_an_interrupt_ends_a_mesh_for_trying(place: Place) -> None:
 
 def test_an_interrupt_while_joining(place: Place) -> None:
     home = place.host.folder / "early"
-    joining = place.host.swarm("join", "--home", str(home), "--json")
+    home.mkdir(0o700)
+    os.mkfifo(home / "swarm.toml")  # the daemon waits at its settings, so it cannot get ready first
+    joining = place.host.swarm("join", "--no-multicast", "--home", str(home), "--json")
     wait_for((home / "lock").exists, 10.0, "the start of the daemon")
     joining.send_signal(signal.SIGINT)
     code, out, err = finished(joining)

@@ -5,10 +5,13 @@ from __future__ import annotations
 import gzip
 import json
 import re
+import sqlite3
+from contextlib import closing
 
 import pytest
 
 from swarm.daemon.sensors.host import own_architecture
+from swarm.daemon.storage.kept_objects import STORE_TABLE
 from swarm.wire.messages import INLINE_SIZE_MAX
 from tests.leaks import without_leaks
 from tests.mesh_processes import Host, agreed_leader, finished, free_port, wait_for
@@ -229,6 +232,16 @@ def test_a_dry_run_names_the_nodes_and_submits_nothing(laptop):
     assert (code, "is valid (2 tasks)" in out, "were not checked" in err) == (0, True, True)
 
 
+def kept_by(nodes):
+    """Return the names of the objects that these nodes will find again after a restart."""
+    names = set()
+    for node in nodes:
+        with closing(sqlite3.connect(f"file:{node.home.journal}?mode=ro", uri=True)) as journal:
+            rows = journal.execute("SELECT key FROM rows WHERE tab = ?", [STORE_TABLE]).fetchall()
+        names |= {key.decode().removesuffix("/") for (key,) in rows}
+    return names
+
+
 @pytest.mark.slow
 def test_two_hundred_files_are_there_in_the_morning(host):
     """Detached; every node restarts and the leader is lost for good; three tasks fail and run again."""
@@ -252,6 +265,11 @@ def test_two_hundred_files_are_there_in_the_morning(host):
     command = ["sh", "-c", line, "sh", "{}", "{.}.up", "{#}"]
     job = laptop.run("map", *[f"in/{name}" for name in texts], "--detach", "--", *command)[0].strip()
     wait_for(lambda: left[0].ask("job", {"job": job})["state"] == "failed", 120.0, "the end of the job")
+    # The end of a job waits only two seconds for the second copies of its large results.
+    rows = wait_for(lambda: left[0].ask("results", {"job": job}))["results"]
+    large = {f"{job}.{row['task']}.{row['output']}" for row in rows if row["size"] > INLINE_SIZE_MAX}
+    assert large
+    wait_for(lambda: large <= kept_by(left), 60.0, "copies of the large results")
     for node in nodes:
         node.kill()
     for node in left:

@@ -39,7 +39,9 @@ def test_it_tells_leaks_from_what_is_kept(host: Host) -> None:
         home.scratch / "of-a-dead-executor",
     ]:
         planted.touch(exist_ok=False)
-        assert str(planted.relative_to(home.root)) in leaks_in(home)
+        leak = str(planted.relative_to(home.root))
+        # A node that is slow to answer is not judged.
+        wait_for(lambda leak=leak: leak in leaks_in(home), what=f"the discovery of {leak}")
         planted.unlink()
     node.ask("stop")
     wait_for(lambda: not home.ready.exists() and not list(home.scratch.iterdir()), what="its end")

@@ -13,6 +13,7 @@ from typing import Any
 
 import pytest
 
+from swarm.net.security.invitation import Invitation
 from tests.mesh_processes import (
     Host,
     Node,
@@ -232,8 +233,11 @@ def test_stop_and_leave(host: Host) -> None:
     below = descendants(stopped) + descendants(left)
     mesh = new_invitation_of(nodes[1])
     words = ["submit", "--json", "--mesh", mesh, "--tag", f"node={nodes[1].name}"]
-    running = host.swarm(*words, "--command", "--", "sleep", "2")
+    seen = host.folder / "seen"
+    line = f"until test -e {seen}; do sleep 0.1; done; sleep 2"
+    running = host.swarm(*words, "--command", "--", "sh", "-c", line)
     wait_for(lambda: nodes[1].count("node", "exec", "slots_used_now") == 1, what="a running task")
+    seen.touch()
     assert finished_json(host.swarm("stop", "--json", "--home", str(nodes[0].home.root)))["pid"] == stopped
     assert not is_running(stopped)
     assert finished_json(host.swarm("leave", "--json", "--home", str(nodes[1].home.root)))["pid"] == left
@@ -243,5 +247,5 @@ def test_stop_and_leave(host: Host) -> None:
 
 
 def new_invitation_of(node: Node) -> str:
-    """Return an invitation with the node's address first."""
-    return str(node.ask("invite")["invitation"])
+    """Return an invitation with the node's address alone, so that a client attaches to no other."""
+    return Invitation.from_text(node.ask("invite")["invitation"]).placed([node.address]).to_text()
