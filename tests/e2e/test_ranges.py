@@ -230,6 +230,8 @@ def test_a_slow_item_holds_up_no_other_and_can_be_killed(mesh, tmp_path, is_need
     slow = futures.pop(ODD)
     mesh.gather(futures, WAIT_S)
     until(slow.running)
+    note = tmp_path / f"never-{ODD}"
+    pid = wait_for(lambda: note.exists() and note.read_text(), WAIT_S / 2)  # a node may have it, not begun
     if is_needed:
         after = mesh.submit(abs, slow)
         mesh.cancel(slow)
@@ -237,7 +239,6 @@ def test_a_slow_item_holds_up_no_other_and_can_be_killed(mesh, tmp_path, is_need
         assert slow.cancel()
         after = mesh.submit(abs, slow)
     assert isinstance(after.exception(WAIT_S), swarm.TaskCancelled)
-    pid = (tmp_path / f"never-{ODD}").read_text()
     until(lambda: not Path("/proc", pid).exists())
     assert calls(tmp_path) == Counter(range(COUNT))
 

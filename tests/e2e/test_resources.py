@@ -8,6 +8,8 @@ from tests.mesh_processes import Host, finished_json, finished_well, wait_for
 
 HOLD = """
 mkdir "$PLACE/$CUDA_VISIBLE_DEVICES" || exit 1
+touch "$PLACE/seen-$CUDA_VISIBLE_DEVICES"
+until test -e "$PLACE/seen-0" -a -e "$PLACE/seen-1"; do sleep 0.05; done  # executors may start far apart
 sleep 0.2  # so that those who run at once meet
 rmdir "$PLACE/$CUDA_VISIBLE_DEVICES"
 echo "$SWARM_RESOURCES"

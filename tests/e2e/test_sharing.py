@@ -95,22 +95,18 @@ def test_a_second_user_takes_the_next_free_slot_and_is_told_why_it_waits(nodes: 
 
 
 def test_python_is_told_why_and_gets_the_result_of_the_copy(nodes: list[Node]) -> None:
-    mark = nodes[0].host.folder / "mark"
-
-    def stall_once(path: str) -> str:
-        import os
+    def stall_once(stalls: bool) -> str:
         import time
 
-        if path and not os.path.exists(path):  # noqa: PTH110
-            os.mkdir(path)  # noqa: PTH102
+        if stalls and swarm.this_task().attempt == 1:  # its copy may begin sooner, in a warm executor
             time.sleep(600)
         return swarm.this_task().node
 
     with swarm.connect(home=nodes[0].home.root) as mesh:
-        pinned = mesh.options(tags=["node=two"]).submit(stall_once, "")
+        pinned = mesh.options(tags=["node=two"]).submit(stall_once, False)
         assert pinned.result(30) == "two"
         assert mesh.info(pinned)["why"] == "the only node that could run it"
-        slow = mesh.options(speculative=True).submit(stall_once, str(mark))
+        slow = mesh.options(speculative=True).submit(stall_once, True)
         winner = slow.result(30)
         info = mesh.info(slow)
         assert (info["node"], info["attempts"], info["why"]) == (winner, 2, "its second copy finished first")

@@ -460,6 +460,7 @@ def test_a_placement_group_reserves_and_pins():
 # Whole programs
 
 UNCHANGED = """
+import pathlib, time
 import ray
 from ray.util.placement_group import placement_group
 import helper
@@ -473,7 +474,10 @@ class Boss:
 ray.init(runtime_env={"working_dir": "."})
 print(ray.get(Boss.remote().ask.remote()), callable(ray.util.placement_group))
 group = placement_group([{"CPU": 1}] * 3, strategy="STRICT_SPREAD")
-print(group.wait(3), ray.util.placement_group_table(group)["state"])
+for text in ("said by a task", "do not fit"):  # other processes say them, in their own time
+    while text not in pathlib.Path("../stderr").read_text():
+        time.sleep(0.05)
+print(group.wait(1), ray.util.placement_group_table(group)["state"])
 import ray.data
 """
 HELPER = """
@@ -488,18 +492,19 @@ def inner():
 
 
 def test_an_unchanged_program_runs_on_the_running_mesh(mesh, tmp_path):
-    (tmp_path / "program.py").write_text(UNCHANGED)
-    (tmp_path / "helper.py").write_text(HELPER)
+    folder, stderr = tmp_path / "program", tmp_path / "stderr"
+    folder.mkdir()
+    (folder / "program.py").write_text(UNCHANGED)
+    (folder / "helper.py").write_text(HELPER)
     environment = clean_environment(SWARM_MESH=mesh.nodes_started.invitation.to_text())
     words = [sys.executable, "-m", "swarm.compat.ray", "program.py"]
-    ran = subprocess.run(
-        words, cwd=tmp_path, env=environment, capture_output=True, text=True, timeout=120, check=False
-    )
-    assert ran.stdout == "('swarm.compat.ray', 'swarm.compat.ray.util.queue') True\nFalse PENDING\n", (
-        ran.stderr
-    )
+    with stderr.open("w") as file:
+        pipes = {"stdout": subprocess.PIPE, "stderr": file}
+        ran = subprocess.run(words, cwd=folder, env=environment, text=True, timeout=120, check=False, **pipes)
+    said = stderr.read_text()
+    assert ran.stdout == "('swarm.compat.ray', 'swarm.compat.ray.util.queue') True\nFalse PENDING\n", said
     for text in ("said by a task", "do not fit as STRICT_SPREAD on 2 nodes", "does not support ray.data"):
-        assert text in ran.stderr
+        assert text in said
 
 
 def test_the_example_runs_without_a_mesh(tmp_path):
