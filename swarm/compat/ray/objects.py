@@ -67,7 +67,10 @@ def get(object_refs: Any, *, timeout: float | None = None) -> Any:
         if not isinstance(ref, ObjectRef):
             raise TypeError(f"Attempting to call `get` on the value {ref!r}, which is not an ray.ObjectRef.")
     _check_timeout(timeout)
-    pending = [future for ref in refs if not (future := ref.source()).done()]
+    # One that has failed already ends the wait at once.
+    pending = [
+        future for ref in refs if not (future := ref.source()).done() or future.exception() is not None
+    ]
     if pending:
         if timeout != 0:
             step_aside()

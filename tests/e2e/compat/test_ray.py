@@ -159,8 +159,10 @@ def test_wait_and_timeouts():
     assert ray.wait([]) == ([], [])
     with pytest.raises(exceptions.GetTimeoutError):
         ray.get(slow, timeout=0.05)
-    with pytest.raises(KeyError):
-        ray.get([slow, fail.remote(KeyError())])
+    failed = fail.remote(KeyError())
+    for _ in range(2):  # the second time it has failed before the wait begins
+        with pytest.raises(KeyError):
+            ray.get([slow, failed])
 
 
 def test_an_error_is_of_its_own_class_through_dependencies_and_nesting():
