@@ -115,8 +115,10 @@ def _measure_at(core: int, measure: Callable[[], float]) -> float:
 
 
 def _loop_s() -> float:
-    start = time.perf_counter()
+    """Return the processor time of a short loop: on a busy machine most of its elapsed time is waiting."""
+    start, start_cpu = time.perf_counter(), time.thread_time()
     total = 0
     for number in range(_LOOPS):
         total = (total + number * 7) & 0xFFFF
-    return max(time.perf_counter() - start, 1e-6)
+    cpu_s, elapsed_s = time.thread_time() - start_cpu, time.perf_counter() - start
+    return max(min(cpu_s or elapsed_s, elapsed_s), 1e-6)  # some systems count processor time in coarse ticks

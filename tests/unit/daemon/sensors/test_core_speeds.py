@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import os
+from itertools import count
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -58,3 +60,10 @@ def test_where_the_system_says_nothing_one_core_is_measured(tmp_path: Path) -> N
     assert measure_cores(0.0, run, tmp_path).mean == round(runs[0], 3)
     assert 0.001 < runs[0] < 100
     assert len(runs) == 1
+
+
+@pytest.mark.parametrize(("cpu_s", "speed"), [(0.001, 1.0), (0.0, 0.25), (0.01, 0.25)])
+def test_waiting_for_the_processor_does_not_count_unless_its_clock_is_coarse(cpu_s, speed, monkeypatch):
+    clocks = SimpleNamespace(perf_counter=count(0.0, 0.004).__next__, thread_time=count(0.0, cpu_s).__next__)
+    monkeypatch.setattr("swarm.daemon.sensors.core_speeds.time", clocks)
+    assert measure_core() == pytest.approx(speed)
