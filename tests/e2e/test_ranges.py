@@ -145,8 +145,16 @@ def test_items_are_arguments_wherever_they_are(mesh, tmp_path):
     assert calls(tmp_path) == Counter(range(8000))
 
 
+@pytest.fixture
+def one_node():
+    with swarm.local(nodes=1, cores=2) as opened:
+        yield opened
+
+
 @pytest.mark.parametrize("retries", [0, 2])
-def test_an_error_keeps_its_type_traceback_and_retries(mesh, tmp_path, retries):
+def test_an_error_keeps_its_type_traceback_and_retries(one_node, tmp_path, retries):
+    mesh = one_node  # an item gets one more retry if it is moved to another node
+
     def lookup(number):
         return {}[number]
 
