@@ -12,7 +12,7 @@ AGREED_WITHIN_S = 20.0
 WORKS_WITHIN_S = 30.0
 PROBES_WATCHED = 10
 
-# Tasks that take long enough to be spread over all nodes that take orders.
+# Four tasks are pinned to the hidden node: placement leaves it idle if its benchmark came out slow.
 PROGRAM = """
 import time
 import swarm
@@ -22,7 +22,8 @@ def wait(number):
     return number
 
 with swarm.connect() as mesh:
-    print(sum(future.result(timeout=100) for future in mesh.map(wait, range(24))))
+    futures = mesh.map(wait, range(20)) + mesh.options(tags=["node=hidden"]).map(wait, range(20, 24))
+    print(sum(future.result(timeout=100) for future in futures))
 """
 
 

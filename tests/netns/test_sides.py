@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import time
 from collections.abc import Sequence
 from typing import Any
@@ -21,7 +22,7 @@ HEALED_WITHIN_S = 30.0
 
 # Twenty tasks whose answer is known.
 PROGRAM = """
-import json, time
+import json, os, time
 import swarm
 
 def square(number):
@@ -30,7 +31,7 @@ def square(number):
 
 with swarm.connect(name={name!r}) as mesh:
     squares = mesh.map(square, range(20))
-    print("submitted", flush=True)
+    os.write(1, b"submitted\\n")
     print(json.dumps(sum(future.result(timeout=100) for future in squares)), flush=True)
 """
 ANSWER = sum(number * number for number in range(20))
@@ -52,7 +53,9 @@ class Mesh:
         invitation = new_invitation("sides", [each.address for each in self.nodes], self._secret)
         program = node.host.spawn(node.host.python, str(script), environment={"SWARM_MESH": invitation})
         assert program.stdout is not None
-        assert program.stdout.readline() == "submitted\n", program.communicate()[1]
+        # Unbuffered: `readline` may take in the answer as well, which `communicate` would then miss.
+        said = os.read(program.stdout.fileno(), len(b"submitted\n"))
+        assert said == b"submitted\n", program.communicate()[1]
         return program
 
 

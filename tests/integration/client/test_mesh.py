@@ -337,7 +337,6 @@ def test_whoever_waits_is_told_once_why_a_job_stands_still(monkeypatch: pytest.M
     fake = FakeMesh("a")
     fake.is_working, fake.reason = False, "waiting: no node fits"
     mesh = opened(fake)
-    future = mesh.submit(max, 1, 2, cpus=100)
 
     def go_on() -> None:
         fake.is_working = True
@@ -352,9 +351,9 @@ def test_whoever_waits_is_told_once_why_a_job_stands_still(monkeypatch: pytest.M
             timer.start()
 
     monkeypatch.setattr(sys.stderr, "write", hear)
-    future.result(30)
-    mesh.close()
+    mesh.submit(max, 1, 2, cpus=100).result(30)
     timer.join()
+    mesh.close()
     assert told == ["swarm: waiting: no node fits\n"]
 
 
@@ -367,8 +366,6 @@ def test_whoever_waits_is_told_why_no_node_answers(monkeypatch: pytest.MonkeyPat
     job = new_job(mesh, "left", is_session=False)
     job.builder.add_call(max, (1, 2), {}, make_options(), "max")
     job.is_complete = True
-    mesh.in_session(lambda: fake.kill("a"))
-    mesh.start_job(job)
     told: list[str] = []
 
     def hear(text: str) -> None:
@@ -376,6 +373,8 @@ def test_whoever_waits_is_told_why_no_node_answers(monkeypatch: pytest.MonkeyPat
         fake.dead.clear()
 
     monkeypatch.setattr(sys.stderr, "write", hear)
+    mesh.in_session(lambda: fake.kill("a"))
+    mesh.start_job(job)
     mesh.wait_accepted(job)
     assert told == ["swarm: the node of this computer stands aside: no space left\n"]
     mesh.close(cancel=True)

@@ -298,9 +298,11 @@ def test_printed_and_raw_output_is_streamed(tmp_path: Path) -> None:
         return "done"
 
     async def test(h: Harness) -> None:
+        # Otherwise the second task begins after 50 ms, and gets the raw output that a busy node has not read.
+        await h.value(h.call(lambda: vars(sys.modules["swarm.exec.ipc.outbox"]).update(_RAW_PATIENCE_S=60.0)))
         first, second = h.call(talk), h.call(lambda: print("second"))
         h.pool.run_nowait(0, [first, second])
-        await h.wait(lambda: len(h.results) == 2)
+        await h.wait(lambda: second.handle in h.results)
         out = h.output[first.handle]
         said = ["printed é\n".encode(), b"no newline", b"\xff\n", b"raw out\n", b"from a child\n"]
         assert [out[1].count(piece) for piece in said] == [1] * len(said)  # the pipe has an order of its own

@@ -84,12 +84,12 @@ def test_a_write_of_much_has_longer(journal: HangingJournal) -> None:
 def test_a_disk_that_is_always_slow_has_longer(journal: HangingJournal) -> None:
     """Else a poor SD card seems to hang whenever the log is brought into the main file."""
     times = iter([0.0, 4.0, 4.0, 4.0])
+    thread = JournalThread(journal, times.__next__)
+    journal.goes_on.set()
+    trio.run(thread.commit, [ROW], True)  # on the real clock: the other would skip ahead of a real sync
+    journal.goes_on.clear()
 
     async def scenario() -> None:
-        thread = JournalThread(journal, times.__next__)
-        journal.goes_on.set()
-        await thread.commit([ROW], True)
-        journal.goes_on.clear()
         began = trio.current_time()
         with pytest.raises(StorageError, match="the disk hangs"):
             await thread.commit([ROW], True)

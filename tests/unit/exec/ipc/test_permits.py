@@ -67,8 +67,8 @@ def test_more_than_a_pipe_holds(ends: Ends) -> None:
 
 
 def test_the_end_is_told_to_an_executor_that_waits(ends: Ends) -> None:
-    threading.Timer(0.05, ends.node.close).start()
     assert ends.executor.take() == 0
+    threading.Timer(0.05, ends.node.close).start()
     ends.executor.wait()
     assert ends.executor.take() == -1
     os.close(ends.theirs)
