@@ -34,16 +34,14 @@ pytestmark = needs_lab("mount")
 
 ONE_MESH_WITHIN_S = 30.0
 OTHER_TESTS = (
-    *(
-        "executors_death",
-        "executors_programs",
-        "executors_python",
-        "http",
-        "local_api",
-        "peers",
-        "tls",
-        "udp",
-    ),
+    "daemon/test_local_api.py",
+    "exec/test_death.py",
+    "exec/test_programs.py",
+    "exec/test_python.py",
+    "net/test_http.py",
+    "net/test_peers.py",
+    "net/test_tls.py",
+    "net/test_udp.py",
 )
 """Of tests/integration."""
 
@@ -198,7 +196,7 @@ def test_tests_of_executors_and_network_pass_there(lab: Lab, pytestconfig: pytes
         root = Path(__file__).resolve().parents[2]
         known = clean_environment().get("PYTHONPATH", "")
         words = ["-q", "-c", str(pytestconfig.inipath), "--rootdir", str(root), "-p", "no:cacheprovider"]
-        tests = [str(root / "tests/integration" / f"test_{name}.py") for name in OTHER_TESTS]
+        tests = [str(root / "tests/integration" / name) for name in OTHER_TESTS]
         there = place.host.spawn(
             place.host.python,
             *["-m", "pytest", *words, *tests],
