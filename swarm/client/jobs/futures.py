@@ -175,7 +175,7 @@ class BaseFuture(Reference, Generic[T]):
         self.ran: tuple[str, float] | None = None
         self._outcome: Output | SwarmError | None = None
         self._callbacks: list[Callable[[Any], object]] | None = None
-        self._wakers: tuple[Callable[[Any], object], ...] = ()
+        self._wakers: tuple[Callable[[Any], object], ...] | list[Callable[[Any], object]] = ()
         self._value: Any = _NOT_LOADED
         self._is_read = False
 
@@ -263,8 +263,10 @@ class BaseFuture(Reference, Generic[T]):
         """Forget a waker, if it has not run yet."""
         with _lock:
             if waker in self._wakers:
-                position = self._wakers.index(waker)
-                self._wakers = self._wakers[:position] + self._wakers[position + 1 :]
+                if isinstance(self._wakers, list):
+                    self._wakers.remove(waker)
+                else:
+                    self._wakers = ()
 
     def __getitem__(self, name: str | int) -> BaseFuture[Any]:
         """Return the future of another output: a program's file by name, or an output by number.
@@ -624,14 +626,22 @@ class Future(BaseFuture[T], concurrent.futures.Future[T]):
 
 
 def _add_waker(futures: Iterable[BaseFuture[Any]], waker: Callable[[Any], object]) -> None:
-    """Do `add_waker` for each future. They share one tuple, or the collector would have a million more."""
+    """Do `add_waker` for each future.
+
+    Those with no other waker share one tuple, or the collector would have a million more objects. The others
+    have a list each, because thousands may wait for one future and a tuple would be copied for each.
+    """
     wakers, done = (waker,), []
     with _lock:
         for future in futures:
-            if future._outcome is None:
-                future._wakers += wakers
-            else:
+            if future._outcome is not None:
                 done.append(future)
+            elif not future._wakers:
+                future._wakers = wakers
+            elif isinstance(future._wakers, list):
+                future._wakers.append(waker)
+            else:
+                future._wakers = [*future._wakers, waker]
     for future in done:
         waker(future)
 

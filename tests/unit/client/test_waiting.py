@@ -151,3 +151,29 @@ def test_gather_loads_results_early_and_still_takes_those_that_replace_them(valu
         finally:
             give(late, "c")
     assert gathered.result() == ["B", "C"]
+
+
+def test_another_waker_of_a_future_does_not_copy_those_that_it_has():
+    (future,) = made(1)
+    woken: list[object] = []
+    for _ in range(1000):
+        future.add_waker(woken.append)
+    before = future._wakers
+    future.add_waker(woken.append)
+    future.remove_waker(woken.append)
+    assert future._wakers is before
+    end(future)
+    assert woken == [future] * 1000
+
+
+def test_futures_that_are_awaited_together_keep_their_other_wakers_apart():
+    first, second, third = everything = made(3)
+    woken: list[object] = []
+    end(third)
+    completed = as_completed(everything, 60)
+    assert next(completed) is third
+    first.add_waker(woken.append)
+    second.remove_waker(woken.append)
+    end(second)
+    end(first)
+    assert (list(completed), woken) == ([second, first], [first])
