@@ -68,7 +68,7 @@ class LocalNodes:
         self._count = count
         self._process = os.getpid()
         self._cores = cores if cores is not None else max(1, (os.cpu_count() or 1) // count)
-        self._tags = tuple(arguments)
+        self._tags = (arguments,) if isinstance(arguments, str) else tuple(arguments)
         self._resources = tuple(resource_words(resources_of(resources, "resources")))
         self._starting: Starting | None = None
         self.invitation: Invitation

@@ -44,3 +44,9 @@ def test_a_forked_child_stops_no_nodes(tmp_path: Path, monkeypatch: pytest.Monke
     assert nodes.homes[0].root.exists()
     nodes.stop()
     assert not (tmp_path / "home").exists()
+
+
+def test_a_single_tag_is_not_split_into_its_letters(tmp_path):
+    nodes = LocalNodes(1, arguments="gpu")
+    nodes.homes = [Home(tmp_path)]
+    assert nodes._options(0).tag == ("gpu",)
