@@ -158,7 +158,7 @@ class LocalNodes:
             name=f"local-{number + 1}",
             listen=_LOOPBACK,
             no_multicast=True,
-            cores=f"{self._cores:g}",
+            cores=str(self._cores),
             tag=self._tags,
             resource=self._resources,
             temporary=True,

@@ -144,6 +144,11 @@ def test_nothing_is_left_of_a_program_that_a_test_did_not_wait_for() -> None:
     wait_for(lambda: not is_running(pid), 10.0, "the end of what it started")
 
 
+def test_a_faulty_number_of_cores_is_named():
+    with pytest.raises(StartFailed, match="two"):
+        LocalNodes(1, "two").start()
+
+
 def test_a_local_node_that_cannot_start_ends_its_siblings():
     nodes = LocalNodes(3)
     nodes.launch()
