@@ -133,7 +133,7 @@ def test_a_host_without_a_node_finds_services_too(pair: Pair) -> None:
     folder = pair.folders[1]
     folder.mkdir(exist_ok=True)
     (folder / "x").write_text('{"id": "db", "params": {"size": 5}}')
-    outside = ("--mesh", pair.invitation)
+    outside = ("--mesh", pair.nodes[0].ask("invite")["invitation"])  # it may have another port by now
     wait_for(lambda: pair.names(*outside, "--service", "db") == ["two"], 10.0, "a dropped file")
     assert pair.names(*outside, "--service", "db", "--param", "size=5") == ["two"]
     assert pair.names(*outside, "--service", "db", "--param", "size=6") == []
