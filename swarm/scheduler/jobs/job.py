@@ -439,9 +439,7 @@ class Job:
         self._end(task, FAILED, failure)
         if self.fails_whole and not self.reason:
             self.reason = f"task {task.spec.name} failed: {failure.message}"
-            for other in self.tasks.scan():
-                if not other.is_final():
-                    self._end(other, CANCELLED, None)
+            self._cancel_rest()
             return
         stack = [task]
         while stack:
@@ -457,9 +455,19 @@ class Job:
         self.is_cancelled = True
         self.changed = True
         self.reason = self.reason or reason
-        for task in self.tasks.scan():
+        self._cancel_rest()
+
+    def _cancel_rest(self) -> None:
+        """Cancel all that is not final, without unpacking: a million tasks would take longer than a lease."""
+        self.tasks.cancel_packed()
+        for task in self.tasks.unpacked():
             if not task.is_final():
-                self._end(task, CANCELLED, None)
+                self._stop_all(task)
+                task.state, task.ahead, task.failure = CANCELLED, False, None
+            if task.consumers_left:
+                task.consumers_left = 0
+                self.release_if_idle(task)
+        self.cancelled, self.ready_count = len(self.tasks) - self.done - self.failed, 0
 
     def _end(self, task: Task, state: int, failure: Failure | None) -> None:
         self._stop_all(task)

@@ -21,6 +21,7 @@ from swarm.wire.job_part import JobPart, PartRows
 _ROW: Final = struct.Struct("<B?IIIId")
 """`state`, `is_kept`, `klass`, `number`, `waiting_count`, `consumers_left` and `rank` of a task."""
 _ROW_BYTES: Final = 26
+_CONSUMERS_AT: Final = 14
 _NO_END: Final = 2**32
 EDGES_MAX: Final = 256
 """A task with more inputs or dependents is not packed: each of them would unpack all the others."""
@@ -62,6 +63,12 @@ class _Columns:
             task.dependents = cast("list[int]", unpack_untrusted(self._dependents[at]))
             self._dependents[at] = b""
         return task
+
+    def cancel(self) -> None:
+        count = len(self._dependents)
+        self._rows[::_ROW_BYTES] = bytes([CANCELLED]) * count
+        for at in range(_CONSUMERS_AT, _CONSUMERS_AT + 4):
+            self._rows[at::_ROW_BYTES] = bytes(count)
 
     def row(self, index: int) -> tuple[int, bool, int, int, int, int, float]:
         return _ROW.unpack_from(self._rows, (index - self._first) * _ROW_BYTES)
@@ -178,6 +185,11 @@ class TaskTable:
             self._firsts.append(part.first_task)
             for task in tasks:
                 self._pack(task)
+
+    def cancel_packed(self) -> None:
+        """Let all packed tasks be cancelled and have no consumers."""
+        for columns in self._columns:
+            columns.cancel()
 
     def mark(self) -> int:
         """Return what `repack` takes to pack the tasks that are unpacked from now on."""

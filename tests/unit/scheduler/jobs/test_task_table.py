@@ -3,9 +3,11 @@
 import random
 from dataclasses import replace
 
+import msgpack
 import pytest
+from msgpack import unpackb
 
-from swarm.scheduler.jobs.task_states import Task
+from swarm.scheduler.jobs.task_states import CANCELLED, Task
 from swarm.scheduler.jobs.task_table import EDGES_MAX, TaskTable
 from swarm.wire.job_part import Hints, PartRows, TaskOptions, TaskSpec, job_part_untrusted
 from swarm.wire.messages import JOB_RELEASE, KIND_PROGRAM
@@ -85,6 +87,18 @@ def test_waiting_tasks_stay_packed_through_questions_losses_and_a_cancel(shape):
     env.ask("cancel", job=JOB)
     assert (env.job().verdict, env.job().cancelled) == ("cancelled", 299)
     assert env.job().tasks.packed_count > 250
+
+
+@pytest.mark.parametrize("shape", SHAPES)
+def test_a_cancel_reads_no_packed_task(shape, monkeypatch):
+    """Reading a million takes so long that the leader loses its lease."""
+    job = leader_of(SHAPES[shape], 10, 100).job()
+    packed_count, reads = job.tasks.packed_count, []
+    monkeypatch.setattr(msgpack, "unpackb", lambda *given, **more: reads.append(1) or unpackb(*given, **more))
+    job.cancel("cancelled")
+    assert (reads, job.tasks.packed_count, job.ready_count) == ([], packed_count, 0)
+    assert job.is_complete()
+    assert {(one.state, one.consumers_left) for one in job.tasks.scan()} == {(CANCELLED, 0)}
 
 
 def test_a_new_leader_packs_what_it_reads_from_the_record():
