@@ -83,8 +83,10 @@ class Explainer:
 
     def _label(self, task: Task) -> str:
         """Return the name of a task as `swarm job` lists it: with its number if others have that name."""
+        if self._job.tasks.packed_count:  # too many to look
+            return f"{task.spec.name}#{task.number}"
         if not self._name_counts:
-            for other in self._job.tasks.scan():
+            for other in self._job.tasks.unpacked():
                 if not other.is_data:
                     self._name_counts[other.spec.name] = self._name_counts.get(other.spec.name, 0) + 1
         name = task.spec.name

@@ -86,7 +86,8 @@ class Archivist:
 
     def note_end(self, job: Job, is_watched: bool) -> None:
         """Take that a job has ended. A Python client that waits gets the small values by that."""
-        kinds = [task.spec.kind for task in job.tasks.scan()] if keep_of(job, self._config) else []
+        is_asked = keep_of(job, self._config) > 0 and not job.tasks.packed_count  # those take long to read
+        kinds = [task.spec.kind for task in job.tasks.unpacked()] if is_asked else []
         if is_watched and kinds and all([kind in (KIND_DATA, KIND_PYTHON) for kind in kinds]):
             results = [ref for ref in large_objects(job) if job.tasks[ref.task].is_kept]
             self._unfetched[job.job] = {(ref.task, ref.output): True for ref in results}

@@ -15,8 +15,8 @@ from tests.unit.scheduler.scheduler_builder import JOB, ONE, call, data, part, t
 from tests.unit.scheduler.scheduler_env import CONFIG, SchedulerEnv, new_leader
 
 
-def leader_of(specs, unpacked_max, part_size, **meta):
-    env = SchedulerEnv(2, config=replace(CONFIG, unpacked_tasks_max=unpacked_max))
+def leader_of(specs, unpacked_max, part_size, keep_s=CONFIG.keep_s, **meta):
+    env = SchedulerEnv(2, config=replace(CONFIG, unpacked_tasks_max=unpacked_max, keep_s=keep_s))
     firsts = range(0, len(specs), part_size)
     for number, first in enumerate(firsts):
         blob = part(*specs[first : first + part_size], first=first, **meta).to_wire()
@@ -90,14 +90,17 @@ def test_waiting_tasks_stay_packed_through_questions_losses_and_a_cancel(shape):
 
 
 @pytest.mark.parametrize("shape", SHAPES)
-def test_a_cancel_reads_no_packed_task(shape, monkeypatch):
+def test_a_question_and_a_cancel_do_not_read_all_packed_tasks(shape, monkeypatch):
     """Reading a million takes so long that the leader loses its lease."""
-    job = leader_of(SHAPES[shape], 10, 100).job()
-    packed_count, reads = job.tasks.packed_count, []
+    env = leader_of(SHAPES[shape], 10, 100, keep_s=3600.0)
+    job, reads = env.job(), []
+    packed_count = job.tasks.packed_count
+    monkeypatch.setattr("tests.unit.scheduler.scheduler_env.check_scheduler", lambda _: None)  # it reads all
     monkeypatch.setattr(msgpack, "unpackb", lambda *given, **more: reads.append(1) or unpackb(*given, **more))
-    job.cancel("cancelled")
-    assert (reads, job.tasks.packed_count, job.ready_count) == ([], packed_count, 0)
-    assert job.is_complete()
+    env.ask("job", job=JOB, task=1)
+    env.ask("cancel", job=JOB)
+    assert len(reads) < 10 < packed_count - 10 < job.tasks.packed_count
+    assert (job.verdict, job.ready_count) == ("cancelled", 0)
     assert {(one.state, one.consumers_left) for one in job.tasks.scan()} == {(CANCELLED, 0)}
 
 
