@@ -47,7 +47,8 @@ with socket.socket(socket.AF_PACKET, socket.SOCK_RAW, socket.htons(3)) as wire:
         if not found:
             end = time.monotonic() + given["seconds"]
         found.append(frame[start + 8 : start + int.from_bytes(frame[start + 4 : start + 6], "big")].hex())
-print(json.dumps(found))
+with open(1, "w", closefd=False) as output:  # unbuffered, it would lose the rest of an interrupted write
+    json.dump(found, output)
 """
 
 # Sends what each line has to each target, and counts the bytes both ways: host -> [sent, heard, answers].
