@@ -5,7 +5,8 @@
 PYTHON has the release installed without compilation (SWARM_MYPYC=0), and SOURCE is its source tree. Write
 tests/release/VERSION/names.txt first, starting from that of the release before. Beside it this writes
 interface.json (names, parameters, commands), home.tar.gz (a home with jobs) and reports.json (JSON fields).
-The tests describe the current build with the same functions.
+The tests describe the current build with the same functions. Recording takes six minutes, because it waits
+for the node to archive a job.
 """
 
 from __future__ import annotations
@@ -19,6 +20,7 @@ import pkgutil
 import re
 import shutil
 import socket
+import sqlite3
 import subprocess
 import sys
 import tarfile
@@ -35,18 +37,18 @@ from swarm.cli.main import cli
 
 RELEASES = Path(__file__).resolve().parents[1] / "tests" / "release"
 PROTOCOLS = ("__aenter__", "__aiter__", "__await__", "__call__", "__enter__", "__getitem__", "__iter__")
-INTERNAL = re.compile(r"\b(ClientJob|JobBuilder|LocalNodes|Owner|TaskOptions|Transport)\b")
+INTERNAL = re.compile(r"\b(ClientJob|FutureJob|JobBuilder|LocalNodes|Owner|TaskOptions|Transport)\b")
 """A method that takes or returns one of these is not for users, though its name has no underscore."""
 PLUMBING = re.compile(
     "engine|failure|fetch_output|fetched|in_session|leave_behind|map_with|node_name|run_trio|settle"
-    "|shows_output|use_environment|wake"
+    "|shows_output|use_environment|wake|add_work|follow_job|make_future|is_private"
 )
 """Nor are these members, by which the parts of the client call each other."""
 REPORTS = (
     "status", "nodes", "jobs", "job {finished}", "job {finished} 1", "job {unfinished}",
     "results {finished}", "logs {script}", "attach {unfinished}", "events", "policy", "key list", "invite",
     "service publish demo", "service list", "pause", "resume", "submit --command -- true",
-    "run --all -- true", "stop",
+    "run --all -- true", "actors --all", "credit", "stop",
 )  # fmt: skip
 SCRIPT = "import swarm\nwith swarm.connect() as mesh:\n    print(sum(mesh.gather(mesh.map(abs, [-3]))))\n"
 # Under a relative name and as nobody in particular: nothing of the recording machine gets into the home.
@@ -216,19 +218,33 @@ def reports(home: Path) -> dict[str, list[str]]:
     return {command: sorted(fields(value)) for command, value in found.items()}
 
 
+def wait_for_row(home: Path, table: str) -> None:
+    print(f"waiting for a row in the journal's table {table}", file=sys.stderr)
+    while True:
+        with contextlib.closing(sqlite3.connect(f"file:{home}/journal.db?mode=ro", uri=True)) as journal:
+            if journal.execute("SELECT 1 FROM rows WHERE tab = ?", (table,)).fetchone():
+                return
+        time.sleep(1)
+
+
 def write_home(home: Path) -> None:
-    """Let the release write a home: jobs that are finished and not, a policy, and a key that was rotated."""
-    for name in ("stored_jobs.py", "stored_module.py"):
+    """Let the release write a home: jobs in every stored form, a policy, and a key that was rotated."""
+    for name in ("stored_jobs.py", "stored_module.py", "stored_state.py"):
         shutil.copy(RELEASES / name, home.parent)
     (home.parent / "script.py").write_text(SCRIPT, encoding="utf-8")
-    join(home, "--new --name stored --no-multicast --listen 127.0.0.1 --preset local --cores 1")
+    join(home, "--new --name stored --no-multicast --listen 127.0.0.1 --preset local --cores 4")
     ask(home, "policy set frozen_s=77 upload_rate=5000000")
     ask(home, "key rotate")
+    run(home, "-c", SUBMIT, "stored_state.py", "archived")
+    wait_for_row(home, "archived")
     run(home, "-c", SUBMIT, "stored_jobs.py")
     run(home, "-c", SUBMIT, "swarm", "submit", "--detach", "--name=script", "--tag=gate=open", "script.py")
-    while sum(job["tasks"]["done"] for job in ask(home, "jobs")) < 2:
-        time.sleep(0.2)  # the first task of the unfinished job is to be done
+    run(home, "-c", SUBMIT, "stored_state.py", "running")
+    wait_for_row(home, "task_checkpoints")
+    while not any(job["name"] == "unfinished" and job["tasks"]["done"] for job in ask(home, "jobs")):
+        time.sleep(0.2)
     facts = {"node": ask(home, "status")["node"], "key": ask(home, "key list")["keys"][0]["fingerprint"]}
+    facts["session"] = json.loads(run(home, "-c", SUBMIT, "stored_state.py", "session"))
     (home.parent / "facts.json").write_text(json.dumps(facts), encoding="utf-8")
     ask(home, "stop")
     (home / "daemon.log").unlink()
@@ -265,7 +281,8 @@ def finish_jobs(home: Path) -> None:
     """Start the node of a recorded home with the tag that its jobs wait for, and wait for them."""
     join(home, "--tag gate=open")
     for job in ask(home, "jobs"):
-        run(home, "-m", "swarm", "attach", job["job"])
+        if job["name"] in ("finished", "unfinished", "script"):
+            run(home, "-m", "swarm", "attach", job["job"])
 
 
 def write_json(path: Path, value: dict[str, Any]) -> None:

@@ -3,13 +3,30 @@
 import json
 import os
 import runpy
+import shutil
+import subprocess
 from pathlib import Path
 from types import SimpleNamespace
 
+import pytest
+
 ROOT = Path(os.environ.get("SWARM_REPOSITORY", Path(__file__).resolve().parents[2]))
 RELEASES = sorted(path.parent for path in Path(__file__).parent.glob("*/interface.json"))
+COMMITS = {"0.1.0": "1df7a69", "0.2.0": "f2be37a7"}
 recorder = SimpleNamespace(**runpy.run_path(str(ROOT / "tools" / "record_release.py")))
 
 
 def read(path):
     return json.loads(path.read_text(encoding="utf-8"))
+
+
+def environment_of(version, folder):
+    """Unpack a release from the git history, and return the variables under which a process runs it."""
+    if shutil.which("git") is None:
+        pytest.skip("git is not installed")
+    command = ["git", "-C", ROOT, "archive", COMMITS[version], "swarm"]
+    archive = subprocess.run(command, capture_output=True, check=False)
+    if archive.returncode:
+        pytest.skip(f"this copy of the repository lacks release {version} (commit {COMMITS[version]})")
+    subprocess.run(["tar", "-x", "-C", folder], input=archive.stdout, check=True)
+    return {"PYTHONPATH": str(folder)}

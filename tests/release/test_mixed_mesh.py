@@ -1,17 +1,14 @@
 """Nodes and clients of 0.1.0 and of this build in one mesh: a task runs, or says what to upgrade."""
 
 import os
-import shutil
-import subprocess
 
 import pytest
 
 from tests.mesh_processes import Host, agreed_leader, finished_json, finished_well, free_port, wait_for
-from tests.release.recorded import ROOT
+from tests.release.recorded import environment_of
 
 pytestmark = [pytest.mark.e2e, pytest.mark.slow]
 
-COMMIT = "1df7a69"
 CLIENT = """
 import dataclasses, json, operator, sys, swarm, swarm.builtins
 
@@ -52,16 +49,7 @@ print(json.dumps(found, default=lambda point: point.x))
 @pytest.fixture(scope="module")
 def environments(tmp_path_factory):
     """Return the variables under which a process is of 0.1.0, and of this build."""
-    if shutil.which("git") is None:
-        pytest.skip("git is not installed")
-    archive = subprocess.run(
-        ["git", "-C", ROOT, "archive", COMMIT, "swarm"], capture_output=True, check=False
-    )
-    if archive.returncode:
-        pytest.skip(f"this copy of the repository lacks release 0.1.0 (commit {COMMIT})")
-    folder = tmp_path_factory.mktemp("release")
-    subprocess.run(["tar", "-x", "-C", folder], input=archive.stdout, check=True)
-    return {"old": {"PYTHONPATH": str(folder)}, "new": {}}
+    return {"old": environment_of("0.1.0", tmp_path_factory.mktemp("release")), "new": {}}
 
 
 @pytest.fixture

@@ -1,10 +1,12 @@
 """What a release stored opens whole, its jobs finish, and the commands report the same JSON fields."""
 
 import json
+import pickle
 
 import pytest
 
-from tests.mesh_processes import Host, clean_environment, wait_for
+import swarm
+from tests.mesh_processes import Host, clean_environment, free_port, wait_for
 from tests.release.recorded import RELEASES, read, recorder
 
 pytestmark = [pytest.mark.e2e, pytest.mark.slow]
@@ -23,12 +25,19 @@ def stored(request, monkeypatch):
         host.close()
 
 
-def saved_result(node, name):
-    job = next(job["job"] for job in node.ask("jobs") if job["name"] == name)
-    folder = node.host.folder / name
+def job_named(node, name):
+    return next(job for job in node.ask("jobs") if job["name"] == name)
+
+
+def saved_results(node, name):
+    job, folder = job_named(node, name)["job"], node.host.folder / name
     recorder.run(node.home.root, "-m", "swarm", "results", job, "-o", str(folder))
-    [file] = folder.iterdir()
-    return file.read_bytes()
+    return sorted(file.read_bytes() for file in folder.iterdir())
+
+
+def saved_result(node, name):
+    [content] = saved_results(node, name)
+    return content
 
 
 def test_a_stored_home_opens_and_finishes(stored):
@@ -56,3 +65,30 @@ def test_a_stored_home_opens_and_finishes(stored):
     node.host.spawn(node.host.python, "-P", "-m", "swarm.daemon", "--home", str(home))  # as service files do
     wait_for(lambda: len(node.ask("jobs")) >= len(jobs), what="the jobs after a restart")
     assert saved_result(node, "finished") == bytes(range(256)) * 8192
+
+
+@pytest.mark.parametrize("stored", RELEASES[1:], ids=lambda path: path.name, indirect=True)
+def test_archives_checkpoints_actors_and_quorums_open(stored, monkeypatch):
+    _, node = stored
+    home, session = node.home.root, read(node.host.folder / "facts.json")["session"]
+    recorder.join(home, "--tag gate=open")
+    monkeypatch.setenv("SWARM_HOME", str(home))
+
+    with swarm.connect() as mesh:
+        early, gated = (mesh.borrow(shared) for shared in pickle.loads(bytes.fromhex(session["futures"])))
+        assert (early.result(timeout=60), gated.result(timeout=60)) == (bytes(5000), 5000)
+        assert mesh.get_actor("visits").add().result(timeout=60) == 41, "it restarts from its constructor"
+    counts = [(job["tasks"]["total"], job["tasks"]["done"]) for job in node.ask("jobs")]
+    assert (session["tasks"], session["tasks"]) in counts, "the checkpoint counts the tasks that it forgot"
+
+    archived = job_named(node, "archived")
+    assert (archived["state"], archived["attempts"]) == ("done", 2)
+    assert saved_results(node, "archived") == [bytes(300_000), b"small"]
+    assert "kept in the archive" in recorder.run(home, "-m", "swarm", "logs", archived["job"])
+
+    assert job_named(node, "quorum")["state"] == "running"
+    second = node.host.node("second", *f"--no-multicast --listen 127.0.0.1 --port {free_port()}".split())
+    second.join(recorder.ask(home, "invite")["invitation"])
+    for name in ("quorum", "resumed"):
+        wait_for(lambda name=name: job_named(node, name)["state"] == "done", 60, f"the end of {name}")
+        assert saved_result(node, name) == b"42"

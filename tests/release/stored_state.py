@@ -1,0 +1,74 @@
+"""Makes a recorded home hold archives, checkpoints, actors and quorums; run by tools/record_release.py."""
+
+import json
+import os
+import pickle
+import sys
+import time
+
+import networkx as nx
+
+import swarm
+
+
+class Counter:
+    def __init__(self, start):
+        self.count = start
+
+    def add(self):
+        self.count += 1
+        return self.count
+
+
+def speak(data):
+    print("kept in the archive")
+    return data
+
+
+def resume():
+    state = swarm.this_task().restored
+    if state is None:
+        swarm.checkpoint({"step": 41})
+        time.sleep(3600)
+    return str(state["step"] + 1).encode()
+
+
+def graph_of(**tasks):
+    graph = nx.DiGraph()
+    for name, task in tasks.items():
+        graph.add_node(name, task=task)
+    return graph
+
+
+def archived(mesh):
+    graph = graph_of(small=swarm.task(speak, b"small"), large=swarm.task(bytes, 300_000))
+    job = mesh.run_graph(graph, name="archived")
+    job.wait()
+    return job
+
+
+def running(mesh):
+    assert mesh.options(name="visits", detached=True, max_restarts=-1).actor(Counter, 40).add().result() == 41
+    # With one node, the job has one of the two answers that it needs.
+    agreed = mesh.run_graph(graph_of(answer=swarm.task(bytes, [52, 50], quorum=2)), name="quorum")
+    return agreed, mesh.run_graph(graph_of(long=swarm.task(resume)), name="resumed")
+
+
+def session(mesh):
+    """Compute until the session has a checkpoint, and die with shared futures from before it."""
+    early = mesh.submit(bytes, 5000)
+    gated = mesh.options(tags=["gate=open"]).submit(len, early)
+    shared = [mesh.share(early), mesh.share(gated)]
+    count = 2
+    while early.job.checkpoint_part < 0:
+        count += len(swarm.gather([mesh.submit(len, os.urandom(10) * 3000) for _ in range(20)]))
+    late = mesh.submit(abs, -1)
+    late.result()
+    time.sleep(3)  # the journal is written behind
+    print(json.dumps({"futures": pickle.dumps(shared).hex(), "tasks": count + 1}), flush=True)
+    os._exit(0)
+
+
+if __name__ == "__main__":
+    with swarm.connect() as connected:
+        kept = globals()[sys.argv[1]](connected)

@@ -1,0 +1,98 @@
+"""A mesh is upgraded from the last release node by node, during the jobs of an old and a new client."""
+
+import json
+
+import pytest
+
+from swarm import __version__
+from tests.mesh_processes import Host, agreed_leader, finished_json, free_port, wait_for
+from tests.release.recorded import RELEASES, environment_of
+
+pytestmark = [pytest.mark.e2e, pytest.mark.slow]
+
+RELEASE = RELEASES[-1].name
+CLIENT = """
+import json, pathlib, sys, time, networkx, swarm
+
+def piece(number):
+    return bytes([number]) * 100_000
+
+def halves(data):
+    return data[:70_000], data[70_000:]
+
+def weigh(parts):
+    return sum(map(sum, parts))
+
+class Counter:
+    def echo(self, value):
+        return value
+
+stop, report = map(pathlib.Path, sys.argv[1:])
+with swarm.connect() as mesh:
+    graph = networkx.DiGraph()
+    graph.add_node("first", task=swarm.task(piece, 7))
+    graph.add_node("last", task=swarm.task(sum, swarm.result_of("first"), tags=["upgraded=last"]))
+    graph.add_edge("first", "last")
+    job = mesh.run_graph(graph)
+    actor = mesh.options(max_restarts=-1).actor(Counter)
+    kept, rounds = mesh.submit(piece, 3), 0
+    while not stop.exists():
+        split = [mesh.options(outputs=2).submit(halves, mesh.submit(piece, n)) for n in range(10)]
+        shared = [pair[0] for pair in split]
+        assert swarm.gather([mesh.submit(weigh, shared) for _ in range(10)]) == [45 * 70_000] * 10
+        assert mesh.submit(weigh, [pair[1] for pair in split] + [kept]).result() == 1_650_000
+        assert sum(swarm.gather(mesh.map(abs, range(1500)))) == 1_124_250
+        assert actor.echo(rounds).result() == rounds
+        rounds += 1
+        with report.open("a") as file:
+            file.write(".")
+        time.sleep(0.2)
+    print(json.dumps([swarm.__version__, job.results()["last"]]))
+"""
+
+
+@pytest.fixture
+def host():
+    made = Host()
+    yield made
+    made.close()
+
+
+@pytest.mark.parametrize("leader_first", [True, False], ids=["leader first", "leader last"])
+def test_a_mesh_is_upgraded_during_jobs(host, tmp_path, leader_first):
+    old = environment_of(RELEASE, tmp_path)
+    nodes, words = [], ["--new"]
+    for name in "abc":
+        nodes.append(
+            host.node(name, *f"--no-multicast --listen 127.0.0.1 --port {free_port()} --cores 1".split())
+        )
+        nodes[-1].begin(*words, environment=old)
+        words = [nodes[-1].wait_ready().get("invitation") or words[0]]
+    leader = wait_for(lambda: agreed_leader(nodes).replace("None", ""), 60)
+    nodes.sort(key=lambda node: (node.name == leader) != leader_first)
+
+    script, stop = host.folder / "client.py", host.folder / "stop"
+    script.write_text(CLIENT)
+    clients = {}
+    for version, environment, node in ((RELEASE, old, nodes[0]), (__version__, {}, nodes[1])):
+        report = host.folder / version
+        report.touch()
+        variables = {**environment, "SWARM_HOME": str(node.home.root)}
+        clients[report] = host.spawn(host.python, str(script), str(stop), str(report), environment=variables)
+
+    def wait_for_a_round():
+        for report, client in clients.items():
+            before = report.stat().st_size
+            wait_for(lambda: report.stat().st_size > before or client.poll() is not None, 90, report.name)  # noqa: B023
+            assert client.poll() is None, client.stderr.read()
+
+    for node in nodes:
+        wait_for_a_round()
+        assert node.ask("status")["version"] == RELEASE
+        node.kill()
+        node.join(*(["--tag", "upgraded=last"] if node is nodes[-1] else []))
+        assert node.ask("status")["version"] == __version__
+    wait_for_a_round()
+    stop.touch()
+    for report, client in clients.items():
+        assert finished_json(client, 90) == [report.name, 700_000], json.dumps(nodes[0].ask("jobs"))
