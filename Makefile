@@ -17,6 +17,7 @@ unexport PYTHONDONTWRITEBYTECODE
 PYTHON ?= python3
 VENV ?= .venv
 PURE ?= $(VENV)-pure
+LOWEST ?= $(VENV)-lowest
 ARGS ?=
 PART ?= 1/1
 BOARDS ?= arm64 armhf armel
@@ -47,7 +48,7 @@ cd $(RUN) && env PYTHONPATH=$(abspath $(RUN)) SWARM_REPOSITORY=$(ROOT) SWARM_EXP
 	$(2)/python -P -m pytest $(PYTEST_ARGUMENTS) $(3) $(ARGS)
 endef
 
-.PHONY: help venv build demo test test-slow check fmt lint types contracts docs tidy unit cores sockets netns e2e pure pure-all parity sim \
+.PHONY: help venv build demo test test-slow check fmt lint types contracts docs tidy unit cores sockets netns e2e pure pure-all lowest parity sim \
 	calibrate bench failover membership soak endure planted model fuzz chaos versions mixed test-phone clean
 
 help:  ## list the targets
@@ -59,7 +60,7 @@ venv: $(VENV)/.dev  ## make the environment with every tool, without swarm itsel
 
 build: $(VENV)/.swarm  ## build the wheel (compiled where a C compiler is) and install it
 
-$(VENV)/.made $(PURE)/.made: %/.made:
+$(VENV)/.made $(PURE)/.made $(LOWEST)/.made: %/.made:
 	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11) and "swarm needs Python 3.11 or later, $(PYTHON) is " + sys.version.split()[0])'
 	@echo "creating the environment $*"
 	@$(PYTHON) -m venv $*
@@ -81,6 +82,13 @@ $(PURE)/.docs: $(PURE)/.runtime
 	@echo "installing Sphinx into $(PURE)"
 	@$(PURE_BIN)/python tools/requirements.py docs > $(PURE)/requirements.txt
 	@$(PURE_BIN)/python $(PIP) install --no-compile -c tools/constraints.txt -r $(PURE)/requirements.txt
+	@touch $@
+
+$(LOWEST)/.dev: $(LOWEST)/.made pyproject.toml tools/constraints.txt tools/requirements.py
+	@echo "installing the lowest allowed versions into $(LOWEST)"
+	@$(LOWEST)/bin/python tools/requirements.py --lowest runtime sensors qr joblib dask > $(LOWEST)/requirements.txt
+	@$(LOWEST)/bin/python $(PIP) install --no-compile -r $(LOWEST)/requirements.txt \
+		$$(grep -E '^(pytest|pytest-timeout|hypothesis)==' tools/constraints.txt)
 	@touch $@
 
 $(VENV)/.bench: $(VENV)/.dev
@@ -118,7 +126,7 @@ test: $(PURE)/.dev $(PURE)/.swarm  ## the quick tests, on the pure build; needs 
 test-slow: $(VENV)/.dev $(VENV)/.swarm $(PURE)/.swarm  ## all tests on the compiled build, with namespaces (as root) and parity
 	@$(BIN)/python tools/side_by_side.py netns "$(MAKE) netns" e2e "$(MAKE) e2e" cores "$(MAKE) cores sockets parity"
 
-check: lint types contracts docs test test-slow sim  ## what a change must pass: every check there is
+check: lint types contracts docs test lowest test-slow sim  ## what a change must pass: every check there is
 
 # Checks of the text -------------------------------------------------------------------------------------
 
@@ -167,6 +175,10 @@ pure: $(PURE)/.dev $(PURE)/.swarm  ## one PART of `test`
 
 pure-all: $(PURE)/.dev $(PURE)/.swarm  ## all that needs no real network, whole meshes in the simulator too, on the pure build
 	$(call run_tests,0,$(PURE_BIN),tests -m "smoke or not (bench or soak or netns or integration or e2e)")
+
+lowest: $(LOWEST)/.dev $(PURE)/.swarm  ## everyday use with the lowest versions that pyproject.toml allows
+	@$(LOWEST)/bin/python $(PIP) install --no-index --no-deps --force-reinstall $(WHEELS)/pure/swarm_mesh-*.whl
+	$(call run_tests,0,$(abspath $(LOWEST))/bin,tests/e2e/test_quickstart.py tests/e2e/test_dependencies.py)
 
 parity: $(VENV)/.swarm $(PURE)/.swarm  ## equal traces of the simulator from both builds, under two hash seeds
 	@$(BIN)/python tools/parity.py $(BIN)/python $(PURE_BIN)/python
@@ -239,5 +251,5 @@ fuzz: $(PURE)/.dev $(PURE)/.swarm  ## every decoder, FUZZ_SECONDS in all; keeps 
 		--seconds $(FUZZ_SECONDS) --keep $(abspath $(WORK))/fuzz/finds $(ARGS)
 
 clean:  ## remove everything that make made
-	rm -rf $(VENV) $(PURE) $(WORK) build *.egg-info .mypy_cache .ruff_cache .pytest_cache .hypothesis .import_linter_cache
+	rm -rf $(VENV) $(PURE) $(LOWEST) $(WORK) build *.egg-info .mypy_cache .ruff_cache .pytest_cache .hypothesis .import_linter_cache
 	find swarm sims tools tests -name __pycache__ -type d -prune -exec rm -rf {} +

@@ -231,6 +231,11 @@ def test_requirements_of_a_group() -> None:
         requirements(["other"], project)
 
 
+def test_lowest_version_of_a_requirement() -> None:
+    lowest = load("tools/requirements.py").lowest
+    assert lowest("a>=1.2,<3; python_version >= '3.11'") == "a==1.2,<3; python_version >= '3.11'"
+
+
 @pytest.mark.parametrize("blocked", ["ujson", "psutil", "segno"])
 def test_optional_packages_are_optional(blocked: str) -> None:
     script = f"import sys; sys.modules[{blocked!r}] = None\nimport swarm.daemon.daemon, swarm.cli.main"

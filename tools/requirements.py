@@ -2,6 +2,7 @@
 
 ``python tools/requirements.py runtime build dev``: `runtime` stands for the project's own dependencies,
 any other word for an optional group. References of the project to its own groups are followed.
+With ``--lowest`` first, each lower bound becomes the exact version.
 The Makefile uses it to install requirements before there is a wheel of swarm itself.
 """
 
@@ -40,11 +41,19 @@ def requirements(groups: list[str], project: dict[str, object]) -> list[str]:
     return list(dict.fromkeys(wanted))
 
 
+def lowest(requirement: str) -> str:
+    """Return a requirement with its lower bound as the exact version; its marker stays as it is."""
+    versions, separator, marker = requirement.partition(";")
+    return versions.replace(">=", "==") + separator + marker
+
+
 def main() -> int:
     """Print the requirements of the groups named on the command line; 2 when one does not exist."""
     project = tomllib.loads(PYPROJECT.read_text(encoding="utf-8"))["project"]
+    is_lowest = sys.argv[1:2] == ["--lowest"]
     try:
-        print("\n".join(requirements(sys.argv[1:], project)))
+        lines = requirements(sys.argv[1 + is_lowest :], project)
+        print("\n".join(map(lowest, lines) if is_lowest else lines))
     except ValueError as error:
         print(f"requirements: {error}", file=sys.stderr)
         return 2
