@@ -20,6 +20,8 @@ from typing import Any, Final, NamedTuple
 
 from cloudpickle import cloudpickle as tracking
 
+from swarm.serialization.local_modules import LOCAL_MODULES
+
 _making: Final = threading.RLock()
 
 
@@ -44,9 +46,15 @@ class Outline(NamedTuple):
     first: dict[str, Any]
 
 
-def is_installed(kind: object) -> bool:
-    """Return whether a class, function or module travels by its name."""
-    return tracking._should_pickle_by_reference(kind)  # noqa: SLF001 - it is cloudpickle that decides
+def is_installed(item: object) -> bool:
+    """Return whether a module, or something defined in one, travels by its name.
+
+    The modules that the program has registered with cloudpickle travel by value, as those of the project do.
+    """
+    found = (item,) if isinstance(item, types.ModuleType) else tracking._lookup_module_and_qualname(item)  # noqa: SLF001 - None if pickle would not find it
+    if found is None or LOCAL_MODULES.is_local(found[0].__name__):
+        return False
+    return tracking._should_pickle_by_reference(found[0])  # noqa: SLF001 - it knows what is registered
 
 
 def outline_of(kind: type) -> tuple[Any, ...]:
@@ -121,7 +129,10 @@ def class_of_key(key: str) -> type | None:
 
 
 def key_of_class(kind: type) -> str:
-    """Return the key under which a class travels."""
+    """Return the key under which a class travels.
+
+    It is cloudpickle's own, so that bytes which the program pickles itself load as the same class.
+    """
     return tracking._get_or_create_tracker_id(kind)  # noqa: SLF001 - nothing else tells it
 
 

@@ -31,7 +31,7 @@ import cloudpickle
 from cloudpickle import cloudpickle as tracking
 
 from swarm.core.errors import SerializationError
-from swarm.serialization.bare_classes import make_class, make_enum, members_of, outline_of
+from swarm.serialization.bare_classes import is_installed, make_class, make_enum, members_of, outline_of
 from swarm.serialization.buffers import Buffers
 from swarm.serialization.class_fields import (
     FieldState,
@@ -42,7 +42,6 @@ from swarm.serialization.class_fields import (
 from swarm.serialization.deferred_state import Unfinished
 from swarm.serialization.hidden_globals import overlooked_variables
 from swarm.serialization.instances import reduce_instance
-from swarm.serialization.local_modules import is_local
 from swarm.serialization.namespaces import is_shared, is_special, note_class, shared_module
 from swarm.serialization.sources import Piece, compiled, note_piece, piece_of
 from swarm.serialization.stand_ins import (
@@ -129,27 +128,24 @@ class ByValuePickler(cloudpickle.Pickler):
             return MOVED[id(item)].__reduce__()
         if not isinstance(item, (type, FunctionType)):
             return shared_generator(item) or reduce_instance(item)
-        if self._own_folder and isinstance(item, type):
-            _name_class(item)
-        reduced = super().reducer_override(item)
-        if not isinstance(reduced, tuple) or len(reduced) < 3:
-            return reduced
+        if item in tracking._BUILTIN_TYPE_NAMES or is_installed(item):  # noqa: SLF001 - such as NoneType
+            return super().reducer_override(item)
         if isinstance(item, FunctionType):
-            return self._reduce_function(item, reduced)
-        return self._unfinished.ended(item, _reduce_class(item, reduced, self._unfinished))
+            return self._reduce_function(item)
+        if self._own_folder:
+            _name_class(item)
+        return self._unfinished.ended(item, _reduce_class(item, self._unfinished))
 
     def reduce_module(self, module: ModuleType) -> Any:
         """Return how to make a module again: by its name, or with all that is in it."""
-        reduced: Any = self.dispatch_table[ModuleType](module)
-        _, *found = reduced[1]
-        if not found:
-            return reduced
-        state = self._unfinished.without_waiting(module_state(found[0]), setattr, module)
+        if is_installed(module):
+            return NotImplemented
+        state = self._unfinished.without_waiting(module_state(vars(module)), setattr, module)
         return itself, (self._modules.having(vars(module)),), state, None, None, fill_module
 
-    def _reduce_function(self, function: FunctionType, reduced: tuple[Any, ...]) -> Any:
-        """Return how to make a function again, given how cloudpickle would: as a part of its module."""
-        make, (code, first, name, defaults, _), state, *rest = reduced
+    def _reduce_function(self, function: FunctionType) -> Any:
+        """Return how to make a function again: as cloudpickle would, but as a part of its module."""
+        make, (code, first, name, defaults, _), state, *rest = self._dynamic_function_reduce(function)
         used = state[1]["__globals__"]
         used |= overlooked_variables(function, used)
         leave_environ(used)
@@ -294,16 +290,16 @@ def fill_module(module: ModuleType, state: dict[str, Any]) -> None:
 def _name_class(kind: type) -> None:
     """Have cloudpickle know a class by the same name in every life of a script, not by a random one."""
     known = tracking._DYNAMIC_CLASS_TRACKER_BY_CLASS  # noqa: SLF001 - nothing else tells what came from elsewhere
-    if kind in known or kind.__module__ == "builtins":
+    if kind in known:
         return
     name = f"{os.environ.get('SWARM_JOB', '')}:{kind.__module__}.{kind.__qualname__}"
     _named[name] = number = _named.get(name, 0) + 1
     tracking._lookup_class_or_track(f"{name}:{number}", kind)  # noqa: SLF001 - as if it had come from elsewhere
 
 
-def _reduce_class(kind: type, reduced: tuple[Any, ...], unfinished: Unfinished) -> Any:
-    """Return how to make a class again, given how cloudpickle would: with its slots, too."""
-    members, more = reduced[2]
+def _reduce_class(kind: type, unfinished: Unfinished) -> Any:
+    """Return how to make a class again: as cloudpickle would, but with its slots, too."""
+    members, more = tracking._dynamic_class_reduce(kind)[2]  # noqa: SLF001 - its public way asks its registry
     if len(kind.__bases__) > 1 and not issubclass(kind, enum.Enum):
         # cloudpickle leaves out what one of the bases has too, though an earlier one may inherit another.
         members |= {
@@ -450,13 +446,7 @@ def make_path(kind: str, path: str) -> pathlib.PurePath:
 
 def _unless_installed(reduce: Callable[[Any], Any]) -> Callable[[ByValuePickler, Any], Any]:
     """Return what takes apart a thing that pickle would look for in its module, where others lack that."""
-
-    def reduce_own(_pickler: ByValuePickler, item: Any) -> Any:
-        found = tracking._lookup_module_and_qualname(item)  # noqa: SLF001 - as it decides for `TypeVar`
-        is_own = found is None or is_local(found[0].__name__)
-        return reduce(item) if is_own else NotImplemented
-
-    return reduce_own
+    return lambda _pickler, item: NotImplemented if is_installed(item) else reduce(item)
 
 
 REDUCERS: Final[dict[type, Callable[[Any, Any], Any]]] = {
@@ -465,6 +455,9 @@ REDUCERS: Final[dict[type, Callable[[Any, Any], Any]]] = {
     type(functools.lru_cache(len)): ByValuePickler.reduce_cached,
     ForwardRef: lambda _, text: (ForwardRef, (text.__forward_arg__,)),
     typing.NewType: _unless_installed(lambda item: (typing.NewType, (item.__name__, item.__supertype__))),
+    typing.TypeVar: _unless_installed(
+        lambda item: (tracking._make_typevar, tracking._decompose_typevar(item))  # noqa: SLF001 - as it would
+    ),
     typing.ParamSpec: _unless_installed(lambda item: (typing.ParamSpec, (item.__name__,))),
     typing.TypeVarTuple: _unless_installed(lambda item: (typing.TypeVarTuple, (item.__name__,))),
     weakref.WeakKeyDictionary: lambda _, table: (weakref.WeakKeyDictionary, (dict(table),)),

@@ -54,11 +54,16 @@ def _is_generated(name: str, value: object) -> bool:
     return isinstance(function, FunctionType) and function.__code__.co_qualname.startswith(_GENERATOR)
 
 
+def _is_missing(value: object) -> bool:
+    """Return whether this is `MISSING`, or the copy that a round trip through cloudpickle has left."""
+    return value is dataclasses.MISSING or type(value) is getattr(dataclasses, "_MISSING_TYPE", None)
+
+
 def _field_state(field: Any) -> FieldState:
     """Return the name of a field, its sort, and the keywords that make it."""
     names = ("default", "default_factory", "init", "repr", "hash", "compare", "kw_only")
     keywords = {name: getattr(field, name) for name in names}
-    keywords = {name: value for name, value in keywords.items() if value is not dataclasses.MISSING}
+    keywords = {name: value for name, value in keywords.items() if not _is_missing(value)}
     if field.metadata:
         keywords["metadata"] = dict(field.metadata)
     return field.name, field._field_type.name, keywords  # noqa: SLF001 - nothing else tells the sort

@@ -12,7 +12,7 @@ from types import FunctionType, MemberDescriptorType
 from typing import Any
 
 from swarm.serialization.bare_classes import is_installed
-from swarm.serialization.local_modules import is_local
+from swarm.serialization.local_modules import LOCAL_MODULES
 
 
 def reduce_instance(item: object) -> Any:
@@ -32,7 +32,7 @@ def reduce_instance(item: object) -> Any:
     if (
         isinstance(reduced, str)
         and getattr(item, "__module__", None) == kind.__module__
-        and is_local(kind.__module__)
+        and LOCAL_MODULES.is_local(kind.__module__)
     ):
         raise pickle.PicklingError(
             f"its __reduce__ refers to {kind.__module__}.{reduced}, which nodes cannot import"

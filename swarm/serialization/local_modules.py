@@ -19,7 +19,7 @@ from types import ModuleType
 from typing import Final, final
 
 _SUFFIXES: Final = (".py", ".pyc")
-_MOVED: Final = (b"pathlib._local",) if sys.version_info >= (3, 13) else ()
+_MOVED: Final = (b"pathlib._local", b"math.integer") if sys.version_info >= (3, 13) else ()
 """Modules of the library that other versions do not have: what plain pickle names in them goes by value."""
 _EVERYWHERE: Final = ("cloudpickle", "msgpack")
 """What every node has, wherever it lies: pickles name functions of these."""
@@ -32,12 +32,13 @@ class LocalModules:
 
     def __init__(self) -> None:
         self._looked_at: set[str] = set()
+        self._local = {"__main__"}
         self._names: list[bytes] = [b"__main__", *_MOVED]
         self._folders: tuple[str, ...] = ()
         self._lock = threading.Lock()
 
     def names(self) -> list[bytes]:
-        """Return how they are called in pickles, after telling cloudpickle about new ones."""
+        """Return how they are called in pickles, after looking at the modules that are new."""
         if len(sys.modules) != len(self._looked_at) or _newest_module() not in self._looked_at:
             with self._lock:
                 self._look()
@@ -52,6 +53,12 @@ class LocalModules:
         """Return whether a pickle may refer to something that only this process has."""
         return any([name in data for name in self.names()])
 
+    def is_local(self, name: str) -> bool:
+        """Return whether a module, or a package around it, is the script or was found in the project."""
+        while name and name not in self._local:
+            name = name.rpartition(".")[0]
+        return bool(name)
+
     def _look(self) -> None:
         folders = self._folders = self._folders or _installed_folders()
         names = self._names[:]
@@ -61,12 +68,14 @@ class LocalModules:
             self._looked_at.add(name)
             places = _places_of(name, module)
             if places and not any([_is_installed(place, folders) for place in places]):
-                import cloudpickle
-
-                cloudpickle.register_pickle_by_value(module)
+                self._local.add(name)
                 names.append(name.encode())
         self._looked_at.intersection_update(sys.modules)
         self._names = names
+
+
+LOCAL_MODULES: Final = LocalModules()
+"""Kept apart from cloudpickle's registry, which would change what loky and Dask send as well."""
 
 
 def _newest_module() -> str:
@@ -74,13 +83,6 @@ def _newest_module() -> str:
         return next(reversed(sys.modules))
     except RuntimeError:  # another thread is importing
         return ""
-
-
-def is_local(name: str) -> bool:
-    """Return whether the module of this name is the script or one of the project, which travel by value."""
-    import cloudpickle
-
-    return name == "__main__" or name in cloudpickle.list_registry_pickle_by_value()
 
 
 def _places_of(name: str, module: object) -> list[str]:

@@ -16,7 +16,6 @@ from __future__ import annotations
 
 import functools
 import io
-import math
 import pickle
 import sys
 from collections.abc import Callable, Mapping, Sequence
@@ -26,7 +25,7 @@ from typing import IO, TYPE_CHECKING, Any, Final
 from swarm.core.errors import SerializationError, SwarmError
 from swarm.serialization.buffers import Buffers, Nowhere, Piece, load_copied, load_mapped, without_gaps
 from swarm.serialization.labels import Labelled
-from swarm.serialization.local_modules import LocalModules
+from swarm.serialization.local_modules import LOCAL_MODULES
 from swarm.serialization.pickle_errors import explain, explain_call
 from swarm.serialization.release_check import with_release_check
 from swarm.wire.messages import ENCODING_BUFFERS, ENCODING_DIRECTORY, ENCODING_PICKLE, ENCODING_RAW
@@ -46,10 +45,6 @@ _END_SIZE_BYTES: Final = 512
 _FINGERPRINTED_SIZE_MAX: Final = 256 * 1024
 _SCALARS: Final = frozenset([int, float, bool, str, type(None)])
 
-if sys.version_info < (3, 15):  # where newer ones have what `math` shows, such as factorial
-    sys.modules.setdefault("math.integer", math)
-
-_local_modules: Final = LocalModules()
 _own_folder: list[str] = []
 _fingerprint: list[Callable[[object, int], bytes | None]] = []
 _witness: list[Callable[[object], Witness | None]] = []
@@ -231,6 +226,7 @@ def function_witness(function: object) -> Witness | None:
 
     It says nothing of submodules that are imported later.
     """
+    LOCAL_MODULES.names()
     return _witness[0](function) if _witness else None
 
 
@@ -257,13 +253,13 @@ def leave_out_folder(folder: str) -> None:
 
 def take_as_installed(folder: Path) -> None:
     """Send what modules of a folder define by its name from now on: whoever gets it has them too."""
-    _local_modules.take_as_installed(folder)
+    LOCAL_MODULES.take_as_installed(folder)
 
 
 def prepare() -> None:
     """Load what by-value pickling needs and look at all modules: before a fork, so that it is done once."""
     _by_value_pickler()
-    _local_modules.names()
+    LOCAL_MODULES.names()
 
 
 def _dump(value: object, what: str, buffers: Buffers | None = None) -> tuple[bytes, str]:
@@ -289,7 +285,7 @@ def _dump_by_value(
     value: object, input_of: InputOf, buffers: Buffers | None = None, parts: PartIds = None
 ) -> tuple[bytes, str]:
     """Return the bytes, and what in them has no source text."""
-    _local_modules.names()
+    LOCAL_MODULES.names()
     file = io.BytesIO()
     pickler = _by_value_pickler()(file, input_of, buffers, parts)
     pickler.dump(value)
@@ -313,7 +309,7 @@ def _is_universal(data: bytes) -> bool:
     if _GLOBAL_OPCODE not in data:
         return True
     ends = data if len(data) <= 2 * _END_SIZE_BYTES else data[:_END_SIZE_BYTES] + data[-_END_SIZE_BYTES:]
-    return not any(map(ends.__contains__, _COPIED)) and not _local_modules.are_named_in(data)
+    return not any(map(ends.__contains__, _COPIED)) and not LOCAL_MODULES.are_named_in(data)
 
 
 class _CallPickler(pickle.Pickler):

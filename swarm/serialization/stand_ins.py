@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import dataclasses
 import itertools
+import math
 import os
 import pathlib
 import re
@@ -39,6 +40,7 @@ MOVED: Final = {
     for module, names in (
         (pathlib, "Path PosixPath WindowsPath PurePath PurePosixPath PureWindowsPath"),
         (dataclasses, "MISSING"),
+        (math, "comb factorial gcd isqrt lcm perm"),
         (os.path, "islink lexists"),
         (re, "error"),
         (threading, "Lock"),

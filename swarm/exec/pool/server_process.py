@@ -17,6 +17,8 @@ from swarm.exec.isolation.sandbox import bubblewrap, environment_of
 MARK_VARIABLE: Final = "SWARM_TASKS_OF"
 """Tells of every process that tasks start which home's node it belongs to."""
 
+_HASH_SEED: Final = "0"
+"""Tasks that partition by `hash` must agree on all nodes. A node's own PYTHONHASHSEED takes precedence."""
 _FAREWELL_S: Final = 8.0
 _ROOT: Final = str(Path(__file__).resolve().parents[3])
 _PROGRAM: Final = """
@@ -63,7 +65,7 @@ def start_server(
             stdin=subprocess.DEVNULL,
             stdout=subprocess.DEVNULL,
             pass_fds=(theirs.fileno(),),
-            env={**inherited, **environment},
+            env={"PYTHONHASHSEED": _HASH_SEED, **inherited, **environment},
             start_new_session=True,
         )
         opened.pop_all()

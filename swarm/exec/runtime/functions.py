@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import math
 import operator
 import os
 import pickle
@@ -68,6 +69,8 @@ class PythonRunner:
         self._mask = os.umask(0o077)  # it is read by setting it
         os.umask(self._mask)
         child_processes.install()
+        if sys.version_info < (3, 15):  # swarm 0.2.0 on a newer Python sends `math.gcd` under this name
+            sys.modules.setdefault("math.integer", math)
 
     def run(
         self,

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import functools
+import math
 import pickle
 import subprocess
 import sys
@@ -115,8 +116,10 @@ def test_functions_of_the_library_need_no_equal_python() -> None:
 
 
 def test_functions_of_the_library_that_have_moved_are_found() -> None:
-    """Python 3.15 calls it by this name."""
-    assert load_value(b"\x80\x04\x8c\x0cmath.integer\x8c\tfactorial\x93.", ENCODING_PICKLE)(5) == 120
+    """Python 3.15 would call it ``math.integer.factorial``."""
+    data, encoding, _ = dump_value(math.factorial)
+    assert b"math.integer" not in data
+    assert load_value(data, encoding) is math.factorial
 
 
 def test_own_functions_travel_by_value() -> None:
