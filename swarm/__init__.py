@@ -35,7 +35,7 @@ if TYPE_CHECKING:
     from swarm.exec.runtime.staging import stage
     from swarm.exec.runtime.this_task import this_task
 
-sys.meta_path.append(AliasFinder())
+sys.meta_path.insert(0, AliasFinder())  # first, or the modules of a moved package would be loaded twice
 
 __all__ = [
     "Future",

@@ -5,7 +5,7 @@ from __future__ import annotations
 import importlib
 import sys
 from importlib.machinery import ModuleSpec
-from types import ModuleType
+from types import CodeType, ModuleType
 from typing import Final
 
 MOVED: Final = {
@@ -20,6 +20,24 @@ MOVED: Final = {
     "swarm.client.futures": "swarm.client.jobs.futures",
     "swarm.client.options": "swarm.client.specs.options",
     "swarm.client.own_calls": "swarm.client.specs.external_calls",
+    "swarm.compat.marcopolo": "swarm.marcopolo",
+    "swarm.compat.marcopolo.certificate": "swarm.marcopolo.certificate",
+    "swarm.compat.marcopolo.gate": "swarm.marcopolo.gate",
+    "swarm.compat.marcopolo.local_marco": "swarm.marcopolo.local_marco",
+    "swarm.compat.marcopolo.local_polo": "swarm.marcopolo.local_polo",
+    "swarm.compat.marcopolo.marco": "swarm.marcopolo.marco",
+    "swarm.compat.marcopolo.messages": "swarm.marcopolo.messages",
+    "swarm.compat.marcopolo.polo": "swarm.marcopolo.polo",
+    "swarm.compat.marcopolo.service": "swarm.marcopolo.service",
+    "swarm.compat.marcopolo.settings": "swarm.marcopolo.settings",
+    "swarm.compat.marcopolo.sockets": "swarm.marcopolo.sockets",
+    "swarm.compat.marcopolo.tokens": "swarm.marcopolo.tokens",
+    "swarm.compat.rain.__main__": "swarm.cli.rain.__main__",
+    "swarm.compat.rain.cluster.cli": "swarm.cli.rain.command",
+    "swarm.compat.rain.cluster.events_api": "swarm.cli.rain.events_api",
+    "swarm.compat.rain.cluster.nodes": "swarm.cli.rain.nodes",
+    "swarm.compat.rain.cluster.registry": "swarm.home.rain_registry",
+    "swarm.compat.rain.cluster.start": "swarm.cli.rain.start",
     "swarm.daemon.key_service": "swarm.daemon.discovery.key_service",
     "swarm.exec.bare_classes": "swarm.serialization.bare_classes",
     "swarm.exec.buffers": "swarm.serialization.buffers",
@@ -61,7 +79,7 @@ class AliasFinder:
 
     def find_spec(self, name: str, path: object = None, target: object = None) -> ModuleSpec | None:
         """Return a spec for an old path, None for any other."""
-        return ModuleSpec(name, self) if name in MOVED else None  # type: ignore[arg-type]  # importlib.abc is slow to load
+        return ModuleSpec(name, self, origin=name) if name in MOVED else None  # type: ignore[arg-type]  # importlib.abc is slow to load
 
     def create_module(self, spec: ModuleSpec) -> None:
         """Let Python make the placeholder that `exec_module` replaces."""
@@ -69,3 +87,7 @@ class AliasFinder:
     def exec_module(self, module: ModuleType) -> None:
         """Put the moved module in the placeholder's place."""
         sys.modules[module.__name__] = importlib.import_module(MOVED[module.__name__])
+
+    def get_code(self, name: str) -> CodeType:
+        """Return what ``python -m`` runs for an old path."""
+        return compile(f"import runpy; runpy.run_module({MOVED[name]!r}, run_name=__name__)", name, "exec")

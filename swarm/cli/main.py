@@ -60,7 +60,7 @@ COMMANDS: Final = {
     "run": ("swarm.cli.run", "Run a command on selected nodes now."),
     "cp": ("swarm.cli.deploy.copy", "Copy files to selected nodes."),
     "deploy": ("swarm.cli.deploy.program", "Run a Constellation program."),
-    "rain": ("swarm.compat.rain.cluster.cli", "Start and stop clusters for Rain programs."),
+    "rain": ("swarm.cli.rain.command", "Start and stop clusters for Rain programs."),
 }
 """Where each command lives, and what `swarm --help` says of it without importing it."""
 

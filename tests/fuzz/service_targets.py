@@ -9,15 +9,15 @@ from typing import Any
 
 import trio
 
-from swarm.compat.marcopolo.gate import Gate
-from swarm.compat.marcopolo.local_marco import LocalMarco
-from swarm.compat.marcopolo.local_polo import LocalPolo
-from swarm.compat.marcopolo.messages import answer_untrusted, pack_params, pack_services
-from swarm.compat.marcopolo.settings import GROUPS_DEFAULT
-from swarm.compat.marcopolo.tokens import Tokens
 from swarm.core.errors import DecodeError
 from swarm.daemon.api.service_finder import _match_untrusted
 from swarm.home.json_text import from_json, to_json
+from swarm.marcopolo.gate import Gate
+from swarm.marcopolo.local_marco import LocalMarco
+from swarm.marcopolo.local_polo import LocalPolo
+from swarm.marcopolo.messages import answer_untrusted, pack_params, pack_services
+from swarm.marcopolo.settings import GROUPS_DEFAULT
+from swarm.marcopolo.tokens import Tokens
 from swarm.registry.files import User, parse_service_untrusted
 from swarm.registry.records import BadService
 from swarm.registry.registry import Registry

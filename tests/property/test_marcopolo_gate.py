@@ -10,7 +10,8 @@ import trio
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from swarm.compat.marcopolo.gate import (
+from swarm.core.errors import DecodeError
+from swarm.marcopolo.gate import (
     ASKER_COUNT_MAX,
     BURST_BYTES,
     BYTES_PER_S,
@@ -18,9 +19,9 @@ from swarm.compat.marcopolo.gate import (
     SHARE_OF_ALL,
     Gate,
 )
-from swarm.compat.marcopolo.local_marco import LocalMarco
-from swarm.compat.marcopolo.marco import Marco
-from swarm.compat.marcopolo.messages import (
+from swarm.marcopolo.local_marco import LocalMarco
+from swarm.marcopolo.marco import Marco
+from swarm.marcopolo.messages import (
     MARCO,
     OK,
     POLO,
@@ -35,8 +36,7 @@ from swarm.compat.marcopolo.messages import (
     pack_services,
     question_untrusted,
 )
-from swarm.compat.marcopolo.settings import MarcoPoloSettings
-from swarm.core.errors import DecodeError
+from swarm.marcopolo.settings import MarcoPoloSettings
 from swarm.registry.records import Params
 
 HERE = "10.0.0.7"

@@ -16,7 +16,6 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
-from swarm.compat.marcopolo.settings import MarcoPoloSettings, marcopolo_settings
 from swarm.core.durations import duration_s
 from swarm.core.errors import ConfigError
 from swarm.core.ids import Address
@@ -43,6 +42,7 @@ from swarm.gossip.config import PRESETS
 from swarm.home.directory import Home, read_json_file, signing_key_path, write_private
 from swarm.home.json_text import to_json
 from swarm.home.options import DaemonOptions
+from swarm.marcopolo.settings import MarcoPoloSettings, marcopolo_settings
 from swarm.policy.rules import PHONE, Rules, with_values
 from swarm.registry.files import SYSTEM_FOLDER
 

@@ -16,15 +16,15 @@ import pytest
 import trio
 import trio.testing
 
-from swarm.compat.marcopolo.local_marco import LocalMarco
-from swarm.compat.marcopolo.local_polo import LocalPolo
-from swarm.compat.marcopolo.marco import Marco
-from swarm.compat.marcopolo.messages import SIZE_MAX
-from swarm.compat.marcopolo.polo import Polo
-from swarm.compat.marcopolo.settings import MarcoPoloSettings
-from swarm.compat.marcopolo.tokens import Tokens
 from swarm.daemon.api.services import ServiceKeeper, own_user, user_folders
 from swarm.home.logs import Log
+from swarm.marcopolo.local_marco import LocalMarco
+from swarm.marcopolo.local_polo import LocalPolo
+from swarm.marcopolo.marco import Marco
+from swarm.marcopolo.messages import SIZE_MAX
+from swarm.marcopolo.polo import Polo
+from swarm.marcopolo.settings import MarcoPoloSettings
+from swarm.marcopolo.tokens import Tokens
 from swarm.node.facts import SERVICES, SERVICES_DIGEST
 from swarm.registry.files import User
 from swarm.registry.records import Service

@@ -11,9 +11,9 @@ import pytest
 from click.testing import CliRunner
 
 import tests.rain_clusters  # noqa: F401 - for `rain`
-from swarm.compat.rain.cluster.cli import _Address, rain_command
-from swarm.compat.rain.cluster.nodes import read_executors
-from swarm.compat.rain.cluster.start import read_hosts
+from swarm.cli.rain.command import _Address, rain_command
+from swarm.cli.rain.nodes import read_executors
+from swarm.cli.rain.start import read_hosts
 from swarm.compat.rain.model import directories
 from swarm.core.errors import ConfigError
 

@@ -16,7 +16,6 @@ import swarm
 from swarm.compat.rain.client.rpc import TaskState
 from swarm.compat.rain.client.session import Item, Session, task_state, update_items
 from swarm.compat.rain.cluster.event_log import EventLog
-from swarm.compat.rain.cluster.registry import find_node
 from swarm.compat.rain.model.errors import RainException
 from swarm.compat.rain.model.ids import ID
 from swarm.compat.rain.sessions.attached import AttachedRun
@@ -24,6 +23,7 @@ from swarm.compat.rain.sessions.others import placed_tasks
 from swarm.compat.rain.sessions.own import OwnRun
 from swarm.compat.rain.sessions.run import Run
 from swarm.core.errors import SwarmError
+from swarm.home.rain_registry import find_node
 
 if TYPE_CHECKING:
     from swarm.client.mesh import Mesh

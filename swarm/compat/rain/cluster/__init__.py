@@ -1,1 +1,1 @@
-"""The ``rain`` command: servers and governors, each a swarm node."""
+"""What the clients of a cluster share with the ``rain`` command (`swarm.cli.rain`)."""

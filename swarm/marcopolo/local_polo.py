@@ -16,11 +16,11 @@ from typing import Final, TypeAlias, final
 
 import trio
 
-from swarm.compat.marcopolo.certificate import local_context
-from swarm.compat.marcopolo.messages import SIZE_MAX, object_untrusted
-from swarm.compat.marcopolo.tokens import Tokens
 from swarm.core.errors import DecodeError, SwarmError
 from swarm.core.ids import Address
+from swarm.marcopolo.certificate import local_context
+from swarm.marcopolo.messages import SIZE_MAX, object_untrusted
+from swarm.marcopolo.tokens import Tokens
 from swarm.registry.files import User
 from swarm.registry.records import (
     BadService,

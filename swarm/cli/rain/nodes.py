@@ -16,10 +16,9 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any, Final
 
+from swarm.cli.rain.events_api import EventsServer
 from swarm.client.local_nodes import HOME_PREFIX, sweep_homes
-from swarm.compat.rain.cluster import registry
 from swarm.compat.rain.cluster.event_log import EventLog
-from swarm.compat.rain.cluster.events_api import EventsServer
 from swarm.compat.rain.executor.external import COMMANDS_VARIABLE
 from swarm.compat.rain.executor.runner import EXECUTOR_TAG
 from swarm.core.errors import ConfigError, ConnectFailed, SwarmError
@@ -28,6 +27,7 @@ from swarm.daemon import daemon
 from swarm.exec.isolation.priority import set_process_name
 from swarm.formats.documents import parse_toml
 from swarm.formats.text import read_text
+from swarm.home import rain_registry as registry
 from swarm.home.api_client import call_local
 from swarm.home.directory import Home, default_home, read_json_file
 from swarm.home.options import DaemonOptions

@@ -13,13 +13,13 @@ import trio
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from swarm.compat.marcopolo.gate import Gate
-from swarm.compat.marcopolo.local_polo import LocalPolo
-from swarm.compat.marcopolo.messages import MARCO, Question, pack_question
-from swarm.compat.marcopolo.settings import GROUPS_DEFAULT, MarcoPoloSettings, marcopolo_settings
-from swarm.compat.marcopolo.sockets import networks_of
-from swarm.compat.marcopolo.tokens import Tokens
 from swarm.core.errors import ConfigError
+from swarm.marcopolo.gate import Gate
+from swarm.marcopolo.local_polo import LocalPolo
+from swarm.marcopolo.messages import MARCO, Question, pack_question
+from swarm.marcopolo.settings import GROUPS_DEFAULT, MarcoPoloSettings, marcopolo_settings
+from swarm.marcopolo.sockets import networks_of
+from swarm.marcopolo.tokens import Tokens
 from swarm.net.interfaces import Interface
 from swarm.registry.files import User
 from swarm.registry.records import BadService

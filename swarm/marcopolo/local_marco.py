@@ -14,10 +14,10 @@ from typing import Final, final
 
 import trio
 
-from swarm.compat.marcopolo.marco import TIMEOUT_S, Marco
-from swarm.compat.marcopolo.messages import SIZE_MAX, object_untrusted
 from swarm.core.errors import DecodeError, SwarmError
 from swarm.core.ids import Address
+from swarm.marcopolo.marco import TIMEOUT_S, Marco
+from swarm.marcopolo.messages import SIZE_MAX, object_untrusted
 from swarm.registry.records import BadService, check_group, check_params, shown, split_name
 from swarm.registry.wishes import NODES_MAX, RETRIES_MAX, TIMEOUT_MAX_S, number_of
 

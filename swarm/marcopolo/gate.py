@@ -19,10 +19,10 @@ import ipaddress
 from collections.abc import Sequence
 from typing import Final, final
 
-from swarm.compat.marcopolo.messages import Question, question_untrusted
 from swarm.core.errors import DecodeError
 from swarm.core.ids import Address
 from swarm.gossip.table.limits import TokenBucket
+from swarm.marcopolo.messages import Question, question_untrusted
 
 BYTES_PER_S: Final = 2048
 BURST_BYTES: Final = 16384

@@ -73,7 +73,7 @@ def _server(
     listen: tuple[str, int], http_listen: tuple[str, int], logdir: Path | None, ready_file: Path | None
 ) -> NoReturn:
     """Run a server: a node that clients and governors connect to, and that runs no tasks."""
-    from swarm.compat.rain.cluster.nodes import run_server
+    from swarm.cli.rain.nodes import run_server
 
     sys.exit(run_server(listen, http_listen[1], _directory(logdir), _fresh(ready_file)))
 
@@ -98,7 +98,7 @@ def _governor(
     """Run a governor: a node that runs tasks for the cluster of SERVER (ADDR or ADDR:PORT)."""
     import tempfile
 
-    from swarm.compat.rain.cluster.nodes import run_governor
+    from swarm.cli.rain.nodes import run_governor
 
     count, address = _cpu_count(cpus), (server[0] or "127.0.0.1", server[1])
     folders = _directory(workdir or Path(tempfile.gettempdir())), _directory(logdir)
@@ -122,7 +122,7 @@ def _governor(
 @_logdir
 def _start(simple: bool, local_governors: str | None, **given: Any) -> None:
     """Start a server and governors in the background, and wait until they are ready."""
-    from swarm.compat.rain.cluster.start import Plan, Starter
+    from swarm.cli.rain.start import Plan, Starter
 
     if simple and local_governors is not None:
         raise click.UsageError("--simple and --local-governors are mutually exclusive")
@@ -178,7 +178,7 @@ def _invite(port: int) -> None:
 
 
 def _running(port: int | None) -> list[dict[str, Any]]:
-    from swarm.compat.rain.cluster.registry import running_nodes
+    from swarm.home.rain_registry import running_nodes
 
     entries = running_nodes(port)
     if not entries:
@@ -232,7 +232,7 @@ def _local_cpus(text: str) -> list[str]:
 
 
 def _hosts(file: Path | None, autoconf: str | None) -> list[str]:
-    from swarm.compat.rain.cluster.start import read_hosts
+    from swarm.cli.rain.start import read_hosts
 
     if autoconf and file:
         raise click.UsageError("--autoconf and --governor-host-file are mutually exclusive")

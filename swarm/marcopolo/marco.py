@@ -12,7 +12,9 @@ from typing import Final, final
 
 import trio
 
-from swarm.compat.marcopolo.messages import (
+from swarm.core.errors import DecodeError, TransportError
+from swarm.core.records import Record
+from swarm.marcopolo.messages import (
     MARCO,
     OK,
     POLO,
@@ -24,10 +26,8 @@ from swarm.compat.marcopolo.messages import (
     answer_untrusted,
     pack_question,
 )
-from swarm.compat.marcopolo.settings import MarcoPoloSettings
-from swarm.compat.marcopolo.sockets import AskingSocket, usable_interfaces
-from swarm.core.errors import DecodeError, TransportError
-from swarm.core.records import Record
+from swarm.marcopolo.settings import MarcoPoloSettings
+from swarm.marcopolo.sockets import AskingSocket, usable_interfaces
 from swarm.registry.records import BadService, Params, has_params
 
 SENDS_PER_TRY: Final = 3

@@ -7,13 +7,13 @@ from typing import Final, final
 
 import trio
 
-from swarm.compat.marcopolo import local_marco, local_polo
-from swarm.compat.marcopolo.local_marco import LocalMarco
-from swarm.compat.marcopolo.local_polo import Change, LocalPolo
-from swarm.compat.marcopolo.marco import Marco
-from swarm.compat.marcopolo.polo import Polo
-from swarm.compat.marcopolo.settings import MARCO, POLO, MarcoPoloSettings
-from swarm.compat.marcopolo.tokens import Tokens
+from swarm.marcopolo import local_marco, local_polo
+from swarm.marcopolo.local_marco import LocalMarco
+from swarm.marcopolo.local_polo import Change, LocalPolo
+from swarm.marcopolo.marco import Marco
+from swarm.marcopolo.polo import Polo
+from swarm.marcopolo.settings import MARCO, POLO, MarcoPoloSettings
+from swarm.marcopolo.tokens import Tokens
 from swarm.registry.files import User
 from swarm.registry.records import Service
 from swarm.registry.registry import Registry

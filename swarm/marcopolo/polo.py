@@ -7,11 +7,11 @@ from typing import Final, final
 
 import trio
 
-from swarm.compat.marcopolo import messages
-from swarm.compat.marcopolo.gate import Gate
-from swarm.compat.marcopolo.settings import MarcoPoloSettings
-from swarm.compat.marcopolo.sockets import GroupSocket, networks_of, usable_interfaces
 from swarm.core.ids import Address
+from swarm.marcopolo import messages
+from swarm.marcopolo.gate import Gate
+from swarm.marcopolo.settings import MarcoPoloSettings
+from swarm.marcopolo.sockets import GroupSocket, networks_of, usable_interfaces
 from swarm.registry.records import Params, Service
 
 REFRESH_INTERVAL_S: Final = 5.0

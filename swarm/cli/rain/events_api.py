@@ -11,8 +11,8 @@ from typing import Any, Final, final
 from urllib.parse import urlsplit
 
 from swarm.compat.rain.cluster.event_log import EventLog
-from swarm.compat.rain.cluster.registry import is_loopback
 from swarm.core.errors import ConfigError
+from swarm.home.rain_registry import is_loopback
 
 REQUEST_SIZE_MAX: Final = 64 * 1024
 
@@ -62,7 +62,7 @@ class _Handler(http.server.BaseHTTPRequestHandler):
     def do_GET(self) -> None:
         self.do_POST()
 
-    def log_message(self, format: str, *args: Any) -> None:
+    def log_message(self, format: str, *args: Any) -> None:  # noqa: A002 - the name in the base class
         """Say nothing: a program may ask every second."""
 
     def _answer(self, status: HTTPStatus, value: object) -> None:

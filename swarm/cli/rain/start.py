@@ -13,15 +13,16 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final, final
 
-from swarm.compat.rain.cluster import registry
 from swarm.core.errors import ConfigError, SwarmError
 from swarm.core.hosts import address_text
 from swarm.core.ids import Address
 from swarm.formats.text import read_text
+from swarm.home import rain_registry as registry
 
 READY_TIMEOUT_S: Final = 120.0
 _POLL_S: Final = 0.05
 _COMMAND: Final = (sys.executable, "-m", "swarm.compat.rain")
+"""The path that every release knows: a host may have an older one."""
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -1,0 +1,1 @@
+"""The ``rain`` command: servers and governors, each a swarm node."""
