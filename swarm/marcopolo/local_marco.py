@@ -3,7 +3,7 @@
 A request is JSON with ``Command`` (Marco, Request-For, Services) and, if wished, ``max_nodes``, ``exclude``,
 ``params``, ``timeout`` (ms), ``retries``, ``group``; ``Params`` is the service and ``node`` the host to ask.
 The answer is a list ``[{"Address": …, "Params": {…}}, …]``, for Services a list of names, or ``{"Error":
-"why"}``.
+"why"}``, also in place of a list that is too long for the 4096 bytes that the original's programs read.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from swarm.core.errors import DecodeError, SwarmError
 from swarm.core.ids import Address
 from swarm.marcopolo.marco import TIMEOUT_S, Marco
 from swarm.marcopolo.messages import SIZE_MAX, object_untrusted
-from swarm.registry.records import BadService, check_group, check_params, shown, split_name
+from swarm.registry.records import BadService, check_group, shown, split_name
 from swarm.registry.wishes import NODES_MAX, RETRIES_MAX, TIMEOUT_MAX_S, number_of
 
 HOST: Final = "127.0.1.1"
@@ -45,7 +45,10 @@ class Wanted:
         if not isinstance(exclude, list) or len(exclude) > EXCLUDE_MAX:
             raise BadService(f"exclude is a list of addresses, not {shown(exclude)}")
         self.exclude: Final = [_excluded(item) for item in exclude]
-        self.params: Final = check_params(request.get("params") or {})
+        params = request.get("params") or {}
+        if not isinstance(params, dict):
+            raise BadService(f"params are names with values, not {shown(params)}")
+        self.params: Final = params
         self.max_nodes: Final = int(number_of(request, "max_nodes", 0, 1, NODES_MAX, is_whole=True))
         self.retries: Final = int(number_of(request, "retries", 0, 0, RETRIES_MAX, is_whole=True))
         timeout_ms = number_of(request, "timeout", TIMEOUT_S * 1000, 1, TIMEOUT_MAX_S * 1000, is_whole=True)
@@ -139,18 +142,29 @@ class LocalMarco:
             timeout_s=wanted.timeout_s,
             retries=wanted.retries,
         )
-        return [{"Address": each.host, "Params": each.params} for each in found]
+        return [
+            {"Address": each.host, "Params": each.params, **({"Error": each.error} if each.error else {})}
+            for each in found
+        ]
 
     def _send(self, sock: socket.socket, answer: object, source: Address) -> None:
-        """Send an answer; of a list, as much as a datagram holds."""
-        packed = json.dumps(answer).encode()
-        while len(packed) > SIZE_MAX and isinstance(answer, list) and answer:
-            answer = answer[: min(len(answer) - 1, len(answer) * SIZE_MAX // len(packed))]
-            packed = json.dumps(answer).encode()
         try:
-            sock.sendto(packed, source)
+            sock.sendto(pack_answer(answer), source)
         except OSError:
             self._counts["refused"] += 1
+
+
+def pack_answer(answer: object) -> bytes:
+    """Return the datagram of an answer, or that of an error if it does not fit."""
+    try:
+        packed = json.dumps(answer, separators=(",", ":")).encode()
+    except RecursionError:
+        why = "the parameters of a host are nested too deeply"
+    else:
+        if len(packed) <= SIZE_MAX:
+            return packed
+        why = f"the answer takes {len(packed)} bytes, and at most {SIZE_MAX} can be sent"
+    return json.dumps({"Error": f"{why}; ask for fewer hosts with max_nodes, exclude or params"}).encode()
 
 
 def _excluded(item: object) -> str:

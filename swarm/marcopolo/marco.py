@@ -7,7 +7,7 @@ listed ones.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Final, final
 
 import trio
@@ -15,12 +15,12 @@ import trio
 from swarm.core.errors import DecodeError, TransportError
 from swarm.core.records import Record
 from swarm.marcopolo.messages import (
+    ANSWER_SIZE_MAX,
     MARCO,
     OK,
     POLO,
     REQUEST_FOR,
     SERVICES,
-    SIZE_MAX,
     Answer,
     Question,
     answer_untrusted,
@@ -28,7 +28,7 @@ from swarm.marcopolo.messages import (
 )
 from swarm.marcopolo.settings import MarcoPoloSettings
 from swarm.marcopolo.sockets import AskingSocket, usable_interfaces
-from swarm.registry.records import BadService, Params, has_params
+from swarm.registry.records import BadService, has_params, shown
 
 SENDS_PER_TRY: Final = 3
 TIMEOUT_S: Final = 1.0
@@ -41,19 +41,19 @@ class Found(Record):
 
     Attributes:
         host: where from.
-        params: of the node or its service.
-        services: names, for a question about services.
+        params: of the node or its service, any JSON value.
+        error: why it has left them out, "" when it has not.
     """
 
-    __slots__ = ("host", "params", "services")
+    __slots__ = ("error", "host", "params")
 
-    def __init__(self, host: str, params: Params, services: tuple[str, ...] = ()) -> None:
+    def __init__(self, host: str, params: object, error: str = "") -> None:
         self.host: Final = host
         self.params: Final = params
-        self.services: Final = services
+        self.error: Final = error
 
     def fields(self) -> tuple[object, ...]:
-        return (self.host, self.params, self.services)
+        return (self.host, self.params, self.error)
 
 
 @final
@@ -82,7 +82,7 @@ class Marco:
         host: str = "",
         max_nodes: int = 0,
         exclude: Sequence[str] = (),
-        params: Params | None = None,
+        params: Mapping[str, object] | None = None,
         timeout_s: float = TIMEOUT_S,
         retries: int = 0,
     ) -> list[Found]:
@@ -94,7 +94,7 @@ class Marco:
             host: ask this host only, "" for the group.
             max_nodes: so many are enough, 0 for all that answer in time.
             exclude: hosts, or ``host:port``, that are not listed.
-            params: values that an answer must have.
+            params: values that an answer must have, unless it has left its own out.
             timeout_s: seconds of each try, > 0.
             retries: further tries; when all of them are over, what came is the answer.
         """
@@ -105,8 +105,9 @@ class Marco:
         def take(source: tuple[str, int], answer: Answer) -> bool:
             is_asked_for = answer.command == (OK if service else POLO)
             is_excluded = source[0] in exclude or f"{source[0]}:{source[1]}" in exclude
-            if is_asked_for and not is_excluded and has_params(answer.params, params or {}):
-                found.setdefault(source[0], Found(source[0], answer.params))
+            named = answer.params if isinstance(answer.params, dict) else {}
+            if is_asked_for and not is_excluded and (answer.error or has_params(named, params or {})):
+                found.setdefault(source[0], Found(source[0], answer.params, answer.error))
             return 0 < max_nodes <= len(found) or bool(host and found)
 
         await self._ask(question, group or self._settings.groups[0], host, timeout_s, retries, take)
@@ -118,20 +119,22 @@ class Marco:
 
         Raises:
             BadService: the host cannot be found by that name.
-            TransportError: it does not answer.
+            TransportError: it does not answer, or not with all names.
         """
-        listed: list[tuple[str, ...]] = []
+        listed: list[Answer] = []
 
         def take(source: tuple[str, int], answer: Answer) -> bool:
             del source
             if answer.command == OK:
-                listed.append(answer.services)
+                listed.append(answer)
             return bool(listed)
 
         await self._ask(Question(SERVICES), "", host, timeout_s, retries, take)
         if not listed:
             raise TransportError(f"the node {host} did not answer")
-        return list(listed[0])
+        if listed[0].error:
+            raise TransportError(f"the node {host} says {shown(listed[0].error)}; ask for services by name")
+        return list(listed[0].services)
 
     async def _ask(
         self,
@@ -175,7 +178,7 @@ class Marco:
         while taken < ANSWERS_MAX:
             await trio.lowlevel.wait_readable(asking.socket)
             try:
-                datagram, source = asking.socket.recvfrom(SIZE_MAX + 1)
+                datagram, source = asking.socket.recvfrom(ANSWER_SIZE_MAX)
             except OSError:
                 continue  # an ICMP error of an earlier question
             taken += 1

@@ -13,19 +13,24 @@ Answers, unicast to where the question came from; to an unknown service there is
     {"Command": "OK", "Params": ["a", "b"], "Services": ["a", "b"]}
 
 The original's two sides disagreed on the key of the last one; so both are there, and either is read.
+
+The original's programs read only 4096 bytes, so we send no more: an answer that had to be cut has the key
+``Error``, which says what is missing. Their own answers may be longer, with any JSON value as parameters.
 """
 
 from __future__ import annotations
 
 import json
+from collections.abc import Callable
 from typing import Final, final
 
 from swarm.core.errors import DecodeError
 from swarm.core.records import Record
-from swarm.registry.records import BadService, Params, check_params, split_name
+from swarm.registry.records import BadService, Params, split_name
 
 SIZE_MAX: Final = 4096
-"""Bytes of a datagram; a longer one is no MarcoPolo."""
+"""Bytes of a question, and of an answer of ours."""
+ANSWER_SIZE_MAX: Final = 65_535
 MARCO: Final = "Marco"
 REQUEST_FOR: Final = "Request-For"
 SERVICES: Final = "Services"
@@ -65,28 +70,30 @@ class Answer(Record):
 
     Attributes:
         command: POLO or OK.
-        params: of the node or the service.
+        params: of the node or the service, any JSON value.
         services: names, for an answer to SERVICES.
+        error: what the sender had to leave out, "" for nothing.
     """
 
-    __slots__ = ("command", "params", "services")
+    __slots__ = ("command", "error", "params", "services")
 
-    def __init__(self, command: str, params: Params, services: tuple[str, ...] = ()) -> None:
+    def __init__(self, command: str, params: object, services: tuple[str, ...] = (), error: str = "") -> None:
         self.command: Final = command
         self.params: Final = params
         self.services: Final = services
+        self.error: Final = error
 
     def fields(self) -> tuple[object, ...]:
-        return (self.command, self.params, self.services)
+        return (self.command, self.params, self.services, self.error)
 
 
-def object_untrusted(datagram: bytes) -> dict[str, object]:
+def object_untrusted(datagram: bytes, size_max: int = SIZE_MAX) -> dict[str, object]:
     """Return the JSON object in a datagram.
 
     Raises:
         DecodeError: there is none.
     """
-    if len(datagram) > SIZE_MAX:
+    if len(datagram) > size_max:
         raise DecodeError(f"a datagram of {len(datagram)} bytes")
     try:
         value = json.loads(datagram.decode("utf-8"))
@@ -121,20 +128,16 @@ def answer_untrusted(datagram: bytes) -> Answer | None:
     """Return the answer in a datagram, None when it holds a message that is no answer.
 
     Raises:
-        DecodeError: it holds no message at all, or an answer that cannot be.
+        DecodeError: it holds no message at all.
     """
-    value = object_untrusted(datagram)
+    value = object_untrusted(datagram, ANSWER_SIZE_MAX)
     command = value.get("Command")
     if not isinstance(command, str) or command not in (POLO, OK):
         return None
     params, services = value.get("Params", {}), value.get("Services")
     listed = services if isinstance(services, list) else params if isinstance(params, list) else []
-    try:
-        checked = check_params(params) if isinstance(params, dict) else {}
-    except BadService as error:
-        raise DecodeError(str(error)) from None
     names = [name for name in listed if isinstance(name, str) and name.isprintable()]
-    return Answer(command, checked, tuple(names))
+    return Answer(command, params, tuple(names), str(value.get("Error", "")))
 
 
 def pack_question(question: Question) -> bytes:
@@ -145,21 +148,27 @@ def pack_question(question: Question) -> bytes:
     return _pack(value)
 
 
-def pack_params(command: str, params: Params) -> bytes:
-    """Return an answer with parameters; without them when they are too long for a datagram."""
+def pack_params(command: str, params: Params, on_cut: Callable[[str], object] = str) -> bytes:
+    """Return an answer with parameters; if they are too long, one with an error, which `on_cut` gets too."""
     packed = _pack({"Command": command, "Params": params})
-    return packed if len(packed) <= SIZE_MAX else _pack({"Command": command, "Params": {}})
+    if len(packed) <= SIZE_MAX:
+        return packed
+    error = f"the parameters are left out: they take {len(packed)} bytes, and an answer has {SIZE_MAX}"
+    on_cut(error)
+    return _pack({"Command": command, "Params": {}, "Error": error})
 
 
-def pack_services(names: list[str]) -> bytes:
-    """Return an answer with the names of services, as many as fit into a datagram."""
-    count = len(names)
-    while True:
-        told = names[:count]
-        packed = _pack({"Command": OK, "Params": told, "Services": told})
-        if len(packed) <= SIZE_MAX:
-            return packed
+def pack_services(names: list[str], on_cut: Callable[[str], object] = str) -> bytes:
+    """Return an answer with the names of services; if not all fit, with an error, which `on_cut` gets too."""
+    count, error = len(names), ""
+    packed = _pack({"Command": OK, "Params": names, "Services": names})
+    while len(packed) > SIZE_MAX:
         count = min(count - 1, count * SIZE_MAX // len(packed))
+        error = f"only {count} of {len(names)} services fit into an answer of {SIZE_MAX} bytes"
+        packed = _pack({"Command": OK, "Params": names[:count], "Services": names[:count], "Error": error})
+    if error:
+        on_cut(error)
+    return packed
 
 
 def _pack(value: dict[str, object]) -> bytes:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 from collections.abc import Awaitable, Callable
 from typing import Final, final
 
@@ -106,11 +107,12 @@ class Polo:
         question = self._gate.question_untrusted(datagram, source, trio.current_time())
         if question is None:
             return
+        on_cut = functools.partial(self._on_cut, question.command)
         if question.command == messages.MARCO:
-            self._send(messages.pack_params(messages.POLO, self._params), source)
+            self._send(messages.pack_params(messages.POLO, self._params, on_cut), source)
         elif question.command == messages.SERVICES:
             names = [service.name for service in self._in_group(group)]
-            self._send(messages.pack_services(names), source)
+            self._send(messages.pack_services(names, on_cut), source)
         elif not self._is_quick(question.service) and self._searching >= SEARCHES_MAX:
             self._counts["searches_dropped"] += 1
         else:
@@ -123,7 +125,12 @@ class Polo:
         finally:
             self._searching -= 1
         if service is not None:
-            self._send(messages.pack_params(messages.OK, service.params), source)
+            on_cut = functools.partial(self._on_cut, name)
+            self._send(messages.pack_params(messages.OK, service.params, on_cut), source)
+
+    def _on_cut(self, asked: str, error: str) -> None:
+        """Tell the operator too: the original's programs ignore the error in the answer."""
+        self._say("marcopolo_answer_too_large", {"asked": asked, "error": error})
 
     def _send(self, datagram: bytes, source: Address) -> None:
         if not self._gate.may_answer(source, len(datagram), trio.current_time()):

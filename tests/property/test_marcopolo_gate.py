@@ -183,7 +183,7 @@ def test_both_spellings_are_understood(text: str, question: Question | None) -> 
 
 def test_the_answer_to_services_is_read_under_either_key() -> None:
     assert answer_untrusted(b'{"Command":"OK","Services":["a"]}') == Answer(OK, {}, ("a",))
-    assert answer_untrusted(b'{"Command":"OK","Params":["a"]}') == Answer(OK, {}, ("a",))
+    assert answer_untrusted(b'{"Command":"OK","Params":["a"]}') == Answer(OK, ["a"], ("a",))
     both = json.loads(pack_services(["a", "b"]))
     assert both == {"Command": "OK", "Params": ["a", "b"], "Services": ["a", "b"]}
 
@@ -191,13 +191,17 @@ def test_the_answer_to_services_is_read_under_either_key() -> None:
 @given(st.lists(st.text(min_size=1, max_size=60), max_size=300), st.text(max_size=5000))
 @settings(deadline=None)
 def test_answers_fit_into_a_datagram(names: list[str], text: str) -> None:
-    packed = pack_services(names)
+    errors: list[str] = []
+    packed = pack_services(names, errors.append)
     assert len(packed) <= SIZE_MAX
     told = json.loads(packed)["Services"]
+    assert errors == ([] if told == names else [json.loads(packed)["Error"]])
     if len(told) < len(names):
         assert len(packed) > SIZE_MAX // 4
     params: Params = {"a": text}
-    assert len(pack_params(OK, params)) <= SIZE_MAX
+    packed = pack_params(OK, params)
+    assert len(packed) <= SIZE_MAX
+    assert (json.loads(packed)["Params"] == params) != ("Error" in json.loads(packed))
 
 
 @given(datagrams)

@@ -21,7 +21,7 @@ from swarm.home.logs import Log
 from swarm.marcopolo.local_marco import LocalMarco
 from swarm.marcopolo.local_polo import LocalPolo
 from swarm.marcopolo.marco import Marco
-from swarm.marcopolo.messages import SIZE_MAX
+from swarm.marcopolo.messages import SIZE_MAX, pack_params, pack_services
 from swarm.marcopolo.polo import Polo
 from swarm.marcopolo.settings import MarcoPoloSettings
 from swarm.marcopolo.tokens import Tokens
@@ -235,6 +235,60 @@ def test_a_retry_sends_again() -> None:
 
 
 # The local ports
+
+
+def through_the_local_port(datagram: bytes, **request: object) -> Any:
+    """Return what the local port answers when the host that it asks sends a datagram."""
+    settings = Roles().settings
+
+    async def answer(host: trio.socket.SocketType) -> None:
+        await host.sendto(datagram, (await host.recvfrom(SIZE_MAX))[1])
+
+    async def main() -> Any:
+        local = LocalMarco(Marco(settings), settings.groups)
+        with (
+            trio.socket.socket(type=socket.SOCK_DGRAM) as host,
+            trio.socket.socket(type=socket.SOCK_DGRAM) as sock,
+        ):
+            await host.bind(("127.0.0.1", settings.port))
+            async with trio.open_nursery() as nursery:
+                nursery.start_soon(answer, host)
+                address = await nursery.start(
+                    lambda task_status: local.run(address=("127.0.0.1", 0), task_status=task_status)
+                )
+                asked = {"Command": "Request-for", "Params": "web", "node": "127.0.0.1", **request}
+                await sock.sendto(json.dumps(asked).encode(), tuple(address))
+                reply = await sock.recv(SIZE_MAX)
+                nursery.cancel_scope.cancel()
+        return json.loads(reply)
+
+    return trio.run(main)
+
+
+@pytest.mark.parametrize(
+    "params",
+    [
+        {"ports": [80, 443], "tls": {"on": True}},
+        {"n" * 50: "v" * 2000, "": 2**70, "half": "\ud800"},
+        dict.fromkeys(map(str, range(100))),
+        ["a", 1],
+        "text",
+    ],
+)
+def test_a_host_is_found_whatever_its_parameters_hold(params: object) -> None:
+    datagram = json.dumps({"Command": "OK", "Params": params}).encode()
+    wanted = params if isinstance(params, dict) else {}
+    assert through_the_local_port(datagram, params=wanted) == [{"Address": "127.0.0.1", "Params": params}]
+
+
+def test_an_answer_that_is_too_large_says_so() -> None:
+    large = {"text": "x" * SIZE_MAX}
+    whole = json.dumps({"Command": "OK", "Params": large}).encode()
+    assert "at most 4096 can be sent" in through_the_local_port(whole)["Error"]
+    (host,) = through_the_local_port(pack_params("OK", dict(large)), params={"port": 80})
+    assert "the parameters are left out" in host["Error"]
+    names = pack_services([f"service-{number}" for number in range(500)])
+    assert "of 500 services" in through_the_local_port(names, Command="Services")["Error"]
 
 
 def test_the_local_port_for_asking_answers_over_udp() -> None:
