@@ -15,6 +15,7 @@ from swarm.exec.isolation.android import CHILD_COUNT_MAX
 from tests.chaos.shim import Control, compiler
 from tests.mesh_processes import Node, descendants, is_running
 from tests.netns import without
+from tests.netns.groups import Group, parent_group
 from tests.netns.lab import Lab, NamespaceHost, ip
 
 MEMORY, CLOCK = "memory", "clock"
@@ -24,8 +25,6 @@ LACKS = {
     CLOCK: "a clock that starts in 1970",
 }
 MEMORY_BYTES = 512 * 1024 * 1024
-GROUPS = Path("/sys/fs/cgroup")
-INTO_GROUP = 'echo $$ > "$0"; exec "$@"'
 LOOK_S = 0.05
 
 
@@ -33,22 +32,11 @@ def why_not(lack: str) -> str:
     """Return why something cannot be taken away on this machine, "" when it can."""
     if lack == CLOCK and not compiler():
         return "bending the clock takes a C compiler"
-    if lack == MEMORY and _memory_groups() is None:
+    if lack == MEMORY and parent_group("memory") is None:
         return "this machine lets nobody make control groups that bound memory"
     if lack in ("netlink", "linux") and "Seccomp:" not in Path("/proc/self/status").read_text():
         return "this kernel filters no system calls"
     return ""
-
-
-def _memory_groups() -> Path | None:
-    """Return the folder in which groups with a bound on memory can be made."""
-    if (GROUPS / "memory/memory.limit_in_bytes").exists():
-        return GROUPS / "memory" if os.access(GROUPS / "memory", os.W_OK) else None
-    try:
-        is_ready = "memory" in (GROUPS / "cgroup.subtree_control").read_text().split()
-    except OSError:
-        return None
-    return GROUPS if is_ready and os.access(GROUPS, os.W_OK) else None
 
 
 class PhoneHost:
@@ -60,7 +48,7 @@ class PhoneHost:
 
     def __init__(self, lab: Lab, lacks: list[str]) -> None:
         self.host: NamespaceHost = lab.host()
-        self._group: Path | None = None
+        self._group: Group | None = None
         self._clock: Control | None = None
         ip("-n", self.host.namespace, "route", "add", "default", "dev", "eth0")  # every phone has one
         mounted = [lack for lack in lacks if lack in without.LACKS]
@@ -72,24 +60,13 @@ class PhoneHost:
         script = str(Path(without.__file__).resolve())
         self.host.prefix += [sys.executable, script, str(self.host.folder), *mounted, "--", *variables]
         if MEMORY in lacks:
-            self._group = self._make_group()
-            self.host.prefix[:0] = ["sh", "-ec", INTO_GROUP, str(self._group / "cgroup.procs")]
-
-    def _make_group(self) -> Path:
-        groups = _memory_groups()
-        assert groups is not None, why_not(MEMORY)
-        made = groups / f"swarm-{self.host.namespace}"
-        made.mkdir()
-        bound = made / "memory.limit_in_bytes"
-        (bound if bound.exists() else made / "memory.max").write_text(str(MEMORY_BYTES))
-        return made
+            self._group = Group(self.host.namespace, "memory")
+            self._group.limit_memory(MEMORY_BYTES)
+            self.host.prefix[:0] = self._group.prefix
 
     def peak_bytes(self) -> int:
         """Return the most memory that everything on the host had together, 0 when it is not bounded."""
-        for name in ("memory.max_usage_in_bytes", "memory.peak"):
-            if self._group is not None and (self._group / name).exists():
-                return int((self._group / name).read_text())
-        return 0
+        return 0 if self._group is None else self._group.peak_bytes()
 
     def close(self) -> None:
         """End what runs there."""
@@ -97,8 +74,7 @@ class PhoneHost:
         if self._clock is not None:
             self._clock.close()
         if self._group is not None:
-            with contextlib.suppress(OSError):  # it may hold pages of files for a moment
-                self._group.rmdir()
+            self._group.close()
 
 
 class ProcessKiller:

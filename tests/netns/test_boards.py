@@ -1,0 +1,98 @@
+"""The imitated boards have the limits that they promise."""
+
+from __future__ import annotations
+
+import json
+import signal
+from collections.abc import Iterator
+
+import pytest
+
+from tests.mesh_processes import finished, finished_well
+from tests.netns.boards import MIB, Board, Boards, needs_boards
+
+pytestmark = [needs_boards(), pytest.mark.slow]
+
+LOOK_AROUND = """
+import json, os, sys
+from pathlib import Path
+
+def look(folders):
+    boot_id = Path("/proc/sys/kernel/random/boot_id").read_text()
+    return boot_id, [bool(os.listdir(folder)) for folder in folders], Path("/proc/meminfo").read_text()
+
+with swarm.connect() as mesh:
+    seen = [mesh.submit(look, sys.argv[1:], tags=[f"node=n{number}"]).result() for number in range(2)]
+print(json.dumps([*seen, look(sys.argv[1:])]))
+"""
+
+BURN = """
+import time
+began, used = time.monotonic(), time.process_time()
+while time.process_time() - used < 0.1:
+    pass
+print(0.1 / (time.monotonic() - began))
+"""
+
+SEND = """
+import time
+with swarm.connect() as mesh:
+    made = mesh.submit(__import__("os").urandom, 2_000_000, tags=["node=n0"])
+    began = time.monotonic()
+    print(mesh.submit(len, made, tags=["node=n1"]).result() * 8 / (time.monotonic() - began))
+"""
+
+
+@pytest.fixture(scope="module")
+def boards() -> Iterator[Boards]:
+    with Boards(2, memory_mib=300, cpu=None) as made:
+        made.start()
+        yield made
+
+
+def reaches(one: Board, other: Board) -> bool:
+    source = f"import socket; socket.create_connection(({other.host.address!r}, 7117), 1).close()"
+    return finished(one.host.spawn(one.host.python, "-c", source))[0] == 0
+
+
+def test_each_host_is_a_machine_that_sees_only_its_own_folder(boards: Boards) -> None:
+    seen = json.loads(boards.run(LOOK_AROUND, *[host.folder for host in boards.lab.hosts]))
+    boot_ids, folders, memory = zip(*seen, strict=True)
+    assert len(set(boot_ids)) == 3
+    assert folders == ([True, False, False], [False, True, False], [False, False, True])
+    assert int(memory[0].split()[1]) == 300 * 1024
+
+
+def test_memory_is_limited_and_the_node_knows(boards: Boards) -> None:
+    board = boards[1]
+    source = "from swarm.daemon.sensors.host import memory_bytes; print(memory_bytes())"
+    assert int(finished_well(board.host.spawn(board.host.python, "-c", source))) == 300 * MIB
+    assert finished(board.host.spawn(board.host.python, "-c", "b'x' * 400_000_000"))[0] == -signal.SIGKILL
+    assert board.group.oom_kills() >= 1
+    assert 0 < board.daemon_peak_bytes() < 300 * MIB
+
+
+def test_the_cpu_quota_changes_while_the_node_runs(boards: Boards) -> None:
+    board = boards[1]
+    board.throttle(0.1)
+    assert float(finished_well(board.host.spawn(board.host.python, "-S", "-c", BURN))) < 0.15
+    board.throttle(None)
+
+
+def test_objects_cross_a_shaped_link(boards: Boards) -> None:
+    assert float(boards.run(SEND)) < 25e6
+
+
+def test_a_cut_holds_until_it_is_healed(boards: Boards) -> None:
+    boards.cut(boards[0], boards[1])
+    assert not reaches(boards[0], boards[1])
+    boards.heal()
+    assert reaches(boards[0], boards[1])
+
+
+def test_a_board_comes_back_after_a_power_cut(boards: Boards) -> None:
+    boards.power_off(boards[1])
+    assert boards.leader() is boards[0]
+    boards.power_on(boards[1])
+    boards.leader()
+    assert "n1" in boards.command("nodes")
