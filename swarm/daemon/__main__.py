@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
+import linecache
 import sys
 
 from swarm.daemon.gc_tuning import calm_collector
-from swarm.daemon.lean_imports import load_libraries
 
 if __name__ == "__main__":
     calm_collector()
-    load_libraries()
     from swarm.daemon.daemon import main
     from swarm.daemon.siblings import fork_nodes
 
+    linecache.clearcache()  # attrs keeps the source of every method that it generates
     calm_collector()  # else the collector of each fork would write to, and so copy, all that was loaded
     sys.exit(main(fork_nodes(sys.argv[1:])))

@@ -8,7 +8,6 @@ channels are dropped, and their endpoints send them again.
 from __future__ import annotations
 
 import contextlib
-import socket
 from collections.abc import Callable
 from typing import Final, final
 
@@ -17,8 +16,8 @@ import trio
 from swarm.channels.switch import ONWARD, Switch
 from swarm.core.errors import ConnectionLost
 from swarm.core.ids import NodeId
-from swarm.net.streams.framed_tls import FramedTls, new_buffer
-from swarm.net.streams.websocket import TlsStream
+from swarm.net.streams.frames import FramedStream
+from swarm.net.streams.tls import TlsStream
 from swarm.wire.channel_frames import FIRST_LINK_SESSION, SWITCH_SESSION, is_channel_frame
 
 LINK_COUNT_MAX: Final = 512
@@ -27,7 +26,7 @@ UNSENT_BYTES_MAX: Final = 16 * 1024 * 1024
 
 @final
 class _Link:
-    def __init__(self, framed: FramedTls) -> None:
+    def __init__(self, framed: FramedStream) -> None:
         self.framed: Final = framed
         self.parts: list[bytes] = []
         self.is_stuck = trio.Event()
@@ -53,7 +52,7 @@ class ChannelLinks:
         self._switch: Final = Switch(node_id)
         self._on_open, self._on_frame, self._on_close = on_open, on_frame, on_close
         self._links: Final[dict[int, _Link]] = {}
-        self._next, self._buffer = FIRST_LINK_SESSION, new_buffer()
+        self._next = FIRST_LINK_SESSION
         self._filled: list[_Link] = []
         self._counts: Final = {"opened": 0, "refused": 0, "frames": 0, "dropped": 0}
 
@@ -77,11 +76,7 @@ class ChannelLinks:
             self._counts["refused"] += 1
             return
         session, self._next = self._next, self._next + 1
-        sock = socket.socket(fileno=stream.transport_stream.socket.fileno())
-        sock.setblocking(False)
-        # The stream hands over one record at a time, and switches tasks several times for each.
-        tls = (stream._ssl_object, stream._incoming, stream._outgoing)  # noqa: SLF001
-        framed = FramedTls(sock, *tls, self._buffer)
+        framed = FramedStream(stream)
         link = self._links[session] = _Link(framed)
         self._counts["opened"] += 1
         try:
@@ -95,10 +90,9 @@ class ChannelLinks:
             del self._links[session]
             self._switch.detach(session)
             self._on_close(session)
-            sock.detach()
 
-    async def _keep_reading(self, session: int, framed: FramedTls) -> None:
-        descriptor = framed.socket.fileno()
+    async def _keep_reading(self, session: int, framed: FramedStream) -> None:
+        descriptor = framed.stream.socket.fileno()
         while True:
             for frame in framed.receive():
                 if is_channel_frame(frame):
@@ -114,7 +108,7 @@ class ChannelLinks:
         link = self._links.get(target)
         if target == ONWARD:
             self._on_frame(session, frame)
-        elif link is not None and link.framed.unsent_bytes < UNSENT_BYTES_MAX:
+        elif link is not None and link.framed.stream.unsent_bytes < UNSENT_BYTES_MAX:
             self._put(link, frame)
         elif link is not None:
             self._counts["dropped"] += 1
@@ -129,7 +123,7 @@ class ChannelLinks:
         for link in filled:
             parts, link.parts = link.parts, []
             link.framed.send(parts)
-            if link.framed.unsent_bytes:
+            if link.framed.stream.unsent_bytes:
                 link.is_stuck.set()
 
 
@@ -137,7 +131,6 @@ async def _keep_writing(link: _Link) -> None:
     """Write what the socket did not take at once."""
     while True:
         await link.is_stuck.wait()
-        while link.framed.unsent_bytes:
-            await trio.lowlevel.wait_writable(link.framed.socket)
-            link.framed.flush()
+        with contextlib.suppress(trio.BrokenResourceError):  # reading tells, behind all that has come
+            await link.framed.stream.drain()
         link.is_stuck = trio.Event()

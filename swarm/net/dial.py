@@ -16,7 +16,8 @@ from swarm.core.hosts import is_link_local
 from swarm.core.ids import Address, NodeId, short
 from swarm.net import interfaces
 from swarm.net.security.keys import ROLE_NODE, KeyContext, peer_identity
-from swarm.net.streams.websocket import TlsStream, WebSocket, request_upgrade
+from swarm.net.streams.tls import TlsStream
+from swarm.net.streams.websocket import WebSocket, request_upgrade
 
 DIAL_TIMEOUT_S: Final = 5.0
 """For one node, whatever the number of its addresses; a Pi Zero on Wi-Fi may need 2 s for a handshake."""
@@ -50,13 +51,8 @@ class DialError(ConnectFailed):
         self.is_other_key = is_other_key
 
 
-def keep_alive(stream: trio.SocketStream, idle_s: int = IDLE_S) -> None:
+def keep_alive(sock: socket.socket, idle_s: int = IDLE_S) -> None:
     """Let the system notice that the other host is gone: 15 s after sending, soon after `idle_s` of rest."""
-    keep_socket_alive(stream.socket, idle_s)
-
-
-def keep_socket_alive(sock: socket.socket | trio.socket.SocketType, idle_s: int = IDLE_S) -> None:
-    """Do what :func:`keep_alive` does for a socket."""
     options = [(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)]
     # The second name is that of macOS, where it would be two hours.
     for name, value in (("TCP_KEEPIDLE", idle_s), ("TCP_KEEPALIVE", idle_s), *_ASKING):
@@ -100,14 +96,14 @@ async def _open_tls(
     where = f"{address[0]} port {address[1]}"
     name = context.server_name if isinstance(context, KeyContext) else None
     try:
-        stream = trio.SSLStream(await _connect(address), context, server_hostname=name, https_compatible=True)
+        stream = TlsStream(await _connect(address), context, name)
     except (OSError, UnicodeError) as error:
         refused = isinstance(error, OSError) and error.errno == errno.ECONNREFUSED
         reason = getattr(error, "strerror", None) or str(error)
         raise DialError(f"{where}: {reason}", was_refused=refused) from None
     try:
         await stream.do_handshake()
-        role, identity = peer_identity(stream)
+        role, identity = peer_identity(stream.tls)
         if role != ROLE_NODE:
             raise DialError(f"{where}: a {role} answers, not a node")
         if peer is not None and identity != peer:
@@ -211,8 +207,8 @@ async def upgrade_stream(stream: TlsStream, path: str, boot: bytes = b"") -> tup
         raise
 
 
-async def _connect(address: Address) -> trio.SocketStream:
-    """Return a TCP stream to the first of the host's addresses that accepts; none takes the time of all."""
+async def _connect(address: Address) -> socket.socket:
+    """Return a socket connected to the first address of a host that accepts; none takes all the time."""
     found = await trio.socket.getaddrinfo(*address, type=socket.SOCK_STREAM)
     failure: OSError = OSError(errno.EADDRNOTAVAIL, "the host has no address")
     for number, (family, kind, protocol, _, sockaddr) in enumerate(found, 1):
@@ -224,7 +220,6 @@ async def _connect(address: Address) -> trio.SocketStream:
                 continue
             try:
                 await sock.connect(sockaddr)
-                stream = trio.SocketStream(sock)
             except OSError as error:
                 sock.close()
                 failure = error
@@ -232,8 +227,9 @@ async def _connect(address: Address) -> trio.SocketStream:
                 sock.close()
                 raise
             else:
-                keep_alive(stream)
-                return stream
+                connected = socket.socket(fileno=sock.detach())
+                keep_alive(connected)
+                return connected
     raise failure
 
 

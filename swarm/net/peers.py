@@ -264,7 +264,7 @@ class PeerLinks:
             state = None
         if state is None:
             state = self._peers[peer] = self._peers.get(peer) or _Peer()
-        keep_alive(websocket.transport, LINK_IDLE_S)
+        keep_alive(websocket.stream.socket, LINK_IDLE_S)
         link = _Link(websocket, was_dialled=was_dialled)
         state.boot = boot
         state.links.append(link)

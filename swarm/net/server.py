@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import errno
 import resource
+import socket
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Final
@@ -26,9 +27,9 @@ from swarm.net.security.keys import ALPN_CHANNEL, ALPN_SWARM, ROLE_NODE, Credent
 from swarm.net.security.tls_ring import TlsRing, ring_of
 from swarm.net.session import Sessions
 from swarm.net.sockets import NodeSockets
+from swarm.net.streams.tls import TlsStream
 from swarm.net.streams.websocket import (
     MESSAGE_SIZE_MAX,
-    TlsStream,
     Upgrade,
     WebSocket,
     receive_upgrade_untrusted,
@@ -133,28 +134,22 @@ class Server:
                 sock.close()
                 continue
             self._counts["accepted"] += 1
-            try:
-                stream = trio.SocketStream(sock)
-            except OSError:  # it is gone already
-                sock.close()
-                continue
-            keep_alive(stream)
+            accepted = socket.socket(sock.family, sock.type, sock.proto, sock.detach())
+            keep_alive(accepted)
             self._connections += 1
-            nursery.start_soon(self._serve, stream, self._handshakes.enter(source[0]))
+            nursery.start_soon(self._serve, accepted, self._handshakes.enter(source[0]))
 
-    async def _serve(self, transport: trio.SocketStream, handshake: Handshake) -> None:
-        stream: TlsStream = trio.SSLStream(
-            transport, self._ring.server_context(), server_side=True, https_compatible=True
-        )
+    async def _serve(self, sock: socket.socket, handshake: Handshake) -> None:
+        stream = TlsStream(sock, self._ring.server_context(), is_server=True)
         try:
             if not await self._handshake(stream, handshake):
                 return
-            role, identity = peer_identity(stream)
-            if stream.selected_alpn_protocol() == ALPN_SWARM:
+            role, identity = peer_identity(stream.tls)
+            if stream.tls.selected_alpn_protocol() == ALPN_SWARM:
                 await self._serve_websocket(stream, role, identity)
-            elif not key_of(stream).is_open:
+            elif not key_of(stream.tls).is_open:
                 self._counts["old_key"] += 1
-            elif stream.selected_alpn_protocol() == ALPN_CHANNEL and self._channels is not None:
+            elif stream.tls.selected_alpn_protocol() == ALPN_CHANNEL and self._channels is not None:
                 with self._closable(stream):
                     await self._channels().serve(stream, role, identity)
             else:
@@ -181,15 +176,14 @@ class Server:
         return False
 
     async def _serve_websocket(self, stream: TlsStream, role: str, identity: bytes) -> None:
-        size_max = MESSAGE_SIZE_MAX if key_of(stream).is_open else KEYS_SIZE_MAX
+        size_max = MESSAGE_SIZE_MAX if key_of(stream.tls).is_open else KEYS_SIZE_MAX
         try:
             with trio.fail_after(UPGRADE_TIMEOUT_S):
                 upgrade = await receive_upgrade_untrusted(stream, size_max)
         except (RemoteProtocolError, trio.TooSlowError):
             self._counts["bad_upgrade"] += 1
             return
-        with upgrade:
-            await self._route(stream, upgrade, role, identity)
+        await self._route(stream, upgrade, role, identity)
 
     async def _route(self, stream: TlsStream, upgrade: Upgrade, role: str, identity: bytes) -> None:
         is_other_node = role == ROLE_NODE and identity != self._ring.identity
@@ -199,7 +193,7 @@ class Server:
         elif upgrade.path == "/keys" and self._keys is not None:
             websocket = await upgrade.accept()
             await self._keys(websocket, identity)
-        elif not key_of(stream).is_open:
+        elif not key_of(stream.tls).is_open:
             self._counts["old_key"] += 1
             await upgrade.refuse(
                 403, "the mesh has a new key: ask for a new invitation (`swarm invite` on a node)"
@@ -219,7 +213,7 @@ class Server:
     def _closable(self, stream: TlsStream) -> Iterator[None]:
         """Let what happens on a stream end when its key does not open any more."""
         scope = trio.CancelScope()
-        self._scopes[scope] = key_of(stream).fingerprint
+        self._scopes[scope] = key_of(stream.tls).fingerprint
         try:
             with scope:
                 yield

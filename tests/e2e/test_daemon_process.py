@@ -338,15 +338,3 @@ def test_foreground(homes: Callable[[str], Path]) -> None:
         assert process.wait(10) == 130
     assert first == "daemon_ready"
     assert "daemon_stopped" in rest
-
-
-def test_libraries_are_loaded_without_what_a_daemon_never_uses() -> None:
-    code = (
-        "import sys, swarm.daemon.lean_imports as lean; lean.load_libraries(); import swarm.daemon.daemon\n"
-        "assert not {'lzma', 'importlib.metadata', 'idna', 'email.utils', 'ujson'} & set(sys.modules)\n"
-        "assert 'trio._dtls' not in sys.modules\n"
-        "import lzma, importlib.metadata; assert importlib.metadata.version('msgpack')\n"
-        "from cryptography import x509; assert x509.RFC822Name('a@example.org').value == 'a@example.org'\n"
-        "import trio; assert trio._socket._idna.encode('é.example') == b'xn--9ca.example'"
-    )
-    subprocess.run([sys.executable, "-c", code], cwd=ROOT, check=True)

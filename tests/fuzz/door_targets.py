@@ -62,9 +62,12 @@ class Pipe:
     def __init__(self, data: bytes) -> None:
         half = len(data) // 2
         self._pieces = [piece for piece in (data[:half], data[half:]) if piece]
-        self.sent_bytes = 0
-        self.transport_stream = self
         self.socket = self
+        self.unsent_bytes = 0
+
+    @property
+    def is_over(self) -> bool:
+        return not self._pieces
 
     def getsockname(self) -> tuple[str, int]:
         return ("127.0.0.1", 1)
@@ -80,31 +83,45 @@ class Pipe:
         return self._pieces.pop(0) if self._pieces else b""
 
     async def send_all(self, data: bytes) -> None:
-        self.sent_bytes += len(data)
+        self.write(data)
+
+    def read_into(self, space: memoryview) -> int:
+        piece = self._pieces.pop(0) if self._pieces else b""
+        if len(piece) > len(space):
+            self.start_with(piece[len(space) :])
+        space[: len(piece)] = piece[: len(space)]
+        return min(len(piece), len(space))
+
+    def write(self, data: bytes) -> None:
+        pass
+
+    def flush(self) -> None:
+        pass
+
+    check_sendable = flush
+
+    async def drain(self) -> None:
+        pass
 
     async def aclose(self) -> None:
         self._pieces.clear()
 
 
-class AcceptingPipe:
+class AcceptingPipe(Pipe):
     """A pipe that first accepts the request for a WebSocket."""
-
-    def __init__(self, pipe: Pipe) -> None:
-        self._pipe = pipe
-        self.receive_some = pipe.receive_some
 
     async def send_all(self, data: bytes) -> None:
         if data[:4] == b"GET ":
             server = wsproto.WSConnection(wsproto.ConnectionType.SERVER)
             server.receive_data(bytes(data))
-            self._pipe.start_with(server.send(wsproto.events.AcceptConnection()))
+            self.start_with(server.send(wsproto.events.AcceptConnection()))
 
 
-def _run(work: Callable[[Any], Awaitable[object]]) -> Act:
+def _run(work: Callable[[Any], Awaitable[object]], kind: type[Pipe] = Pipe) -> Act:
     """Return what gives an input to an asynchronous decoder as a stream."""
 
     def act(data: bytes) -> None:
-        trio.run(work, Pipe(data))
+        trio.run(work, kind(data))
 
     return act
 
@@ -131,7 +148,7 @@ async def _serve_websocket(pipe: Any) -> None:
 
 
 async def _dial_websocket(pipe: Any) -> None:
-    websocket, _ = await request_upgrade(AcceptingPipe(pipe), "/client")
+    websocket, _ = await request_upgrade(pipe, "/client")
     await _read_all(websocket)
 
 
@@ -342,7 +359,7 @@ DOOR_TARGETS = [
     ),
     Target(
         "websocket-client",
-        plain(_run(_dial_websocket)),
+        plain(_run(_dial_websocket, AcceptingPipe)),
         _websocket_streams(0),
         errors=(ConnectionLost, RemoteProtocolError),
     ),

@@ -1,20 +1,22 @@
-"""Dialling the link of an endpoint to a node; see `swarm.net.streams.framed_tls`."""
+"""Dialling the link of an endpoint to a node; see `swarm.net.streams.frames`."""
 
 from __future__ import annotations
 
 import socket
-import ssl
 from collections.abc import Sequence
+
+import trio
 
 from swarm.core.errors import ConnectFailed, RemoteProtocolError
 from swarm.core.ids import Address, NodeId
-from swarm.net.dial import DIAL_TIMEOUT_S, keep_socket_alive
-from swarm.net.security.certificates import ROLE_NODE, identity_in_untrusted
-from swarm.net.security.keys import ALPN_CHANNEL, KeyContext
-from swarm.net.streams.framed_tls import FramedTls, new_buffer
+from swarm.net.dial import DIAL_TIMEOUT_S, keep_alive
+from swarm.net.security.certificates import ROLE_NODE
+from swarm.net.security.keys import ALPN_CHANNEL, KeyContext, peer_identity
+from swarm.net.streams.frames import FramedStream
+from swarm.net.streams.tls import TlsStream
 
 
-def dial_any(addresses: Sequence[Address], context: KeyContext) -> tuple[NodeId, FramedTls]:
+def dial_any(addresses: Sequence[Address], context: KeyContext) -> tuple[NodeId, FramedStream]:
     """Return a link to the first node that answers, and the node's id; blocks.
 
     Raises:
@@ -29,28 +31,19 @@ def dial_any(addresses: Sequence[Address], context: KeyContext) -> tuple[NodeId,
             continue
         try:
             return _shake_hands(sock, context)
-        except (OSError, RemoteProtocolError) as error:
+        except (OSError, RemoteProtocolError, trio.BrokenResourceError) as error:
             sock.close()
-            reasons.append(f"{host} port {port}: {error}")
+            reasons.append(f"{host} port {port}: {error.__cause__ or error}")
     raise ConnectFailed(f"no node takes a link for channels: {'; '.join(reasons) or 'no address is known'}")
 
 
-def _shake_hands(sock: socket.socket, context: KeyContext) -> tuple[NodeId, FramedTls]:
-    sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-    keep_socket_alive(sock)
-    incoming, outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
-    tls = context.wrap_bio(incoming, outgoing, server_hostname=context.server_name)
-    while True:
-        try:
-            tls.do_handshake()
-            break
-        except ssl.SSLWantReadError:
-            sock.sendall(outgoing.read())
-        if not incoming.write(sock.recv(65_536)):
-            raise RemoteProtocolError("it closed the connection")
-    sock.sendall(outgoing.read())
-    role, node = identity_in_untrusted(tls.getpeercert(binary_form=True) or b"")
-    if role != ROLE_NODE or tls.selected_alpn_protocol() != ALPN_CHANNEL:
+def _shake_hands(sock: socket.socket, context: KeyContext) -> tuple[NodeId, FramedStream]:
+    keep_alive(sock)
+    stream = TlsStream(sock, context, context.server_name)
+    sock.settimeout(DIAL_TIMEOUT_S)  # so that one call completes the handshake
+    stream.advance_handshake()
+    role, node = peer_identity(stream.tls)
+    if role != ROLE_NODE or stream.tls.selected_alpn_protocol() != ALPN_CHANNEL:
         raise RemoteProtocolError("it runs a release without processes and actors; upgrade it")
     sock.setblocking(False)
-    return node, FramedTls(sock, tls, incoming, outgoing, new_buffer())
+    return node, FramedStream(stream)

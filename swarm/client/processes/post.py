@@ -30,7 +30,7 @@ from swarm.client.processes.links import dial_any
 from swarm.core.errors import ConnectFailed, ConnectionLost, DecodeError, SwarmError
 from swarm.core.ids import NO_BALLOT, NO_NODE, Address, NodeId
 from swarm.net.security.keys import ALPN_CHANNEL
-from swarm.net.streams.framed_tls import FramedTls
+from swarm.net.streams.frames import FramedStream
 from swarm.wire.channel_frames import ATTACH, DATA, Header, is_channel_frame, pack_header
 from swarm.wire.codec import Body, Stamp, pack_frame, unpack_frame_untrusted
 from swarm.wire.messages import CLIENT_CALL, CLIENT_REPLY, CLIENT_WELCOME
@@ -82,7 +82,7 @@ class Post:
         self.is_program: Final = is_program
         self._reach, self._addresses, self._is_attached = reach, addresses, is_program
         self._context = reach.credentials.client_context(ALPN_CHANNEL)
-        self._links: dict[NodeId, FramedTls] = {}
+        self._links: dict[NodeId, FramedStream] = {}
         self._places: dict[NodeId, Address] = {}
         self._dial_at: dict[NodeId, float] = {}
         self._requests = itertools.count(1)
@@ -172,7 +172,7 @@ class Post:
         self.error = self.error or ConnectionLost("this belongs to the process that forked this one")
         self._sleep_until = 0.0
         for link in self._links.values():
-            link.socket.close()
+            link.stream.socket.close()
         self._links.clear()
 
     # The thread
@@ -191,7 +191,10 @@ class Post:
         finally:
             with self.lock:
                 self._sleep_until = 0.0  # a last turn may have set it, and nobody may ring a closed bell
-                for closed in [link.socket for link in self._links.values()] + [self._bell, self._ringer]:
+                for closed in [link.stream.socket for link in self._links.values()] + [
+                    self._bell,
+                    self._ringer,
+                ]:
                     closed.close()
                 self._links.clear()
                 self._selector.close()
@@ -216,9 +219,9 @@ class Post:
     def _serve(self, node: NodeId, mask: int, now: float) -> None:
         link = self._links[node]
         if mask & selectors.EVENT_WRITE:
-            link.flush()
-            if not link.unsent_bytes:
-                self._selector.modify(link.socket, selectors.EVENT_READ, node)
+            link.stream.flush()
+            if not link.stream.unsent_bytes:
+                self._selector.modify(link.stream.socket, selectors.EVENT_READ, node)
         try:
             frames = link.receive()
         except ConnectionLost:
@@ -318,23 +321,23 @@ class Post:
     def _send_on(self, node: NodeId, parts: list[Bytes]) -> None:
         link = self._links.get(node)
         if link is not None:
-            was_stuck = link.unsent_bytes
+            was_stuck = link.stream.unsent_bytes
             link.send(parts)
-            if link.unsent_bytes and not was_stuck:
-                self._selector.modify(link.socket, selectors.EVENT_READ | selectors.EVENT_WRITE, node)
+            if link.stream.unsent_bytes and not was_stuck:
+                self._selector.modify(link.stream.socket, selectors.EVENT_READ | selectors.EVENT_WRITE, node)
                 self._ring()
 
     def _attach(self, node: NodeId) -> None:
         header = pack_header(ATTACH, 0, 0, (b"", node, self.core.pid, node, 0, 0))
         self._send_on(node, [len(header).to_bytes(4), header])
 
-    def _add_link(self, node: NodeId, link: FramedTls) -> None:
+    def _add_link(self, node: NodeId, link: FramedStream) -> None:
         with self.lock:
             if self.error is not None or node in self._links:
-                link.socket.close()
+                link.stream.socket.close()
                 return
             self._links[node] = link
-            self._selector.register(link.socket, selectors.EVENT_READ, node)
+            self._selector.register(link.stream.socket, selectors.EVENT_READ, node)
             if self._is_attached:
                 self._attach(node)
             self._use_links()
@@ -349,8 +352,8 @@ class Post:
     def _drop_link(self, node: NodeId) -> None:
         was_first = node == next(iter(self._links))
         link = self._links.pop(node)
-        self._selector.unregister(link.socket)
-        link.socket.close()
+        self._selector.unregister(link.stream.socket)
+        link.stream.socket.close()
         self._use_links()
         if was_first:
             self._give_up_questions()

@@ -15,7 +15,6 @@ from hashlib import blake2b
 from pathlib import Path
 from typing import Final, final
 
-import trio
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.kdf.hkdf import HKDF
@@ -207,20 +206,20 @@ def _fingerprint(authority_public_key: bytes) -> bytes:
     return blake2b(authority_public_key, digest_size=FINGERPRINT_SIZE, person=b"swarm key").digest()
 
 
-def peer_identity(stream: trio.SSLStream[trio.SocketStream]) -> tuple[str, bytes]:
+def peer_identity(tls: ssl.SSLObject) -> tuple[str, bytes]:
     """Return (role, id) of whoever is at the other end of a stream after its handshake.
 
     Raises:
         RemoteProtocolError: no certificate, or one that does not name a node or client by its own key.
     """
-    certificate = stream.getpeercert(binary_form=True)
+    certificate = tls.getpeercert(binary_form=True)
     if not isinstance(certificate, bytes):
         raise RemoteProtocolError("the peer showed no certificate")
     return certificates.identity_in_untrusted(certificate)
 
 
-def key_of(stream: trio.SSLStream[trio.SocketStream]) -> KeyContext:
+def key_of(tls: ssl.SSLObject) -> KeyContext:
     """Return the context under whose key a stream works, after its handshake."""
-    context: object = stream.context
+    context: object = tls.context
     assert isinstance(context, KeyContext), "streams are opened with contexts of Credentials"
     return context

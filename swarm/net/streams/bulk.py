@@ -1,11 +1,8 @@
 """Many bytes between a file, or memory, and a TLS stream at once, in a worker thread.
 
-`trio.SSLStream` hands over one record of 16 KiB at a time and schedules its task for each; a hundred
-megabytes so cost more in scheduling than in cryptography. Here a thread reads or writes the socket in large
-pieces and has the same TLS object decrypt or encrypt them, while the stream itself rests. Nobody else may use
-it meanwhile. Pieces are small enough to stay in a processor's cache on their way. Threads are few, so one
-whose other side is silent gives itself back, and trio waits in its place. A stream without such parts
-(a release of trio may call them otherwise) moves the same bytes by its own methods, slower.
+The disk and the cryptography then do not hold up the event loop. Nobody else may use the stream meanwhile.
+Pieces are small enough to stay in a processor's cache on their way. Threads are few, so one whose other side
+is silent gives itself back, and trio waits in its place.
 
 A taker is mostly faster than what comes. Woken for every packet, it would spend much of its time on falling
 asleep and waking up; so it lets bytes gather in the socket first.
@@ -19,22 +16,19 @@ from __future__ import annotations
 
 import contextlib
 import os
-import select
-import ssl
-import sys
+import selectors
+import socket
 from collections.abc import Callable
-from typing import Final, TypeAlias, cast, final
+from typing import Final, TypeAlias, final
 
 import trio
 
 from swarm.core.errors import ConnectionLost
 from swarm.net.object_files import read_at
 from swarm.net.streams.rates import Pace, RateLimit
-from swarm.net.streams.websocket import TlsStream
+from swarm.net.streams.tls import BUFFER_SIZE, TlsStream, count_unacknowledged
 
-PIECE_SIZE: Final = 256 * 1024
-RAW_SIZE: Final = 128 * 1024
-"""Bytes taken from a socket at once; a connection that is kept holds a buffer of this size."""
+PIECE_SIZE: Final = 2 * BUFFER_SIZE
 GATHER_SIZE: Final = 1024 * 1024
 GATHER_S: Final = 0.01
 """A taker with nothing to do sleeps until `GATHER_SIZE` bytes are there, but no longer than this."""
@@ -47,9 +41,8 @@ Sink: TypeAlias = Callable[[memoryview], None]
 Source: TypeAlias = int | list[bytes]
 """The descriptor of a file, or pieces in memory: joining megabytes costs more than encrypting them."""
 
-_SO_NWRITE: Final = 0x1024
 _RECORD_SIZE: Final = 16 * 1024
-_PARTS: Final = ("_ssl_object", "_incoming", "_outgoing")
+_Selector: Final = getattr(selectors, "PollSelector", selectors.SelectSelector)
 _threads: Final = trio.CapacityLimiter(THREAD_COUNT_MAX)
 
 
@@ -96,43 +89,8 @@ async def receive(
 ) -> None:
     """Hand the next `size` bytes of a stream to `write`; as :func:`receive_file`."""
     pace = Pace(limit)
-    if _has_parts(stream):
-        await _run(_Taker(stream, first, size, write, stall_s, pace))
-        await pace.wait(0)
-        return
-    left, data = size, first
-    while True:
-        write(memoryview(data))
-        left -= len(data)
-        pace.note(len(data))
-        await pace.wait(left)
-        if not left:
-            return
-        try:
-            with trio.fail_after(stall_s):
-                data = bytes(await stream.receive_some(min(left, PIECE_SIZE)))
-        except (trio.BrokenResourceError, trio.TooSlowError) as error:
-            raise ConnectionLost(f"the connection to the node broke or stalled: {error}") from None
-        if not data:
-            raise ConnectionLost("the node ended the connection in the middle of an object")
-
-
-def _has_parts(stream: TlsStream) -> bool:
-    """Return whether a thread can work on a stream; on Windows a socket is no file descriptor."""
-    return hasattr(select, "poll") and all(hasattr(stream, part) for part in _PARTS)
-
-
-def count_unsent(sock: trio.socket.SocketType) -> int:
-    """Return the bytes in the send buffer of a socket, 0 where the system does not tell."""
-    import fcntl
-    import termios
-
-    try:
-        if sys.platform == "darwin":  # its TIOCOUTQ is for terminals only
-            return sock.getsockopt(trio.socket.SOL_SOCKET, _SO_NWRITE)
-        return int.from_bytes(fcntl.ioctl(sock.fileno(), termios.TIOCOUTQ, bytes(4)), sys.byteorder)
-    except OSError:
-        return 0
+    await _run(_Taker(stream, first, size, write, stall_s, pace))
+    await pace.wait(0)
 
 
 @final
@@ -168,31 +126,11 @@ class FilePiece:
 
     async def send(self, stream: TlsStream) -> None:
         """Send them; raises trio.BrokenResourceError when the connection breaks or stalls."""
-        if not _has_parts(stream):
-            await self._send_plainly(stream)
-            return
         sender = _Sender(stream, self._source, self._start, self._size, self._stall_s, self._pace)
         try:
             await _run(sender, self._note_silence)
         except ConnectionLost as error:
             raise trio.BrokenResourceError(str(error)) from None
-
-    async def _send_plainly(self, stream: TlsStream) -> None:
-        at, end = self._start, self._start + self._size
-        space = memoryview(bytearray(min(PIECE_SIZE, self._size)))
-        while at < end:
-            await self._pace.wait(end - at)
-            room = self._pace.room(min(len(space), end - at))
-            count = await trio.to_thread.run_sync(_read, self._source, space[:room], at)
-            if not count:
-                raise trio.BrokenResourceError("an object became shorter while it was sent")
-            try:
-                with trio.fail_after(self._stall_s):
-                    await stream.send_all(bytes(space[:count]))
-            except trio.TooSlowError:
-                raise trio.BrokenResourceError("the other side takes nothing") from None
-            self._pace.note(count)
-            at += count
 
 
 def _read(source: Source, space: memoryview, start: int) -> int:
@@ -245,6 +183,8 @@ async def _run_thread(mover: _Taker | _Sender) -> bool:
             ends.append(mover.move())
         except (ConnectionLost, OSError) as error:
             ends.append(error)
+        except trio.BrokenResourceError as error:
+            ends.append(ConnectionLost(f"the connection to the node broke: {error.__cause__}"))
 
     async with trio.open_nursery() as nursery:
         nursery.start_soon(mover.cut_when_cancelled, ends)
@@ -271,16 +211,12 @@ class _FileSink:
 
 
 class _Mover:
-    """What runs in the thread, with the parts of which trio's stream consists.
-
-    The stream has no other way to move more than a record at once.
-    """
+    """What runs in the thread."""
 
     def __init__(self, stream: TlsStream, events: int, stall_s: float, pace: Pace) -> None:
-        self._tls: ssl.SSLObject = stream._ssl_object  # noqa: SLF001 - see above
-        self._socket = stream.transport_stream.socket
-        self._poll = select.poll()
-        self._poll.register(self._socket.fileno(), events)
+        self._stream = stream
+        self._socket = stream.socket
+        self._events = events
         self.stall_s = stall_s
         self.pace = pace
         self.is_held = False  # it stopped because `pace` lets nothing more pass
@@ -292,11 +228,16 @@ class _Mover:
         finally:
             if not ends:
                 with contextlib.suppress(OSError):  # it is broken already, which serves as well
-                    self._socket.shutdown(trio.socket.SHUT_RDWR)
+                    self._socket.shutdown(socket.SHUT_RDWR)
 
     def _is_silent(self) -> bool:
         """Wait for the other side, and return whether that was in vain."""
-        return not self._poll.poll(1000 * min(self.stall_s, PATIENCE_S))
+        return not self._poll(min(self.stall_s, PATIENCE_S))
+
+    def _poll(self, timeout_s: float) -> bool:
+        with _Selector() as selector:
+            selector.register(self._socket, self._events)
+            return bool(selector.select(timeout_s))
 
 
 @final
@@ -306,12 +247,10 @@ class _Sender(_Mover):
     def __init__(
         self, stream: TlsStream, source: Source, start: int, size: int, stall_s: float, pace: Pace
     ) -> None:
-        super().__init__(stream, select.POLLOUT, stall_s, pace)
-        self._outgoing: ssl.MemoryBIO = stream._outgoing  # noqa: SLF001 - as above
+        super().__init__(stream, selectors.EVENT_WRITE, stall_s, pace)
         self._source = source
         self._at = start
         self._left = size
-        self._sealed = memoryview(b"")  # encrypted, but not sent yet
 
     async def wait(self) -> None:
         """Wait until the other side takes something."""
@@ -323,7 +262,7 @@ class _Sender(_Mover):
 
     def count_untaken(self) -> int:
         """Return how many bytes have left for the other side, which has not taken them; 0 when unknown."""
-        return count_unsent(self._socket)
+        return count_unacknowledged(self._socket)
 
     def move(self) -> bool:
         """Move on; return whether everything has left. Raises ConnectionLost or OSError."""
@@ -341,20 +280,16 @@ class _Sender(_Mover):
             self._at += count
             self._left -= count
             self.pace.note(count)
-            self._tls.write(cast(bytes, space[:count]))
-            self._sealed = memoryview(self._outgoing.read())
+            self._stream.write(space[:count])
         return False
 
     def _send(self) -> bool:
-        """Send what is encrypted; return False when the other side takes nothing for a while."""
-        while self._sealed:
-            try:
-                self._sealed = self._sealed[os.write(self._socket.fileno(), self._sealed) :]
-            except BlockingIOError:
-                if self._is_silent():
-                    return False
-            except OSError as error:
-                raise ConnectionLost(f"the connection to the node broke: {error.strerror}") from None
+        """Send what is queued; return False when the other side takes nothing for a while."""
+        while self._stream.unsent_bytes:
+            if self._is_silent():
+                return False
+            self._stream.flush()
+        self._stream.check_sendable()
         return True
 
 
@@ -372,11 +307,9 @@ class _Taker(_Mover):
         pace: Pace,
     ) -> None:
         assert len(first) <= size, "what is behind the body belongs to the stream"
-        super().__init__(stream, select.POLLIN, stall_s, pace)
-        self._incoming: ssl.MemoryBIO = stream._incoming  # noqa: SLF001 - as above
+        super().__init__(stream, selectors.EVENT_READ, stall_s, pace)
         self._write = write
         self._left = size
-        self._raw = memoryview(bytearray(RAW_SIZE))
         self._piece = memoryview(bytearray(max(min(PIECE_SIZE, size), len(first))))
         self._piece[: len(first)] = first
         self._filled = len(first)
@@ -422,49 +355,27 @@ class _Taker(_Mover):
 
     def _read(self, space: memoryview) -> int:
         """Fill the beginning of `space`; return how much of it, 0 when nothing comes for a while."""
-        while True:
-            try:
-                count = cast(int, self._tls.read(len(space), space))
-            except ssl.SSLWantReadError:
-                if not self._refill():
-                    return 0
-                continue
-            except ssl.SSLError as error:
-                raise ConnectionLost(f"the connection to the node broke: {error.reason}") from None
-            if not count:
-                raise ConnectionLost("the node ended the connection in the middle of an object")
-            return count
-
-    def _refill(self) -> bool:
-        """Take what has come for the TLS object; return False when that is nothing for a while."""
         has_gathered = False
-        while True:
-            try:
-                count = os.readv(self._socket.fileno(), [self._raw])
-            except BlockingIOError:
-                if not has_gathered:
-                    has_gathered = True
-                    self._gather()
-                elif self._is_silent():
-                    return False
-                continue
-            except OSError as error:
-                raise ConnectionLost(f"the connection to the node broke: {error.strerror}") from None
-            if not count:
-                raise ConnectionLost("the connection to the node broke")
-            self._incoming.write(self._raw[:count])
-            return True
+        while not (count := self._stream.read_into(space)):
+            if self._stream.is_over:
+                raise ConnectionLost("the node ended the connection in the middle of an object")
+            if not has_gathered:
+                has_gathered = True
+                self._gather()
+            elif self._is_silent():
+                break
+        return count
 
     def _gather(self) -> None:
         """Wait a moment for many bytes, but never for more than can come."""
         sock = self._socket
         with contextlib.suppress(OSError):  # not every system can; a broken connection shows when it is read
             # Half of a socket's buffer may go to bookkeeping, and the TLS object may hold most of a record.
-            room = sock.getsockopt(trio.socket.SOL_SOCKET, trio.socket.SO_RCVBUF) // 4
+            room = sock.getsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF) // 4
             size = min(GATHER_SIZE, room, self.left() - _RECORD_SIZE)
             if size > 0:
-                sock.setsockopt(trio.socket.SOL_SOCKET, trio.socket.SO_RCVLOWAT, size)
+                sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVLOWAT, size)
                 try:
-                    self._poll.poll(1000 * GATHER_S)
+                    self._poll(GATHER_S)
                 finally:
-                    sock.setsockopt(trio.socket.SOL_SOCKET, trio.socket.SO_RCVLOWAT, 1)
+                    sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVLOWAT, 1)

@@ -11,7 +11,7 @@ import trio
 
 from swarm.net.streams.bulk import FilePiece, Sink, receive
 from swarm.net.streams.rates import Pace, RateLimit
-from swarm.net.streams.websocket import TlsStream
+from swarm.net.streams.tls import TlsStream
 
 HEADER_SIZE_MAX: Final = 16 * 1024
 RECEIVE_SIZE: Final = 64 * 1024
@@ -24,7 +24,7 @@ Headers: TypeAlias = Sequence[tuple[bytes, bytes]]
 
 def is_same_host(stream: TlsStream) -> bool:
     """Return whether both ends of a connection are on this host."""
-    sock = stream.transport_stream.socket
+    sock = stream.socket
     try:
         return bool(sock.getpeername()[0] == sock.getsockname()[0])
     except OSError:  # it is gone
@@ -66,7 +66,7 @@ class HttpStream:
                 return event
             if self.connection.they_are_waiting_for_100_continue:
                 await self.send(h11.InformationalResponse(status_code=100, headers=[]))
-            self.connection.receive_data(bytes(await self.stream.receive_some(RECEIVE_SIZE)))
+            self.connection.receive_data(await self.stream.receive_some())
 
     async def receive_body(self, size: int, write: Sink, stall_s: float, limit: RateLimit) -> None:
         """Hand to `write` the whole body of a message whose head has just come with this Content-Length.

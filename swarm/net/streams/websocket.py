@@ -1,7 +1,7 @@
-"""WebSockets on TLS streams: trio-websocket speaks the protocol, this adapts it to links and sessions.
+"""WebSockets on TLS streams: trio-websocket does the opening handshake, wsproto the frames after it.
 
-Links need three things that the library does not offer: to know how a connection ended, to go on receiving
-after they began to close, and to outlive the task that opened them.
+Links need three things that trio-websocket's connections do not offer: to know how a connection ended, to go
+on receiving after they began to close, and to outlive the task that opened them.
 
 Two layouts of a binary message: one frame of our protocol (sessions of clients), or a *batch* of them,
 each behind its length in 4 bytes, big endian (between nodes).
@@ -11,35 +11,33 @@ from __future__ import annotations
 
 import contextlib
 import errno
+import functools
 import json
-import socket
+import re
 import struct
-from collections.abc import Awaitable, Callable, Iterator, Sequence
-from typing import Any, Final, TypeAlias, cast
+from collections.abc import Awaitable, Callable, Sequence
+from typing import Any, Final, TypeVar, final
 
 import trio
 from trio_websocket import (
-    ConnectionClosed,
     ConnectionRejected,
-    WebSocketConnection,
     WebSocketRequest,
     wrap_client_stream,
     wrap_server_stream,
 )
-from wsproto.connection import ConnectionState
-from wsproto.events import CloseConnection
-from wsproto.utilities import LocalProtocolError
+from wsproto.connection import Connection, ConnectionState, ConnectionType
+from wsproto.events import BytesMessage, CloseConnection, Event, Ping, TextMessage
 
 from swarm.core.errors import ConnectionLost, DecodeError, RemoteProtocolError
 from swarm.net.security.keys import key_of
-from swarm.net.streams.direct_tls import RECEIVE_SIZE, direct
+from swarm.net.streams.tls import TlsStream
+
+T = TypeVar("T")
 
 MESSAGE_SIZE_MAX: Final = 65 * 1024 * 1024
 """Bytes of a message: a job part of 64 MiB and what is around it."""
-CORKED_SIZE_MAX: Final = 64 * 1024
+GATHERED_SIZE_MAX: Final = 64 * 1024
 """Bytes of small messages that are gathered for one write."""
-UNREAD_COUNT_MAX: Final = 64
-"""Messages that wait for the receiver; it takes all of them each time."""
 CLOSE_TIMEOUT_S: Final = 1.0
 BOOT_HEADER: Final = b"swarm-boot"
 """Names one life of a process: a peer that comes back with another boot has lost its older links."""
@@ -47,18 +45,13 @@ BOOT_HEADER: Final = b"swarm-boot"
 CLOSE_NORMAL: Final = 1000
 CLOSE_GOING_AWAY: Final = 1001
 CLOSE_PROTOCOL_ERROR: Final = 1002
+CLOSE_TOO_BIG: Final = 1009
 CLOSE_TRY_LATER: Final = 1013
 
-_CLOSE_ABNORMAL: Final = 1006
 _LENGTH: Final = struct.Struct(">I")
-_END_ERRORS: Final = (errno.EPIPE,)
-"""What a socket says after the other end was closed. A reset is none: it also comes from a process that is
-well and gave up a connection on which nothing came, because our host slept or was cut off."""
-
-_RESET: Final = struct.pack("ii", 1, 0)
-"""SO_LINGER: do not wait for what is unsent, reset."""
-
-TlsStream: TypeAlias = trio.SSLStream[trio.SocketStream]
+_HEAD_END: Final = re.compile(rb"\n\r?\n")
+_REFUSAL: Final = re.compile(rb"HTTP/\S+ (?!101)")
+_RECEIVING: Final = (ConnectionState.OPEN, ConnectionState.LOCAL_CLOSING)
 
 
 class LinkLost(ConnectionLost):
@@ -75,128 +68,26 @@ class LinkLost(ConnectionLost):
         self.was_closed = was_closed
 
 
-class _Carrier:
-    """What the library gets as its stream, and as the nursery of its reader task.
+@final
+class WebSocket:
+    """One end of an open WebSocket; it owns the stream. One task may receive while others send.
 
-    Attributes:
-        is_corked: small writes wait for a later one.
-        is_broken: a write failed, or was cancelled and left half a frame behind.
-        end: what ended the reading: an error of the stream or of the library, or LinkLost at its end.
-        reading: cancelled to end the reader task.
-        opening: the scope of the opening handshake; cancelled when the reader ends.
+    Pings and the peer's goodbye are answered while a task receives.
     """
 
-    def __init__(self, stream: TlsStream) -> None:
+    def __init__(self, stream: TlsStream, connection: Connection, message_size_max: int) -> None:
         self.stream: Final = stream
-        self.is_corked = False
-        self.is_broken = False
-        self.end: Exception | None = None
-        self.reading: Final = trio.CancelScope()
-        self.opening: Final = trio.CancelScope()
-        self._direct: Final = direct(stream)
-        self._unsent = bytearray()
-
-    def start_soon(self, read: Callable[[], Awaitable[None]]) -> None:
-        trio.lowlevel.spawn_system_task(self._read, read)
-
-    async def _read(self, read: Callable[[], Awaitable[None]]) -> None:
-        try:
-            with self.reading:
-                await read()
-        except Exception as error:  # noqa: BLE001 - whatever a peer provokes ends its connection only
-            self.end = error
-        self.opening.cancel()  # the library would wait for the handshake for ever
-
-    @contextlib.contextmanager
-    def stopping_on_error(self) -> Iterator[None]:
-        """End the reader task when the block fails or is cancelled from outside."""
-        try:
-            yield
-        except BaseException:
-            self.reading.cancel()
-            raise
-
-    async def receive_some(self, size: int) -> bytes | bytearray:
-        try:
-            data = await self._direct.receive_some(size)
-        except (trio.BrokenResourceError, trio.ClosedResourceError) as error:
-            self.end = error
-            raise
-        if not data:
-            self.end = LinkLost("the connection ended without a goodbye", was_closed=True)
-        return data
-
-    async def send_all(self, data: bytes) -> None:
-        """Write, or set `is_broken`: after an error the library would not read the peer's goodbye."""
-        if self.is_broken:
-            return
-        if self._unsent or self.is_corked:
-            self._unsent += data
-            if self.is_corked and len(self._unsent) < CORKED_SIZE_MAX:
-                return
-            data, self._unsent = bytes(self._unsent), bytearray()
-        self.is_broken = True
-        try:
-            await self._direct.send_all(data)
-        except (trio.BrokenResourceError, trio.ClosedResourceError):
-            return
-        self.is_broken = False
-
-    async def aclose(self) -> None:
-        """Leave the stream to its owner, who knows whether to close or to reset it."""
-
-
-class _EagerLock:
-    """The library's lock around writes, without a task switch when it is free."""
-
-    def __init__(self, lock: trio.StrictFIFOLock) -> None:
-        self._lock: Final = lock
-
-    async def __aenter__(self) -> None:
-        try:
-            self._lock.acquire_nowait()
-        except trio.WouldBlock:
-            await self._lock.acquire()
-
-    async def __aexit__(self, *_error: object) -> None:
-        self._lock.release()
-
-
-class _EagerChannel:
-    """The library's queue of received messages, without a task switch while it has room."""
-
-    def __init__(self, channel: trio.MemorySendChannel[bytes | str]) -> None:
-        self._channel: Final = channel
-        self.aclose: Final = channel.aclose
-
-    async def send(self, message: bytes | str) -> None:
-        try:
-            self._channel.send_nowait(message)
-        except trio.WouldBlock:
-            await self._channel.send(message)
-
-
-class WebSocket:
-    """One end of an open WebSocket; it owns the stream. One task may receive while another sends."""
-
-    def __init__(self, connection: WebSocketConnection, carrier: _Carrier) -> None:
         self._connection: Final = connection
-        self._carrier: Final = carrier
-        self._stream: Final = carrier.stream
-        inside = cast(Any, connection)
-        inside._stream_lock = _EagerLock(inside._stream_lock)  # noqa: SLF001
-        inside._send_channel = _EagerChannel(inside._send_channel)  # noqa: SLF001
-        self._unread: Final[trio.MemoryReceiveChannel[bytes | str]] = inside._recv_channel  # noqa: SLF001
-
-    @property
-    def transport(self) -> trio.SocketStream:
-        """The connection below TLS, for setting its options."""
-        return self._stream.transport_stream
+        self._message_size_max: Final = message_size_max
+        self._parts: list[bytes] = []
+        self._size = 0
+        self._end: LinkLost | RemoteProtocolError | None = None
+        self._is_torn = False
 
     @property
     def key_fingerprint(self) -> bytes:
         """Name of the key of the mesh under which the stream was opened."""
-        return key_of(self._stream).fingerprint
+        return key_of(self.stream.tls).fingerprint
 
     async def send_messages(self, payloads: Sequence[bytes]) -> None:
         """Send each payload as a message of its own, all in as few writes as possible.
@@ -205,16 +96,28 @@ class WebSocket:
             LinkLost: it ended; how much arrived is not known.
         """
         await trio.lowlevel.checkpoint_if_cancelled()
+        frames: list[bytes] = []
+        size = 0
+        for number, payload in enumerate(payloads, 1):
+            if self._connection.state is not ConnectionState.OPEN:
+                raise LinkLost("the connection is closed")
+            frames.append(self._connection.send(BytesMessage(payload)))
+            size += len(frames[-1])
+            if size >= GATHERED_SIZE_MAX or number == len(payloads):
+                await self._send(b"".join(frames))
+                frames, size = [], 0
+
+    async def _send(self, data: bytes) -> None:
+        if self._is_torn:
+            raise LinkLost("the connection broke")
+        self.stream.write(data)
         try:
-            for number, payload in enumerate(payloads, 1):
-                self._carrier.is_corked = number < len(payloads)
-                await self._connection.send_message(payload)
-                if self._carrier.is_broken:
-                    raise LinkLost("the connection broke")
-        except (ConnectionClosed, LocalProtocolError):
-            raise LinkLost("the connection is closed") from None
-        finally:
-            self._carrier.is_corked = False
+            await self.stream.drain()
+        except BaseException as error:
+            self._is_torn = True  # the caller may send the message again elsewhere: it must not be completed
+            if isinstance(error, (trio.BrokenResourceError, trio.ClosedResourceError)):
+                raise LinkLost("the connection broke") from None
+            raise
 
     async def send_batch(self, payloads: Sequence[bytes]) -> None:
         """Send all payloads as one message; see `split_batch_untrusted`.
@@ -232,31 +135,73 @@ class WebSocket:
             LinkLost: it ended.
             RemoteProtocolError: the peer broke the protocol; close the WebSocket to tell it so.
         """
+        messages: list[bytes] = []
+        while self._end is None:
+            for event in self._connection.events():
+                if isinstance(event, BytesMessage):
+                    self._on_bytes(event, messages)
+                else:
+                    await self._on_event(event)
+                if self._end is not None:
+                    break
+            if messages:
+                return messages
+            if self._end is None:
+                await self._receive()
+        raise self._end
+
+    async def _receive(self) -> None:
         try:
-            messages = [await self._connection.get_message()]
-        except ConnectionClosed as closed:
-            reason = closed.reason
-            if reason is None or reason.code == _CLOSE_ABNORMAL:
-                raise _lost(self._carrier.end) from None
-            if self._state() is not ConnectionState.CLOSED:  # the reason is the library's, not the peer's
-                raise RemoteProtocolError(f"a WebSocket frame is wrong: {reason.reason}") from None
-            raise LinkLost(f"the peer closed the connection ({reason.code})", reason.code) from None
-        try:
-            while True:
-                messages.append(self._unread.receive_nowait())
-        except (trio.WouldBlock, trio.EndOfChannel, trio.ClosedResourceError):
-            pass
-        if str in map(type, messages):
-            raise RemoteProtocolError("a WebSocket message is text: only binary is spoken")
-        return cast(list[bytes], messages)
+            data = await self.stream.receive_some()
+        except (trio.BrokenResourceError, trio.ClosedResourceError) as error:
+            self._end = _lost(error.__cause__)
+            return
+        if data:
+            self._connection.receive_data(data)
+        else:
+            self._end = LinkLost("the connection ended without a goodbye", was_closed=True)
+
+    def _on_bytes(self, event: BytesMessage, messages: list[bytes]) -> None:
+        self._parts.append(event.data)
+        self._size += len(event.data)
+        if self._size > self._message_size_max:
+            self._parts = []
+            self._end = RemoteProtocolError(f"the size of a message exceeds {self._message_size_max} bytes")
+            self._write_close(CLOSE_TOO_BIG)
+        elif event.message_finished:
+            messages.append(b"".join(self._parts))
+            self._parts, self._size = [], 0
+
+    async def _on_event(self, event: Event) -> None:
+        state = self._connection.state
+        if isinstance(event, TextMessage):
+            self._end = RemoteProtocolError("a WebSocket message is text: only binary is spoken")
+        elif isinstance(event, Ping) and state is ConnectionState.OPEN:
+            self._write_unless_stuck(event.response())
+        elif isinstance(event, CloseConnection) and state in _RECEIVING:  # wsproto's verdict, not the peer's
+            self._end = RemoteProtocolError(f"a WebSocket frame is wrong: {event.reason}")
+        elif isinstance(event, CloseConnection):
+            self._end = LinkLost(f"the peer closed the connection ({int(event.code)})", event.code)
+            self._write_close(event.code)
+            with contextlib.suppress(LinkLost):  # a message that is being sent is completed
+                await self._send(b"")
+
+    def _write_unless_stuck(self, event: Event) -> None:
+        """Write a ping or a pong. Behind unsent bytes it would say nothing new, and could pile up."""
+        if not self._is_torn:
+            self.stream.flush()
+            if not self.stream.unsent_bytes:
+                self.stream.write(self._connection.send(event))
+
+    def _write_close(self, code: int) -> None:
+        is_due = self._connection.state in (ConnectionState.OPEN, ConnectionState.REMOTE_CLOSING)
+        if is_due and not self._is_torn:
+            self.stream.write(self._connection.send(CloseConnection(code)))
 
     async def send_close(self, code: int = CLOSE_NORMAL) -> None:
         """Begin to close: nothing can be sent any more, the peer's messages are received to their end."""
-        if self._state() is ConnectionState.OPEN:
-            # The library's `aclose` discards the messages that are still on their way.
-            await self._connection._send(CloseConnection(code))  # noqa: SLF001
-        if self._carrier.is_broken:
-            raise LinkLost("the connection broke")
+        self._write_close(code)
+        await self._send(b"")
 
     async def aclose(self, code: int = CLOSE_NORMAL) -> None:
         """Say goodbye if that is possible at once, and close the stream.
@@ -264,54 +209,111 @@ class WebSocket:
         Where it is not possible the stream is reset: to the other end, a stream that merely ends without a
         goodbye is evidence that this process has ended.
         """
-        is_told = False
         with (
             trio.CancelScope(shield=True),
             trio.move_on_after(CLOSE_TIMEOUT_S),
-            contextlib.suppress(LinkLost, trio.BrokenResourceError, trio.BusyResourceError),
+            contextlib.suppress(LinkLost),
         ):
             await self.send_close(code)
-            await self._carrier.send_all(b"")  # an answer to the peer's goodbye may be corked
-            is_told = not self._carrier.is_broken
-            await self._stream.aclose()
-        if not is_told:
-            with contextlib.suppress(OSError):
-                self.transport.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, _RESET)
-        self._carrier.reading.cancel()
-        await trio.aclose_forcefully(self._stream)
-
-    def _state(self) -> ConnectionState:
-        return self._connection._wsproto.state  # noqa: SLF001 - `closed` does not tell which end closed
+        if self._is_torn:
+            self.stream.reset_on_close()
+        await trio.aclose_forcefully(self.stream)
 
 
+@final
+class _Handshake:
+    """The stream that trio-websocket gets: it stops at the end of the HTTP head.
+
+    Attributes:
+        rest: what came behind the head, the beginning of the frames.
+    """
+
+    def __init__(self, stream: TlsStream) -> None:
+        self.stream: Final = stream
+        self.rest = b""
+        self._head = bytearray()
+        self._is_complete = False
+        self._scope: Final = trio.CancelScope()
+        self._failure: Exception = RemoteProtocolError("the WebSocket handshake is wrong")
+
+    async def run(self, wrap: Callable[[trio.Nursery, Any], Awaitable[T]]) -> T:
+        """Return what one of the library's `wrap_*_stream` does, and stop its reader task."""
+        done: list[T] = []
+        try:
+            with self._scope:
+                async with trio.open_nursery() as nursery:
+                    done.append(await wrap(nursery, self))
+                    nursery.cancel_scope.cancel()
+        except* Exception as group:  # noqa: BLE001 - whatever a peer provokes ends its connection only
+            if isinstance(error := group.exceptions[0], ConnectionRejected):
+                reason = message_in_untrusted(error.body or b"")
+                self._failure = RemoteProtocolError(f"refused ({error.status_code}): {reason}")
+        if not done:
+            raise self._failure
+        return done[0]
+
+    async def receive_some(self, _size: int | None = None) -> bytes:
+        """Return more of the head, or of the body of a refusal."""
+        if self._is_complete:
+            await trio.sleep_forever()
+        try:
+            data = await self.stream.receive_some()
+        except trio.BrokenResourceError as error:
+            self._failure = error
+            data = b""
+        if not data:
+            if self.stream.is_over:
+                self._failure = RemoteProtocolError(
+                    "the node closed the connection: it does not accept this invitation, or stops"
+                )
+            await self.aclose()
+        known = len(self._head)
+        self._head += data
+        end = _HEAD_END.search(self._head, max(known - 2, 0))
+        if end is None or _REFUSAL.match(self._head):
+            return data
+        self._is_complete, self.rest = True, bytes(self._head[end.end() :])
+        return data[: end.end() - known]
+
+    async def send_all(self, data: bytes) -> None:
+        """Send bytes; a failure shows when the stream is read."""
+        with contextlib.suppress(trio.BrokenResourceError, trio.ClosedResourceError):
+            await self.stream.send_all(data)
+
+    async def aclose(self) -> None:
+        """Give up, or the library would wait for the handshake for ever. The stream stays its owner's."""
+        self._scope.cancel()
+        await trio.lowlevel.checkpoint()
+
+    def open(self, side: ConnectionType, message_size_max: int) -> WebSocket:
+        """Return the WebSocket that the handshake has opened."""
+        return WebSocket(self.stream, Connection(side, trailing_data=self.rest), message_size_max)
+
+
+@final
 class Upgrade:
-    """A request for a WebSocket, not answered yet. Leaving its ``with`` block stops the reading.
+    """A request for a WebSocket, not answered yet.
 
     Attributes:
         path: what it wants to talk to.
         boot: which life of the other process asks, b"" when it does not say.
     """
 
-    def __init__(self, request: WebSocketRequest, carrier: _Carrier) -> None:
+    def __init__(self, request: WebSocketRequest, handshake: _Handshake, message_size_max: int) -> None:
         self.path: Final = request.path
         self.boot: Final = dict(request.headers).get(BOOT_HEADER, b"")
         self._request: Final = request
-        self._carrier: Final = carrier
-
-    def __enter__(self) -> None:
-        pass
-
-    def __exit__(self, *_error: object) -> None:
-        self._carrier.reading.cancel()
+        self._handshake: Final = handshake
+        self._message_size_max: Final = message_size_max
 
     async def accept(self, boot: bytes = b"") -> WebSocket:
         """Agree to the request and return the WebSocket; if the other side is gone, that tells."""
-        return WebSocket(await self._request.accept(extra_headers=_headers(boot)), self._carrier)
+        await self._request.accept(extra_headers=_headers(boot))
+        return self._handshake.open(ConnectionType.SERVER, self._message_size_max)
 
     async def refuse(self, status: int, reason: str) -> None:
-        """Refuse the request with a status of 400 or more and a reason for people, and close the stream."""
+        """Refuse the request with a status of 400 or more and a reason for people."""
         await self._request.reject(status, body=json.dumps({"message": reason}).encode())
-        await self._carrier.stream.aclose()
 
 
 async def receive_upgrade_untrusted(stream: TlsStream, message_size_max: int = MESSAGE_SIZE_MAX) -> Upgrade:
@@ -320,17 +322,11 @@ async def receive_upgrade_untrusted(stream: TlsStream, message_size_max: int = M
     Raises:
         RemoteProtocolError: it is something else, or the connection ended before it was complete.
     """
-    carrier = _Carrier(stream)
-    with carrier.stopping_on_error(), carrier.opening:
-        request = await wrap_server_stream(
-            cast(Any, carrier),
-            cast(Any, carrier),
-            max_message_size=message_size_max,
-            message_queue_size=UNREAD_COUNT_MAX,
-            receive_buffer_size=RECEIVE_SIZE,
-        )
-        return Upgrade(request, carrier)
-    raise RemoteProtocolError("no request for a WebSocket came")
+    handshake = _Handshake(stream)
+    try:
+        return Upgrade(await handshake.run(wrap_server_stream), handshake, message_size_max)
+    except (RemoteProtocolError, trio.BrokenResourceError):
+        raise RemoteProtocolError("no request for a WebSocket came") from None
 
 
 async def request_upgrade(stream: TlsStream, path: str, boot: bytes = b"") -> tuple[WebSocket, bytes]:
@@ -340,29 +336,12 @@ async def request_upgrade(stream: TlsStream, path: str, boot: bytes = b"") -> tu
         RemoteProtocolError: the server refused, with its reason, or broke the protocol.
         trio.BrokenResourceError: the connection broke.
     """
-    carrier = _Carrier(stream)
-    with carrier.stopping_on_error(), carrier.opening:
-        connection = await wrap_client_stream(
-            cast(Any, carrier),
-            cast(Any, carrier),
-            "swarm",
-            path,
-            extra_headers=_headers(boot),
-            max_message_size=MESSAGE_SIZE_MAX,
-            message_queue_size=UNREAD_COUNT_MAX,
-            receive_buffer_size=RECEIVE_SIZE,
-        )
-        return WebSocket(connection, carrier), dict(connection.handshake_headers).get(BOOT_HEADER, b"")
-    end = carrier.end
-    if isinstance(end, trio.BrokenResourceError):
-        raise end
-    if isinstance(end, ConnectionRejected):
-        raise RemoteProtocolError(f"refused ({end.status_code}): {message_in_untrusted(end.body or b'')}")
-    if isinstance(end, LinkLost):
-        raise RemoteProtocolError(
-            "the node closed the connection: it does not accept this invitation, or stops"
-        )
-    raise RemoteProtocolError("the answer to a WebSocket's request is wrong")
+    handshake = _Handshake(stream)
+    opened = await handshake.run(
+        functools.partial(wrap_client_stream, host="swarm", resource=path, extra_headers=_headers(boot))
+    )
+    websocket = handshake.open(ConnectionType.CLIENT, MESSAGE_SIZE_MAX)
+    return websocket, dict(opened.handshake_headers).get(BOOT_HEADER, b"")
 
 
 def split_batch_untrusted(message: bytes) -> list[bytes]:
@@ -396,14 +375,12 @@ def _headers(boot: bytes) -> list[tuple[bytes, bytes]]:
     return [(BOOT_HEADER, boot)] if boot else []
 
 
-def _lost(error: BaseException | None) -> LinkLost:
-    """Return what the end of a stream means; the reason is somewhere in the chain of causes."""
-    if isinstance(error, LinkLost):
-        return error
-    cause = error
-    while cause is not None:
-        if isinstance(cause, OSError):
-            is_end = cause.errno in _END_ERRORS
-            return LinkLost(f"the connection broke: {cause.strerror or cause}", was_closed=is_end)
-        cause = cause.__cause__ or cause.__context__
-    return LinkLost(f"the connection broke: {error!r}" if error else "the connection is closed")
+def _lost(cause: BaseException | None) -> LinkLost:
+    """Return what the failure of a stream means.
+
+    A reset does not show that the peer's process has ended: it also comes from one that is well and gave up
+    a connection on which nothing came, because our host slept or was cut off.
+    """
+    if not isinstance(cause, OSError):
+        return LinkLost("the connection is closed")
+    return LinkLost(f"the connection broke: {cause.strerror or cause}", was_closed=cause.errno == errno.EPIPE)

@@ -25,7 +25,8 @@ from swarm.net.security.tls_ring import TlsRing, ring_of
 from swarm.net.streams.bulk import FilePiece
 from swarm.net.streams.http_stream import Headers, HttpStream, is_same_host, limit_on, note_bytes
 from swarm.net.streams.rates import Pace, Rates
-from swarm.net.streams.websocket import TlsStream, message_in_untrusted
+from swarm.net.streams.tls import TlsStream
+from swarm.net.streams.websocket import message_in_untrusted
 from swarm.net.transfer import batches, local_batches
 from swarm.net.transfer.block_fetch import BlockFetch, FindAddresses
 from swarm.net.transfer.hard_links import HEADER_FILE, is_object, link_untrusted
@@ -603,10 +604,7 @@ def _size_of(data: list[bytes] | Path) -> int:
 def _is_quiet(stream: TlsStream) -> bool:
     """Return whether an idle connection is still open: nothing came, not even its end."""
     try:
-        # The socket is in non-blocking mode; looking does not take anything away.
-        with socket.socket(fileno=socket.dup(stream.transport_stream.socket.fileno())) as sock:
-            sock.setblocking(False)
-            sock.recv(1, socket.MSG_PEEK)
+        stream.socket.recv(1, socket.MSG_PEEK)
     except BlockingIOError:
         return True
     except OSError:

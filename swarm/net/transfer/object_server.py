@@ -34,7 +34,7 @@ from swarm.net.security.keys import ROLE_NODE, peer_identity
 from swarm.net.streams.bulk import FilePiece
 from swarm.net.streams.http_stream import HttpStream, is_same_host, limit_on, note_bytes
 from swarm.net.streams.rates import Pace, RateLimit, Rates
-from swarm.net.streams.websocket import TlsStream
+from swarm.net.streams.tls import TlsStream
 from swarm.net.transfer import batches, local_batches
 from swarm.net.transfer.block_fetch import (
     HEADER_OTHERS,
@@ -351,7 +351,7 @@ class ObjectServer:
         self, http: HttpStream, request: h11.Request, file_name: str, wanted: bytes
     ) -> None:
         """Give one block of those that are wanted, or say that there is none at present."""
-        role, identity = peer_identity(http.stream)
+        role, identity = peer_identity(http.stream.tls)
         taker = identity if role == ROLE_NODE else b""
         rate = dict(request.headers).get(HEADER_RATE, b"")
         rate_bytes_s = int(rate) if rate.isdigit() and len(rate) <= _RATE_DIGITS_MAX else 0

@@ -14,7 +14,7 @@ from swarm.net.security.invitation import new_secret
 from swarm.net.security.keys import ALPN_HTTP, MeshKeys
 from swarm.net.streams import bulk
 from swarm.net.streams.http_stream import NO_LIMIT
-from swarm.net.streams.websocket import TlsStream
+from swarm.net.streams.tls import TlsStream
 
 DATA = os.urandom(3 * bulk.GATHER_SIZE + 5)
 LONG_S = 20.0
@@ -24,11 +24,11 @@ async def connected() -> tuple[TlsStream, TlsStream]:
     """Return the giving and the taking end of a connection."""
     credentials = MeshKeys(new_secret()).node_credentials(NodeKey.generate())
     with socket.create_server(("127.0.0.1", 0)) as listener:
-        far = await trio.open_tcp_stream(*listener.getsockname())
-        near = trio.SocketStream(trio.socket.from_stdlib_socket(listener.accept()[0]))
+        far = socket.create_connection(listener.getsockname())
+        near = listener.accept()[0]
     context = credentials.client_context(ALPN_HTTP)
-    giving = trio.SSLStream(near, credentials.server_context(), server_side=True)
-    taking = trio.SSLStream(far, context, server_hostname=context.server_name)
+    giving = TlsStream(near, credentials.server_context(), is_server=True)
+    taking = TlsStream(far, context, context.server_name)
     async with trio.open_nursery() as nursery:
         nursery.start_soon(giving.do_handshake)
         await taking.do_handshake()
@@ -46,11 +46,11 @@ def test_nobody_waits_for_more_than_is_left(monkeypatch: pytest.MonkeyPatch, tai
 
     async def main() -> None:
         giving, taking = await connected()
-        async with giving.transport_stream, taking.transport_stream, trio.open_nursery() as nursery:
+        async with giving, taking, trio.open_nursery() as nursery:
             nursery.start_soon(give, giving)
             with trio.fail_after(LONG_S / 2):
                 assert await bulk.receive_bytes(taking, b"", len(DATA), LONG_S, NO_LIMIT) == DATA
-            assert taking.transport_stream.getsockopt(socket.SOL_SOCKET, socket.SO_RCVLOWAT) == 1
+            assert taking.socket.getsockopt(socket.SOL_SOCKET, socket.SO_RCVLOWAT) == 1
 
     trio.run(main)
 
@@ -59,7 +59,7 @@ def test_a_taker_that_waits_asks_to_be_woken_for_many_bytes(monkeypatch: pytest.
     monkeypatch.setattr(bulk, "GATHER_S", LONG_S)
 
     async def give(giving: TlsStream, taking: TlsStream) -> None:
-        option = taking.transport_stream.getsockopt
+        option = taking.socket.getsockopt
         with trio.fail_after(LONG_S / 2):
             while option(socket.SOL_SOCKET, socket.SO_RCVLOWAT) == 1:  # noqa: ASYNC110 - a thread sets it
                 await trio.sleep(0.01)
@@ -67,7 +67,7 @@ def test_a_taker_that_waits_asks_to_be_woken_for_many_bytes(monkeypatch: pytest.
 
     async def main() -> None:
         giving, taking = await connected()
-        async with giving.transport_stream, taking.transport_stream, trio.open_nursery() as nursery:
+        async with giving, taking, trio.open_nursery() as nursery:
             nursery.start_soon(give, giving, taking)
             assert await bulk.receive_bytes(taking, b"", len(DATA), LONG_S, NO_LIMIT) == DATA
 
@@ -87,7 +87,7 @@ def test_a_trickle_is_no_silence_and_silence_is_noticed() -> None:
 
     async def main() -> None:
         giving, taking = await connected()
-        async with giving.transport_stream, taking.transport_stream, trio.open_nursery() as nursery:
+        async with giving, taking, trio.open_nursery() as nursery:
             nursery.start_soon(give, giving)
             with pytest.raises(ConnectionLost, match="no progress"):
                 await bulk.receive_bytes(taking, b"", len(DATA), stall_s, NO_LIMIT)

@@ -293,8 +293,8 @@ async def _server_restarts(path: Path) -> None:
         await client.fetch_object(NAME, digest_of(DATA), len(DATA), [(a.node_id, [a.address])], path / "one")
         # The server closes the idle connection; the client notices before it uses it.
         kept = client._idle[0][2].stream
-        await kept.transport_stream.send_eof()
-        await trio.lowlevel.wait_readable(kept.transport_stream.socket)
+        kept.socket.shutdown(trio.socket.SHUT_WR)
+        await trio.lowlevel.wait_readable(kept.socket)
         await client.fetch_object(NAME, digest_of(DATA), len(DATA), [(a.node_id, [a.address])], path / "two")
         assert client.statistics()["reused"] == 0
 
@@ -321,8 +321,8 @@ async def _server_restarts_under_several(path: Path) -> None:
             kept = [http.stream for _, _, http in client._idle]
             assert len(kept) == 4
             for stream in kept:
-                await stream.transport_stream.send_eof()
-                await trio.lowlevel.wait_readable(stream.transport_stream.socket)
+                stream.socket.shutdown(trio.socket.SHUT_WR)
+                await trio.lowlevel.wait_readable(stream.socket)
         assert client.statistics()["reused"] == 0
 
 

@@ -57,13 +57,7 @@ async def fetch(client: ObjectClient, data: bytes, holder: Station, taker: Stati
 
 
 @pytest.mark.parametrize("data", [SMALL, LARGE], ids=["small", "large"])
-@pytest.mark.parametrize("has_parts", [True, False])
-def test_no_byte_passes_a_limit_uncounted(
-    tmp_path: Path, taken: Taken, monkeypatch: pytest.MonkeyPatch, data: bytes, has_parts: bool
-) -> None:
-    if not has_parts:
-        monkeypatch.setattr("swarm.net.streams.bulk._has_parts", lambda _: False)
-
+def test_no_byte_passes_a_limit_uncounted(tmp_path: Path, taken: Taken, data: bytes) -> None:
     async def main() -> None:
         async with stations(tmp_path, 2) as (a, b), ObjectClient(b.credentials) as client:
             for limit in (a.rates.up, client.rates.down):
@@ -129,8 +123,8 @@ def test_who_takes_what_is_put_slowly_has_not_stalled(
     trio.run(main, clock=OwnTime())
 
 
-def make_buffer_small(stream: trio.SocketStream) -> None:
-    stream.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 16_384)
+def make_buffer_small(sock: socket.socket) -> None:
+    sock.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 16_384)
 
 
 def test_nodes_of_one_host_are_not_limited(

@@ -8,7 +8,6 @@ import ssl
 import struct
 from pathlib import Path
 from types import SimpleNamespace
-from typing import cast
 
 import pytest
 import trio
@@ -164,7 +163,7 @@ async def _kill(path: Path) -> None:
         await until(lambda: a.messages)
         # What a kill -9 looks like from outside: the stream ends without any goodbye.
         for link in b.links._peers[a.node_id].links:
-            await trio.aclose_forcefully(link.websocket._stream)
+            await trio.aclose_forcefully(link.websocket.stream)
         await until(lambda: a.lost)
         assert a.lost == [(b.node_id, True)]
 
@@ -179,9 +178,9 @@ async def _reset(path: Path) -> None:
         await until(lambda: a.messages)
         for link in b.links._peers[a.node_id].links:
             # A reset instead of an end, as after a connection that the other host has forgotten.
-            stream = link.websocket._stream.transport_stream
-            stream.socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
-            await trio.aclose_forcefully(link.websocket._stream)
+            stream = link.websocket.stream.socket
+            stream.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+            await trio.aclose_forcefully(link.websocket.stream)
         await until(lambda: a.lost)
         assert a.lost == [(b.node_id, False)]
 
@@ -312,7 +311,7 @@ def test_the_end_of_a_host_is_noticed_on_macos(monkeypatch: pytest.MonkeyPatch) 
     monkeypatch.setattr(socket, "TCP_KEEPALIVE", 16, raising=False)
     options: list[tuple[int, ...]] = []
     sock = SimpleNamespace(setsockopt=lambda *option: options.append(option))
-    keep_alive(cast(trio.SocketStream, SimpleNamespace(socket=sock)))
+    keep_alive(sock)
     assert (socket.IPPROTO_TCP, 16, 15) in options
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import resource
+import socket
 import ssl
 from collections.abc import Awaitable, Callable
 from pathlib import Path
@@ -17,10 +18,10 @@ from swarm.core.errors import ConnectionLost, DecodeError, RemoteProtocolError
 from swarm.net import handshakes
 from swarm.net.dial import dial
 from swarm.net.security.identity import NodeKey
-from swarm.net.security.keys import ALPN_HTTP, ALPN_SWARM
+from swarm.net.security.keys import ALPN_HTTP, ALPN_SWARM, MeshKeys
+from swarm.net.streams.tls import TlsStream
 from swarm.net.streams.websocket import (
     LinkLost,
-    TlsStream,
     WebSocket,
     receive_upgrade_untrusted,
     split_batch_untrusted,
@@ -158,7 +159,7 @@ def test_bad_requests_for_a_websocket_are_counted(tmp_path: Path) -> None:
     trio.run(_bad_upgrades, tmp_path)
 
 
-async def _open(station: Station, path: str) -> TlsStream:
+async def _open(station: Station, path: str) -> trio.abc.Stream:
     """Return a stream after the WebSocket's opening, to write what a WebSocket would not."""
     context = station.keys.node_credentials(NodeKey.generate()).client_context(ALPN_SWARM)
     stream = await raw_tls(station.address, context)
@@ -251,15 +252,25 @@ def test_garbage_instead_of_http_is_counted(tmp_path: Path) -> None:
     trio.run(_garbage_http, tmp_path)
 
 
+CREDENTIALS = MeshKeys(bytes(32)).node_credentials(NodeKey.generate())
+
+
 def _run_pair(body: Callable[[WebSocket, trio.abc.Stream], Awaitable[None]]) -> None:
-    """Run with the server's end of a WebSocket and the bare stream at its other end, in memory."""
+    """Run with the server's end of a WebSocket and the bare stream at its other end."""
 
     async def main() -> None:
-        near, far = trio.testing.memory_stream_pair()
-        await far.send_all(UPGRADE)
-        websocket = await (await receive_upgrade_untrusted(near, 10_000)).accept()
-        await far.receive_some()
-        await body(websocket, far)
+        one, other = socket.socketpair()
+        context = CREDENTIALS.client_context(ALPN_SWARM)
+        near = TlsStream(one, CREDENTIALS.server_context(), is_server=True)
+        plain = trio.SocketStream(trio.socket.from_stdlib_socket(other))
+        far = trio.SSLStream(plain, context, server_hostname=context.server_name, https_compatible=True)
+        async with near, far:
+            async with trio.open_nursery() as nursery:
+                nursery.start_soon(near.do_handshake)
+                await far.send_all(UPGRADE)
+            websocket = await (await receive_upgrade_untrusted(near, 10_000)).accept()
+            await far.receive_some()
+            await body(websocket, far)
 
     trio.run(main)
 

@@ -21,9 +21,9 @@ async def _node_to_node(path: Path) -> None:
     async with stations(path, 2) as (a, b):
         stream, identity = await open_tls(b.address, a.credentials.client_context(ALPN_SWARM), b.node_id)
         assert identity == b.node_id
-        assert peer_identity(stream) == ("node", b.node_id)
-        assert stream.version() == "TLSv1.3"
-        assert stream.selected_alpn_protocol() == "swarm/1"
+        assert peer_identity(stream.tls) == ("node", b.node_id)
+        assert stream.tls.version() == "TLSv1.3"
+        assert stream.tls.selected_alpn_protocol() == "swarm/1"
         await trio.aclose_forcefully(stream)
         with pytest.raises(DialError, match="another node answers"):
             await open_tls(b.address, a.credentials.client_context(ALPN_SWARM), a.node_id)

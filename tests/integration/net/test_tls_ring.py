@@ -43,7 +43,7 @@ async def _common(path: Path) -> None:
             stream, identity = await open_tls(a.address, both.dial_contexts(ALPN_SWARM), a.node_id)
             assert identity == a.node_id
             wanted = NEW if NEW in opening else OLD
-            assert stream.context.fingerprint == wanted.fingerprint
+            assert stream.tls.context.fingerprint == wanted.fingerprint
             await trio.aclose_forcefully(stream)
         with pytest.raises(ConnectFailed, match="another mesh"):
             await open_tls(a.address, dialler(OLD).dial_contexts(ALPN_SWARM))
