@@ -64,8 +64,9 @@ class SchedulerConfig:
         ask_timeout_s: how long a question to the leader may stay open.
         output_bytes_max: printed output kept per job, the oldest dropped first.
         jobs_max: jobs that a node holds records of, and archived jobs besides.
-        unpacked_tasks_max: unfinished tasks of a job beyond which further ones wait packed, in a tenth of the
-            memory and for a few microseconds each.
+        unpacked_tasks_max: unfinished tasks of a job beyond which further ones wait packed, in a twentieth of
+            the memory and for a few microseconds each. Half as many finished ones stay unpacked.
+        slice_tasks: how many tasks of a job one step of a long operation handles, such as a query.
         checkpoint_bytes: memory and disk that a checkpoint of a session has to free, >= 0: some two thousand
             tasks, so that `swarm job` lists all tasks of a short session.
         checkpoint_copy_ratio: bytes of large results that it may copy for each byte of lineage that this
@@ -107,6 +108,7 @@ class SchedulerConfig:
     output_bytes_max: int = 1024 * 1024
     jobs_max: int = 10_000
     unpacked_tasks_max: int = 12_000
+    slice_tasks: int = 2_000
     checkpoint_bytes: int = 4 * 1024 * 1024
     checkpoint_copy_ratio: float = 16.0
     steal_backlog_s: float = 0.05
@@ -137,6 +139,7 @@ class SchedulerConfig:
             "overhead_s",
             "bandwidth_bytes_s",
             "ask_timeout_s",
+            "slice_tasks",
         ):
             value = getattr(self, name)
             if not value > 0:

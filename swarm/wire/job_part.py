@@ -324,14 +324,18 @@ class PartRows:
         self._first_task: Final = body.take_int()
         body.take_any()
         self._options: Final = [options_untrusted(item) for item in body.take_list()]
-        self._names: Final = cast("list[str]", body.take_list())
         self._blob: Final = blob
         self._starts: Final = array("I", starts)
+        self._name_starts: Final = array("I", split_rows(blob, 4)[1])  # a million names would take 60 MB
 
-    def spec(self, position: int) -> TaskSpec:
-        """Return the task at a position of the part."""
-        row = unpack_untrusted(self._blob[self._starts[position] : self._starts[position + 1]])
-        return _task_untrusted(row, self._first_task + position, self._names, self._options)
+    def spec(self, index: int) -> TaskSpec:
+        """Return the task of the part that has this index in its job."""
+        row = cast("list[object]", self._item(self._starts, index - self._first_task))
+        name, row[1] = self._item(self._name_starts, cast("int", row[1])), 0
+        return _task_untrusted(row, index, [cast("str", name)], self._options)
+
+    def _item(self, starts: array[int], position: int) -> object:
+        return unpack_untrusted(self._blob[starts[position] : starts[position + 1]])
 
 
 def digest_of_task(spec: TaskSpec) -> bytes:

@@ -96,7 +96,8 @@ def _all_pages(opened: Mesh, identity: str | bytes) -> dict[str, Any]:
     answer = dict(opened.call("results", {"job": identity, "first": 0}, ASK_TIMEOUT_S))
     while "next" in answer:
         page = dict(opened.call("results", {"job": answer["job"], "first": answer["next"]}, ASK_TIMEOUT_S))
-        answer = {**page, "results": answer["results"] + page["results"]}
+        answer["results"].extend(page["results"])
+        answer = {**page, "results": answer["results"]}
     return answer
 
 

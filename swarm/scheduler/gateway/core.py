@@ -23,6 +23,7 @@ from swarm.core.timers import Timers
 from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.gateway.event_order import LatestNews, has_completions, is_mere_progress
 from swarm.scheduler.gateway.requests import BringObject, CloseJob, Preview, Question, Submission
+from swarm.scheduler.leader.paging import PAGED_OPS
 from swarm.scheduler.leader.queries import CODE_NO_MESH, CODE_USAGE
 from swarm.scheduler.records.write_behind import is_plain
 from swarm.wire.checkpoint import Scope
@@ -75,6 +76,10 @@ LEADER_OPS: Final = (
 )
 OWN_OPS: Final = ("status", "nodes")
 AGAIN_S: Final = 0.3
+ARRAY_32: Final = b"\xdd"
+"""How a msgpack array begins whose length follows in four bytes."""
+PAGE_PAUSE_S: Final = 0.002
+"""Ends the step of a leader that asks itself for page after page."""
 GROUP_S: Final = 0.1
 """How long a part waits for company when another came just before."""
 PROGRESS_PAUSE_S: Final = 0.025
@@ -85,6 +90,7 @@ _TIMER_ASK: Final = 1
 _TIMER_AGAIN: Final = 2
 _TIMER_GROUP: Final = 3
 _TIMER_PROGRESS: Final = 4
+_TIMER_PAGE: Final = 5
 
 
 @final
@@ -276,14 +282,18 @@ class Gateway:
             self._end_group(now)
             self._take_close(question)
         elif question.op in LEADER_OPS or question.op in PROCESS_OPS:
-            number = self._next_token
-            self._next_token += 1
-            self._questions[number] = question
-            self._timers.set(_TIMER_ASK, number.to_bytes(8, "big"), now + self._config.ask_timeout_s)
-            self._ask(number, question)
+            self._ask(self._enlist(question, now), question)
         else:
             refusal: dict[str, object] = {"code": CODE_USAGE, "message": f"unknown operation {question.op!r}"}
             self._reply(question, False, refusal)
+
+    def _enlist(self, question: Question, now: float) -> int:
+        """Return a new number for a question, so that a second answer to an earlier page is late."""
+        number = self._next_token
+        self._next_token += 1
+        self._questions[number] = question
+        self._timers.set(_TIMER_ASK, number.to_bytes(8, "big"), now + self._config.ask_timeout_s)
+        return number
 
     def _take_close(self, question: Question) -> None:
         body = Body([question.args.get("job"), question.args.get("parts")])
@@ -299,7 +309,8 @@ class Gateway:
 
     def _ask(self, number: int, question: Question) -> None:
         op = "locate" if question.op == "fetch" else question.op
-        self._tell_leader(ASK, [number, op, question.args])
+        args = {**question.args, "page": question.page} if op in PAGED_OPS else question.args
+        self._tell_leader(ASK, [number, op, args])
 
     # Answers
 
@@ -362,8 +373,33 @@ class Gateway:
                 self.counts["late"] += 1
             elif question.op == "fetch" and ok:
                 self._bring(question, body.take_map())
+            elif ok and question.op in PAGED_OPS:
+                self._take_page(question, body.take_any(), now)
             else:
                 self._reply(question, ok, body.take_any())
+
+    def _take_page(self, question: Question, value: object, now: float) -> None:
+        """Ask for the next page, or answer with all. Rows wait packed, in a fifth of the memory."""
+        if question.session not in self._sessions:
+            return
+        if isinstance(value, dict) and "more" in value:
+            more = Body([value["more"]]).take_body()
+            question.key, question.page = more.take_text(), more.take_list()
+            question.add_rows(value.get("rows"))
+            self._timers.set(_TIMER_PAGE, self._enlist(question, now).to_bytes(8, "big"), now + PAGE_PAUSE_S)
+        elif not question.row_count:
+            self._reply(question, True, value)
+        else:
+            empty: object = []
+            if isinstance(value, dict):
+                rest = dict(value)
+                value = rest.pop(question.key, [])
+                empty = {**rest, question.key: empty}
+            question.add_rows(value)
+            body: list[object] = [question.request, True, empty]
+            frame = pack_frame(CLIENT_REPLY, Stamp(self._me, NO_BALLOT, 0), body)
+            head = [frame[:-1], ARRAY_32, question.row_count.to_bytes(4, "big")]  # in place of the empty list
+            self._effects.append(SendToClient(question.session, b"".join(head + question.rows)))
 
     def _update(self, job: JobId, fields: list[object], now: float) -> None:
         """Tell the watchers; between the results of tiny tasks, that another one runs is hardly worth it."""
@@ -452,6 +488,10 @@ class Gateway:
                 self._end_group(now)
             elif due[0] == _TIMER_PROGRESS:
                 self._send_update(due[1], self._latest.without_completions(due[1]))
+            elif due[0] == _TIMER_PAGE:
+                number = int.from_bytes(due[1], "big")
+                if number in self._questions:
+                    self._ask(number, self._questions[number])
             else:
                 self._give_up(self._questions.pop(int.from_bytes(due[1], "big"), None))
 

@@ -6,6 +6,7 @@ from typing import Final, final
 
 from swarm.core.effects import Effect
 from swarm.core.ids import JobId, ObjectName
+from swarm.wire.codec import Body, pack
 from swarm.wire.job_part import JobPart
 from swarm.wire.orders import InputRef
 
@@ -73,13 +74,27 @@ class BringObject(Effect):
 
 @final
 class Question(Effect):
-    """A question of a client; as an effect, one that the node answers itself with `Gateway.answer`."""
+    """A question of a client; as an effect, one that the node answers itself with `Gateway.answer`.
+
+    Attributes:
+        page: the cursor of the page that the leader is asked for (`swarm.scheduler.leader.paging`).
+        key, row_count, rows: where the rows of the pages so far belong, how many they are, and their bytes.
+    """
 
     def __init__(self, session: int, request: int, op: str, args: dict[str, object]) -> None:
         self.session: Final = session
         self.request: Final = request
         self.op: Final = op
         self.args: Final = args
+        self.page: list[object] = []
+        self.key, self.row_count = "", 0
+        self.rows: list[bytes] = []
+
+    def add_rows(self, rows: object) -> None:
+        """Keep the rows of a page; raises DecodeError."""
+        items = Body([rows]).take_list()
+        self.rows.append(b"".join([pack(item) for item in items]))
+        self.row_count += len(items)
 
     def fields(self) -> tuple[object, ...]:
         return (self.session, self.request, self.op, self.args)

@@ -18,6 +18,7 @@ from swarm.core.spans import Spans
 from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_graph import is_available, producers_of, told_failure
+from swarm.scheduler.jobs.task_pages import KEPT, selector
 from swarm.scheduler.jobs.task_states import DONE, FAILED, Task
 from swarm.wire.checkpoint import NO_PART, Checkpoint, Scope, Settled
 from swarm.wire.facts import Completion
@@ -157,7 +158,8 @@ def _choose(job: Job, config: SchedulerConfig) -> _Plan | None:
 
 def _may_free_enough(job: Job, least_bytes: int) -> bool:
     """Return False when no plan can pay, at a fraction of the cost of one; so while all futures are held."""
-    freed, staying = 0, job.tasks.packed_count
+    dropped = job.tasks.count(selector([DONE, FAILED], excluded=KEPT))
+    freed, staying = TASK_BYTES * dropped, job.tasks.packed_count - dropped
     for task in job.tasks.unpacked():
         if not task.is_final():
             staying += 1

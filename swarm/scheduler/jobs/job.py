@@ -3,7 +3,7 @@
 Everything here is recomputed from parts and completions by whoever leads; nothing is stored. The
 states and their changes are drawn in `task_states`. Invariants, checked by `invariants.py`:
 
-J1 A task's `waiting_count` is the number of its producers that are not DONE.
+J1 A task's `waiting_count` is the number of its producers that are not DONE, or are still in `backlog`.
 J2 READY means `waiting_count` is 0; a READY task is in its heap, unless it is suspended, delayed or planned.
 J3 `consumers_left` is the number of a task's dependents that are not final.
 J4 A DONE task has outputs, unless released; a success counts only while its inputs' digests equal the
@@ -15,6 +15,7 @@ from __future__ import annotations
 
 import heapq
 import math
+from array import array
 from typing import Final, final
 
 from swarm.core.ids import INDEX_MAX, AttemptKey, JobId, NodeId
@@ -47,6 +48,21 @@ SAFEKEEPING: Final = "its large results are being written to disk"
 
 
 @final
+class Fanout:
+    """The dependents of a task that have not been told how it ended.
+
+    Attributes:
+        dependents: of which those from `position` on are left.
+        failure: what they fail with; None when the task is DONE.
+    """
+
+    def __init__(self, task: Task, failure: Failure | None) -> None:
+        self.dependents: Final = task.dependents[:]
+        self.position = 0
+        self.failure: Final = failure
+
+
+@final
 class Job:
     """The tasks of one job and their states.
 
@@ -55,6 +71,10 @@ class Job:
         order: position among the leader's jobs, older first.
         tasks: by index, without those that a checkpoint has forgotten.
         unpacked_max: with more unfinished tasks than these, further ones are packed; see `task_table`.
+        slice_tasks: how many tasks one step of a long operation handles.
+        backlog: what did not fit into the step in which a task ended; `work_off` continues it.
+        sweep_from: where the search for outputs that nobody needs any more goes on, -1 when it is over.
+        retry_plan: see `resubmit`.
         task_count, work_count: how many it has had, and how many of those are not data.
         meta: that of its first part.
         scope, checkpoint_part: of the checkpoint that was applied last, and the number of its part.
@@ -100,7 +120,9 @@ class Job:
         suspended_tasks: the same for single tasks; those that are READY may be in no heap meanwhile.
     """
 
-    def __init__(self, job: JobId, order: int, now: float, unpacked_max: int = INDEX_MAX) -> None:
+    def __init__(
+        self, job: JobId, order: int, now: float, unpacked_max: int = INDEX_MAX, slice_tasks: int = 2_000
+    ) -> None:
         self.job: Final = job
         self.order: Final = order
         self.name, self.submitter, self.account = "", "", ""
@@ -109,7 +131,11 @@ class Job:
         self.life = NO_LIFE
         self.retry_of, self.shift, self.owner = b"", 0, b""
         self.caller: AttemptKey | None = None
-        self.tasks, self.unpacked_max = TaskTable([]), unpacked_max
+        self._parts: dict[int, tuple[int, int, bytes]] = {}
+        self.tasks, self.unpacked_max = TaskTable([], self._parts), unpacked_max
+        self.slice_tasks, self.sweep_from = slice_tasks, -1
+        self.backlog: list[Fanout] = []
+        self.retry_plan: object = None
         self.task_count, self.work_count, self.depth = 0, 0, 0
         self.meta: dict[str, object] = {}
         self.scope: Scope | None = None
@@ -173,7 +199,7 @@ class Job:
             self._add_tasks(number, tasks, estimates)
         self.parts_added = max(self.parts_added, scope.parts)
         self.task_count, self.work_count = max(self.task_count, scope.tasks), work_count
-        self.tasks = TaskTable(self._in_order())
+        self._rebuild_table(self.tasks.values())
         covered = [task for task in self.tasks.values() if scope.covers(task.index)]
         for task, shown in zip(covered, checkpoint.numbers, strict=False):
             task.number = shown - 1
@@ -193,7 +219,7 @@ class Job:
         if part.first_task != first:
             self.cancel(f"part {number} starts at task {part.first_task}, not {first}")
             return
-        mark, is_behind = self.tasks.mark(), self.tasks.packed_count > 0
+        mark, is_behind = self.tasks.mark(), self.tasks.packed_unfinished > 0
         missing = missing_output(self.tasks, part)
         if missing:
             self.cancel(missing)
@@ -202,15 +228,25 @@ class Job:
         tasks = [Task(first + at, spec) for at, spec in enumerate(part.tasks)]
         self._add_tasks(number, tasks, estimates)
         self.tasks.repack(mark)
+        if tasks and part.blob:
+            self._parts[number] = (first, self.task_count, part.blob)
         if is_behind or self._is_crowded():
-            self.tasks.pack_part(number, part, tasks)
+            for task in tasks:
+                self.tasks.pack(task)
 
     def _is_crowded(self) -> bool:
-        final_count = self.done + self.failed + self.cancelled
-        return len(self.tasks) - self.tasks.packed_count - final_count > self.unpacked_max
+        unfinished = len(self.tasks) - self.done - self.failed - self.cancelled
+        return unfinished - self.tasks.packed_unfinished > self.unpacked_max
 
-    def _in_order(self) -> list[Task]:
-        return [self.tasks[index] for index in sorted(self.tasks.indexes())]
+    def pack_finished(self) -> None:
+        """Pack the tasks that ended a while ago; to be called between steps."""
+        self.tasks.pack_finished(self.unpacked_max // (100 if self.verdict else 2))
+
+    def _rebuild_table(self, tasks: list[Task]) -> None:
+        """Let the job have these tasks, and hold no part of which a checkpoint has left none."""
+        numbers = {task.part: True for task in tasks if not task.is_settled}
+        self._parts = {number: part for number, part in self._parts.items() if number in numbers}
+        self.tasks = TaskTable(tasks, self._parts)
 
     def _add_tasks(self, number: int, tasks: list[Task], estimates: Estimates) -> None:
         for task in tasks:
@@ -225,10 +261,10 @@ class Job:
     def _link(self, task: Task) -> None:
         self.tasks.put(task)
         task.klass = self._class_of(task.spec.options)
-        own, consumes = [task.index], 0 if task.is_final() else 1  # one number object for all its edges
+        consumes = 0 if task.is_final() else 1
         for producer in producers_of(task):
             source = self.tasks.get(producer) or self._stand_in(producer)
-            source.dependents.extend(own)
+            source.dependents.append(task.index)
             source.consumers_left += consumes
 
     def _stand_in(self, index: int) -> Task:
@@ -242,12 +278,14 @@ class Job:
 
     def relink(self) -> None:
         """Compute edges, counters and heaps anew, after a checkpoint has removed and settled tasks."""
-        tasks = self._in_order()
-        self.tasks, self.classes, self.ready, self.checkpointed = TaskTable([]), {}, [], []
+        tasks = self.tasks.values()
+        self._rebuild_table(tasks)
+        self.classes, self.ready, self.checkpointed = {}, [], []
+        self.backlog = [fanout for fanout in self.backlog if fanout.failure is not None]
         self.done, self.failed, self.cancelled, self.data, self.ready_count = 0, 0, 0, 0, 0
         self.attempts, self.has_brought, self.details = self.forgotten[2], False, FailureDetails()
         for task in tasks:
-            task.dependents, task.consumers_left = [], 0
+            task.dependents, task.consumers_left = array("I"), 0
             self._link(task)
             task.waiting_count = len([one for one in producers_of(task) if self.tasks[one].state != DONE])
             self._count(task)
@@ -320,6 +358,7 @@ class Job:
             task.state = DONE
             self.done += 1
             self.data += 1
+            self.tasks.finished.append(task.index)
             return
         broken: Task | None = None
         # Counted anew: a task of the same part may have revived a producer of this one already.
@@ -408,28 +447,45 @@ class Job:
 
     def _win(self, task: Task, completion: Completion, outputs: list[Output], is_holder: bool) -> None:
         self._stop_all(task)
-        if task.state == READY:
-            self.ready_count -= 1
+        was_ready = task.state == READY
         self.unsure += task.win(completion, outputs, is_holder)
+        if was_ready:
+            self._leave_heap(task)
         self.done += 1
         self.changed = True
         self.won.append(task.index)
+        self.tasks.finished.append(task.index)
         if task.is_kept:
             self.updates.append(completion)
-        mark = self.tasks.mark()
-        for index in task.dependents:
-            dependent = self.tasks[index]
-            dependent.waiting_count -= 1
-            if dependent.waiting_count == 0:
-                if dependent.state == WAITING:
-                    self._make_ready(dependent)
-                if index in self.early:
-                    self._hopeful.append(index)
-            if self.tasks.mark() > mark and self._is_crowded():
-                self.tasks.repack(mark)
+        if len(task.dependents) > self.slice_tasks:
+            self.backlog.append(Fanout(task, None))
+        else:
+            for index in task.dependents:
+                self._unblock(index)
+        if self.backlog and self.early:  # counts of inputs are behind
+            self._hopeful.extend([index for index in task.dependents if index in self.early])
         for producer in producers_of(task):
             self._consume(self.tasks[producer])
         self.release_if_idle(task)
+
+    def _leave_heap(self, task: Task) -> None:
+        """Count a task that was READY no more. Stale entries go early, lest one pop skip a million."""
+        self.ready_count -= 1
+        heap = self.ready[task.klass]
+        while heap and self.tasks.state_of(index_of(heap[0])) != READY:
+            heapq.heappop(heap)
+
+    def _unblock(self, index: int) -> None:
+        mark = self.tasks.mark()
+        dependent = self.tasks[index]
+        dependent.waiting_count -= 1
+        if dependent.waiting_count == 0:
+            if dependent.state == WAITING:
+                self._make_ready(dependent)
+            if index in self.early:
+                self._hopeful.append(index)
+        if self.tasks.mark() > mark and self._is_crowded():
+            self.tasks.repack(mark)
 
     def fail(self, task: Task, failure: Failure) -> None:
         """End a task as failed, and with it all that need it; the whole job when it asked for that."""
@@ -440,15 +496,26 @@ class Job:
         if self.fails_whole and not self.reason:
             self.reason = f"task {task.spec.name} failed: {failure.message}"
             self._cancel_rest()
-            return
-        stack = [task]
-        while stack:
-            broken = stack.pop()
-            for index in broken.dependents:
-                dependent = self.tasks[index]
-                if not dependent.is_final():
-                    self._end(dependent, FAILED, dependency_failure(task))
-                    stack.append(dependent)
+        elif task.dependents:
+            self.backlog.append(Fanout(task, dependency_failure(task)))
+            self.work_off(len(self.backlog) - 1)
+
+    def work_off(self, spared: int = 0) -> None:
+        """Tell one slice of the dependents in the backlog, but not those of its first `spared` entries."""
+        room = self.slice_tasks
+        while room > 0 and len(self.backlog) > spared:
+            fanout = self.backlog.pop()
+            stop = min(fanout.position + room, len(fanout.dependents))
+            indexes, room = fanout.dependents[fanout.position : stop], room - (stop - fanout.position)
+            fanout.position, self.changed = stop, True
+            if stop < len(fanout.dependents):
+                self.backlog.append(fanout)
+            for index in indexes:
+                if fanout.failure is None:
+                    self._unblock(index)
+                elif not self.is_final_task(index):
+                    self._end(self.tasks[index], FAILED, fanout.failure)
+                    self.backlog.append(Fanout(self.tasks[index], fanout.failure))
 
     def cancel(self, reason: str) -> None:
         """Cancel every task that is not final yet."""
@@ -464,16 +531,19 @@ class Job:
             if not task.is_final():
                 self._stop_all(task)
                 task.state, task.ahead, task.failure = CANCELLED, False, None
+                self.tasks.finished.append(task.index)
             if task.consumers_left:
                 task.consumers_left = 0
                 self.release_if_idle(task)
         self.cancelled, self.ready_count = len(self.tasks) - self.done - self.failed, 0
+        self.ready, self.sweep_from = [[] for _ in self.ready], 0
 
     def _end(self, task: Task, state: int, failure: Failure | None) -> None:
         self._stop_all(task)
-        if task.state == READY:
-            self.ready_count -= 1
-        task.state = state
+        was_ready, task.state = task.state == READY, state
+        if was_ready:
+            self._leave_heap(task)
+        self.tasks.finished.append(task.index)
         task.ahead = False
         task.failure = failure
         self.changed = True
@@ -584,11 +654,7 @@ class Job:
             self.done -= 1
             self.changed = True
             for index in lost.dependents:
-                dependent = self.tasks[index]
-                dependent.waiting_count += 1
-                if dependent.state == READY:
-                    dependent.state = WAITING
-                    self.ready_count -= 1
+                self.ready_count -= 1 if self.tasks.block(index) else 0
             broken: Task | None = None
             for producer in producers_of(lost):
                 source = self.tasks[producer]
@@ -607,6 +673,7 @@ class Job:
 
     def drop_holder(self, node: NodeId) -> None:
         """Take that a node has no objects of this job any more; revive what is needed and lost."""
+        self.tasks.drop_packed_holder(node)
         for task in self.tasks.unpacked():
             if task.drop_node(node):
                 self.revive_if_lost(task)
@@ -640,6 +707,8 @@ class Job:
         if task.state == DONE and not (task.is_released or is_unique or self._is_needed(task)):
             task.is_released = True
             self.released.append(task.index)
+            if not task.has_data():  # it could not be packed before
+                self.tasks.finished.append(task.index)
 
     def _is_needed(self, task: Task) -> bool:
         """Return whether somebody needs the outputs, or a part that is to come may: a session says if so."""

@@ -53,7 +53,7 @@ def rank_new_tasks(tasks: TaskTable, new: list[Task], estimates: Estimates) -> N
     """
     raised: list[Task] = []
     for task in reversed(new):
-        task.rank = estimates.task_s(task) + _longest(tasks, task)
+        task.rank = estimates.task_s(task) + _longest(tasks, task, len(new))
         _note_old_producers(tasks, task, new[0].index, raised)
     steps = 0
     while raised and steps < ANCESTOR_STEPS_MAX:
@@ -62,7 +62,7 @@ def rank_new_tasks(tasks: TaskTable, new: list[Task], estimates: Estimates) -> N
         task.is_raised = False
         if task.is_final():  # data that all tasks use has as many dependents to look at
             continue
-        rank = estimates.task_s(task) + _longest(tasks, task)
+        rank = estimates.task_s(task) + _longest(tasks, task, ANCESTOR_STEPS_MAX)
         if rank > task.rank:
             task.rank = rank
             _note_old_producers(tasks, task, task.index, raised)
@@ -70,9 +70,11 @@ def rank_new_tasks(tasks: TaskTable, new: list[Task], estimates: Estimates) -> N
         task.is_raised = False
 
 
-def _longest(tasks: TaskTable, task: Task) -> float:
+def _longest(tasks: TaskTable, task: Task, count: int) -> float:
+    """Return the highest rank among the last `count` dependents."""
     longest = 0.0
-    for dependent in task.dependents:
+    for position in range(max(len(task.dependents) - count, 0), len(task.dependents)):
+        dependent = task.dependents[position]
         longest = max(longest, tasks.rank_of(dependent))
     return longest
 

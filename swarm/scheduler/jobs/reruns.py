@@ -11,17 +11,19 @@ docs/internals/decisions/0013-scripts-that-run-again.md has the reasons.
 
 from __future__ import annotations
 
-from itertools import islice
 from typing import Final
 
 from swarm.core.ids import JOB_ID_SIZE, AttemptKey, JobId, parse_short, short
 from swarm.scheduler.jobs.job import Job
-from swarm.scheduler.jobs.task_states import DONE
+from swarm.scheduler.jobs.task_pages import selector
+from swarm.scheduler.jobs.task_states import DONE, FAILED
+from swarm.scheduler.jobs.task_table import ANY
 from swarm.wire.job_part import digest_of_task
 from swarm.wire.messages import ERROR_CANCELLED, ERROR_TASK
 
 DIGESTS_MAX: Final = 50_000
 """Tasks of a job that a script is told of: what is behind them it submits again."""
+_FAILED: Final = selector([FAILED])
 
 
 def is_caller_gone(jobs: dict[JobId, Job], caller: AttemptKey) -> bool:
@@ -51,7 +53,7 @@ def is_script_cancelled(jobs: dict[JobId, Job], job: Job) -> bool:
         return script is not None
     if job.caller is not None or not script.verdict or not script.failed:
         return False  # functions are many in one job, and `is_caller_gone` tells of each
-    failures = [task.failure for task in script.tasks.unpacked()]
+    failures = [task.failure for task in script.tasks.read(script.tasks.find(_FAILED, 0, job.slice_tasks))]
     return any([failure is not None and failure.kind == ERROR_CANCELLED for failure in failures])
 
 
@@ -74,7 +76,7 @@ def submitted(jobs: dict[JobId, Job], args: dict[str, object]) -> list[object]:
     rows: list[object] = []
     for _, job_id in sorted(found):
         job = jobs[job_id]
-        digests = [digest_of_task(task.spec) for task in islice(job.tasks.scan(), DIGESTS_MAX)]
+        digests = [digest_of_task(task.spec) for task in job.tasks.read(job.tasks.find(ANY, 0, DIGESTS_MAX))]
         rows.append({"job": job_id, "parts": job.parts_added, "digests": b"".join(digests)})
     return rows
 

@@ -13,6 +13,7 @@ given to that node ahead of time (*run-ahead*) and waits there for them.
 
 from __future__ import annotations
 
+from array import array
 from typing import Final, final
 
 from swarm.core.ids import NODE_ID_SIZE, NodeId
@@ -97,7 +98,7 @@ class Task:
         self.klass = 0
         self.state = WAITING
         self.waiting_count = 0
-        self.dependents: list[int] = []
+        self.dependents = array("I")
         self.consumers_left = 0
         self.rank, self.is_raised = 0.0, False
         self.attempts = 0

@@ -1,77 +1,40 @@
-"""The tasks of a job by index. Those in a long backlog are packed into arrays until they are needed.
+"""The tasks of a job by index. Those in a long backlog, and those that ended a while ago, are packed.
 
-A `Task` with its `TaskSpec` takes over a kilobyte. A packed task takes a row of `_ROW` and the list of its
-dependents as bytes; its spec is read again from its part, which the job's record holds anyway.
+A `Task` with its `TaskSpec` takes up to two kilobytes, a packed one (`task_pages`) about 50 bytes: its spec
+is read again from its part, which the job's record holds anyway.
 
-Asking for a task unpacks it, so packing never changes what the scheduler does. Only the caller that made or
-unpacked a task may pack it (`TaskTable.mark`): nobody else refers to that object yet.
+Asking for a task unpacks it, so packing never changes what the scheduler does. An unfinished task is packed
+only by the caller that made or unpacked it (`TaskTable.mark`), as nobody else refers to it yet. A finished
+one is packed between steps, so a reference to it that outlives a step must not be written to. Tasks that run,
+or whose outputs are in stores, are never packed.
 """
 
 from __future__ import annotations
 
-import struct
-from bisect import bisect_right
 from collections.abc import Iterator
-from typing import Final, cast, final
+from typing import Final, final
 
-from swarm.scheduler.jobs.task_states import CANCELLED, READY, WAITING, Task
-from swarm.wire.codec import pack, unpack_untrusted
-from swarm.wire.job_part import JobPart, PartRows
+from swarm.core.ids import INDEX_MAX, NodeId
+from swarm.core.work import WORK
+from swarm.scheduler.jobs.task_pages import (
+    PAGE_BITS,
+    PAGE_MASK,
+    STATE_MASK,
+    Page,
+    flags_of,
+    inline_bytes,
+    is_packable,
+    selector,
+)
+from swarm.scheduler.jobs.task_states import CANCELLED, DONE, READY, WAITING, Task
+from swarm.wire.codec import pack
+from swarm.wire.job_part import PartRows
 
-_ROW: Final = struct.Struct("<B?IIIId")
-"""`state`, `is_kept`, `klass`, `number`, `waiting_count`, `consumers_left` and `rank` of a task."""
-_ROW_BYTES: Final = 26
-_CONSUMERS_AT: Final = 14
-_NO_END: Final = 2**32
-EDGES_MAX: Final = 256
-"""A task with more inputs or dependents is not packed: each of them would unpack all the others."""
-
-
-@final
-class _Columns:
-    """The packed tasks of one part."""
-
-    def __init__(self, number: int, part: JobPart) -> None:
-        self._number: Final = number
-        self._first: Final = part.first_task
-        self._specs: Final = PartRows(part.blob)
-        self._rows: Final = bytearray(_ROW_BYTES * len(part.tasks))
-        self._dependents: Final = [b""] * len(part.tasks)
-
-    def write(self, task: Task) -> None:
-        at = task.index - self._first
-        _ROW.pack_into(
-            self._rows,
-            at * _ROW_BYTES,
-            task.state,
-            task.is_kept,
-            task.klass,
-            task.number,
-            task.waiting_count,
-            task.consumers_left,
-            task.rank,
-        )
-        self._dependents[at] = pack(task.dependents) if task.dependents else b""
-
-    def read(self, index: int) -> Task:
-        at = index - self._first
-        task = Task(index, self._specs.spec(at))
-        row = self.row(index)
-        task.state, task.is_kept, task.klass, task.number = row[0], row[1], row[2], row[3]
-        task.waiting_count, task.consumers_left, task.rank, task.part = row[4], row[5], row[6], self._number
-        if self._dependents[at]:
-            task.dependents = cast("list[int]", unpack_untrusted(self._dependents[at]))
-            self._dependents[at] = b""
-        return task
-
-    def cancel(self) -> None:
-        count = len(self._dependents)
-        self._rows[::_ROW_BYTES] = bytes([CANCELLED]) * count
-        for at in range(_CONSUMERS_AT, _CONSUMERS_AT + 4):
-            self._rows[at::_ROW_BYTES] = bytes(count)
-
-    def row(self, index: int) -> tuple[int, bool, int, int, int, int, float]:
-        return _ROW.unpack_from(self._rows, (index - self._first) * _ROW_BYTES)
+ANY: Final = selector(list(range(CANCELLED + 1)))
+OPEN_PAGES_MAX: Final = 32
+"""So many pages of finished tasks, the last that were used, stay uncompressed."""
+READERS_MAX: Final = 256
+_STATES: Final = bytes([flags & STATE_MASK for flags in range(256)])
 
 
 @final
@@ -79,140 +42,225 @@ class TaskTable:
     """Is read like a `dict[int, Task]` whose keys are in order.
 
     Attributes:
-        packed_count: how many of the tasks are packed.
+        parts: number -> (first index, last index + 1, bytes) of the parts from which specs are read again.
+        packed_count, packed_unfinished: how many tasks are packed, and how many of those are not final.
+        packed_bytes: inline outputs of packed tasks that were not released.
+        finished: final tasks that `pack_finished` has not seen, oldest first.
     """
 
-    def __init__(self, tasks: list[Task]) -> None:
-        self._base = 0
-        self._dense: list[Task | None] = []  # from `_base` on, without gaps; None for a packed task
-        self._sparse: Final[dict[int, Task]] = {}  # what checkpoints have left before that
-        self._columns: Final[list[_Columns]] = []
-        self._firsts: Final[list[int]] = []
+    def __init__(self, tasks: list[Task], parts: dict[int, tuple[int, int, bytes]] | None = None) -> None:
+        self.parts: Final = {} if parts is None else parts
+        self._readers: Final[dict[int, PartRows]] = {}
+        self._pages: Final[dict[int, Page]] = {}
+        self._open: Final[dict[int, bool]] = {}
         self._packable: Final[list[Task]] = []  # in the order in which they were unpacked
-        self.packed_count = 0
+        self._lost_at: Final[dict[NodeId, int]] = {}
+        self._count, self._losses = 0, 0
+        self.packed_count, self.packed_unfinished, self.packed_bytes = 0, 0, 0
+        self.finished: list[int] = []
         for task in tasks:
             self.put(task)
+            if task.is_final():
+                self.finished.append(task.index)
 
     def put(self, task: Task) -> None:
-        """Add a task, or replace the one of its index. Only checkpoints leave gaps; they unpack all."""
-        at = task.index - self._base
-        if at == len(self._dense):
-            self._dense.append(task)
-        elif at < 0:
-            self._sparse[task.index] = task
-        elif at < len(self._dense):
-            assert self._dense[at] is not None, "a packed task is not replaced"
-            self._dense[at] = task
-        else:
-            for earlier in self._dense:
-                assert earlier is not None, "no gap follows a packed task"
-                self._sparse[earlier.index] = earlier
-            self._base, self._dense = task.index, [task]
+        """Add a task, or replace the one of its index."""
+        number = task.index >> PAGE_BITS
+        if number not in self._pages:
+            self._pages[number] = Page()
+        self._count += 1 if self.get(task.index) is None else 0
+        self._pages[number].place(task.index & PAGE_MASK, task)
 
     # One task
 
     def get(self, index: int) -> Task | None:
         """Return a task, None when there is none of that index."""
-        at = index - self._base
-        if at < 0:
-            return self._sparse.get(index)
-        if at >= len(self._dense):
+        page, at = self._pages.get(index >> PAGE_BITS), index & PAGE_MASK
+        if page is None or at >= len(page.tasks):
             return None
-        task = self._dense[at]
-        return self._unpack(index) if task is None else task
+        task = page.tasks[at]
+        return self._unpack(page, index) if task is None and page.is_packed(at) else task
 
     def __getitem__(self, index: int) -> Task:
-        at = index - self._base
-        if at < 0 or at >= len(self._dense):
-            return self._sparse[index]
-        task = self._dense[at]
-        return self._unpack(index) if task is None else task
+        page, at = self._pages[index >> PAGE_BITS], index & PAGE_MASK
+        task = page.tasks[at] if at < len(page.tasks) else None
+        if task is not None:
+            return task
+        if not page.is_packed(at):
+            raise KeyError(index)
+        return self._unpack(page, index)
 
     def __contains__(self, index: int) -> bool:
-        return 0 <= index - self._base < len(self._dense) or index in self._sparse
+        page, at = self._pages.get(index >> PAGE_BITS), index & PAGE_MASK
+        return (
+            page is not None and at < len(page.tasks) and (page.tasks[at] is not None or page.is_packed(at))
+        )
 
     def state_of(self, index: int) -> int:
         """Return the state of a task without unpacking it."""
-        at = index - self._base
-        task = self._sparse[index] if at < 0 else self._dense[at]
-        return self._columns_of(index).row(index)[0] if task is None else task.state
+        page = self._pages[index >> PAGE_BITS]
+        task = page.tasks[index & PAGE_MASK]
+        return page.flags[index & PAGE_MASK] & STATE_MASK if task is None else task.state
 
     def rank_of(self, index: int) -> float:
-        """Return the rank of a task without unpacking it."""
-        at = index - self._base
-        task = self._sparse[index] if at < 0 else self._dense[at]
-        return self._columns_of(index).row(index)[6] if task is None else task.rank
+        """Return the rank of a task without unpacking it; 0 for one that is final."""
+        page, at = self._pages[index >> PAGE_BITS], index & PAGE_MASK
+        task = page.tasks[at]
+        if task is not None:
+            return task.rank if task.state < DONE else 0.0
+        return page.row(at)[0] if page.flags[at] & STATE_MASK < DONE else 0.0
 
-    # All tasks
+    def block(self, index: int) -> bool:
+        """Let a task wait for one more input, without unpacking it; return whether it was READY."""
+        page, at = self._pages[index >> PAGE_BITS], index & PAGE_MASK
+        task, is_ready = page.tasks[at], self.state_of(index) == READY
+        if task is None:
+            page.waiting[at] += 1
+            page.flags[at] += WAITING - READY if is_ready else 0
+        else:
+            task.waiting_count += 1
+            task.state = WAITING if is_ready else task.state
+        return is_ready
+
+    # Many tasks
 
     def __len__(self) -> int:
-        return len(self._sparse) + len(self._dense)
+        return self._count
+
+    def find(self, wanted: bytes, first: int = 0, count: int = INDEX_MAX) -> list[int]:
+        """Return the first `count` indexes from `first` on that a `selector` selects; nothing is unpacked."""
+        found: list[int] = []
+        for number in sorted(self._pages):
+            page, base = self._pages[number], number << PAGE_BITS
+            if len(found) >= count:
+                break
+            if base + PAGE_MASK < first or not (page.unpacked_count or 1 in page.flags.translate(wanted)):
+                continue
+            for at in range(max(first - base, 0), len(page.tasks)):
+                task = page.tasks[at]
+                if (
+                    at < len(page.flags) and wanted[page.flags[at]]
+                    if task is None
+                    else wanted[flags_of(task)]
+                ):
+                    found.append(base + at)
+        return found[:count]
+
+    def count(self, wanted: bytes) -> int:
+        """Return how many of the packed tasks a `selector` selects."""
+        return sum([page.flags.translate(wanted).count(1) for page in self._pages.values()])
+
+    def states(self) -> bytes:
+        """Return the states of all tasks, a byte for each."""
+        pieces: list[bytes] = []
+        for number in sorted(self._pages):
+            page = self._pages[number]
+            states = page.flags.translate(_STATES).ljust(len(page.tasks), bytes([STATE_MASK]))
+            for at, task in enumerate(page.tasks if page.unpacked_count else []):
+                if task is not None:
+                    states[at] = task.state
+            pieces.append(bytes(states))
+        return b"".join(pieces).replace(bytes([STATE_MASK]), b"")
 
     def indexes(self) -> list[int]:
         """Return the indexes of all tasks."""
-        return [*self._sparse, *range(self._base, self._base + len(self._dense))]
+        return self.find(ANY)
 
     def values(self) -> list[Task]:
-        """Return all tasks, and so unpack them all; `unpacked` and `scan` do not."""
-        for index in range(self._base, self._base + len(self._dense) if self.packed_count else 0):
-            self.get(index)
-        return self.unpacked()
+        """Return all tasks, and so unpack them all; `unpacked` and `read` do not."""
+        return [self[index] for index in self.indexes()] if self.packed_count else self.unpacked()
 
     def unpacked(self) -> list[Task]:
-        """Return the tasks that are not packed: among them all that were ever given out, done or failed."""
-        tasks = list(self._sparse.values())
-        for task in self._dense:
-            if task is not None:
-                tasks.append(task)
+        """Return the tasks that are not packed: among them all that run or have outputs in stores."""
+        tasks: list[Task] = []
+        for number in sorted(self._pages):
+            page = self._pages[number]
+            for task in page.tasks if page.unpacked_count else []:
+                if task is not None:
+                    tasks.append(task)
         return tasks
 
-    def scan(self, first: int = 0, stop: int = _NO_END) -> Iterator[Task]:
-        """Yield the tasks in a range of indexes. What a step unpacks is packed again: it must not be kept."""
-        for task in list(self._sparse.values()):
-            if first <= task.index < stop:
-                yield task
-        for index in range(max(first, self._base), min(stop, self._base + len(self._dense))):
+    def read(self, indexes: list[int]) -> Iterator[Task]:
+        """Yield some tasks. What is unpacked meanwhile is packed again: it must not be kept."""
+        for index in indexes:
             mark = self.mark()
             yield self[index]
             self.repack(mark)
 
-    # Packing
+    def scan(self, first: int = 0, stop: int = INDEX_MAX) -> Iterator[Task]:
+        """Yield the tasks in a range of indexes, as `read` does."""
+        return self.read([index for index in self.find(ANY, first, stop - first) if index < stop])
 
-    def pack_part(self, number: int, part: JobPart, tasks: list[Task]) -> None:
-        """Pack the tasks of the last part, which were just made."""
-        if tasks and part.blob:
-            self._columns.append(_Columns(number, part))
-            self._firsts.append(part.first_task)
-            for task in tasks:
-                self._pack(task)
+    def skip_unnamed(self, name: str, first: int) -> int:
+        """Return the first index from `first` on whose part may have a task of this name."""
+        encoded = pack(name)
+        for start, stop, blob in self.parts.values():
+            if start <= first < stop and encoded not in blob:
+                first = stop
+        return first
 
     def cancel_packed(self) -> None:
-        """Let all packed tasks be cancelled and have no consumers."""
-        for columns in self._columns:
-            columns.cancel()
+        """Let all packed tasks that wait be cancelled, and none have consumers."""
+        self.packed_unfinished = 0
+        for page in self._pages.values():
+            page.cancel()
+
+    def drop_packed_holder(self, node: NodeId) -> None:
+        """Let a node hold no output of the tasks that are packed now."""
+        self._losses += 1
+        self._lost_at[node] = self._losses
+
+    # Packing
 
     def mark(self) -> int:
         """Return what `repack` takes to pack the tasks that are unpacked from now on."""
         return len(self._packable)
 
     def repack(self, mark: int) -> None:
-        """Pack again what was unpacked since `mark`; only its dependents and `_ROW` may have changed."""
+        """Pack again what was unpacked since `mark`."""
         while len(self._packable) > mark:
-            self._pack(self._packable.pop())
+            self.pack(self._packable.pop())
 
-    def _pack(self, task: Task) -> None:
-        is_small = len(task.dependents) <= EDGES_MAX and len(task.spec.inputs) <= 2 * EDGES_MAX
-        if is_small and task.state in (WAITING, READY, CANCELLED):
-            self._columns_of(task.index).write(task)
-            self._dense[task.index - self._base] = None
-            self.packed_count += 1
+    def pack_finished(self, spared: int) -> None:
+        """Pack the final tasks but the last `spared`, about; to be called between steps."""
+        if self._packable:
+            self.finished.extend([task.index for task in self._packable if task.is_final()])
+            self._packable.clear()
+        if len(self.finished) > spared:
+            count = len(self.finished) - spared + spared // 8
+            oldest, self.finished = self.finished[:count], self.finished[count:]
+            for index in oldest:
+                task = self._pages[index >> PAGE_BITS].tasks[index & PAGE_MASK]
+                if task is not None and task.is_final():
+                    self.pack(task)
 
-    def _unpack(self, index: int) -> Task:
-        task = self._columns_of(index).read(index)
-        self._dense[index - self._base] = task
+    def pack(self, task: Task) -> None:
+        """Pack a task to which nobody else refers, if that is possible."""
+        if task.part in self.parts and is_packable(task):
+            self._pages[task.index >> PAGE_BITS].write(task.index & PAGE_MASK, task, self._losses)
+            self._count_packed(task, 1)
+
+    def _unpack(self, page: Page, index: int) -> Task:
+        number = page.row(index & PAGE_MASK)[4]
+        if number not in self._readers:
+            if len(self._readers) >= READERS_MAX:
+                self._readers.clear()
+            self._readers[number] = PartRows(self.parts[number][2])
+        task = page.read(index, self._readers[number].spec(index), self._lost_at)
         self._packable.append(task)
-        self.packed_count -= 1
+        self._count_packed(task, -1)
         return task
 
-    def _columns_of(self, index: int) -> _Columns:
-        return self._columns[bisect_right(self._firsts, index) - 1]
+    def _count_packed(self, task: Task, sign: int) -> None:
+        WORK.units += 1
+        self.packed_count += sign
+        if not task.is_final():
+            self.packed_unfinished += sign
+            return
+        self.packed_bytes += 0 if task.is_released else sign * inline_bytes(task)
+        number = task.index >> PAGE_BITS
+        self._open[number] = self._open.pop(number, True)
+        if len(self._open) > OPEN_PAGES_MAX:
+            oldest = next(iter(self._open))
+            del self._open[oldest]
+            self._pages[oldest].compress()

@@ -36,7 +36,7 @@ from swarm.scheduler.jobs.reruns import (
 )
 from swarm.scheduler.jobs.task_states import DONE, READY, Task
 from swarm.scheduler.leader.intake import is_coming_back, take_end, take_intent, take_part
-from swarm.scheduler.leader.job_cleanup import ask_for_ends, crowded_out, finish_job, tell_end
+from swarm.scheduler.leader.job_cleanup import ask_for_ends, crowded_out, finish_job, tell_end, work_off
 from swarm.scheduler.leader.outcomes import note_trouble, take_failure, take_success
 from swarm.scheduler.leader.processes import Directory
 from swarm.scheduler.leader.queries import CODE_FAILED, CODE_NO_MESH, answer_question, find_job, why_no_task
@@ -56,7 +56,7 @@ from swarm.scheduler.leader.retention.archive_reader import Request
 from swarm.scheduler.leader.retention.archivist import Archivist
 from swarm.scheduler.leader.retention.log_replicas import LogReplicas
 from swarm.scheduler.leader.retention.periods import ttl_of
-from swarm.scheduler.leader.subscriptions import Watches
+from swarm.scheduler.leader.subscriptions import SLICE_PAUSE_S, Watches
 from swarm.scheduler.leader.suspension import SUSPENDING_OPS, mode_asked, suspend, take_suspension
 from swarm.scheduler.leader.task_intents import (
     cancellation_of,
@@ -128,6 +128,7 @@ TIMER_EXPIRE: Final = 4
 TIMER_ORPHAN: Final = 5
 TIMER_DOUBT: Final = 6
 TIMER_COMPARE: Final = 7
+TIMER_SLICE: Final = 20
 COMPARE_S: Final = 10.0
 """So often the records of ended jobs of which there was news are compared with those of their keepers."""
 LOSSES_MAX: Final = 10_000
@@ -697,6 +698,8 @@ class Scheduler:
                 self._settle_doubts(now, False)
             elif kind == TIMER_COMPARE:
                 self._compare_records(now)
+            elif kind == TIMER_SLICE:
+                self._touched[subject] = True
 
     def _handle_parts_deadline(self, now: float) -> None:
         if self.custody.next_deadline() <= now:
@@ -767,7 +770,11 @@ class Scheduler:
 
     def run_pass(self, now: float) -> None:
         """Do the heavy work once for all inputs since the last pass (rule R11)."""
-        if not self.is_leading or self.is_collecting or not (self.jobs or self._touched):
+        if (
+            not self.is_leading
+            or self.is_collecting
+            or not (self.jobs or self._touched or self.watches.replays)
+        ):
             return
         self.dispatcher.now = now
         self._catch_up(now)
@@ -775,7 +782,8 @@ class Scheduler:
             self._settle_doubts(now, True)
         earliest = self.dispatcher.wake_delayed(now)
         self._settle_jobs(now)
-        self.watches.tell_owed(self.jobs)
+        self.watches.tell_owed(self.jobs, now)
+        earliest = min(earliest, self.watches.replay_at) if self.watches.replays else earliest
         if self._records.has_fresh():
             self.custody.want_spread(now)
         jobs = list(self.jobs.values())
@@ -831,7 +839,7 @@ class Scheduler:
                 self.results.note_job(job, now)
             if job.verdict:
                 self._want_comparison(job_id, now)
-            self.dispatcher.release_idle(job)
+            self._tidy(job, now)
             if job_id in self.checkpoints.jobs:
                 self.checkpoints.drop_ended(job_id, job, self.dispatcher.workers)
             if job.scope is not None:
@@ -882,6 +890,14 @@ class Scheduler:
         assert not self.is_leading, "a leader keeps the output of its jobs"
         self.watches = Watches(self._config.output_bytes_max)
 
+    def _tidy(self, job: Job, now: float) -> None:
+        """Do a slice of what a job has put off, release unneeded outputs, and pack what has ended."""
+        if (job.backlog or job.sweep_from >= 0) and not self._timers.is_set(TIMER_SLICE, job.job):
+            if work_off(job, self.dispatcher):
+                self._timers.set(TIMER_SLICE, job.job, now + SLICE_PAUSE_S)
+        self.dispatcher.release_idle(job)
+        job.pack_finished()
+
     # Jobs
 
     def _job(self, job_id: JobId, now: float) -> Job:
@@ -892,7 +908,8 @@ class Scheduler:
             submitted_at = -1.0 if record is None else record.submitted_at
             if submitted_at < 0 and not self.is_collecting:
                 submitted_at = now  # A new job of which others keep the record.
-            job = Job(job_id, self._order, submitted_at, self._config.unpacked_tasks_max)
+            config = self._config
+            job = Job(job_id, self._order, submitted_at, config.unpacked_tasks_max, config.slice_tasks)
             self.jobs[job_id] = job
         self._touched[job_id] = True
         return job

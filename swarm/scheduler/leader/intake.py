@@ -2,15 +2,21 @@
 
 from __future__ import annotations
 
+from typing import Final
+
 from swarm.core.errors import DecodeError
 from swarm.core.ids import NodeId
 from swarm.scheduler.jobs.estimates import Estimates
 from swarm.scheduler.jobs.job import VERDICT_CANCELLED, VERDICT_DONE, VERDICT_FAILED, VERDICTS, Job
+from swarm.scheduler.jobs.task_pages import KEPT, selector
+from swarm.scheduler.jobs.task_states import ASSIGNED, READY, WAITING
 from swarm.scheduler.leader.job_cleanup import bytes_in_memory
 from swarm.scheduler.records.core import JobRecords
 from swarm.scheduler.records.job_facts import JobRecord, News
 from swarm.wire.job_part import job_part_untrusted
 from swarm.wire.messages import INTENT_CANCEL, INTENT_CLOSE, INTENT_END, INTENT_SUSPEND, INTENT_TASKS
+
+_AWAITED: Final = selector([WAITING, READY, ASSIGNED], KEPT)
 
 
 def take_part(job: Job, record: JobRecord, item: News, estimates: Estimates) -> bool:
@@ -30,8 +36,7 @@ def _close(job: Job, parts_total: int) -> None:
     """Take how many parts a job has, 0 for not known; with the last one it is known what nobody needs."""
     job.parts_total = max(job.parts_total, parts_total)
     if parts_total > 1 and job.has_all_parts():
-        for task in job.tasks.unpacked():
-            job.release_if_idle(task)
+        job.sweep_from = 0
 
 
 def take_intent(
@@ -112,7 +117,4 @@ def is_coming_back(job: Job, records: JobRecords) -> bool:
 
 
 def _has_all_results(job: Job) -> bool:
-    for task in job.tasks.scan():
-        if task.is_kept and not task.is_final():
-            return False
-    return job.has_all_parts()
+    return job.has_all_parts() and not job.tasks.find(_AWAITED, 0, 1)

@@ -41,11 +41,15 @@ def check_job(job: Job) -> None:
     """Audit J1 to J5 of one job."""
     counts = [0, 0, 0, 0, 0, 0]
     running, attempts = 0, job.forgotten[2]
+    untold: dict[int, int] = {}
+    for fanout in job.backlog:
+        for index in fanout.dependents[fanout.position :]:
+            untold[index] = untold.get(index, 0) + (1 if fanout.failure is None else 0)
     for task in job.tasks.scan():
         attempts += task.attempts
         counts[task.state] += 1
         running += 1 if task.running else 0
-        _check_task(job, task)
+        _check_task(job, task, untold.get(task.index, 0))
     assert counts[DONE] == job.done, f"J5: {counts[DONE]} done, counted {job.done}"
     assert counts[FAILED] == job.failed, f"J5: {counts[FAILED]} failed, counted {job.failed}"
     assert counts[CANCELLED] == job.cancelled, f"J5: {counts[CANCELLED]} cancelled, counted {job.cancelled}"
@@ -54,10 +58,9 @@ def check_job(job: Job) -> None:
     assert attempts == job.attempts, f"J5: {attempts} attempts, counted {job.attempts}"
 
 
-def _check_task(job: Job, task: Task) -> None:
-    waiting = 0
+def _check_task(job: Job, task: Task, waiting: int) -> None:
     for producer in producers_of(task):
-        if job.tasks[producer].state != DONE:
+        if job.tasks.state_of(producer) != DONE:
             waiting += 1
     assert waiting == task.waiting_count, (
         f"J1: task {task.index} waits for {waiting}, counted {task.waiting_count}"
@@ -68,7 +71,7 @@ def _check_task(job: Job, task: Task) -> None:
         assert waiting > 0, f"J2: task {task.index} waits for nothing"
     left = 0
     for dependent in task.dependents:
-        if not job.tasks[dependent].is_final():
+        if job.tasks.state_of(dependent) < DONE:
             left += 1
     assert left == task.consumers_left, (
         f"J3: task {task.index} has {left} consumers, counted {task.consumers_left}"

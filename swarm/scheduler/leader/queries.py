@@ -6,6 +6,7 @@ from swarm.core.ids import JOB_ID_SIZE, JobId, NodeId, ids_beginning, short
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.reruns import submitted
 from swarm.scheduler.jobs.task_states import DONE
+from swarm.scheduler.leader.paging import LIST, Cursor
 from swarm.scheduler.leader.resubmit import again
 from swarm.scheduler.leader.results import calls_of, captured_stdout, outcomes_of, results_of
 from swarm.scheduler.leader.subscriptions import Watches, details_of, summary_of
@@ -59,18 +60,23 @@ def answer_question(
         return (False, {"code": CODE_NO_MESH, "message": message})
     if op in ("job", "logs"):
         return _tell_tasks(found, records, watches, names, op, args, now, dispatcher)
+    return _locate(found, args, is_sure) if op == "locate" else _tell_results(found, records, names, op, args)
+
+
+def _tell_results(
+    job: Job, records: JobRecords, names: dict[NodeId, str], op: str, args: dict[str, object]
+) -> tuple[bool, object]:
+    cursor = Cursor(args.get("page"))
     if op == "results":
-        return (True, results_of(found, args.get("first")))
-    if op in ("outcomes", "calls"):
-        return (True, outcomes_of(found, args) if op == "outcomes" else calls_of(found, names))
-    if op == "locate":
-        return _locate(found, args, is_sure)
+        return (True, cursor.finish(results_of(job, cursor, args.get("first")), op))
+    if op == "outcomes":
+        return (True, cursor.finish(outcomes_of(job, cursor, args), op))
+    if op == "calls":
+        return (True, cursor.finish(calls_of(job, cursor, names), LIST))
     if op == "again":
         first = args.get("first")
-        facts = list(records.facts_of(found.job).values())
-        value = again(
-            found, facts, first if isinstance(first, int) and first >= 0 else 0, args.get("split") is True
-        )
+        first = first if isinstance(first, int) and first >= 0 else 0
+        value = again(job, records, cursor, first, args.get("split") is True)
         return (False, {"code": CODE_FAILED, "message": value}) if isinstance(value, str) else (True, value)
     return (False, {"code": CODE_USAGE, "message": f"unknown question {op!r}"})
 
@@ -128,19 +134,20 @@ def _tell_tasks(
     if op == "job" and "history" in args:
         page = history_of(job, args["history"], names, records.archived.wall_offset_s, now)
         return (True, {**summary_of(job, now), "id": job.job, "history": page})
-    task = args.get("task")
+    task, cursor = args.get("task"), Cursor(args.get("page"))
     has_log = op == "logs" and isinstance(task, int) and 0 <= task < job.task_count
     if task is not None and not has_log and why_no_task(job, task):
         return (False, {"code": CODE_FAILED, "message": why_no_task(job, task)})
     if op == "logs":
-        rows = _logs(records.with_log(job.job, watches.output_rows(job.job)), task)
+        rows = _logs(records.with_log(job.job, watches.output_rows(job.job)), task) if cursor.is_new else []
         last = args.get("last")
         if isinstance(last, int) and last > 0:
             rows = rows[-last:]
         if args.get("stdout") is True:
-            rows.extend(captured_stdout(job, task))
-        return (True, rows)
-    return (True, details_of(job, now, names, watches, task, args.get("named"), dispatcher))
+            rows.extend(captured_stdout(job, cursor, task))
+        return (True, cursor.finish(rows, LIST))
+    details = details_of(job, now, names, watches, task, args.get("named"), dispatcher, cursor)
+    return (True, cursor.finish(details, "tasks_detail"))
 
 
 def _logs(printed: list[object], task: object) -> list[object]:

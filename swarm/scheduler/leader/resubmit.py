@@ -14,12 +14,14 @@ numbers shift by as many. Kept results stay with the old job, which the new one 
 
 from __future__ import annotations
 
-from typing import Final
+from typing import Final, final
 
 from swarm.core.ids import short
 from swarm.scheduler.jobs.job import VERDICT_DONE, Job
 from swarm.scheduler.jobs.task_graph import is_available
 from swarm.scheduler.jobs.task_states import DONE, Task
+from swarm.scheduler.leader.paging import Cursor
+from swarm.scheduler.records.core import JobRecords
 from swarm.wire.facts import Completion, Output, digest_of
 from swarm.wire.job_part import JobPart, TaskSpec, data_payload
 from swarm.wire.messages import ENCODING_RAW, KIND_DATA
@@ -29,14 +31,72 @@ BYTES_MAX: Final = 4 * 1024 * 1024
 """Of tasks in one answer, about; it ends behind the task that reaches one of both."""
 
 _NOTHING: Final = data_payload(Output(digest_of(b""), 0, ENCODING_RAW, b""))
+_RUNS: Final = 1
+_NEEDED: Final = 2
 
 
-def again(job: Job, facts: list[Completion], first: int, may_split: bool = True) -> dict[str, object] | str:
+@final
+class _Plan:
+    """Which tasks run again, found from the last task to the first, a slice at a time.
+
+    Attributes:
+        left: how many tasks are still to be looked at.
+        marks: for each task, _RUNS, and _NEEDED if something that runs again needs its first output.
+        further: the other (task, output) that are needed; in the end those of tasks that do not run.
+        runs: how many tasks do.
+        lost: the name of an argument that is needed and lost, "" for none.
+    """
+
+    def __init__(self, count: int, may_split: bool) -> None:
+        self.left, self.may_split = count, may_split
+        self.marks: Final = bytearray(count)
+        self.further: dict[tuple[int, int], bool] = {}
+        self.runs, self.lost = 0, ""
+
+    def advance(self, job: Job, records: JobRecords, count: int) -> None:
+        """Look at so many more tasks."""
+        stop, self.left = self.left, max(self.left - count, 0)
+        for task in job.tasks.read(list(range(stop - 1, self.left - 1, -1))):
+            spec = task.spec
+            if task.state == DONE and not self._is_lost(job, task, records):
+                continue
+            self.marks[task.index] |= _RUNS
+            self.runs += 1
+            self.lost = spec.name if spec.kind == KIND_DATA else self.lost
+            if spec.function >= 0:
+                self.marks[spec.function] |= _NEEDED
+            for position in range(0, len(spec.inputs), 2):
+                if spec.inputs[position + 1]:
+                    self.further[(spec.inputs[position], spec.inputs[position + 1])] = True
+                else:
+                    self.marks[spec.inputs[position]] |= _NEEDED
+        if stop and not self.left:
+            self.further = {
+                source: True for source in sorted(self.further) if not self.marks[source[0]] & _RUNS
+            }
+
+    def is_needed(self, index: int, number: int) -> bool:
+        """Return whether something that runs again needs an output."""
+        return (index, number) in self.further if number else self.marks[index] & _NEEDED != 0
+
+    def _is_lost(self, job: Job, task: Task, records: JobRecords) -> bool:
+        for number in range(task.spec.output_count):
+            is_needed = self.is_needed(task.index, number)
+            is_wanted = is_needed or (task.is_kept and task.spec.kind != KIND_DATA)
+            if is_wanted and _available(job, task, number, records) is None:
+                return True
+            if is_needed and number and not self.may_split:
+                return True
+        return False
+
+
+def again(job: Job, records: JobRecords, cursor: Cursor, first: int, may_split: bool = True) -> object:
     """Return some tasks of a new job that does what an ended one did not, or why there is nothing to do.
 
     Args:
         job: the ended one.
-        facts: what is known of its attempts.
+        records: know the small outputs that were released.
+        cursor: pages without rows are returned until the plan is made.
         first: number of the first task of the new job that is wanted.
         may_split: whether the client knows ``shift`` and ``sources``; else a task runs again of which more
             than the first output is needed.
@@ -50,25 +110,32 @@ def again(job: Job, facts: list[Completion], first: int, may_split: bool = True)
     refusal = _refusal(job)
     if refusal:
         return refusal
-    small = small_results(job, facts)
-    tasks = list(job.tasks.values())
-    runs, needed = _plan(tasks, small, may_split)
-    lost = [task.spec.name for task in tasks if runs[task.index] and task.spec.kind == KIND_DATA]
-    if lost:
-        return f"job {short(job.job)} cannot be run again: its argument {lost[0]} is lost; submit it anew"
-    further = sorted([source for source in needed if source[1] and not runs[source[0]]])
+    plan = job.retry_plan
+    if (
+        not isinstance(plan, _Plan)
+        or plan.may_split != may_split
+        or (cursor.is_new and not first and not plan.left)
+    ):
+        plan = job.retry_plan = _Plan(len(job.tasks), may_split)
+    plan.advance(job, records, job.slice_tasks if cursor.is_paged else plan.left)
+    if plan.left:
+        cursor.has_more = True
+        return cursor.finish([], "sources")
+    if plan.lost:
+        return f"job {short(job.job)} cannot be run again: its argument {plan.lost} is lost; submit it anew"
+    further = list(plan.further)
     places = {source: place for place, source in enumerate(further)}
     specs: list[TaskSpec] = []
     bring: list[int] = []
     sources: list[object] = []
-    size = 0
+    size, mark = 0, job.tasks.mark()
     for place in range(first, len(further) + len(job.tasks)):
         source = further[place] if place < len(further) else (place - len(further), 0)
         task = job.tasks[source[0]]
-        if runs[task.index]:
+        if plan.marks[task.index] & _RUNS:
             specs.append(_shifted(task.spec, places))
         else:
-            output = _available(task, source[1], small) if source in needed else None
+            output = _available(job, task, source[1], records) if plan.is_needed(*source) else None
             payload = _NOTHING if output is None else data_payload(output)
             specs.append(TaskSpec(KIND_DATA, task.spec.name, -1, payload, [], 1, task.spec.options, False))
             if output is not None and output.data is None:
@@ -77,6 +144,7 @@ def again(job: Job, facts: list[Completion], first: int, may_split: bool = True)
         size += len(specs[-1].payload)
         if len(specs) >= TASKS_MAX or size >= BYTES_MAX:
             break
+    job.tasks.repack(mark)
     return {
         "job": job.job,
         "name": job.name,
@@ -84,7 +152,7 @@ def again(job: Job, facts: list[Completion], first: int, may_split: bool = True)
         "priority": job.priority,
         "keep_s": job.meta.get("keep_s"),
         "total": job.counts()[0],
-        "again": runs.count(True),
+        "again": plan.runs,
         "tasks": len(further) + len(job.tasks),
         "shift": len(further),
         "part": JobPart(first, {}, specs).to_wire(),
@@ -120,34 +188,15 @@ def small_results(job: Job, facts: list[Completion]) -> dict[tuple[int, int], Ou
     return small
 
 
-def _available(task: Task, number: int, small: dict[tuple[int, int], Output]) -> Output | None:
+def _available(job: Job, task: Task, number: int, records: JobRecords) -> Output | None:
     """Return an output of a task that is done, None when nobody has it any more."""
-    output = small.get((task.index, number))
-    if output is None and task.outputs is not None and not task.is_released and is_available(task):
-        return task.outputs[number]
-    return output
-
-
-def _plan(
-    tasks: list[Task], small: dict[tuple[int, int], Output], may_split: bool
-) -> tuple[list[bool], dict[tuple[int, int], bool]]:
-    """Return for each task whether it runs again, and the (task, output) that those need."""
-    runs = [task.state != DONE for task in tasks]
-    needed: dict[tuple[int, int], bool] = {}
-    for task in reversed(tasks):
-        spec = task.spec
-        for number in range(spec.output_count):
-            is_needed = (task.index, number) in needed
-            is_wanted = is_needed or (task.is_kept and spec.kind != KIND_DATA)
-            if is_wanted and _available(task, number, small) is None:
-                runs[task.index] = True
-            if is_needed and number and not may_split:
-                runs[task.index] = True
-        if runs[task.index]:
-            needed[(spec.function, 0)] = True
-            for position in range(0, len(spec.inputs), 2):
-                needed[(spec.inputs[position], spec.inputs[position + 1])] = True
-    return runs, needed
+    if task.outputs is None:
+        return None
+    output = task.outputs[number]
+    if output.data is None:
+        facts = [fact for key, fact in records.facts_of(job.job).items() if key[0] == task.index]
+        output = small_results(job, facts).get((task.index, number), output)
+    return output if output.data is not None or (not task.is_released and is_available(task)) else None
 
 
 def _shifted(spec: TaskSpec, places: dict[tuple[int, int], int]) -> TaskSpec:

@@ -10,12 +10,14 @@ from swarm.core.errors import DecodeError
 from swarm.core.ids import JobId, NodeId, short
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_graph import told_failure
+from swarm.scheduler.jobs.task_pages import DATA, KEPT, selector
 from swarm.scheduler.jobs.task_states import DONE, FAILED, STATE_NAMES, Task
 from swarm.scheduler.leader.explanations import Explainer
 from swarm.scheduler.leader.job_output import ALL_BYTES_MAX, AllOutput
+from swarm.scheduler.leader.paging import Cursor
 from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.records.archived_jobs import EXPIRED
-from swarm.wire.batches import cut_rows
+from swarm.wire.batches import ROWS_MAX, cut_rows
 from swarm.wire.facts import Completion, data_bytes, without_data
 from swarm.wire.live import NO_TASK, progress_untrusted
 from swarm.wire.messages import JOB_UPDATE, WATCHED_OUTPUT
@@ -31,6 +33,19 @@ PROGRESS_PAUSE_S: Final = 0.1
 PROGRESS_BURST_S: Final = 8 * PROGRESS_PAUSE_S
 """A token bucket for updates that bring nothing but counts: a graph of tiny tasks has some after each pass,
 and a message costs the leader and the client more than a task."""
+SLICE_PAUSE_S: Final = 0.02
+"""Between the slices of a long operation, for heartbeats and other jobs, and for the link to keep up."""
+_TOLD: Final = bytes(map(max, selector([DONE], KEPT, DATA), selector([FAILED], excluded=DATA)))
+_LISTED: Final = selector(list(range(len(STATE_NAMES))), excluded=DATA)
+
+
+@final
+class _Replay:
+    """The whole state of a job on its way to a watcher."""
+
+    def __init__(self, job: Job) -> None:
+        self.job: Final = job
+        self.cursor: Final = Cursor([])
 
 
 @final
@@ -42,6 +57,7 @@ class Watches:
         all_output_bytes_max: memory for that of all jobs.
 
     Attributes:
+        replays, replay_at: the whole states that are being sent, and when `tell_owed` sends the next slice.
         unsaved: the jobs that have printed since their logs were written into their records.
     """
 
@@ -50,7 +66,8 @@ class Watches:
         self._owed: dict[JobId, dict[NodeId, bool]] = {}
         self._output: Final = AllOutput(output_bytes_max, all_output_bytes_max)
         self._effects: list[Effect] = []
-        self._said = 0
+        self.replays: Final[dict[tuple[JobId, NodeId], _Replay]] = {}
+        self._said, self.replay_at = 0, -math.inf
         self.unsaved: Final[dict[JobId, bool]] = {}
 
     def take_output_of(self, before: Watches, job: JobId) -> None:
@@ -77,7 +94,7 @@ class Watches:
         for node in nodes:
             self._owed.setdefault(job, {})[node] = True
 
-    def tell_owed(self, jobs: dict[JobId, Job]) -> None:
+    def tell_owed(self, jobs: dict[JobId, Job], now: float) -> None:
         """Send the whole state of jobs to whom it is owed; of a job without parts nothing is known yet.
 
         Watchers may know that a job ended under an earlier leader: they are not told that it runs while its
@@ -91,9 +108,14 @@ class Watches:
             if job is not None:
                 for node in nodes:
                     self.tell_whole(job, node)
+        if self.replays and self.replay_at <= now:
+            key = next(iter(self.replays))
+            self._continue_replay(self.replays.pop(key), key[1], False)
+            self.replay_at = now + SLICE_PAUSE_S
 
     def unwatch(self, job: JobId, node: NodeId) -> None:
         """Stop telling a node."""
+        self.replays.pop((job, node), None)
         watchers = self._watchers.get(job)
         if watchers is not None:
             watchers.pop(node, None)
@@ -127,18 +149,24 @@ class Watches:
             self._output.add(job, row, 1 if row[0] == NO_TASK else len(row[4]))
 
     def tell_whole(self, job: Job, node: NodeId) -> None:
-        """Send the whole state of a job: every kept result and every failure."""
-        completions: list[Completion] = []
-        for task in job.tasks.unpacked():
-            if task.is_data:
-                continue
-            known = completion_of(task)
-            if known is not None:
-                completions.append(known)
-        self._tell(job, [node], completions, True)
+        """Send the whole state of a job: every kept result and every failure. `tell_owed` sends the rest."""
+        self.replays.pop((job.job, node), None)
+        self._continue_replay(_Replay(job), node, True)
         log = self._output.of(job.job)
         if log is not None:
             self._effects.append(Message(node, WATCHED_OUTPUT, [job.job, log.all_rows()]))
+
+    def _continue_replay(self, replay: _Replay, node: NodeId, is_first: bool) -> None:
+        job, cursor = replay.job, replay.cursor
+        completions: list[Completion] = []
+        for task in job.tasks.read(cursor.select(job, _TOLD, ROWS_MAX)):
+            known = completion_of(task)
+            assert known is not None, "the selector agrees with `completion_of`"
+            completions.append(known if cursor.used_bytes < DATA_BYTES_MAX else without_data(known))
+            cursor.used_bytes += data_bytes(known)
+        if cursor.has_more:
+            self.replays[(job.job, node)] = replay
+        self._tell(job, [node], completions, is_first)
 
     def tell_forgotten(self, job: JobId, verdict: str, node: NodeId, why: str = EXPIRED) -> None:
         """Send that a job has ended long ago, and why its results are gone."""
@@ -188,9 +216,9 @@ class Watches:
         self._said += 1
         for number, batch in enumerate(batches):
             is_last = number == len(batches) - 1
-            state = job.state() if is_last else "running"
             counts = job.counts()
             for node in nodes:
+                state = job.state() if is_last and (job.job, node) not in self.replays else "running"
                 body: list[object] = [job.job, state, job.parts_added, counts, batch, job.told_reason()]
                 body.append(is_whole)
                 body.append(job.attempts)
@@ -297,6 +325,7 @@ def details_of(
     only: object = None,
     named: object = None,
     dispatcher: Dispatcher | None = None,
+    cursor: Cursor | None = None,
 ) -> dict[str, object]:
     """Return `swarm job ID`: the summary and one row per task that is not mere data, if there is room.
 
@@ -307,25 +336,26 @@ def details_of(
         named: what a user typed for a task: its name, ``name#number``, or its index. A ``number``
             counts the tasks that are not mere data, from 0.
         dispatcher: knows why tasks wait.
+        cursor: which page of the answer, None for all of it.
     """
     details = summary_of(job, now)
     explainer = Explainer(job, now, names, dispatcher)
     rows: list[object] = []
-    size = 0
-    for task in job.tasks.scan(only, only + 1) if isinstance(only, int) else job.tasks.scan():
+    cursor = cursor or Cursor()
+    if isinstance(named, str):
+        cursor.first = _first_named(job, named, cursor.first)
+    for task in job.tasks.read([only] if isinstance(only, int) else cursor.select(job, _LISTED)):
         number = task.number
-        is_shown = not task.is_data if only is None else task.index == only
-        if not is_shown:
-            continue
         if named is not None and named not in (task.spec.name, f"{task.spec.name}#{number}", str(task.index)):
             continue
         error = "" if task.failure is None else task.failure.message
         why = explainer.why(task)
-        size += ROW_BYTES + len(task.spec.name) + len(error) + len(why)
-        if size > LISTED_BYTES_MAX and only is None:
+        cursor.used_bytes += ROW_BYTES + len(task.spec.name) + len(error) + len(why)
+        if cursor.used_bytes > LISTED_BYTES_MAX and only is None:
             hint = f"`swarm job {short(job.job)} TASK` shows one"
             texts = [job.told_reason(), f"the tasks from {number} on are not listed; {hint}"]
             details["reason"] = "; ".join([text for text in texts if text])
+            cursor.has_more = False
             break
         node = next(iter(task.running.values()), task.ran_on)
         row: dict[str, object] = {
@@ -355,6 +385,18 @@ def details_of(
     details["tasks_detail"] = rows
     details["records"] = [names.get(node, short(node)) for node in job.records]
     return details
+
+
+def _first_named(job: Job, named: str, first: int) -> int:
+    """Return the first index from `first` on of a task that `named` may mean; see `details_of`."""
+    found = job.tasks.skip_unnamed(named, first)
+    digits = named.rpartition("#")[2]
+    if digits.isdecimal() and len(digits) < 12:
+        # The index of a task exceeds its number by the data before it.
+        lowest = int(digits)
+        if first <= lowest + (job.task_count - job.work_count if "#" in named else 0):
+            found = min(found, max(first, lowest))
+    return found
 
 
 def _shown_task_state(job: Job, task: Task) -> str:

@@ -12,6 +12,7 @@ from typing import Final
 from swarm.core.ids import NodeId
 from swarm.scheduler.jobs.history import RUN
 from swarm.scheduler.jobs.job import Job
+from swarm.scheduler.jobs.task_table import ANY
 from swarm.scheduler.placement.node_deaths import begun_on
 from swarm.scheduler.placement.workers import Worker
 
@@ -40,9 +41,8 @@ def history_of(
     page["names"] = list(history.names) if runs else []
     page["nodes"] = history.node_rows(names, wall_offset_s)
     if next_task >= job.task_count and next_run == history.count():
-        indexes = job.tasks.indexes()
-        page["states"] = bytes([job.tasks.state_of(index) for index in indexes])
-        page["indexes"] = None if len(job.tasks) == job.task_count else indexes
+        page["states"] = job.tasks.states()
+        page["indexes"] = None if len(job.tasks) == job.task_count else job.tasks.indexes()
         page["forgotten"] = dict(history.forgotten)
     return page
 
@@ -63,12 +63,11 @@ def _tasks_from(job: Job, first: int) -> tuple[list[object], int]:
     """Return [index, name, number, producers] of tasks from one on, and where the next page begins."""
     rows: list[object] = []
     room = TASKS_PAGE
-    for task in job.tasks.scan(first):
-        if task.is_data:
-            continue
+    for task in job.tasks.read(job.tasks.find(ANY, first, TASKS_PAGE + 1)):
         if room <= 0:
             return (rows, task.index)
         producers = task.spec.inputs[::2]
-        rows.append([task.index, task.spec.name, task.number, producers])
+        if not task.is_data:
+            rows.append([task.index, task.spec.name, task.number, producers])
         room -= 1 + len(producers) // 16
     return (rows, job.task_count)

@@ -317,7 +317,7 @@ def test_a_question_is_answered_once() -> None:
     env = GatewayEnv()
     env.call("job", job="abc")
     ((number, op, args),) = env.take_told(ASK)
-    assert (op, args) == ("job", {"job": "abc"})
+    assert (op, args) == ("job", {"job": "abc", "page": []})
     env.receive(ANSWER, [number, False, {"code": 1, "message": "no such job"}])
     assert env.take_frames(CLIENT_REPLY) == [[5, False, {"code": 1, "message": "no such job"}]]
     env.receive(ANSWER, [number, True, None])

@@ -7,11 +7,12 @@ import msgpack
 import pytest
 from msgpack import unpackb
 
+from swarm.scheduler.jobs.task_pages import EDGES_MAX, Page, is_packable
 from swarm.scheduler.jobs.task_states import CANCELLED, Task
-from swarm.scheduler.jobs.task_table import EDGES_MAX, TaskTable
+from swarm.scheduler.jobs.task_table import TaskTable
 from swarm.wire.job_part import Hints, PartRows, TaskOptions, TaskSpec, job_part_untrusted
 from swarm.wire.messages import JOB_RELEASE, KIND_PROGRAM
-from tests.unit.scheduler.scheduler_builder import JOB, ONE, call, data, part, task
+from tests.unit.scheduler.scheduler_builder import JOB, ME, ONE, call, data, part, task
 from tests.unit.scheduler.scheduler_env import CONFIG, SchedulerEnv, new_leader
 
 
@@ -110,6 +111,32 @@ def test_a_new_leader_packs_what_it_reads_from_the_record():
     assert env.job().tasks.packed_count == 300
 
 
+def test_a_finished_task_is_the_same_after_packing_and_compression():
+    env = leader_of([task(name="t", kept=True, options=TaskOptions(retries=1)), task(0), task()], 1000, 100)
+    first = env.take_given()[0]
+    env.fail(first)
+    env.wait(1.0)
+    env.done(next(one for one in env.take_given() if one.order.task == 0))
+    before, page = env.task(0), Page()
+    assert is_packable(before)
+    page.place(0, before)
+    page.write(0, before, 0)
+    page.compress()
+    after = page.read(0, before.spec, {})
+    names = [name for name in dir(before) if name[0] != "_" and not callable(getattr(before, name))]
+    assert len(names) > 40
+    assert {name: getattr(after, name) for name in names} == {name: getattr(before, name) for name in names}
+
+
+def test_a_lost_node_holds_no_output_of_a_packed_task():
+    env = leader_of([task(kept=True), task(kept=True), task()], 0, 100)
+    given = env.take_given()[:2]
+    env.done(*given)
+    assert env.job().tasks.packed_count >= 2
+    env.lose(ONE)
+    assert [list(env.task(one.order.task).holders) for one in given] == [[ME], []]
+
+
 def test_a_task_with_many_edges_is_not_packed():
     wide = range(1, EDGES_MAX + 2)
     env = leader_of([task(), task(0), *[task(1) for _ in wide], task(*wide)], 0, 100)
@@ -134,4 +161,4 @@ def test_single_tasks_of_a_part_are_decoded_as_the_whole_is():
     hinted = TaskSpec(KIND_PROGRAM, "h", -1, b"", [], 1, TaskOptions(), False, Hints(2.0, (5,)))
     specs = [data(), call(5, 1), signed, hinted]
     rows = PartRows(part(*specs, first=5, name="job", more={1: b"2"}).to_wire())
-    assert [rows.spec(position) for position in range(4)] == specs
+    assert [rows.spec(index) for index in range(5, 9)] == specs

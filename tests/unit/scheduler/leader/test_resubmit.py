@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from swarm.core.ids import short
+from swarm.scheduler.leader.paging import Cursor
 from swarm.scheduler.leader.resubmit import TASKS_MAX, again
 from swarm.wire.codec import Body
 from swarm.wire.job_part import JobPart, TaskSpec, data_output_untrusted, job_part_untrusted
@@ -125,7 +126,7 @@ def test_the_answer_comes_in_pieces() -> None:
 
 
 def refusal(env: SchedulerEnv) -> str:
-    value = again(env.job(), [], 0)
+    value = again(env.job(), env.records, Cursor(), 0)
     assert isinstance(value, str)
     return value
 

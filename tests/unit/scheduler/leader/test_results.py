@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from swarm.scheduler.leader.paging import Cursor
 from swarm.scheduler.leader.results import captured_stdout, results_of
 from swarm.scheduler.leader.subscriptions import details_of
 from swarm.wire.codec import pack
@@ -25,7 +26,7 @@ def program(is_kept=True):
 
 
 def test_rows_say_what_each_output_is():
-    answer = results_of(finished(program(), task(kept=True), retry_of=b"earlier", shift=2))
+    answer = results_of(finished(program(), task(kept=True), retry_of=b"earlier", shift=2), Cursor())
     roles = [(row["role"], row["path"]) for row in answer["results"]]
     assert roles == [("stdout", ""), ("file", "out/a.gz"), ("created", ""), ("value", "")]
     assert (answer["retry_of"], answer["shift"]) == (b"earlier", 2)
@@ -33,16 +34,19 @@ def test_rows_say_what_each_output_is():
 
 def test_pages_end_between_tasks():
     job = finished(program(), data(), program())
-    first = results_of(job, 0, 100)
+    first = results_of(job, Cursor(), 0, 100)
     assert ([row["task"] for row in first["results"]], first["next"]) == ([0, 0, 0], 2)
-    last = results_of(job, 2, 100)
+    last = results_of(job, Cursor(), 2, 100)
     assert ([row["data"] for row in last["results"]], "next" in last) == ([b"2:0", b"2:1", b"2:2"], False)
 
 
 def test_standard_output_that_is_a_result_is_a_log_row():
     job = finished(program(is_kept=False), program(), task(), large=[1])
-    assert [(row["task"], row["data"]) for row in captured_stdout(job, None)] == [(0, b"0:0"), (1, None)]
-    assert [row["task"] for row in captured_stdout(job, 1)] == [1]
+    assert [(row["task"], row["data"]) for row in captured_stdout(job, Cursor(), None)] == [
+        (0, b"0:0"),
+        (1, None),
+    ]
+    assert [row["task"] for row in captured_stdout(job, Cursor(), 1)] == [1]
 
 
 def test_numbers_skip_data_and_a_task_is_found_by_name_or_number():

@@ -5,6 +5,7 @@ from __future__ import annotations
 from swarm.core.effects import Message
 from swarm.core.ids import short
 from swarm.scheduler.leader.job_output import OutputLog
+from swarm.scheduler.leader.paging import Cursor
 from swarm.scheduler.leader.results import results_of
 from swarm.scheduler.leader.subscriptions import (
     LISTED_BYTES_MAX,
@@ -250,7 +251,7 @@ def test_the_results() -> None:
     build = JobBuilder(part(data(), task(kept=True, outputs=2), task()))
     build.finish(1)
     build.finish(2)
-    rows = results_of(build.job)["results"]
+    rows = results_of(build.job, Cursor())["results"]
     assert [(row["task"], row["output"], row["data"]) for row in rows if isinstance(row, dict)] == [
         (1, 0, b"1:0"),
         (1, 1, b"1:1"),
@@ -260,7 +261,7 @@ def test_the_results() -> None:
 def test_more_results_than_one_message_holds() -> None:
     build = JobBuilder(part(data(), task(kept=True, outputs=4)))
     build.finish(1)
-    rows = results_of(build.job, None, 7)["results"]
+    rows = results_of(build.job, Cursor(), None, 7)["results"]
     assert [row["data"] for row in rows if isinstance(row, dict)] == [b"1:0", b"1:1", None, None]
 
 
@@ -272,11 +273,11 @@ def test_who_is_owed_the_whole_state_gets_its_output_once() -> None:
     row: list[object] = [0, 1, 1, 0, b"text"]
     watches.add_output(JOB, row, 4)
     assert watches.take_effects() == [Message(ONE, WATCHED_OUTPUT, [JOB, [row]])]
-    watches.tell_owed({JOB: build.job})
+    watches.tell_owed({JOB: build.job}, 0.0)
     told = watches.take_effects()
     assert [effect.peer for effect in told if isinstance(effect, Message)] == [TWO, TWO]
     assert told[-1] == Message(TWO, WATCHED_OUTPUT, [JOB, [row]])
-    watches.tell_owed({JOB: build.job})
+    watches.tell_owed({JOB: build.job}, 0.0)
     assert watches.take_effects() == []
 
 
