@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import signal
 import sys
+import threading
 import time
 
 import pytest
@@ -180,6 +181,47 @@ def test_a_process_is_stopped_at_its_memory_and_its_output_is_bytes(mesh):
     child.on_output(lambda stream, data: printed.update({stream: printed[stream] + data}))
     child.wait()
     assert printed[1] == bytes(range(256))
+
+
+@pytest.mark.parametrize("has_ended", [False, True])
+def test_the_first_callback_of_another_client_gets_the_output_from_the_start(mesh, has_ended):
+    def work():
+        print("first")
+        Receiver(parent_pid()).recv()
+        print("last")
+
+    child, own, heard = mesh.spawn(work), [], []
+    child.on_output(lambda _stream, data: own.append(data))
+    wait_for(lambda: own)
+    parent = Sender(child)
+    if has_ended:
+        parent.send(None)
+        child.wait(WAIT_S)
+    with swarm.connect(mesh=mesh.nodes_started.invitation.to_text()) as other:
+        process = other.process(child.pid)
+        process.info()  # the output arrives before this answer
+        process.on_output(lambda _stream, data: heard.append(data))
+        if not has_ended:
+            parent.send(None)
+        wait_for(lambda: b"".join(heard) == b"first\nlast\n")
+
+
+@pytest.mark.parametrize("ending", ["close", "cancel", "kill"])
+def test_output_that_an_answer_overtakes_is_shown(mesh, capfd, ending):
+    class Reporter:
+        def report(self):
+            outbox = sys.stdout.buffer._outbox  # as if the way through the leader were slow
+            send = outbox._send
+            outbox._send = lambda data: threading.Timer(0.3, send, [bytes(data)]).start()
+            print("total is 42", end="")
+
+    other = swarm.connect(mesh=mesh.nodes_started.invitation.to_text(), output=True)
+    reporter = other.actor(Reporter)
+    reporter.report().result(WAIT_S)
+    if ending == "kill":
+        other.kill(reporter)
+    other.close(cancel=ending == "cancel")
+    assert "total is 42" in capfd.readouterr().err
 
 
 def test_misuse_names_its_cause(mesh):

@@ -20,13 +20,13 @@ from swarm.channels.endpoint import DELIVERED, Event
 from swarm.client.connection.locate import Reach, find_reach
 from swarm.client.processes.calls import CANCEL, CRASH, WANT, Caller
 from swarm.client.processes.pids import Pid
-from swarm.client.processes.post import LINGER_S, Post
+from swarm.client.processes.post import LINGER_S, PRINTED, Post
 from swarm.core.ids import JOB_ID_SIZE, Address
 from swarm.wire.channel_frames import CALLS, MESSAGES, REPLIES
 from swarm.wire.codec import pack
 
-CANCELLED_MAX: Final = 10_000
-"""Cancellations that are remembered; one may overtake its call, or come when that has ended."""
+REMEMBERED_MAX: Final = 10_000
+"""Of counts of output, and of cancellations: one may overtake its call, or come when that has ended."""
 
 _posts: Final[WeakSet[Post]] = WeakSet()
 
@@ -42,6 +42,7 @@ class Mailbox:
         restarts: how often the process has started before.
         requests: calls for the actor that the process is; they may come before it serves them.
         cancelled: numbers of such calls that are not wanted any more.
+        printed: how many bytes each peer has said that it has printed.
         actor: the handle of the actor that the process is, None for none.
     """
 
@@ -52,6 +53,7 @@ class Mailbox:
         self.actor: object = None
         self.restarts = 0
         self.cancelled: Final[dict[int, None]] = {}
+        self.printed: Final[dict[bytes, int]] = {}
         self.requests: Final[SimpleQueue[Event]] = SimpleQueue()
         self.unread: Final[dict[bytes, deque[Event]]] = {}
         self.ends: Final[WeakValueDictionary[tuple[str, bytes], object]] = WeakValueDictionary()
@@ -76,8 +78,12 @@ class Mailbox:
             self.requests.put(event)
         elif event.port == REPLIES and event.tag == CANCEL:
             self.cancelled[event.number] = None
-            if len(self.cancelled) > CANCELLED_MAX:
+            if len(self.cancelled) > REMEMBERED_MAX:
                 del self.cancelled[next(iter(self.cancelled))]
+        elif event.port == REPLIES and event.tag == PRINTED:
+            self.printed[event.peer.pid] = event.number
+            if len(self.printed) > REMEMBERED_MAX:
+                del self.printed[next(iter(self.printed))]
         elif event.port == REPLIES and event.tag == CRASH and not self.post.is_program:
             os.kill(os.getpid(), signal.SIGKILL)
 

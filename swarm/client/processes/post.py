@@ -29,9 +29,10 @@ from swarm.client.connection.locate import Reach
 from swarm.client.processes.links import dial_any
 from swarm.core.errors import ConnectFailed, ConnectionLost, DecodeError, SwarmError
 from swarm.core.ids import NO_BALLOT, NO_NODE, Address, NodeId
+from swarm.exec.runtime.progress_reporting import flush_output
 from swarm.net.security.keys import ALPN_CHANNEL
 from swarm.net.streams.frames import FramedStream
-from swarm.wire.channel_frames import ATTACH, DATA, Header, is_channel_frame, pack_header
+from swarm.wire.channel_frames import ATTACH, DATA, REPLIES, Header, is_channel_frame, pack_header
 from swarm.wire.codec import Body, Stamp, pack_frame, unpack_frame_untrusted
 from swarm.wire.messages import CLIENT_CALL, CLIENT_REPLY, CLIENT_WELCOME
 from swarm.wire.processes import ANNOUNCE, ANNOUNCE_S, FIND
@@ -45,6 +46,9 @@ LINGER_S: Final = 60.0
 """How long an endpoint that closes waits for its peers to acknowledge what it has sent."""
 CLOSING_S: Final = 2.0
 """How long a program that closes waits for the leader to note that."""
+PRINTED: Final = 72
+"""A tag on the port REPLIES, beside those of calls: the number is how many bytes the sender has printed.
+Output travels through the leader, so a message can overtake it; whoever then ends the sender waits for it."""
 
 Answer = Callable[[Any], object]
 """Takes the value of the leader's answer, None when there is none."""
@@ -85,6 +89,7 @@ class Post:
         self._links: dict[NodeId, FramedStream] = {}
         self._places: dict[NodeId, Address] = {}
         self._dial_at: dict[NodeId, float] = {}
+        self._announced: tuple[Peer, int] | None = None
         self._requests = itertools.count(1)
         self._questions: dict[int, tuple[float, Answer]] = {}
         self._announce_at, self._sleep_until = math.inf, 0.0
@@ -118,6 +123,10 @@ class Post:
 
     def send(self, peer: Peer, port: int, tag: int, number: int, parts: list[Bytes]) -> int:
         """Send a message, or queue it; see `Endpoint.send`. The caller holds the lock."""
+        printed = 0 if self.is_program else flush_output()
+        if printed and self._announced != (peer, printed):
+            self._announced = (peer, printed)
+            self.core.send(peer, REPLIES, PRINTED, printed, [], time.monotonic())
         end = self.core.send(peer, port, tag, number, parts, time.monotonic())
         self.write()
         return end

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import threading
 import time
+from collections import deque
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Any, Final, NamedTuple, Protocol, final
 
@@ -19,6 +20,8 @@ LOOK_S: Final = 1.0
 """Between questions about a process of which there is no news: losing its node does not end its job."""
 ASK_S: Final = 30.0
 """How long a question is asked again while the mesh has no leader."""
+BACKLOG_BYTES: Final = 1024 * 1024
+"""The newest output that is kept for the first callback; the leader keeps as much."""
 _PEERS_ONLY: Final = ("id", "node_id", "failure", "has_room", "calls")
 
 
@@ -73,8 +76,11 @@ class Process:
         self._mesh, self._job = mesh, job
         self._status: ExitStatus | None = None
         self._changed = threading.Event()
-        self._shows_output = False
+        self._callbacks: list[Callable[[int, bytes], object]] = []
+        self._backlog: deque[tuple[int, bytes]] = deque()
+        self._backlog_bytes = self._heard_bytes = self._attempt = 0
         job.on_change.append(self._on_change)
+        job.on_output.append(self._on_output)
 
     def __repr__(self) -> str:
         return f"<Process {self.pid}>"
@@ -109,13 +115,8 @@ class Process:
         """
         if self._status is None:
             self._status = _status_in(self.wait_for(lambda row: row["state"] not in words.LIVING, timeout))
-        if self._shows_output:
-            self._shows_output = False
-            with contextlib.suppress(Refused):  # its log went with its job
-                told = ask(self._mesh, "logs", {"job": self.pid.bytes})
-                keys = ("task", "attempt", "stream", "offset", "data", "node")
-                rows: list[object] = [[row[key] for key in keys] for row in told if row["task"] >= 0]
-                self._mesh.run_trio(lambda: self._take_output(rows))
+            if self._callbacks:
+                self._read_log()
         return self._status
 
     def kill(self) -> None:
@@ -131,9 +132,23 @@ class Process:
         The first callback gets everything from the start. Callbacks run in the thread of the session, and
         must not wait for the mesh.
         """
-        self._job.on_output.append(lambda _task, _attempt, stream, data: callback(stream, data))
-        self._shows_output = True
-        self._mesh.in_session(lambda: self._mesh.want_output(self._job))
+
+        async def add() -> None:
+            self._callbacks.append(callback)
+            while self._backlog:
+                callback(*self._backlog.popleft())
+            self._mesh.want_output(self._job)
+
+        self._mesh.run_trio(add)
+        self._read_log()  # no news come of a process that has ended
+
+    def wait_heard(self, size: int, deadline: float) -> None:
+        """If its output is shown, wait for `size` bytes of it, at most until a time of `time.monotonic`."""
+        is_shown = self._callbacks or (self._mesh.shows_output and self._job.builder.task_count())
+        while is_shown and self._heard_bytes < size and time.monotonic() < deadline:
+            if self._job.is_finished():
+                break
+            time.sleep(0.002)
 
     def look(self) -> dict[str, Any]:
         """Return what the leader says about it; a process whose job is on its way there is waiting."""
@@ -159,8 +174,27 @@ class Process:
     def _on_change(self, _job: ClientJob) -> None:
         self._changed.set()
 
-    async def _take_output(self, rows: list[object]) -> None:
-        self._job.on_output_rows(rows)
+    def _on_output(self, _task: int, attempt: int, stream: int, data: bytes) -> None:
+        self._heard_bytes = len(data) + self._heard_bytes * (attempt == self._attempt)
+        self._attempt = attempt
+        for callback in self._callbacks:
+            callback(stream, data)
+        if not self._callbacks:
+            self._backlog.append((stream, data))
+            self._backlog_bytes += len(data)
+            while self._backlog_bytes > BACKLOG_BYTES:
+                self._backlog_bytes -= len(self._backlog.popleft()[1])
+
+    def _read_log(self) -> None:
+        """Hand on what the leader has of its output, as far as that is new."""
+
+        async def take() -> None:
+            keys = ("task", "attempt", "stream", "offset", "data", "node")
+            self._job.on_output_rows([[row[key] for key in keys] for row in told if row["task"] >= 0])
+
+        with contextlib.suppress(Refused):  # its job is still on the way, or its log went with it
+            told = ask(self._mesh, "logs", {"job": self.pid.bytes})
+            self._mesh.run_trio(take)
 
 
 def ask(mesh: OpenMesh, op: str, args: dict[str, object]) -> Any:

@@ -16,7 +16,7 @@ from swarm.client.jobs.reruns import caller
 from swarm.client.processes.calls import CRASH
 from swarm.client.processes.errors import NameTaken, NoCapacity, UnknownActor
 from swarm.client.processes.handles import ActorHandle, Interface, methods_of
-from swarm.client.processes.mailbox import Site
+from swarm.client.processes.mailbox import Site, process_box
 from swarm.client.processes.options import ProcessOptions
 from swarm.client.processes.pids import Pid, pid_bytes
 from swarm.client.processes.process import ASK_S, OpenMesh, Process, ask
@@ -32,6 +32,8 @@ from swarm.wire.channel_frames import REPLIES
 
 ASYNC_CONCURRENCY: Final = 1000
 CLOSE_S: Final = 5.0
+OUTPUT_S: Final = 3.0
+"""How long output is waited for before its process is ended; a node leaves out part of a flood."""
 _PAUSE_S: Final = 0.02
 
 
@@ -59,9 +61,8 @@ class Spawner:
         check_call(function, args, kwargs)
         self._site.mailbox().post.announce()
         job = self._new_job(options, {"kind": "process", "class": function_name(function)})
-        holder = self._start(job, options, function, args, kwargs)
-        process = self._followed.get(holder) or self._follow(holder, job if holder == job.job else None)
-        if must_fit_now and holder == job.job:
+        process = self._start(job, options, function, args, kwargs)
+        if must_fit_now and process.pid.bytes == job.job:
             row = process.wait_for(
                 lambda row: row["state"] != words.WAITING or not row.get("has_room", True), None
             )
@@ -87,7 +88,7 @@ class Spawner:
         job = self._new_job(options, {"kind": "actor", "class": kind.__name__, "calls": list(interface)})
         handle = ActorHandle(Pid(job.job), interface, self._site.mailbox())
         holder = self._start(job, options, serve_actor, (handle, concurrency, kind, *args), kwargs)
-        return handle if holder == job.job else self.get_actor(options.name, options.namespace)
+        return handle if holder.pid.bytes == job.job else self.get_actor(options.name, options.namespace)
 
     def get_actor(self, name: str, namespace: str) -> ActorHandle:
         """Return the handle of the living actor with a name."""
@@ -101,13 +102,16 @@ class Spawner:
     def process(self, which: object, namespace: str) -> Process:
         """Return the process with a pid or a name."""
         pid = self._find(which, namespace)["id"] if isinstance(which, str) else pid_bytes(which)
-        if pid not in self._followed and pid not in self._jobs:
+        if pid not in self._followed:
             self._find(Pid(pid), "")
-        return self._followed.get(pid) or self._follow(pid, self._jobs.get(pid))
+        return self._follow(pid)
 
     def kill(self, which: object, namespace: str, restart: bool) -> None:
         """End a process or an actor; with `restart`, as a crash would."""
         process, post = self.process(which, namespace), self._site.mailbox().post
+        process.wait_heard(
+            self._site.mailbox().printed.get(process.pid.bytes, 0), time.monotonic() + OUTPUT_S
+        )
         if not restart:
             process.kill()
         with post.lock:
@@ -127,11 +131,21 @@ class Spawner:
             mailbox = self._site.mailbox()
             with mailbox.post.changed:
                 mailbox.post.changed.wait_for(lambda: not owned.keys() & mailbox.caller.busy.keys())
+        self.wait_for_output()
         self._jobs.clear()
         with contextlib.suppress(ConnectionLost, TimeoutError):  # the mesh ends them soon without a client
             for job in owned.values():
                 self._cancel(job)
         self._site.close(is_patient=not cancel)
+
+    def wait_for_output(self) -> None:
+        """Wait until what processes printed before their last messages to this session has been shown."""
+        deadline = time.monotonic() + OUTPUT_S
+        for mailbox in [self._site.own] if self._site.own else process_box:
+            while mailbox.printed and self._followed:
+                pid, size = mailbox.printed.popitem()
+                if process := self._followed.get(pid):
+                    process.wait_heard(size, deadline)
 
     def _cancel(self, job: ClientJob) -> None:
         """Cancel a job of this session, which may not have reached the leader yet; TimeoutError soon."""
@@ -163,8 +177,8 @@ class Spawner:
         function: Callable[..., Any],
         args: tuple[Any, ...],
         kwargs: dict[str, Any],
-    ) -> bytes:
-        """Submit the job of a process and return its pid; or that of another one that has its name."""
+    ) -> Process:
+        """Submit the job of a process and return it; or another one that has its name."""
         parent, name = self._site.mailbox().pid, str(job.meta["name"])
         job.builder.brings_foreign = True
         job.builder.add_call(run_process, (parent, function, *args), kwargs, options.task, name)
@@ -178,24 +192,27 @@ class Spawner:
             raise NameTaken(f"the name {options.name!r} is taken by {short(holder)}; {cure}")
         if answer["unfit"]:
             raise NoCapacity(f"no node can ever run {name!r}: {answer['unfit']}")
-        if holder == job.job:
-            job.is_complete = True
-            job.on_change.append(self._on_change)
-            self._jobs[job.job] = job
-            self._mesh.start_job(job)
-            if options.is_detached or options.owner:
-                self._mesh.wait_accepted(job)  # from here on it does not need this program
-        return holder
+        if holder != job.job:
+            return self._follow(holder)
+        job.is_complete = True
+        self._jobs[job.job] = job
+        process = self._new_process(job)
+        self._mesh.start_job(job)
+        if options.is_detached or options.owner:
+            self._mesh.wait_accepted(job)  # from here on it does not need this program
+        return process
 
-    def _follow(self, pid: bytes, job: ClientJob | None) -> Process:
-        is_new = job is None
-        job = job or ClientJob(pid, {}, self._mesh)
-        process = Process(self._mesh, job)
-        if not job.is_finished():
-            self._followed[pid] = process
-        if is_new:
-            job.on_change.append(self._on_change)
+    def _follow(self, pid: bytes) -> Process:
+        process = self._followed.get(pid)
+        if process is None:
+            job = ClientJob(pid, {}, self._mesh)
+            process = self._new_process(job)
             self._mesh.follow_job(job)
+        return process
+
+    def _new_process(self, job: ClientJob) -> Process:
+        process = self._followed[job.job] = Process(self._mesh, job)
+        job.on_change.append(self._on_change)
         return process
 
     def _on_change(self, job: ClientJob) -> None:

@@ -153,6 +153,7 @@ class Outbox:
     Attributes:
         due: when the timer writes everything, by `time.monotonic`.
         may_hold_back: somebody has asked for the timer, as whoever holds something back does; to be cleared.
+        printed_bytes: of the text of the run in progress.
     """
 
     def __init__(
@@ -178,6 +179,7 @@ class Outbox:
         self._streams: list[Pushed] = []
         self.is_owner = True
         self.may_hold_back = False
+        self.printed_bytes = 0
 
     @property
     def handle(self) -> int:
@@ -186,7 +188,7 @@ class Outbox:
 
     def begin(self, handle: int, before_bytes: int = 0, since_ns: int = 0) -> None:
         """Say which run is in progress, since when, and with what memory; raw output is its own."""
-        self._room = None
+        self._room, self.printed_bytes = None, 0
         self._header[_BEFORE] = before_bytes
         self._header[_SINCE] = since_ns
         self._header[_HANDLE] = handle
@@ -203,6 +205,7 @@ class Outbox:
         if room is None:
             room = self._room = TextRoom(2 * PRINTED_SIZE_MAX, now)
         if room.take(len(data), now) == len(data):
+            self.printed_bytes += len(data)
             self.put(pack_executor_frame([OUTPUT, self.handle, stream, data]))
 
     def is_empty(self) -> bool:
@@ -227,6 +230,12 @@ class Outbox:
                     pass
             finally:
                 self._is_sending = False
+
+    def flush_streams(self) -> None:
+        """Write everything, with what the streams hold back."""
+        for stream in self._streams:
+            stream.push()
+        self.flush()
 
     def flush_within(self, delay_s: float) -> None:
         """Make sure that everything is written at latest after `delay_s` seconds, whatever the task does."""
@@ -312,9 +321,7 @@ class Outbox:
                 while (wait_s := self.due - time.monotonic()) > 0:
                     self._timer.wait(None if wait_s == math.inf else wait_s)
                 self.due = math.inf
-            for stream in self._streams:
-                stream.push()
-            self.flush()
+            self.flush_streams()
 
 
 class TaskStream(io.BufferedIOBase):

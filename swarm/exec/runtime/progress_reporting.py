@@ -5,6 +5,7 @@ There is one teller in each executor; everywhere else :func:`progress` does noth
 
 from __future__ import annotations
 
+import math
 import os
 import threading
 import time
@@ -61,6 +62,11 @@ def tell_item(number: int, encoding: int, data: bytes) -> None:
     """Tell an item as a generator task does, for a task whose result is no list of them."""
     if _teller:
         _teller[0].tell_item(number, encoding, data)
+
+
+def flush_output() -> int:
+    """Send what the present task has printed to its node, and return the bytes of all that it has printed."""
+    return _teller[0].flush_output() if _teller else 0
 
 
 def is_executor() -> bool:
@@ -131,6 +137,12 @@ class Teller:
         self.notes.append(text)
         self._put(STREAM_NOTES, data)
         self._outbox.flush_within(OUTPUT_DELAY_S)
+
+    def flush_output(self) -> int:
+        """Do what :func:`flush_output` says."""
+        if (self._outbox.due < math.inf or not self._outbox.is_empty()) and self.is_own():
+            self._outbox.flush_streams()
+        return self._outbox.printed_bytes
 
     def is_own(self) -> bool:
         """Return whether this is the process in which it was made."""
