@@ -5,20 +5,22 @@ An environment is a mapping with some of these keys::
     requirements    lines as in pip's requirements files, or the path of such a file
     py_modules      modules and packages: paths, or modules that are imported here
     working_dir     a folder; functions run in a copy of it, and can import what is in it
+    excludes        patterns in git's syntax for what is left out of both
+    ignore_files    names of further files with such patterns, such as .gitignore
     env_vars        variables
     inherit         True inside a task: its own environment fills in the other keys and further variables
 
 Folders are packed when the environment is first named, at most once for each session or program. Left out are
-``.git`` and the like, caches, virtual environments, and what the patterns in a file ``.swarmignore`` name.
+``.git`` and the like, caches, virtual environments, and what the patterns in files ``.swarmignore`` name.
 """
 
 from __future__ import annotations
 
+import functools
 import json
 import os
 import sys
 from collections.abc import Callable, Iterator, Mapping
-from fnmatch import fnmatchcase
 from pathlib import Path
 from types import ModuleType
 from typing import Any, Final
@@ -34,27 +36,17 @@ from swarm.exec.ipc.environment import (
     described,
     entered_folder,
 )
+from swarm.formats.ignore_files import IGNORE_FILE, files_to_send
 from swarm.formats.text import read_text
 from swarm.serialization.archives import packed_files
 from swarm.serialization.serialize import dump_plain_call
 from swarm.wire.job_part import TaskOptions
 from swarm.wire.messages import ENCODING_PICKLE, ENCODING_RAW, KIND_PYTHON
 
-KEYS: Final = ("requirements", "py_modules", "working_dir", "env_vars", "inherit")
+KEYS: Final = ("requirements", "py_modules", "working_dir", "excludes", "ignore_files", "env_vars", "inherit")
 SIZE_MAX: Final = 256 * 1024 * 1024
 """Bytes of the files of a working directory, or of one module; data belongs into `mesh.put` and inputs."""
-IGNORE_FILE: Final = ".swarmignore"
 
-_NEVER: Final = (
-    ".git",
-    ".hg",
-    ".svn",
-    "__pycache__",
-    ".mypy_cache",
-    ".pytest_cache",
-    ".ruff_cache",
-    "node_modules",
-)
 _COLLECTOR_OPTIONS: Final = TaskOptions(1.0, 0, 0, 0.0, (TRANSFERS_TAG,), "")
 
 _archives: Final[dict[bytes, list[Data]]] = {}
@@ -137,16 +129,19 @@ def _read_entered(folder: str) -> bytes:
 def _pack(environment: Mapping[str, Any]) -> bytes:
     archives: list[Data] = []
     working_dir = b""
+    files_of = functools.partial(
+        files_to_send, excludes=_list_of(environment, "excludes"), names=_list_of(environment, "ignore_files")
+    )
     if environment.get("working_dir"):
         if not isinstance(environment["working_dir"], (str, os.PathLike)):
             raise ConfigError(f"working_dir is the path of a folder, not {environment['working_dir']!r}")
         root = Path(environment["working_dir"]).expanduser().resolve()
         if not root.is_dir():
             raise ConfigError(f"working_dir {str(root)!r} is no folder")
-        archives.append(_packed_tree(root, "", "working_dir"))
+        archives.append(_packed_tree(root, "", "working_dir", files_of))
         working_dir = archives[0].key[:-1]
     for module in _list_of(environment, "py_modules"):
-        archives.append(_packed_module(module))
+        archives.append(_packed_module(module, files_of))
     modules = [archive.key[:-1] for archive in archives[bool(working_dir) :]]
     variables = environment.get("env_vars") or {}
     if not isinstance(variables, Mapping):
@@ -194,7 +189,7 @@ def _requirements(environment: Mapping[str, Any]) -> list[str]:
 # Files
 
 
-def _packed_module(module: object) -> Data:
+def _packed_module(module: object, files_of: Callable[[Path], Iterator[Path]]) -> Data:
     if isinstance(module, ModuleType):
         path = _place_of(module)
     elif isinstance(module, (str, Path)):
@@ -202,7 +197,7 @@ def _packed_module(module: object) -> Data:
     else:
         raise ConfigError(f"py_modules are paths or modules, not {module!r}")
     if path.is_dir():
-        return _packed_tree(path.resolve(), f"{path.resolve().name}/", "the module")
+        return _packed_tree(path.resolve(), f"{path.resolve().name}/", "the module", files_of)
     if path.suffix != ".py" or not path.is_file():
         raise ConfigError(f"py_modules names {str(module)!r}, which is neither a .py file nor a folder")
     return Data(packed_files([(checked_text(path.name, "the module"), path)]), ENCODING_RAW, path.name)
@@ -220,7 +215,7 @@ def _place_of(module: ModuleType) -> Path:
     return Path(places[0])
 
 
-def _packed_tree(root: Path, prefix: str, what: str) -> Data:
+def _packed_tree(root: Path, prefix: str, what: str, files_of: Callable[[Path], Iterator[Path]]) -> Data:
     """Return the archive of a folder.
 
     Raises:
@@ -230,7 +225,7 @@ def _packed_tree(root: Path, prefix: str, what: str) -> Data:
     largest = (0, "")
     size = 0
     try:
-        for path in _files_of(root, _patterns(root)):
+        for path in files_of(root):
             name = checked_text(path.relative_to(root).as_posix(), "the file")
             own = path.stat().st_size
             largest = max(largest, (own, name))
@@ -244,43 +239,6 @@ def _packed_tree(root: Path, prefix: str, what: str) -> Data:
         return Data(packed_files(files), ENCODING_RAW, checked_text(root.name, "the folder"))
     except OSError as error:
         raise ConfigError(f"cannot read {what} {str(root)!r}: {error}") from None
-
-
-def _files_of(root: Path, patterns: list[str]) -> Iterator[Path]:
-    for folder, names, files in os.walk(root):
-        here = Path(folder)
-        names[:] = sorted(
-            [
-                name
-                for name in names
-                if name not in _NEVER
-                and not (here / name / "pyvenv.cfg").exists()
-                and not _is_ignored((here / name).relative_to(root).as_posix(), True, patterns)
-            ]
-        )
-        for name in sorted(files):
-            path = here / name
-            if path.is_file() and not _is_ignored(path.relative_to(root).as_posix(), False, patterns):
-                yield path
-
-
-def _patterns(root: Path) -> list[str]:
-    file = root / IGNORE_FILE
-    if not file.is_file():
-        return []
-    lines = [line.strip() for line in read_text(file, errors="replace").split("\n")]
-    return [line for line in lines if line and not line.startswith("#")]
-
-
-def _is_ignored(path: str, is_folder: bool, patterns: list[str]) -> bool:
-    """Return whether a pattern names a path: its last part, or all of it where the pattern has a slash."""
-    for pattern in patterns:
-        if pattern.endswith("/") and not is_folder:
-            continue
-        wanted = pattern.rstrip("/")
-        if fnmatchcase(path if "/" in wanted else path.rpartition("/")[2], wanted.lstrip("/")):
-            return True
-    return False
 
 
 # Inputs

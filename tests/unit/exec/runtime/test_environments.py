@@ -66,6 +66,48 @@ def test_a_working_directory_leaves_out_what_nobody_needs(tmp_path: Path) -> Non
     assert described(packed).working_dir == archive.key[:-1]
 
 
+@pytest.mark.skipif(not shutil.which("git"), reason="git is the reference")
+@pytest.mark.parametrize(
+    ("top", "inner"),
+    [
+        ("**/key.txt", ""),
+        ("*.csv !x.csv", ""),
+        ("*.csv", "!x.csv"),
+        ("* !*/ !*.txt", ""),
+        ("a/** !a/x.csv", ""),
+        ("a/* !a/b", "/key.txt"),
+        ("a/ !a/x.csv", ""),
+        ("a/*.txt /x.csv", "b/"),
+        ("a/**/y.csv [k]e?.txt !/key.txt", ""),
+        ("*.csv !a/", ""),
+        ("b !a", ""),
+        ("key.txt/ \\#note", "*"),
+    ],
+)
+def test_ignore_files_mean_what_they_mean_to_git(tmp_path: Path, top: str, inner: str) -> None:
+    names = [
+        folder + name for folder in ("", "a/", "a/b/") for name in ("key.txt", "x.csv", "y.csv", "#note")
+    ]
+    patterns = {".swarmignore": top.replace(" ", "\n"), "a/.swarmignore": inner}
+    root = make(tmp_path / "work", dict.fromkeys(names, "x") | patterns)
+    subprocess.run(["git", "init", "-q"], cwd=root, check=True)
+    listing = ["git", "ls-files", "--others", "--exclude-per-directory=.swarmignore"]
+    expected = subprocess.check_output(listing, cwd=root, text=True).split()
+    (archive,) = environments._archives[packed_environment({"working_dir": str(root)})]
+    assert names_in(archive.data, tmp_path / "out") == sorted(expected)
+
+
+def test_excludes_and_further_ignore_files_hold_for_modules_too(tmp_path: Path) -> None:
+    root = make(tmp_path / "work", {"a.py": "", "key": "", "a.log": "", ".gitignore": "key\n!a.log"})
+    more = {"excludes": ["*.log", ".gitignore"], "ignore_files": [".gitignore"]}
+    packed = packed_environment({"working_dir": str(root), "py_modules": [str(root)], **more})
+    sent = [names_in(one.data, tmp_path / str(i)) for i, one in enumerate(environments._archives[packed])]
+    assert sent == [["a.py"], ["work/a.py"]]
+    for wrong in ("*.log", [3], ["a\\"]):
+        with pytest.raises(ConfigError, match="excludes"):
+            packed_environment({"working_dir": str(root), "excludes": wrong})
+
+
 def test_folders_are_read_again_for_each_session(tmp_path: Path) -> None:
     root = make(tmp_path / "work", {"a.py": "1"})
     first = packed_environment({"working_dir": str(root)})
