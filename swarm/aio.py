@@ -36,6 +36,7 @@ from swarm.client.connection.locate import find_reach
 from swarm.client.connection.transport import NetTransport
 from swarm.client.errors import Refused
 from swarm.client.jobs.events import ItemFeed
+from swarm.client.jobs.future_source import FutureSource
 from swarm.client.jobs.futures import ALL_COMPLETED, FIRST_COMPLETED, FIRST_EXCEPTION, BaseFuture, items_of
 from swarm.client.jobs.graphs import add_graph, new_job
 from swarm.client.jobs.job import ClientJob
@@ -292,7 +293,7 @@ class Mesh(MeshBase[Future[Any]]):
         """Call a function: the session lives in this loop."""
         function()
 
-    def fetch_blocking(self, job: ClientJob, task: int, output: int, timeout: float | None) -> bytes:
+    def fetch_blocking(self, job: FutureSource, task: int, output: int, timeout: float | None) -> bytes:
         """Refuse: a trio program awaits its results.
 
         Raises:

@@ -28,6 +28,7 @@ from swarm.client.errors import Refused
 from swarm.client.executor import Executor
 from swarm.client.graph_job import GraphJob
 from swarm.client.jobs import futures
+from swarm.client.jobs.future_source import FutureSource
 from swarm.client.jobs.futures import BaseFuture, Future
 from swarm.client.jobs.graphs import add_graph, new_job
 from swarm.client.jobs.job import ClientJob
@@ -222,18 +223,20 @@ class Mesh(MeshBase[Future[Any]]):
         """
         job = future.job
         is_unneeded = future.array is not None and future.index < 0  # a task that needs it makes it one
-        if future.done() or is_unneeded or not isinstance(job, ClientJob) or not is_task(future):
+        if future.done() or is_unneeded or not is_task(future):
             future.cancel()
             return
-        if job.meta:  # else it is borrowed
+        parts = 0
+        if isinstance(job, ClientJob):  # else it is borrowed
             self.wait_accepted(job)
+            parts = job.builder.parts_taken
         tasks = dict.fromkeys([future.task, max(future.running_task(), 0) or future.task])
         future.cancel()
         for _ in range(_CANCEL_TRIES):
             with contextlib.suppress(
                 Refused
             ):  # this cancels nothing, and is refused until the parts are there
-                self.call("cancel", {"job": job.job, "task": [], "parts": job.builder.parts_taken})
+                self.call("cancel", {"job": job.job, "task": [], "parts": parts})
                 break
             time.sleep(CLOSE_TIMEOUT_S / _CANCEL_TRIES)
         for task in tasks:
@@ -541,7 +544,7 @@ class Mesh(MeshBase[Future[Any]]):
         with contextlib.suppress(trio.RunFinishedError):
             self._token.run_sync_soon(function)
 
-    def fetch_blocking(self, job: ClientJob, task: int, output: int, timeout: float | None) -> bytes:
+    def fetch_blocking(self, job: FutureSource, task: int, output: int, timeout: float | None) -> bytes:
         """Return the bytes of a large result."""
         try:
             return self.run_trio(lambda: self.fetch(job, task, output), timeout)
@@ -560,7 +563,7 @@ class Mesh(MeshBase[Future[Any]]):
         else:
             function()
 
-    def is_running(self, job: ClientJob, task: int) -> bool:
+    def is_running(self, job: FutureSource, task: int) -> bool:
         """Ask the mesh whether a node has a task."""
         try:
             return bool(info_in(self.call("job", {"job": job.job, "task": task}))["state"] == "running")

@@ -19,6 +19,7 @@ from swarm.client.connection.session import Session
 from swarm.client.connection.transport import Transport
 from swarm.client.errors import Diverged
 from swarm.client.jobs.builder import JobBuilder
+from swarm.client.jobs.future_source import FutureSource
 from swarm.client.jobs.futures import BaseFuture
 from swarm.client.jobs.graphs import new_job
 from swarm.client.jobs.job import ClientJob
@@ -254,7 +255,7 @@ class MeshBase(ABC, Generic[F]):
         """Call a function of the user's; a face with a thread for the session calls it in another one."""
         function()
 
-    def is_running(self, job: ClientJob, task: int) -> bool:
+    def is_running(self, job: FutureSource, task: int) -> bool:
         """Ask the mesh whether a node has a task (sync face)."""
         raise LocalProtocolError("await mesh.info(future) to learn how a task of a trio mesh stands")
 
@@ -267,12 +268,13 @@ class MeshBase(ABC, Generic[F]):
         return self.engine.session.name_of(node)
 
     @abstractmethod
-    def fetch_blocking(self, job: ClientJob, task: int, output: int, timeout: float | None) -> bytes:
+    def fetch_blocking(self, job: FutureSource, task: int, output: int, timeout: float | None) -> bytes:
         """Return the bytes of a large result (sync face)."""
 
-    async def fetch(self, job: ClientJob, task: int, output: int) -> bytes:
+    async def fetch(self, job: FutureSource, task: int, output: int) -> bytes:
         """Return the bytes of a large result."""
-        data, _ = await self.engine.results.fetch(job.job, task, output, job.siblings_of(task))
+        nearby = job.siblings_of(task) if isinstance(job, ClientJob) else []
+        data, _ = await self.engine.results.fetch(job.job, task, output, nearby)
         return data
 
     async def keep_results(self, job: ClientJob) -> None:

@@ -20,7 +20,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from swarm.client.errors import Diverged
 from swarm.client.jobs.data_cache import DataCache
-from swarm.client.jobs.futures import BaseFuture, FutureJob
+from swarm.client.jobs.futures import BaseFuture
 from swarm.client.jobs.nested_tasks import inner_tasks
 from swarm.client.specs.large_calls import dump_large_call
 from swarm.client.specs.options import for_release_0_2, in_environment, make_options, pinned_to_python
@@ -65,6 +65,7 @@ from swarm.wire.ranges import MARK
 
 if TYPE_CHECKING:
     from swarm.client.jobs.future_table import FutureTable
+    from swarm.client.jobs.job import ClientJob
     from swarm.client.specs.environments import JobEnvironments
     from swarm.client.specs.signing import JobSigner
 
@@ -94,7 +95,7 @@ class JobBuilder:
 
     def __init__(
         self,
-        owner: FutureJob,
+        owner: ClientJob,
         meta: dict[str, object],
         table: FutureTable,
         make_future: Callable[[Any, int, int], BaseFuture[Any]],
@@ -131,10 +132,10 @@ class JobBuilder:
         self._end: SwarmError | None = None
         self._found: list[bytes] | None = None
         self._is_recorded = False
-        self._older: Sequence[FutureJob] = ()
+        self._older: Sequence[ClientJob] = ()
         self._environments: JobEnvironments | None = None
 
-    def record(self, older: Sequence[FutureJob]) -> None:
+    def record(self, older: Sequence[ClientJob]) -> None:
         """Let a script that runs again find these tasks: all results are kept, equal data is one task.
 
         Args:

@@ -24,7 +24,7 @@ from queue import Empty, SimpleQueue
 from typing import Any, Final, Generic, NoReturn, Protocol, TypeVar, cast
 
 from swarm.client.jobs.events import ItemFeed
-from swarm.client.jobs.stall_notice import Standstill
+from swarm.client.jobs.future_source import FutureSource
 from swarm.client.jobs.standard_state import StandardState
 from swarm.client.jobs.task_errors import fresh
 from swarm.client.progress import Progress, is_notebook
@@ -34,7 +34,6 @@ from swarm.core.errors import (
     SwarmError,
     TaskCancelled,
 )
-from swarm.core.ids import JobId
 from swarm.exec.runtime.progress_reporting import step_aside
 from swarm.serialization.serialize import Reference, load_value
 from swarm.wire.facts import Output
@@ -59,54 +58,6 @@ _held: Final[set[BaseFuture[Any]]] = set()
 """Futures with callbacks that have not run: their results are wanted, whoever else holds them."""
 _NOT_LOADED: Final = object()
 _NO_BAR: Final = contextlib.nullcontext()
-
-
-class FutureJob(Protocol):
-    """What futures need of their job; `swarm.client.jobs.job.ClientJob` documents the attributes."""
-
-    job: JobId
-    counts: tuple[int, int, int, int]
-
-    @property
-    def standstill(self) -> Standstill:
-        """Says why the job stands still."""
-
-    def drop(self, task: int) -> None:
-        """Take that a future of the task is gone; called by the garbage collector, in any thread."""
-
-    def cancel_task(self, task: int) -> None:
-        """Take that a future of the task was cancelled."""
-
-    def is_running(self, task: int) -> bool:
-        """Ask the mesh whether a node has the task."""
-
-    def call_back(self, function: Callable[[], object], is_later: bool = False) -> None:
-        """Have a function of the user's called where it may block; with `is_later`, not in this thread."""
-
-    def task_name(self, task: int) -> str:
-        """Return the name of a task."""
-
-    def reason_text(self) -> str:
-        """Return one line about where the job stands."""
-
-    def progress_of(self, task: int) -> tuple[float, str] | None:
-        """Return how far a running task said that it is."""
-
-    def output_future(self, future: BaseFuture[Any], which: str | int) -> BaseFuture[Any]:
-        """Return the future of another output of the same task."""
-
-    def open_feed(self, feed: ItemFeed) -> None:
-        """Have the items of a task's generator told to a feed."""
-
-    def close_feed(self, feed: ItemFeed) -> None:
-        """Tell a feed nothing more."""
-
-    def fetch_blocking(self, task: int, output: int, timeout: float | None) -> bytes:
-        """Return the bytes of a large result, waiting for them."""
-
-    async def fetch(self, task: int, output: int) -> bytes:
-        """Return the bytes of a large result."""
-        ...
 
 
 class Array(Protocol):
@@ -145,7 +96,7 @@ class BaseFuture(Reference, Generic[T]):
     """One output of a submitted task; the part that the sync and the trio face share.
 
     Attributes:
-        job: the job that the task belongs to.
+        job: where it comes from; usually the job that the task belongs to.
         index: of the task in its job; -1 for an item of a long map that is none, see :meth:`own_task`.
         array: of such an item, None for any other future.
         output: which output of the task.
@@ -167,7 +118,7 @@ class BaseFuture(Reference, Generic[T]):
         "ran",
     )
 
-    def __init__(self, job: FutureJob, task: int, output: int = 0) -> None:
+    def __init__(self, job: FutureSource, task: int, output: int = 0) -> None:
         self.job: Final = job
         self.index = task
         self.array: Array | None = None
@@ -353,7 +304,7 @@ class BaseFuture(Reference, Generic[T]):
         """Drop the bytes of a large value that the mesh has too; they are fetched when they are read."""
         with _lock:
             outcome = self._outcome
-            if isinstance(outcome, Output) and outcome.size > INLINE_SIZE_MAX:
+            if isinstance(outcome, Output) and outcome.size > INLINE_SIZE_MAX and self.job.can_fetch:
                 self._outcome = Output(outcome.digest, outcome.size, outcome.encoding, None)
 
     def supply(self, output: Output, data: bytes) -> None:
@@ -388,7 +339,7 @@ class BaseFuture(Reference, Generic[T]):
         """
         raise LocalProtocolError("a future of another session cannot be an argument here: await its result")
 
-    def as_input(self, job: FutureJob, submit: Callable[..., BaseFuture[Any]]) -> BaseFuture[Any] | None:
+    def as_input(self, job: FutureSource, submit: Callable[..., BaseFuture[Any]]) -> BaseFuture[Any] | None:
         """Return what stands for this future in another job, None when nothing can.
 
         Args:
@@ -408,7 +359,7 @@ class BaseFuture(Reference, Generic[T]):
             assert given is not None, "a large result is fetched before it is loaded"
             self._value = load_value(given, outcome.encoding)
             if outcome.size > INLINE_SIZE_MAX:  # bytes that were supplied are not kept beside the value
-                self._outcome = Output(outcome.digest, outcome.size, outcome.encoding, None)
+                self.unload()
         value: T = self._value
         return value
 
@@ -784,7 +735,7 @@ def _wait_for_all(futures: list[Future[T]], timeout: float | None) -> None:
         if not isinstance(output, Output) or not next(left):
             is_over = True
             ended.put(future.failure())
-        elif timeout is None and _AHEAD_BYTES_MIN <= output.size <= _AHEAD_BYTES:
+        elif timeout is None and _AHEAD_BYTES_MIN <= output.size <= _AHEAD_BYTES and future.job.can_fetch:
             ready.append(future)
             ready_bytes += output.size
             if ready_bytes >= _AHEAD_BYTES:

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from swarm.client.jobs.builder import JobBuilder
 from swarm.client.jobs.events import ItemFeed, TaskNews
+from swarm.client.jobs.future_source import FutureSource
 from swarm.client.jobs.future_table import FutureTable
 from swarm.client.jobs.futures import BaseFuture
 from swarm.client.jobs.stall_notice import Standstill
@@ -54,10 +55,10 @@ class Owner(Protocol):
     def node_name(self, node: bytes) -> str:
         """Return the name of a node, its short id when unknown."""
 
-    def fetch_blocking(self, job: ClientJob, task: int, output: int, timeout: float | None) -> bytes:
+    def fetch_blocking(self, job: FutureSource, task: int, output: int, timeout: float | None) -> bytes:
         """Return the bytes of a large result, waiting for them (sync face only)."""
 
-    async def fetch(self, job: ClientJob, task: int, output: int) -> bytes:
+    async def fetch(self, job: FutureSource, task: int, output: int) -> bytes:
         """Return the bytes of a large result."""
         ...
 
@@ -67,7 +68,7 @@ class Owner(Protocol):
     def call_back(self, function: Callable[[], object], is_later: bool = False) -> None:
         """Have a function of the user's called where it may block; with `is_later`, not in this thread."""
 
-    def is_running(self, job: ClientJob, task: int) -> bool:
+    def is_running(self, job: FutureSource, task: int) -> bool:
         """Ask the mesh whether a node has a task (sync face only)."""
 
     def want_output(self, job: ClientJob) -> None:
@@ -101,7 +102,7 @@ class Printed:
         return fresh
 
 
-class ClientJob:
+class ClientJob(FutureSource):
     """One job being submitted or watched.
 
     Attributes:
@@ -123,6 +124,8 @@ class ClientJob:
         checkpoint_part: the number of the part with its last checkpoint, -1 for none.
         on_checkpoint: called with the scope of each checkpoint, in the session's thread.
     """
+
+    can_fetch = True
 
     def __init__(self, job: JobId, meta: Mapping[str, object], owner: Owner) -> None:
         self.job = job

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from typing import Final
 
-from swarm.client.jobs.futures import FutureJob
+from swarm.client.jobs.future_source import FutureSource
 from swarm.client.specs.tasks import Call, OutputOf, Program
 
 _LOOKED_INTO: Final = (list, tuple, Call, Program, OutputOf)
 
 
-def inner_tasks(task: Call | Program, jobs: list[FutureJob]) -> list[Call | Program]:
+def inner_tasks(task: Call | Program, jobs: list[FutureSource]) -> list[Call | Program]:
     """Return tasks not yet submitted among the arguments of a task, each after its own (no recursion).
 
     Looks into lists and tuples; what lies deeper is found while pickling.

@@ -14,12 +14,14 @@ import concurrent.futures
 import contextlib
 import os
 import weakref
+from collections.abc import Callable
 from typing import Any, Final, Protocol, final
 
 import trio
 
 from swarm.client.errors import CODE_NO_MESH, Refused
 from swarm.client.jobs.events import ItemFeed
+from swarm.client.jobs.future_source import FutureSource
 from swarm.client.jobs.futures import BaseFuture, Future
 from swarm.client.jobs.job import ClientJob, Owner
 from swarm.client.jobs.task_errors import error_of, with_cause
@@ -53,8 +55,8 @@ class Connection(Protocol):
 
 def share(future: concurrent.futures.Future[Any], job: ClientJob) -> SharedFuture:
     """Return a future in a form that travels; `job` stores its outcome if it is no task of an open job."""
-    if not isinstance(future, Future) or not isinstance(future.job, ClientJob) or not future.job.meta:
-        if isinstance(future, Future) and isinstance(future.job, _BorrowedJob):
+    if not isinstance(future, Future) or not isinstance(future.job, ClientJob):
+        if isinstance(future, Future) and isinstance(future.job, _Borrowed):
             return future.job.loan
         return _share_by_key(future, job)
     is_whole, known = travels_whole(future), future.outcome()
@@ -79,8 +81,9 @@ def travels_whole(future: Future[Any]) -> bool:
 
 
 def is_task(future: Future[Any]) -> bool:
-    """Return whether a future, borrowed or not, stands for the task of its number."""
-    return not (isinstance(future.job, _BorrowedJob) and future.job.loan.key)
+    """Return whether a future, borrowed or not, stands for the task of its number in a job."""
+    source = future.job
+    return not source.loan.key if isinstance(source, _Borrowed) else isinstance(source, ClientJob)
 
 
 def _share_by_key(future: concurrent.futures.Future[Any], job: ClientJob) -> SharedFuture:
@@ -124,24 +127,28 @@ def _error_of(future: concurrent.futures.Future[Any]) -> SwarmError | None:
 
 
 @final
-class _BorrowedJob(ClientJob):
-    """Stands for the job of one borrowed future."""
+class _Borrowed(FutureSource):
+    """The source of one borrowed future. Cancelling that leaves the task alone: others may hold it."""
+
+    can_fetch = True
 
     def __init__(self, shared: SharedFuture, mesh: Owner, engine: Connection, loans: Loans) -> None:
-        super().__init__(shared.job, {}, mesh)
+        self.job, self.task = shared.job, shared.task
         self.loan: Final = shared
-        self.task = shared.task
         self._followed: ClientJob | None = None
         self._mesh, self._engine, self._loans = mesh, engine, loans
+
+    def is_running(self, task: int) -> bool:
+        return self._mesh.is_running(self, task)
+
+    def call_back(self, function: Callable[[], object], is_later: bool = False) -> None:
+        self._mesh.call_back(function, is_later)
 
     def task_name(self, task: int) -> str:
         return self.loan.name
 
     def reason_text(self) -> str:
         return f"borrowed from job {short(self.job)}"
-
-    def cancel_task(self, task: int) -> None:
-        """Leave the task alone: others may hold it."""
 
     def open_feed(self, feed: ItemFeed) -> None:
         """Follow the whole job, which alone brings the items of one of its tasks."""
@@ -158,13 +165,13 @@ class _BorrowedJob(ClientJob):
 
     def fetch_blocking(self, task: int, output: int, timeout: float | None) -> bytes:
         try:
-            return super().fetch_blocking(self.task, output, timeout)
+            return self._mesh.fetch_blocking(self, self.task, output, timeout)
         except Refused:
             if self.loan.known is None:
                 raise
         # A value from `put` is done, and can be shared, before the leader has heard of its job.
         self._loans.borrow(self.loan._replace(known=None)).exception(timeout)
-        return super().fetch_blocking(self.task, output, timeout)
+        return self._mesh.fetch_blocking(self, self.task, output, timeout)
 
 
 @final
@@ -173,12 +180,12 @@ class Loans:
 
     def __init__(self, mesh: Owner, engine: Connection) -> None:
         self._mesh, self._engine = mesh, engine
-        self._pending: dict[JobId, weakref.WeakKeyDictionary[BaseFuture[Any], _BorrowedJob]] = {}
+        self._pending: dict[JobId, weakref.WeakKeyDictionary[BaseFuture[Any], _Borrowed]] = {}
         self._pauses: dict[JobId, trio.CancelScope] = {}
 
     def borrow(self, shared: SharedFuture) -> Future[Any]:
         """Return a future that is settled when the shared one is; from any thread."""
-        job = _BorrowedJob(shared, self._mesh, self._engine, self)
+        job = _Borrowed(shared, self._mesh, self._engine, self)
         future: Future[Any] = Future(job, shared.task, shared.output)
         if shared.known is None:
             self._mesh.in_session(lambda: self._add(future, job))
@@ -186,7 +193,7 @@ class Loans:
             future.settle(Output(*shared.known) if isinstance(shared.known, tuple) else shared.known)
         return future
 
-    def _add(self, future: Future[Any], job: _BorrowedJob) -> None:
+    def _add(self, future: Future[Any], job: _Borrowed) -> None:
         if job.job not in self._pending:
             self._pending[job.job] = weakref.WeakKeyDictionary()
             trio.lowlevel.spawn_system_task(self._follow, job.job)
@@ -239,7 +246,7 @@ class Loans:
                     del pending[future]
 
     async def _outcome(
-        self, job: _BorrowedJob, rows: dict[object, Any], answer: dict[str, Any]
+        self, job: _Borrowed, rows: dict[object, Any], answer: dict[str, Any]
     ) -> Output | SwarmError | None:
         shared = job.loan
         failed = rows.get(shared.key + _FAILED)
@@ -258,7 +265,7 @@ class Loans:
         if failed is None:
             return output
         try:
-            data = output.data or await job.fetch(job.task, 0)
+            data = output.data or await self._mesh.fetch(job, job.task, 0)
             return load_value(data, output.encoding)  # type: ignore[no-any-return]
         except Exception as error:  # unpickling runs the user's code
             return TaskFailed(f"{shared.name!r} has failed, and its error cannot be loaded here: {error}")

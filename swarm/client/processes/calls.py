@@ -12,12 +12,13 @@ import os
 import time
 from collections import deque
 from collections.abc import Callable, Iterator
-from typing import TYPE_CHECKING, Any, Final, cast, final
+from typing import TYPE_CHECKING, Any, Final, final
 from weakref import WeakValueDictionary
 
 from swarm.channels.endpoint import ENDED, RESTARTED, Event
 from swarm.client.callback_thread import CallbackThread
-from swarm.client.jobs.futures import BaseFuture, Future, FutureJob
+from swarm.client.jobs.future_source import FutureSource
+from swarm.client.jobs.futures import BaseFuture, Future
 from swarm.client.jobs.task_errors import error_of
 from swarm.client.processes.errors import ActorDied
 from swarm.client.processes.post import Post
@@ -79,12 +80,9 @@ class CallFuture(Future[Any]):
     offset = -1
 
     def __init__(self, calls: ActorCalls, number: int, name: str, retries: int) -> None:
-        super().__init__(cast(FutureJob, calls), number)
+        super().__init__(calls, number)
         self.calls, self.name, self.retries = calls, name, retries
         self.message: tuple[int, list[Bytes]] | None = None
-
-    def __del__(self) -> None:
-        pass
 
     def __repr__(self) -> str:
         state = "cancelled" if self.cancelled() else "failed" if self.failure() else "done"
@@ -109,7 +107,7 @@ class CallFuture(Future[Any]):
         found = super().fetched()
         return found if self.items is None else dump_value(self.result())[:2]
 
-    def as_input(self, job: FutureJob, submit: Callable[..., BaseFuture[Any]]) -> BaseFuture[Any]:
+    def as_input(self, job: FutureSource, submit: Callable[..., BaseFuture[Any]]) -> BaseFuture[Any]:
         """Return what stands for it among the inputs of a task: itself, or a task that waits for it."""
         if self.done() and self.failure() is None:
             return self
@@ -128,8 +126,8 @@ class CallFuture(Future[Any]):
 
 
 @final
-class ActorCalls:
-    """The calls of this endpoint to one actor; to their futures it is their job.
+class ActorCalls(FutureSource):
+    """The calls of this endpoint to one actor, and the source of their futures.
 
     Args:
         caller: has them all.
@@ -138,10 +136,8 @@ class ActorCalls:
         concurrency: how many calls it runs at once.
     """
 
-    counts = (0, 0, 0, 0)
-
     def __init__(self, caller: Caller, pid: bytes, label: str, concurrency: int) -> None:
-        self.job: Final = pid
+        self.job = pid
         self.post: Final = caller.post
         self.offer: Final = caller.offer
         self.open: Final[dict[int, CallFuture]] = {}
@@ -179,7 +175,7 @@ class ActorCalls:
             return
         data, encoding = b"".join(event.parts), event.tag & ENCODING_MASK
         if kind == RESULT:
-            self._end(future, Output(b"", 0, encoding, data))  # with a size, its bytes would go once read
+            self._end(future, Output(b"", len(data), encoding, data))
         elif kind == ERROR:
             body = Body([unpack_untrusted(data)]).take_body()
             self._end(future, error_of(failure_untrusted(body.take_list()), future.name, body.take_text()))
@@ -214,7 +210,7 @@ class ActorCalls:
         for future in list(self.open.values()):
             self._end(future, self._why_not(future))
 
-    # What futures need of their job
+    # The source of futures
 
     def cancel_task(self, task: int) -> None:
         """Tell the actor not to begin a call, or to stop it if it is a generator or a coroutine."""
@@ -247,13 +243,6 @@ class ActorCalls:
         state = words.RUNNING if peer is not None and peer.is_present else row.get("state", words.WAITING)
         reason = f"; {row['reason']}" if row.get("reason") and state != words.RUNNING else ""
         return f"actor {self._label} {short(self.job)} is {state}, with {len(self.open)} open calls{reason}"
-
-    def progress_of(self, task: int) -> None:
-        """Return None: calls tell no progress."""
-
-    def output_future(self, future: BaseFuture[Any], which: str | int) -> BaseFuture[Any]:
-        """Raise KeyError: a call has one result."""
-        raise KeyError(f"{future!r} has one result, and no output {which!r}")
 
     # Sending
 

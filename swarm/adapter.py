@@ -1,0 +1,225 @@
+"""What an adapter for another system needs beyond the API for users.
+
+An adapter imports this module and the other public ones (`swarm`, `swarm.errors`, `swarm.processes`), and
+nothing below them. Adapters also run inside tasks, so the client is loaded only when a function needs it.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import importlib
+import os
+from collections.abc import Callable, Iterator
+from pathlib import Path
+from typing import IO, TYPE_CHECKING, Any, Final
+
+from swarm.client.errors import original_errors
+from swarm.core.errors import ConnectFailed
+from swarm.core.ids import JOB_ID_SIZE, parse_short
+from swarm.exec.runtime import progress_reporting
+from swarm.serialization import serialize
+from swarm.serialization.serialize import Reference, function_name
+from swarm.wire.facts import Output
+from swarm.wire.messages import ENCODING_RAW
+
+if TYPE_CHECKING:
+    from swarm.client.executor import Executor
+    from swarm.client.jobs.futures import Future
+    from swarm.client.jobs.open_job import OpenJob
+    from swarm.client.jobs.settable_future import SettableFuture
+    from swarm.client.jobs.task_errors import blank_error
+    from swarm.client.mesh import Mesh, current_mesh, default_mesh
+    from swarm.client.specs.options import size_bytes
+    from swarm.client.specs.scripts import script_payload
+    from swarm.client.specs.shared_future import SharedFuture
+    from swarm.client.specs.signatures import check_call
+    from swarm.client.tasks import task_of
+
+_HOMES: Final = {
+    "Executor": "swarm.client.executor",
+    "OpenJob": "swarm.client.jobs.open_job",
+    "SettableFuture": "swarm.client.jobs.settable_future",
+    "SharedFuture": "swarm.client.specs.shared_future",
+    "blank_error": "swarm.client.jobs.task_errors",
+    "check_call": "swarm.client.specs.signatures",
+    "current_mesh": "swarm.client.mesh",
+    "default_mesh": "swarm.client.mesh",
+    "script_payload": "swarm.client.specs.scripts",
+    "size_bytes": "swarm.client.specs.options",
+    "task_of": "swarm.client.tasks",
+}
+
+__all__ = [  # noqa: RUF022 - by subject, as the manual shows them
+    # Finding a mesh
+    "current_mesh",
+    "default_mesh",
+    "mesh_or_local",
+    "is_mesh_known",
+    "make_private",
+    # Submitting
+    "OpenJob",
+    "Executor",
+    "task_of",
+    "check_call",
+    "function_name",
+    "size_bytes",
+    "script_payload",
+    "RETRIES_MAX",
+    "LIVING_STATES",
+    # Futures and errors
+    "SettableFuture",
+    "SharedFuture",
+    "result_size",
+    "is_self_contained",
+    "on_first_item",
+    "fetch_result",
+    "original_errors",
+    "blank_error",
+    # Inside a task
+    "release_slot",
+    "emit_item",
+    # Serialization
+    "Reference",
+    "dump_function",
+    "dump_argument",
+    "load_argument",
+    "load_result",
+    "unpack_directory",
+]
+
+RETRIES_MAX: Final = 1000
+"""The most that the options `retries`, `crash_retries` and `max_restarts` take."""
+LIVING_STATES: Final = ("waiting", "running", "restarting")
+"""The states in :meth:`swarm.Mesh.processes` of a process or actor that has not ended."""
+
+
+def __getattr__(name: str) -> Any:
+    if name not in _HOMES:
+        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+    value = globals()[name] = getattr(importlib.import_module(_HOMES[name]), name)
+    return value
+
+
+@contextlib.contextmanager
+def mesh_or_local(cores: float | None = None) -> Iterator[Mesh]:
+    """Give what :func:`default_mesh` gives, or else a node on this host that ends with the block.
+
+    A connection that this opens shows what tasks print, as a process pool does, unless ``SWARM_OUTPUT=0``.
+
+    Args:
+        cores: of that node, by default those of this host.
+    """
+    from swarm.client.local import local
+    from swarm.client.mesh import default_mesh
+    from swarm.client.task_output import OUTPUT_VARIABLE
+
+    with contextlib.ExitStack() as stack:
+        try:
+            mesh = stack.enter_context(default_mesh())
+        except ConnectFailed:
+            mesh = make_private(stack.enter_context(local(nodes=1, cores=cores)))
+        if mesh.is_private:
+            mesh.shows_output = os.environ.get(OUTPUT_VARIABLE) != "0"
+        yield mesh
+
+
+def is_mesh_known() -> bool:
+    """Return whether this host has an invitation or a login for a mesh, reachable or not."""
+    from swarm.client.connection.locate import find_reach
+
+    try:
+        return bool(find_reach())
+    except ConnectFailed:
+        return False
+
+
+def make_private(mesh: Mesh) -> Mesh:
+    """Return an open mesh, which :func:`current_mesh` and :func:`swarm.submit` no longer find."""
+    mesh.is_private = True
+    return mesh
+
+
+def result_size(future: Future[Any]) -> int:
+    """Return the size in bytes of a future's pickled result without fetching it; 0 while it has none."""
+    outcome = future.outcome()
+    return outcome.size if isinstance(outcome, Output) else 0
+
+
+def is_self_contained(future: Future[Any]) -> bool:
+    """Return whether a future is done and so small that, once shared, it does not need its job any more."""
+    from swarm.client.jobs.shared_futures import travels_whole
+
+    return travels_whole(future)
+
+
+def on_first_item(future: Future[Any], callback: Callable[[], object]) -> None:
+    """Call back once, where done callbacks run, when the first item of a running task's stream arrives."""
+    from swarm.client.jobs.events import ItemFeed
+
+    waiting, source = [callback], future.job
+
+    def on_item(_item: object) -> None:
+        if waiting:
+            source.call_back(waiting.pop())
+            source.close_feed(feed)
+
+    feed = ItemFeed(future.task, on_item)
+    source.open_feed(feed)
+
+
+def fetch_result(mesh: Mesh, job_id: str, task: int, output: int = 0) -> tuple[bytes, int]:
+    """Return the bytes and the encoding of a result of any job, as :meth:`swarm.Future.fetched` does.
+
+    Raises:
+        Refused: the mesh does not have it.
+    """
+    return mesh.fetch_output(parse_short(job_id, JOB_ID_SIZE), task, output)
+
+
+def release_slot() -> None:
+    """Give the cores of the running task to other tasks for the rest of its run; call it before waiting.
+
+    Waiting for one of swarm's futures does so by itself. Outside a task nothing happens.
+    """
+    progress_reporting.step_aside()
+
+
+def emit_item(number: int, data: bytes) -> None:
+    """Send bytes as an item, counted from 0, to readers of :meth:`swarm.Future.heard_items` of the task."""
+    progress_reporting.tell_item(number, ENCODING_RAW, data)
+
+
+def dump_function(function: Callable[..., Any]) -> tuple[bytes, str]:
+    """Return a function as `pickle.loads` reads it on any node, and the option `python` that it needs.
+
+    That is "" unless something in it has no source text.
+
+    Raises:
+        SerializationError: it cannot be pickled, or captures a `Reference`.
+    """
+    serialize.prepare()
+    data, sourceless = serialize.dump_function(function)
+    return data, sourceless and serialize.PYTHON_VERSION
+
+
+def dump_argument(value: object, number_of: Callable[[Reference], int]) -> tuple[bytes, str]:
+    """Do the same for a value and :func:`load_argument`, with a number in place of each `Reference`."""
+    data, sourceless = serialize.dump_call((value,), {}, number_of)
+    return data, sourceless and serialize.PYTHON_VERSION
+
+
+def load_argument(data: bytes, value_of: Callable[[Any], object]) -> Any:
+    """Return the value of :func:`dump_argument`, with ``value_of(number)`` in place of each `Reference`."""
+    return serialize.load_call(data, value_of)[0][0]
+
+
+def load_result(data: bytes, encoding: int) -> Any:
+    """Return a new copy of the value whose bytes and encoding :meth:`swarm.Future.fetched` returned."""
+    return serialize.load_value(data, encoding)
+
+
+def unpack_directory(source: IO[bytes], folder: Path) -> None:
+    """Unpack a tar archive from a binary file into a folder; ValueError if a member would land outside it."""
+    from swarm.serialization import directories
+
+    directories.unpack_directory(source, folder)
