@@ -34,6 +34,7 @@ if TYPE_CHECKING:
     from swarm.client.specs.shared_future import SharedFuture
     from swarm.client.specs.signatures import check_call
     from swarm.client.tasks import task_of
+    from swarm.home.rain_registry import find_node
 
 _HOMES: Final = {
     "Executor": "swarm.client.executor",
@@ -44,6 +45,7 @@ _HOMES: Final = {
     "check_call": "swarm.client.specs.signatures",
     "current_mesh": "swarm.client.mesh",
     "default_mesh": "swarm.client.mesh",
+    "find_node": "swarm.home.rain_registry",
     "script_payload": "swarm.client.specs.scripts",
     "size_bytes": "swarm.client.specs.options",
     "task_of": "swarm.client.tasks",
@@ -55,6 +57,7 @@ __all__ = [  # noqa: RUF022 - by subject, as the manual shows them
     "default_mesh",
     "mesh_or_local",
     "is_mesh_known",
+    "find_node",
     "make_private",
     # Submitting
     "OpenJob",

@@ -67,7 +67,8 @@ class Executor(concurrent.futures.Executor):
     """
 
     def __init__(self, mesh: Host, max_workers: int | None, release: Callable[[], object] = tuple) -> None:
-        check_workers(max_workers)
+        if max_workers is not None and max_workers <= 0:
+            raise ValueError("max_workers must be greater than 0")
         self._dispatcher: Final = _Dispatcher(mesh, max_workers, release)
         weakref.finalize(self, self._dispatcher.stop)
 
@@ -118,12 +119,6 @@ class Executor(concurrent.futures.Executor):
             cancel_futures: cancel those that have not started.
         """
         self._dispatcher.shut_down(wait, cancel_futures)
-
-
-def check_workers(max_workers: int | None) -> None:
-    """Raise ValueError unless this is None or at least 1."""
-    if max_workers is not None and max_workers <= 0:
-        raise ValueError("max_workers must be greater than 0")
 
 
 @final

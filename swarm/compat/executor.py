@@ -3,13 +3,8 @@
 from __future__ import annotations
 
 import contextlib
-import os
 
-from swarm.client.executor import Executor, check_workers
-from swarm.client.local import local
-from swarm.client.mesh import default_mesh
-from swarm.client.task_output import OUTPUT_VARIABLE
-from swarm.core.errors import ConnectFailed
+from swarm.adapter import Executor, mesh_or_local
 
 
 class MeshExecutor(Executor):
@@ -27,15 +22,10 @@ class MeshExecutor(Executor):
     """
 
     def __init__(self, max_workers: int | None = None) -> None:
-        check_workers(max_workers)
+        if max_workers is not None and max_workers <= 0:  # before a node is started
+            raise ValueError("max_workers must be greater than 0")
         with contextlib.ExitStack() as stack:
-            try:
-                mesh = stack.enter_context(default_mesh())
-            except ConnectFailed:
-                mesh = stack.enter_context(local(nodes=1, cores=max_workers))
-                mesh.is_private = True
-            if mesh.is_private:  # what the workers of a pool print is seen, too
-                mesh.shows_output = os.environ.get(OUTPUT_VARIABLE) != "0"
+            mesh = stack.enter_context(mesh_or_local(max_workers))
             release = contextlib.ExitStack()
             super().__init__(mesh, max_workers, release.close)
             release.push(stack.pop_all())

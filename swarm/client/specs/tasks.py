@@ -510,7 +510,7 @@ def _check_writable(paths: Sequence[str], inputs: Mapping[str, object]) -> None:
         )
 
 
-def as_file(value: Reference | bytes | str | Mapping[str, Any], *, write: bool = False) -> FileOf:
+def as_file(value: Reference | bytes | str | Mapping[str, Any], *, write: bool | None = False) -> FileOf:
     """Return an argument that the function gets as the path of a file, and not as a value in its memory.
 
     ::
@@ -522,7 +522,8 @@ def as_file(value: Reference | bytes | str | Mapping[str, Any], *, write: bool =
 
     Args:
         value: the future of bytes or text, or these themselves.
-        write: the function may change the file: it is a copy. Without it the file is read-only.
+        write: the function may change the file: it is a copy. Without it the file is read-only. With
+            None it is read-only too, but small bytes arrive as they are, which saves making a file.
 
     Raises:
         ConfigError: it is nothing that a file can hold.

@@ -21,12 +21,12 @@ from typing import Generic, TypeVar
 import trio
 
 from swarm import processes
+from swarm.adapter import function_name
 from swarm.compat.constellation import deployment, tree
 from swarm.compat.constellation.embedded import start_embedded
 from swarm.compat.constellation.resources import RESOURCES_DEFAULT, Cpu, Mem, Resources
-from swarm.core.errors import LocalProtocolError
+from swarm.errors import LocalProtocolError
 from swarm.processes import ChannelError, NoCapacity, PeerExited, PeerLost, Pid, WouldBlock, aselect, select
-from swarm.serialization.serialize import function_name
 
 __all__ = [
     "RESOURCES_DEFAULT",

@@ -37,7 +37,7 @@ def deploy(
 
     Args:
         mesh: where to run it.
-        program: from `swarm.client.specs.scripts.script_payload`.
+        program: from `swarm.adapter.script_payload`.
         as_json: print Constellation's JSON events instead of lines.
         environment, folder: see `Tree`.
 

@@ -10,12 +10,12 @@ import threading
 from pathlib import Path
 
 import swarm
-from swarm.client.specs.scripts import script_payload
+from swarm.adapter import script_payload
 from swarm.compat.constellation.deployment import deploy
 from swarm.compat.constellation.events import FORMAT_VARIABLE, FORMATS, Printer
 from swarm.compat.constellation.monitor import Monitor
 from swarm.compat.constellation.tree import Tree
-from swarm.core.errors import ConfigError, SwarmError
+from swarm.errors import ConfigError, SwarmError
 
 
 def start_embedded() -> Tree:

@@ -8,11 +8,11 @@ import time
 from typing import Any, Final, final
 
 import swarm
+from swarm.adapter import LIVING_STATES
 from swarm.compat.constellation.events import Printer
 from swarm.compat.constellation.tree import META_KEY
-from swarm.core.errors import SwarmError
+from swarm.errors import SwarmError
 from swarm.processes import ExitStatus, Process, UnknownActor
-from swarm.wire.processes import KILLED, LIVING, WAITING
 
 LOOK_S: Final = 0.05
 LOOK_MAX_S: Final = 0.5
@@ -53,9 +53,11 @@ class Monitor:
         rows = [row for row in listed if row["meta"].get(META_KEY) == self.job]
         rows = [row for row in rows if row["pid"] not in self.hidden]
         # One that is killed before it was seen to run is left out: `try_spawn` has found no room for it.
-        seen = [row for row in rows if row["pid"] in self._running or row["state"] not in (WAITING, KILLED)]
+        seen = [
+            row for row in rows if row["pid"] in self._running or row["state"] not in ("waiting", "killed")
+        ]
         fresh = {row["pid"]: row for row in seen if row["pid"] not in self._running}
-        ended = [row["pid"] for row in seen if row["state"] not in LIVING]
+        ended = [row["pid"] for row in seen if row["state"] not in LIVING_STATES]
         self._pause_s = LOOK_S if fresh or ended else min(1.2 * self._pause_s, LOOK_MAX_S)
         self._pause_s = max(self._pause_s, ROW_S * len(listed))
         try:
@@ -68,7 +70,7 @@ class Monitor:
         for pid in self._running.keys() - {row["pid"] for row in rows}:  # forgotten, or a new leader's list
             self._end(pid, self._running.pop(pid).wait())
             return True
-        return any([row["state"] in LIVING for row in rows])
+        return any([row["state"] in LIVING_STATES for row in rows])
 
     def pause(self) -> None:
         """Wait before the next look, longer the less has happened."""

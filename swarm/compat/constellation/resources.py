@@ -6,8 +6,8 @@ import math
 from dataclasses import dataclass
 from typing import Any, ClassVar, Final, Self
 
-from swarm.client.specs.options import size_bytes
-from swarm.core.errors import ConfigError
+from swarm.adapter import size_bytes
+from swarm.errors import ConfigError
 
 CORE: Final = 65_536
 

@@ -10,9 +10,8 @@ import weakref
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any, Final, Generic, NoReturn, TypeVar, final
 
-from swarm.client.jobs.futures import Future
-from swarm.client.processes.errors import NameTaken, NoCapacity, UnknownActor
-from swarm.client.specs.signatures import check_call
+from swarm import Future
+from swarm.adapter import RETRIES_MAX, SettableFuture, check_call
 from swarm.compat.ray import session
 from swarm.compat.ray.calls import Argument
 from swarm.compat.ray.exceptions import (
@@ -22,13 +21,11 @@ from swarm.compat.ray.exceptions import (
     unsupported,
 )
 from swarm.compat.ray.hosts import METHOD_OPTIONS_NAME, SPECIAL_METHODS, AsyncHost, Host
-from swarm.compat.ray.local_futures import LocalFuture
 from swarm.compat.ray.object_ref import ObjectRef
 from swarm.compat.ray.options import ACTOR_OPTIONS, METHOD_OPTIONS, checked, returns_of
 from swarm.compat.ray.remote_function import defer, returned
 from swarm.compat.ray.scheduling import Request
-from swarm.core.errors import SerializationError, SwarmError
-from swarm.wire.processes import RESTARTS_MAX
+from swarm.errors import NameTaken, NoCapacity, SerializationError, SwarmError, UnknownActor
 
 if TYPE_CHECKING:
     import swarm
@@ -160,7 +157,7 @@ def _methods_of(kind: type, own: Mapping[str, Any]) -> tuple[Methods, bool]:
 def _lifetime(scope: session.Scope, own: Mapping[str, Any]) -> dict[str, Any]:
     """Return swarm's options for an actor's name, restarts, concurrency and end."""
     chosen = {key: own[key] for key in ("name", "get_if_exists", "max_concurrency") if key in own}
-    chosen["max_restarts"] = min(own.get("max_restarts", 0), RESTARTS_MAX)
+    chosen["max_restarts"] = min(own.get("max_restarts", 0), RETRIES_MAX)
     return chosen | ({"detached": True} if own.get("lifetime") == "detached" else {"owner": scope.owner()})
 
 
@@ -313,14 +310,14 @@ def _awaited(value: object) -> object:
 
 def _split(future: Future[Any], count: int) -> list[Future[Any]]:
     """Return a future for each value in the result of a call."""
-    parts = [LocalFuture() for _ in range(count)]
+    parts = [SettableFuture[Any]() for _ in range(count)]
 
     def settle(_done: object) -> None:
         for index, part in enumerate(parts):
             try:
-                part.succeed(future.result()[index])
+                part.set_result(future.result()[index])
             except Exception as error:
-                part.fail(error)
+                part.set_exception(error)
 
     future.add_done_callback(settle)
     return list(parts)

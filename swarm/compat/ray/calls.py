@@ -11,11 +11,11 @@ from collections.abc import Callable, Iterable, Iterator
 from types import GeneratorType
 from typing import Any, NamedTuple, final
 
+from swarm import this_task
 from swarm.compat.ray import session
 from swarm.compat.ray.exceptions import RayTaskError
 from swarm.compat.ray.object_ref import DynamicObjectRefGenerator, Failed, ObjectRef, unless_failed
 from swarm.compat.ray.objects import put
-from swarm.exec.runtime.this_task import this_task
 
 
 @final

@@ -8,10 +8,8 @@ import functools
 import re
 from typing import Any, Final, cast
 
-from swarm.client.errors import Refused
-from swarm.client.jobs.task_errors import blank_error
-from swarm.client.processes.errors import ActorDied
-from swarm.core.errors import AttemptsExhausted, SwarmError, TaskCancelled, TaskFailed
+from swarm.adapter import blank_error
+from swarm.errors import ActorDied, AttemptsExhausted, Refused, SwarmError, TaskCancelled, TaskFailed
 
 _OWN_FRAMES: Final = re.compile(r'  File ".*compat.ray.\w+\.py", line .*\n(    .*\n)*')
 

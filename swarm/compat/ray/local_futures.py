@@ -1,69 +1,18 @@
-"""Futures that this process settles itself. They are swarm's, so an actor's calls can wait for them."""
+"""The future of a task that is not submitted yet. It is swarm's, so an actor's calls can wait for it."""
 
 from __future__ import annotations
 
 import concurrent.futures
 import contextlib
-import os
-from collections.abc import Callable
-from typing import Any, Final, cast, final
+from typing import Any, Final, final
 
-from swarm.client.callback_thread import CallbackThread
-from swarm.client.jobs.futures import Future, FutureJob
-from swarm.client.jobs.task_errors import with_cause
-from swarm.core.errors import SwarmError, TaskCancelled, TaskFailed
-from swarm.serialization.serialize import dump_value
-from swarm.wire.facts import Output
-from swarm.wire.messages import ENCODING_RAW
+from swarm import Future
+from swarm.adapter import SettableFuture
+from swarm.errors import TaskCancelled
 
 
 @final
-class _NoJob:
-    """The part of a job that such futures use."""
-
-    def __init__(self) -> None:
-        self.callbacks = CallbackThread()
-
-    def drop(self, _task: int) -> None:
-        pass
-
-    cancel_task = drop
-
-    def call_back(self, function: Callable[[], object], is_later: bool = False) -> None:
-        self.callbacks.put(function)
-
-    def task_name(self, _task: int) -> str:
-        return "the task"
-
-    def reason_text(self) -> str:
-        return "it waits for other tasks"
-
-
-_NO_JOB: Final = _NoJob()
-if hasattr(os, "register_at_fork"):
-    os.register_at_fork(after_in_child=lambda: setattr(_NO_JOB, "callbacks", CallbackThread()))
-
-
-class LocalFuture(Future[Any]):
-    """The future of a generator's item, or of one value in a call's result."""
-
-    def __init__(self) -> None:
-        super().__init__(cast(FutureJob, _NO_JOB), 0)
-
-    def succeed(self, value: object) -> None:
-        """End with a value."""
-        data, encoding, _ = dump_value(value)
-        self.settle(Output(b"", 0, encoding, data))  # with a size, its bytes would go once read
-
-    def fail(self, error: BaseException) -> None:
-        """End with an error."""
-        if not isinstance(error, SwarmError):
-            error = with_cause(TaskFailed(str(error)), error)
-        self.settle(error)
-
-
-@final
-class Deferred(LocalFuture):
+class Deferred(SettableFuture[Any]):
     """The future of a task that is submitted only once its inputs from other jobs are there.
 
     Attributes:
@@ -81,13 +30,20 @@ class Deferred(LocalFuture):
         except concurrent.futures.InvalidStateError:  # it was cancelled meanwhile
             future.cancel()
             return
-        future.add_done_callback(lambda _: self.settle(future.failure() or Output(b"", 0, ENCODING_RAW, b"")))
+        future.add_done_callback(self._on_done)
+
+    def _on_done(self, future: Future[Any]) -> None:
+        error = future.failure()
+        if error is None:
+            self.set_result(b"")
+        else:
+            self.set_exception(error)
 
     def fail(self, error: BaseException) -> None:
         """End without a task, unless there is one already."""
         with contextlib.suppress(concurrent.futures.InvalidStateError):
             self.submitted.set_exception(error)
-            super().fail(error)
+            self.set_exception(error)
 
     def cancel(self) -> bool:
         """Keep the task from being submitted; return False if it has been."""

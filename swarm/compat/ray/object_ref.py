@@ -10,18 +10,17 @@ import weakref
 from collections.abc import Generator, Iterator
 from typing import TYPE_CHECKING, Any, Final, Generic, Self, TypeVar, cast, final
 
-from swarm.client.jobs.futures import Future
+from swarm import Future
+from swarm.adapter import SettableFuture, load_result, release_slot
 from swarm.compat.ray import session
 from swarm.compat.ray.exceptions import RayTaskError, translated
-from swarm.compat.ray.local_futures import Deferred, LocalFuture
-from swarm.core.errors import SwarmError
-from swarm.exec.runtime.progress_reporting import step_aside
-from swarm.serialization.serialize import load_value
+from swarm.compat.ray.local_futures import Deferred
+from swarm.errors import SwarmError
 
 if TYPE_CHECKING:
     import asyncio
 
-    from swarm.client.specs.shared_future import SharedFuture
+    from swarm.adapter import SharedFuture
 
 T = TypeVar("T")
 
@@ -84,7 +83,7 @@ class ObjectRef(Generic[T]):
             except SwarmError as error:
                 raise translated(error) from None
             self._data = data if len(data[0]) <= KEPT_BYTES_MAX else None
-        return cast(T, unless_failed(load_value(*data)))
+        return cast(T, unless_failed(load_result(*data)))
 
     def cancel(self) -> None:
         """Cancel its task, and those that need it."""
@@ -162,7 +161,7 @@ def _under_asyncio(future: concurrent.futures.Future[T]) -> asyncio.Future[T]:
     import asyncio  # it is loaded already
 
     if not future.done():
-        step_aside()
+        release_slot()
     return asyncio.wrap_future(future)
 
 
@@ -175,7 +174,7 @@ class ObjectRefGenerator:
 
     def __init__(self, ref: ObjectRef[Any]) -> None:
         self.ref: Final = ref
-        self._items: dict[int, LocalFuture] = {}
+        self._items: dict[int, SettableFuture[Any]] = {}
         self._taken = 0
         threading.Thread(target=_pump, args=(ref, self._items), name="ray generator", daemon=True).start()
 
@@ -221,21 +220,21 @@ class ObjectRefGenerator:
         raise TypeError("an ObjectRefGenerator cannot be serialized; pass the references that it yields")
 
 
-def _slot(items: dict[int, LocalFuture], number: int) -> LocalFuture:
-    return items.setdefault(number, LocalFuture())
+def _slot(items: dict[int, SettableFuture[Any]], number: int) -> SettableFuture[Any]:
+    return items.setdefault(number, SettableFuture())
 
 
-def _pump(ref: ObjectRef[Any], items: dict[int, LocalFuture]) -> None:
+def _pump(ref: ObjectRef[Any], items: dict[int, SettableFuture[Any]]) -> None:
     numbers = itertools.count()
     try:
         source = ref.source()
         future = source.submitted.result() if isinstance(source, Deferred) else source
         for item in future.stream():
-            _slot(items, next(numbers)).succeed(item)
+            _slot(items, next(numbers)).set_result(item)
     except Exception as error:
-        _slot(items, next(numbers)).fail(error)
+        _slot(items, next(numbers)).set_exception(error)
     items[_END] = _slot(items, next(numbers))
-    items[_END].succeed(None)
+    items[_END].set_result(None)
 
 
 @final

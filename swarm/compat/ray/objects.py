@@ -8,12 +8,11 @@ import itertools
 from collections.abc import Sequence
 from typing import Any, TypeVar
 
+from swarm.adapter import release_slot, result_size
 from swarm.compat.ray import session
 from swarm.compat.ray.exceptions import GetTimeoutError, unsupported
 from swarm.compat.ray.object_ref import KEPT_BYTES_MAX, ObjectRef, ObjectRefGenerator
-from swarm.core.errors import SerializationError
-from swarm.exec.runtime.progress_reporting import step_aside
-from swarm.wire.facts import Output
+from swarm.errors import SerializationError
 
 T = TypeVar("T")
 W = TypeVar("W", bound=ObjectRef[Any] | ObjectRefGenerator)
@@ -32,8 +31,7 @@ def put(value: T) -> ObjectRef[T]:
         future = scope.job().put(value)
     except SerializationError as error:
         raise TypeError(f"Could not serialize the value: {error}") from error
-    stored = future.outcome()
-    if isinstance(stored, Output) and stored.size > KEPT_BYTES_MAX:
+    if result_size(future) > KEPT_BYTES_MAX:
         scope.job().flush()
         future.unload()
     scope.note(future)
@@ -73,7 +71,7 @@ def get(object_refs: Any, *, timeout: float | None = None) -> Any:
     ]
     if pending:
         if timeout != 0:
-            step_aside()
+            release_slot()
         _, left = concurrent.futures.wait(pending, timeout, concurrent.futures.FIRST_EXCEPTION)
         if left:
             for ref in refs:
@@ -121,7 +119,7 @@ def wait(
         )
     futures = [ref.source() for ref in ray_waitables]
     if timeout != 0 and sum([future.done() for future in futures]) < num_returns:
-        step_aside()
+        release_slot()
         with contextlib.suppress(TimeoutError):
             list(itertools.islice(concurrent.futures.as_completed(futures, timeout), num_returns))
     ready: list[W] = []

@@ -14,14 +14,12 @@ import time
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, Final, final
 
-from swarm.client.processes.errors import ChannelError, NameTaken, NoCapacity, UnknownActor
-from swarm.client.stderr import say
 from swarm.compat.ray import cluster, session
 from swarm.compat.ray.exceptions import RayActorError, TaskPlacementGroupRemoved, unsupported
 from swarm.compat.ray.object_ref import ObjectRef
 from swarm.compat.ray.objects import wait
 from swarm.compat.ray.options import reservation_of
-from swarm.exec.ipc.variables import CUDA_VARIABLE
+from swarm.errors import ChannelError, NameTaken, NoCapacity, UnknownActor
 
 if TYPE_CHECKING:
     from swarm import processes
@@ -263,7 +261,7 @@ class Reservation:
                 continue
             if not is_told:
                 is_told = True
-                say(
+                session.say(
                     f"the placement group is pending: "
                     f"{bundles} do not fit as {strategy} on {len(free)} nodes\n"
                 )
@@ -295,7 +293,7 @@ def bundle_of_placement_group() -> None:
     """Hold a bundle's resources, after telling the group which GPUs they are."""
     from swarm.processes import Sender, parent_pid
 
-    Sender(parent_pid()).send({CUDA_VARIABLE: os.environ.get(CUDA_VARIABLE, "")})
+    Sender(parent_pid()).send({session.CUDA_VARIABLE: os.environ.get(session.CUDA_VARIABLE, "")})
     threading.Event().wait()
 
 

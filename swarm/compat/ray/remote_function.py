@@ -10,10 +10,8 @@ import threading
 from collections.abc import Callable, Mapping
 from typing import Any, Final, NoReturn, final
 
-from swarm.client.jobs.futures import Future
-from swarm.client.specs.options import RETRIES_MAX
-from swarm.client.specs.signatures import check_call
-from swarm.client.tasks import task_of
+from swarm import Future
+from swarm.adapter import RETRIES_MAX, check_call, task_of
 from swarm.compat.ray import session
 from swarm.compat.ray.calls import Argument, Manner, run_generator_task, run_task
 from swarm.compat.ray.exceptions import TaskPlacementGroupRemoved, TaskUnschedulableError, unsupported
@@ -22,7 +20,7 @@ from swarm.compat.ray.object_ref import ObjectRef, ObjectRefGenerator
 from swarm.compat.ray.objects import put
 from swarm.compat.ray.options import TASK_OPTIONS, checked, retried_errors, returns_of
 from swarm.compat.ray.scheduling import Request
-from swarm.core.errors import SerializationError
+from swarm.errors import SerializationError
 
 DEFAULT_RETRIES: Final = 3
 _IMMUTABLE: Final = (type(None), bool, int, float, str, bytes, ObjectRef)

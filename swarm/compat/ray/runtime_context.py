@@ -10,7 +10,6 @@ from swarm.compat.ray import cluster, session
 from swarm.compat.ray.actor import ActorHandle
 from swarm.compat.ray.exceptions import unsupported
 from swarm.compat.ray.runtime_env import RuntimeEnv
-from swarm.exec.ipc.variables import CUDA_VARIABLE
 
 
 @final
@@ -107,6 +106,6 @@ def get_gpu_ids() -> list[Any]:
         return []
     return [
         int(word) if word.isdecimal() else word
-        for word in os.environ.get(CUDA_VARIABLE, "").split(",")
+        for word in os.environ.get(session.CUDA_VARIABLE, "").split(",")
         if word
     ]

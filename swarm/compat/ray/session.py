@@ -18,16 +18,16 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, final
 
 import swarm
-from swarm.client.stderr import say
+from swarm import adapter
 from swarm.compat.ray.alias import Installer, is_installed
 from swarm.compat.ray.exceptions import unsupported
 from swarm.compat.ray.runtime_env import environment_of, merged
-from swarm.core.errors import ConnectFailed, LocalProtocolError, SwarmError
-from swarm.wire.processes import LIVING
+from swarm.errors import ConnectFailed, LocalProtocolError, SwarmError
 
 if TYPE_CHECKING:
-    from swarm.client.jobs.open_job import OpenJob
+    from swarm.adapter import OpenJob
 
+CUDA_VARIABLE: Final = "CUDA_VISIBLE_DEVICES"
 _WITHOUT_EFFECT: Final = (
     "object_store_",
     "include_dashboard",
@@ -126,10 +126,8 @@ class Scope:
         """End a task's run. References that are alive may be in its result, so they keep the job open."""
         if self._job is None:
             return
-        from swarm.client.jobs.shared_futures import travels_whole
-
         with contextlib.suppress(SwarmError):  # the job was cancelled, or the mesh is gone
-            if self.is_needed or not all(map(travels_whole, list(self._futures))):
+            if self.is_needed or not all(map(adapter.is_self_contained, list(self._futures))):
                 self._job.flush()
             else:
                 job, self._job = self._job, None
@@ -188,16 +186,21 @@ def mesh() -> swarm.Mesh:
     shows_output = scope().context.shows_output
     with _lock:
         if _state.mesh is None:
-            _state.mesh = swarm.connect()
-            _state.mesh.is_private = True  # later tasks of this executor may be of other programs
+            _state.mesh = adapter.make_private(swarm.connect())  # later tasks here may be of other programs
         if scope().kind != "driver":
             _state.mesh.shows_output = shows_output
         return _state.mesh
 
 
+def say(text: str) -> None:
+    """Write to standard error, if there is one."""
+    with contextlib.suppress(AttributeError, OSError, ValueError):
+        sys.stderr.write(text)
+
+
 def living_processes() -> list[dict[str, Any]]:
     """Return the rows of the mesh's processes and actors that have not ended."""
-    return [row for row in mesh().processes() if row["state"] in LIVING]
+    return [row for row in mesh().processes() if row["state"] in adapter.LIVING_STATES]
 
 
 def enter(context: Context, kind: str) -> Scope:
@@ -288,23 +291,18 @@ def _open(
     address: str | None, node: dict[str, Any], environment: dict[str, Any], output: bool
 ) -> tuple[swarm.Mesh, bool, str]:
     """Return the mesh for a driver, whether it was opened for it, and `Context.folder`."""
-    from swarm.client.connection.locate import find_reach  # executors do without the client if they can
-    from swarm.client.mesh import current_mesh
-
     if address and "://" in address:
         raise unsupported(f"the Ray Client address {address!r}", "run `swarm login` and call ray.init()")
     if address in (None, "auto"):
         with contextlib.suppress(LocalProtocolError):
-            return current_mesh(), False, ""
-    is_known = False
+            return adapter.current_mesh(), False, ""
     try:
         if address != "local":
-            is_known = bool(find_reach())
             target = "" if address in (None, "auto") else str(address)
             return swarm.connect(target, environment=environment, output=output), True, ""
     except ConnectFailed as error:
         if address is not None:
             raise ConnectionError(str(error)) from None
-        if is_known:
+        if adapter.is_mesh_known():
             say(f"swarm: running on this machine only, because {error}\n")
     return swarm.local(1, **node, environment=environment, output=output), True, str(Path.cwd())

@@ -13,6 +13,7 @@ from collections.abc import Iterable
 from typing import TYPE_CHECKING, Any, Final
 
 import swarm
+from swarm.adapter import find_node
 from swarm.compat.rain.client.rpc import TaskState
 from swarm.compat.rain.client.session import Item, Session, task_state, update_items
 from swarm.compat.rain.cluster.event_log import EventLog
@@ -22,11 +23,10 @@ from swarm.compat.rain.sessions.attached import AttachedRun
 from swarm.compat.rain.sessions.others import placed_tasks
 from swarm.compat.rain.sessions.own import OwnRun
 from swarm.compat.rain.sessions.run import Run
-from swarm.core.errors import SwarmError
-from swarm.home.rain_registry import find_node
+from swarm.errors import SwarmError
 
 if TYPE_CHECKING:
-    from swarm.client.mesh import Mesh
+    from swarm import Mesh
 
 _SESSION_ID_MAX: Final = 2**31 - 1
 """External executors hold it in 32 bits."""

@@ -7,6 +7,7 @@ import os
 from pathlib import Path
 from typing import Any
 
+from swarm.adapter import Reference
 from swarm.compat.rain.client.active import SessionLike, get_active_session
 from swarm.compat.rain.client.rpc import DataObjectState
 from swarm.compat.rain.model import directories
@@ -17,7 +18,6 @@ from swarm.compat.rain.model.data_type import DataType
 from swarm.compat.rain.model.errors import RainException
 from swarm.compat.rain.model.ids import ID
 from swarm.compat.rain.model.labeled_list import LabeledList
-from swarm.serialization.serialize import Reference
 
 
 class Producer(Reference):

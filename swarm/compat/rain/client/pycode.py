@@ -9,14 +9,14 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final, overload
 
+from swarm.adapter import Reference, dump_argument, dump_function
 from swarm.compat.rain.client.active import SessionLike, get_active_session
 from swarm.compat.rain.client.data import DataObject, to_dataobj
 from swarm.compat.rain.client.input import Input, InputBase
 from swarm.compat.rain.client.output import Output, OutputBase, to_output
 from swarm.compat.rain.client.task import Task
 from swarm.compat.rain.model.errors import RainException, RainWarning
-from swarm.core.errors import SerializationError
-from swarm.serialization.serialize import PYTHON_VERSION, Reference, dump_call, dump_function, prepare
+from swarm.errors import SerializationError
 
 PICKLE_ARG_SIZE_LIMIT: Final = 256 * 1024
 PICKLE_ARG_TIME_LIMIT: Final = 1.0
@@ -110,8 +110,8 @@ class Remote:
         name = None if "name" in signature.parameters else kwargs.pop("name", None)
         signature.bind(None, *args, **kwargs)
         wanted = self._refined_outputs(output, outputs)
-        code, sourceless = session._functions.get(self.fn) or self._ship(session)
-        call = _Arguments(code, sourceless, self._auto_load)
+        code, python = session._functions.get(self.fn) or self._ship(session)
+        call = _Arguments(code, python, self._auto_load)
         parameters = list(signature.parameters.values())
         positional = [each for each in parameters if each.kind <= each.VAR_POSITIONAL]
         packed_args = []
@@ -137,7 +137,7 @@ class Remote:
             name=self.default_name if name is None else name,
             resources=self.resources,
         )
-        task._python = PYTHON_VERSION if call.sourceless else ""
+        task._python = call.python
         task._is_generator, task._streams = self._is_generator, tuple(call.streams)
         return task
 
@@ -147,17 +147,16 @@ class Remote:
 
     def _ship(self, session: SessionLike) -> tuple[DataObject, str]:
         """Make the function a constant of a session, which all its tasks there share."""
-        prepare()  # so that loading the pickler does not count as the time of an argument
         try:
-            data, sourceless = dump_function(self.fn)
+            data, python = dump_function(self.fn)
         except SerializationError as error:
             raise RainException(str(error).replace("a future", "a task or a data object")) from error
         _check_size(data, self.fn.__name__)
         code = DataObject(self.fn.__name__, session, content_type="cloudpickle")
         code._data = data
         code.keep()
-        session._functions[self.fn] = code, sourceless
-        return code, sourceless
+        session._functions[self.fn] = code, python
+        return code, python
 
     def _refined_outputs(self, output: object, outputs: Any) -> list[OutputBase]:
         if output is not None and outputs is not None:
@@ -178,9 +177,9 @@ class Remote:
 class _Arguments:
     """Pickles the arguments of one call, and collects the data objects in them."""
 
-    def __init__(self, code: DataObject, sourceless: str, auto_load: bool) -> None:
+    def __init__(self, code: DataObject, python: str, auto_load: bool) -> None:
         self.inputs: list[tuple[str | None, DataObject]] = [(None, code)]
-        self.sourceless = sourceless
+        self.python = python
         self.streams: list[int] = []
         self._auto_load = auto_load
 
@@ -192,7 +191,7 @@ class _Arguments:
 
         started = time.thread_time()
         try:
-            data, sourceless = dump_call((value,), {}, input_of)
+            data, python = dump_argument(value, input_of)
         except SerializationError as error:
             raise RainException(f"the argument {name} cannot be pickled: {error}") from error
         _check_size(data, name)
@@ -204,7 +203,7 @@ class _Arguments:
         self.inputs += [
             (sys.intern(f"{name}{{{number}}}"), to_dataobj(item)) for number, item in enumerate(found)
         ]
-        self.sourceless = self.sourceless or sourceless
+        self.python = self.python or python
         wish = specification or _PLAIN
         load = self._auto_load if wish.load is None else wish.load
         packed = {"pickle": base64.b64encode(data).decode(), "load": load, "content_type": wish.content_type}

@@ -4,18 +4,19 @@ from __future__ import annotations
 
 import base64
 import os
+import pickle
 import traceback
 from collections.abc import Callable, Mapping, Sequence
 from types import GeneratorType
 from typing import Any, Final
 
+from swarm.adapter import load_argument
 from swarm.compat.rain.executor.context import Context
 from swarm.compat.rain.executor.streams import write_chunks
 from swarm.compat.rain.model.content_type import encode_value, merge_content_types, refinement
 from swarm.compat.rain.model.data_instance import DataInstance
 from swarm.compat.rain.model.errors import RainException, TaskFailure
 from swarm.compat.rain.model.ids import ID
-from swarm.serialization.serialize import load_call, load_function
 
 CACHED_MAX: Final = 32
 
@@ -48,7 +49,7 @@ def run_function(ctx: Context, inputs: list[DataInstance]) -> list[DataInstance]
 
 
 def _function(key: ID, code: DataInstance) -> Callable[..., Any]:
-    _functions[key] = function = _functions.pop(key, None) or load_function(code.get_bytes())
+    _functions[key] = function = _functions.pop(key, None) or pickle.loads(code.get_bytes())
     if len(_functions) > CACHED_MAX:
         del _functions[next(iter(_functions))]
     return function
@@ -68,7 +69,7 @@ def _argument(ctx: Context, packed: dict[str, Any], inputs: list[DataInstance]) 
             given.info.content_type = refinement(merged, given.info.content_type) or merged
         return given.load() if packed["load"] else given
 
-    return load_call(base64.b64decode(packed["pickle"]), load_input)[0][0]
+    return load_argument(base64.b64decode(packed["pickle"]), load_input)
 
 
 def _values(ctx: Context, result: Any) -> Sequence[Any]:

@@ -17,6 +17,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
+from swarm import stage
 from swarm.compat.rain.executor.builtin import HANDLERS, Handler
 from swarm.compat.rain.executor.context import Context
 from swarm.compat.rain.executor.functions import run_function
@@ -27,12 +28,12 @@ from swarm.compat.rain.model.content_type import refinement
 from swarm.compat.rain.model.data_instance import DataInstance
 from swarm.compat.rain.model.data_type import DataType
 from swarm.compat.rain.model.errors import RainException, TaskFailure
-from swarm.exec.runtime.staging import Staged, stage
-from swarm.wire.messages import INLINE_SIZE_MAX
 
 if TYPE_CHECKING:
-    from swarm.client.specs.shared_future import SharedFuture
+    from swarm.adapter import SharedFuture
 
+SMALL_BYTES_MAX: Final = 64 * 1024
+"""A larger output stays a file."""
 EXECUTOR_TAG: Final = "rain="
 """A governor has this tag with the name of each of its external executors."""
 
@@ -152,10 +153,10 @@ def _content(ctx: Context, made: DataInstance, spec: ObjectSpec) -> bytes | Path
         folder, path = path, ctx._new_path()
         with path.open("wb") as archive:
             directories.pack(folder, archive)
-    return path.read_bytes() if path.stat().st_size <= INLINE_SIZE_MAX else path.resolve()
+    return path.read_bytes() if path.stat().st_size <= SMALL_BYTES_MAX else path.resolve()
 
 
-def _staged(path: Path, number: int, scratch: Path) -> Staged:
+def _staged(path: Path, number: int, scratch: Path) -> object:
     """Bring a file into the directory of the swarm task; one that is not the task's own is copied."""
     target = Path(f"output-{number}")
     if path.is_relative_to(scratch) and os.access(path.parent, os.W_OK):

@@ -12,15 +12,14 @@ from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING
 
 import swarm
+from swarm.adapter import emit_item
 from swarm.compat.rain.executor.context import Context
 from swarm.compat.rain.model.data_instance import DataInstance
 from swarm.compat.rain.model.data_type import DataType
 from swarm.compat.rain.model.errors import RainException
-from swarm.exec.runtime.progress_reporting import tell_item
-from swarm.wire.messages import ENCODING_RAW
 
 if TYPE_CHECKING:
-    from swarm.client.specs.shared_future import SharedFuture
+    from swarm.adapter import SharedFuture
 
 
 def write_chunks(ctx: Context, chunks: Iterable[object]) -> DataInstance:
@@ -37,7 +36,7 @@ def write_chunks(ctx: Context, chunks: Iterable[object]) -> DataInstance:
             data = chunk.encode() if isinstance(chunk, str) else bytes(chunk)
             ctx._chunk_sizes.append(file.write(data))
             if ctx._is_live:
-                tell_item(number, ENCODING_RAW, data)
+                emit_item(number, data)
     return DataInstance(DataType.BLOB, path=path)
 
 

@@ -7,8 +7,8 @@ import stat
 from pathlib import Path
 from typing import IO, TYPE_CHECKING
 
+from swarm.adapter import unpack_directory
 from swarm.compat.rain.model.errors import RainException
-from swarm.serialization.directories import unpack_directory
 
 if TYPE_CHECKING:
     import tarfile

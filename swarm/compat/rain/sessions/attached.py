@@ -6,14 +6,14 @@ import json
 import threading
 from typing import TYPE_CHECKING, Any, final
 
+from swarm.adapter import fetch_result
 from swarm.compat.rain.cluster.event_log import EventLog
 from swarm.compat.rain.model.errors import RainException
 from swarm.compat.rain.sessions.own import MANIFEST, job_suffix
 from swarm.compat.rain.sessions.run import DataObject, End, Run, Task
-from swarm.core.ids import JOB_ID_SIZE, parse_short
 
 if TYPE_CHECKING:
-    from swarm.client.mesh import Mesh
+    from swarm import Mesh
 
 
 @final
@@ -79,4 +79,4 @@ class AttachedRun(Run):
         return ""
 
     def _output(self, number: int, output: int) -> bytes:
-        return self._mesh.fetch_output(parse_short(self._job_id, JOB_ID_SIZE), number, output)[0]
+        return fetch_result(self._mesh, self._job_id, number, output)[0]

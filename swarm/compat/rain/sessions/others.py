@@ -8,12 +8,12 @@ import pickletools
 from collections.abc import Collection, Iterator
 from typing import TYPE_CHECKING, NamedTuple
 
-from swarm.client.errors import Refused
 from swarm.compat.rain.model.attributes import TaskSpec
 from swarm.compat.rain.sessions.own import session_of_job
+from swarm.errors import Refused
 
 if TYPE_CHECKING:
-    from swarm.client.mesh import Mesh
+    from swarm import Mesh
 
 
 class Placed(NamedTuple):

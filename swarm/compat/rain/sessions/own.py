@@ -17,22 +17,18 @@ import re
 import threading
 import time
 from collections import Counter, deque
-from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Final, final
 
 import swarm
-from swarm.client.jobs.events import ItemFeed
-from swarm.client.specs.tasks import call_of, split_options
+from swarm.adapter import on_first_item, task_of
 from swarm.compat.rain.cluster.event_log import EventLog
 from swarm.compat.rain.executor.runner import EXECUTOR_TAG, run_task
 from swarm.compat.rain.model.errors import RainException, TaskFailure
 from swarm.compat.rain.sessions.run import DataObject, End, Run, Task
-from swarm.core.errors import AttemptsExhausted, ConfigError, SwarmError, TaskFailed
-from swarm.serialization.serialize import FileOf
+from swarm.errors import AttemptsExhausted, ConfigError, SwarmError, TaskFailed
 
 if TYPE_CHECKING:
-    from swarm.client.jobs.futures import Future
-    from swarm.client.mesh import Mesh
+    from swarm import Future, Mesh
 
 IN_FLIGHT_MAX: Final = 4000
 """Unfinished tasks that the mesh has at once. Each costs the client 5 kB, so later ones wait in order."""
@@ -82,7 +78,7 @@ class OwnRun(Run):
             for task in tasks:
                 specs = [task.spec, *[item.spec for item in [*task.inputs, *task.outputs]]]
                 json.dumps([task.spec.config, *[spec.user for spec in specs]])
-                split_options(_options(task, self._node_tags))
+                task_of(run_task, (), {}, _options(task, self._node_tags))
         except (TypeError, ValueError, ConfigError) as error:
             raise RainException(f"a task cannot be submitted: {error}") from error
         self._record_submit(tasks, dataobjs)
@@ -110,7 +106,6 @@ class OwnRun(Run):
         with self._sending:
             if dataobj not in self._uses:
                 self._futures.pop(dataobj, None)
-        self._mesh.wake()
 
     def end(self, cancel: bool) -> None:
         self._job.close(cancel)
@@ -172,7 +167,7 @@ class OwnRun(Run):
         }
         sources = [_LIVE if place in live else self._source(given) for place, given in enumerate(task.inputs)]
         arguments = (_description(task), sources, live, task in self._silent)
-        future = self._job.submit(call_of(run_task, arguments, {}, _options(task, self._node_tags)))
+        future = self._job.submit(task_of(run_task, arguments, {}, _options(task, self._node_tags)))
         for given in task.inputs:
             self._uses[given] -= 1
             if not self._uses[given]:
@@ -186,7 +181,7 @@ class OwnRun(Run):
         self._unsent_count -= 1
         self._unsent.extendleft(reversed(self._held.pop(task, ())))
         if task in self._silent:
-            _on_first_item(future, functools.partial(self._on_heard, task))
+            on_first_item(future, functools.partial(self._on_heard, task))
         future.add_done_callback(functools.partial(self._on_done, task))
         return future.task
 
@@ -198,10 +193,10 @@ class OwnRun(Run):
         """Return an input as `run_task` takes it."""
         if dataobj._producer is not None:
             future = self._futures[dataobj]
-            return FileOf(future[dataobj._position + 1], None), future, dataobj._position
+            return swarm.as_file(future[dataobj._position + 1], write=None), future, dataobj._position
         if dataobj not in self._futures:
             self._futures[dataobj] = self._job.put(dataobj._data)
-        return FileOf(self._futures[dataobj], None), None, 0
+        return swarm.as_file(self._futures[dataobj], write=None), None, 0
 
     def _on_done(self, task: Task, future: Future[Any]) -> None:
         if self._error is not None:
@@ -256,19 +251,6 @@ class OwnRun(Run):
         self._futures[future] = future
         with contextlib.suppress(TimeoutError):  # then the mesh has the tasks, whatever happens to the client
             future.result(ACCEPT_TIMEOUT_S)
-
-
-def _on_first_item(future: Future[Any], callback: Callable[[], None]) -> None:
-    """Call back once, when a task has told an item."""
-    waiting = [callback]
-
-    def on_item(_item: object) -> None:
-        if waiting:
-            future.job.call_back(waiting.pop())
-            future.job.close_feed(feed)
-
-    feed = ItemFeed(future.task, on_item)
-    future.job.open_feed(feed)
 
 
 @functools.lru_cache(maxsize=64)

@@ -14,14 +14,13 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
-from swarm.client.errors import Refused
 from swarm.compat.rain.cluster.event_log import EventLog
 from swarm.compat.rain.model.attributes import ObjectInfo, TaskInfo
 from swarm.compat.rain.model.errors import RainException, RainWarning, SessionException, TaskException
-from swarm.core.errors import SwarmError
+from swarm.errors import Refused, SwarmError
 
 if TYPE_CHECKING:
-    from swarm.client.mesh import Mesh
+    from swarm import Mesh
 
 # The classes of `swarm.compat.rain.client`, which imports this package.
 Task = Any

@@ -6,7 +6,7 @@ import copyreg
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
-from swarm.client.jobs import futures
+import swarm
 from swarm.compat.ray import cluster
 from swarm.compat.ray.actor import list_named_actors
 from swarm.compat.ray.exceptions import unsupported
@@ -43,7 +43,7 @@ def as_completed(
 ) -> Iterator[Any]:
     """Yield the values of references, or with `yield_obj_refs` the references, as they become ready."""
     by_future = {ref.source(): ref for ref in refs}
-    for future in futures.as_completed(list(by_future)):
+    for future in swarm.as_completed(list(by_future)):
         ref = by_future.pop(future)
         yield ref if yield_obj_refs else ref.value()
 
