@@ -580,12 +580,11 @@ class Node:
         leads = change.leader == self._me
         if leads and not (self.scheduler.is_leading and change.ballot == self._led_ballot):
             self._led_ballot = change.ballot
-            self.scheduler.lead(change.ballot, now)
+            self.scheduler = self.scheduler.lead(now)
             self._is_scheduler_new = True
-        elif not leads and self.scheduler.is_leading:
-            self.scheduler.follow(now)
-        if not leads and change.leader != NO_NODE:
-            self.scheduler.forget_output()
+        elif not leads:
+            self.scheduler = self.scheduler.follow(change.leader == NO_NODE)
+        self._router.scheduler = self.scheduler
         self._members_changed = True
         self._out.append(leadership_news(change))
         self._router.leader_stream.follow(change.leader, now)

@@ -66,7 +66,7 @@ class Router:
         self._interner: Final = config.interner
         self.gossip: Final = gossip
         self.election: Final = election
-        self.scheduler: Final = scheduler
+        self.scheduler = scheduler
         self.gateway: Final = gateway
         self.counts: Final = counts
         self._own: Final = own

@@ -1,10 +1,13 @@
 """The leader's scheduler: a view over job facts, rebuilt by every new leader, and the orders it gives.
 
-It lives in every node and works only in the one that leads. `lead` starts from nothing: it asks every
-node for its records, facts and inventory (REPORT_WANTED), waits until all that seem alive have
-answered, at most `collect_s`, adopts what runs and what is held, and only then gives orders. `follow`
-forgets everything. Facts that arrive while it collects are held back and taken successes first, so that
-the outcome does not depend on their order.
+Every node has a scheduler, which works only in the one that leads. There is one for each term: `lead` and
+`follow` return the next. A leader starts from nothing: it asks every node for its records, facts and
+inventory (REPORT_WANTED), waits until all that seem alive have answered, at most `collect_s`, adopts what
+runs and what is held, and only then gives orders.
+Its parts share a `swarm.scheduler.term.Term`.
+
+Facts that arrive while it collects are held back and taken successes first, so that the outcome does not
+depend on their order.
 
 Timers: the end of the collection; reports asked again, each time later; retries whose back-off is over;
 ended jobs that expire, or whose records are compared; sessions whose client is gone. Invariants J1 to J5
@@ -18,11 +21,12 @@ K3 No orders are given while collecting, or to a node that has not reported.
 from __future__ import annotations
 
 import math
-from typing import Final
+from collections.abc import Callable
+from typing import Final, TypeAlias
 
 from swarm.core.effects import Effect, Message, Notify
 from swarm.core.errors import DecodeError
-from swarm.core.ids import JOB_ID_SIZE, Ballot, JobId, NodeId, short
+from swarm.core.ids import JOB_ID_SIZE, JobId, NodeId, short
 from swarm.core.timers import Timers
 from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.jobs.checkpoints import propose
@@ -90,6 +94,7 @@ from swarm.scheduler.replication.result_replicas import Results
 from swarm.scheduler.replication.surplus_copies import SurplusCopies
 from swarm.scheduler.replication.task_checkpoints import TaskCheckpoints
 from swarm.scheduler.replication.trimming import Trimming
+from swarm.scheduler.term import Part, Term
 from swarm.scheduler.validation.ledger import Ledger
 from swarm.scheduler.validation.reputation import Reputation
 from swarm.scheduler.validation.validator import Validator
@@ -121,6 +126,9 @@ from swarm.wire.messages import (
 from swarm.wire.processes import META_KEY, PROCESS_OPS
 from swarm.wire.task_checkpoints import checkpoint_row_untrusted
 
+Answer: TypeAlias = tuple[bool, object]
+"""Whether a request succeeded, and its value or its error."""
+
 TIMER_COLLECT: Final = 1
 TIMER_REPORT: Final = 2
 TIMER_DELAYED: Final = 3
@@ -135,6 +143,7 @@ LOSSES_MAX: Final = 10_000
 """So many messages about lost objects are kept while a new leader collects."""
 SILENT_MAX_S: Final = 3.0
 QUESTIONS_MAX: Final = 10_000
+COUNTS: Final = ("malformed", "late", "duplicates", "stale_orders")
 
 
 class Scheduler:
@@ -144,64 +153,98 @@ class Scheduler:
         config: settings.
         node_id: this node.
         records: the facts that this node holds.
+        before: the scheduler of the last term. It hands on only what every node keeps, leader or not.
     """
 
-    def __init__(self, config: SchedulerConfig, node_id: NodeId, records: JobRecords) -> None:
-        self._config = config
+    def __init__(
+        self, config: SchedulerConfig, node_id: NodeId, records: JobRecords, before: Scheduler | None = None
+    ) -> None:
+        self._config: Final = config
         self._me: Final = node_id
-        self._records = records
+        self._records: Final = records
+        self._effects: list[Effect] = before._effects if before else []  # noqa: SLF001
+        self._report_request: int = before._report_request if before else 0  # noqa: SLF001
+        self.counts: dict[str, int] = before.counts if before else dict.fromkeys(COUNTS, 0)
+        self.ledger: Ledger = before.ledger if before else Ledger(self._effects)
+        self.checkpoints: TaskCheckpoints = (
+            before.checkpoints if before else TaskCheckpoints(node_id, config.replicas, self._effects)
+        )
+        self.dispatcher: Dispatcher = Dispatcher(config, before.dispatcher.experience if before else None)
+        self.dispatcher.checkpoints = self.checkpoints.jobs
+
+        term = Term(config, node_id, records, self.dispatcher.workers)
+        self.term: Final = term
+        self.jobs: Final = term.jobs
+        self.names: Final = term.names
+        self._touched: Final = term.touched
+        self.watches: Final = Watches(config.output_bytes_max)
+        self.pending: Final = Pending()
+        self.custody: Final = Custody(term)
+        self.results: Final = Results(term)
+        self.safekeeping: Final = Safekeeping(term)
+        self.quarantine: Final = Quarantine(term)
+        self.archivist: Final = Archivist(term, self.watches)
+        self.lost_clients: Final = LostClients(term)
+        self._stragglers: Final = Stragglers(term, self.dispatcher)
+        self._trimming: Final = Trimming(term)
+        self._surplus: Final = SurplusCopies(term)
+        self._reputation: Final = Reputation(term, self.ledger, self.dispatcher, self.quarantine)
+        self._validator: Final = Validator(term, self.dispatcher, self._reputation)
+        self._logs: Final = LogReplicas(term, self.watches)
+        self._parts: Final[list[Part]] = [
+            self.custody,
+            self.quarantine,
+            self._stragglers,
+            self._validator,
+            self._reputation,
+            self.results,
+            self.safekeeping,
+            self._logs,
+            self.archivist,
+            self._surplus,
+            self._trimming,
+            self.lost_clients,
+        ]
+        self._directory: Final = Directory(config, records, self.names)
         self.is_leading = False
-        self.is_collecting = False
         self._order = 0
-        self._report_request = 0
-        self.jobs: dict[JobId, Job] = {}
-        self.dispatcher = Dispatcher(config)
-        self._stragglers = Stragglers(config, self.dispatcher)
-        self.watches = Watches(config.output_bytes_max)
-        self.names: dict[NodeId, str] = {}
-        self.pending = Pending()
-        self.checkpoints: Final = TaskCheckpoints(node_id, config.replicas)
-        self.custody = Custody(config, node_id, records)
-        self.results = Results(config)
-        self.safekeeping = Safekeeping(config)
-        self._trimming = Trimming(config.replicas)
-        self._surplus = SurplusCopies(config)
-        self.quarantine = Quarantine(config)
-        self.ledger: Final = Ledger()
-        self._reputation = Reputation(self.ledger, self.dispatcher, self.quarantine)
-        self._validator = Validator(config, self.dispatcher, records, self._reputation, self.names)
-        self.lost_clients = LostClients()
-        self._directory = Directory(config, records, self.names)
-        self._logs = LogReplicas(config, records)
-        self.archivist = self._new_archivist()
         self._doubtful: dict[JobId, list[Task]] = {}
         self._questions: list[tuple[NodeId, list[object]]] = []
         self._losses: list[tuple[NodeId, list[object]]] = []
-        self._touched: dict[JobId, bool] = {}
         self._uncompared: dict[JobId, bool] = {}
         self._has_ended = False
-        self._timers = Timers()
-        self._effects: list[Effect] = []
-        self.counts: dict[str, int] = {"malformed": 0, "late": 0, "duplicates": 0, "stale_orders": 0}
+        self._timers: Final = Timers()
 
-    def _new_archivist(self) -> Archivist:
-        return Archivist(
-            self._config, self._me, self._records, self.jobs, self.dispatcher, self.watches, self.names
-        )
+    @property
+    def is_collecting(self) -> bool:
+        """Whether this leader still waits for the reports of the nodes."""
+        return self.term.is_collecting
 
     # Leadership
 
-    def lead(self, ballot: Ballot, now: float) -> None:
-        """Start to lead: collect what all nodes know, then schedule."""
-        self.follow(now)
-        self.is_leading = True
-        self.is_collecting = True
-        self.dispatcher.checkpoints = self.checkpoints.jobs
-        self._timers.set(TIMER_COLLECT, b"", now + self._config.collect_s)
+    def lead(self, now: float) -> Scheduler:
+        """Return the scheduler of a term in which this node leads: it collects what all nodes know first."""
+        after = self.follow()
+        after.is_leading = after.term.is_collecting = True
+        after._timers.set(TIMER_COLLECT, b"", now + self._config.collect_s)  # noqa: SLF001
+        return after
 
-    def follow(self, now: float) -> None:
-        """Stop to lead: forget everything that only a leader needs."""
-        self._forget_all()
+    def follow(self, keeps_output: bool = True) -> Scheduler:
+        """Return the scheduler of a term in which this node does not lead.
+
+        Args:
+            keeps_output: whether to keep what tasks printed. Nobody else may have it, and this node may be
+                the next leader. Another leader is told it by the nodes that ran the tasks.
+        """
+        self.dispatcher.experience.stop_telling()
+        self.ledger.tell([])
+        after = Scheduler(self._config, self._me, self._records, self)
+        after.names.update(self.names)
+        for job_id in self.watches.printed_jobs() if keeps_output else []:
+            if self._records.record(job_id) is not None:
+                after.watches.take_output_of(self.watches, job_id)
+        self.jobs.clear()  # the parts refer to each other, and may wait long for the garbage collector
+        return after
 
     def on_member(
         self, node: NodeId, name: str, facts: dict[str, object], is_present: bool, now: float
@@ -219,9 +262,7 @@ class Scheduler:
             worker = self.dispatcher.update_worker(node, facts)
             worker.is_leader = node == self._me
             if is_new or worker.is_draining or (was_barred and not worker.copies_nothing):
-                self.custody.note_members(now)
-                self.results.note_members(self.jobs, now)
-                self.archivist.note_members(b"", now)
+                self._note_members(now)
             if worker.is_draining:
                 self._touch([key[0] for key, given in worker.given.items() if given.options.is_process])
             if is_new:
@@ -237,10 +278,8 @@ class Scheduler:
     def _ask_report(self, node: NodeId, now: float) -> None:
         self._report_request += 1
         again_at = self.dispatcher.workers[node].ask(self._report_request, now)
-        self.custody.distrust(node, now)
-        self.results.distrust(node)
-        self.safekeeping.distrust(node)
-        self._trimming.distrust(node)
+        for part in self._parts:
+            part.distrust(node, now)
         unended = [job.job for job in self.jobs.values() if not job.verdict]
         self._effects.extend(ask_for_ends(unended, [node], self._me))
         wanted: list[object] = [self._report_request, self._records.many_facts()]
@@ -254,16 +293,17 @@ class Scheduler:
         if worker is None:
             return
         self.pending.drop_node(node)
-        self.quarantine.lose(node)
-        self.archivist.note_members(node, now)
-        self.results.distrust(node)
-        self.safekeeping.distrust(node)
-        self._trimming.distrust(node)
-        self.custody.lose(node, self.jobs, now)
+        for part in self._parts:
+            part.distrust(node, now)
+            part.lose_node(node, now)
         note_death(self.jobs, worker, self._me, now)
         self._touch(give_back_lost(self.jobs, worker))
-        self.results.note_members(self.jobs, now)
+        self._note_members(now)
         self._check_collected(now)
+
+    def _note_members(self, now: float) -> None:
+        for part in self._parts:
+            part.note_members(now)
 
     # Facts
 
@@ -288,12 +328,12 @@ class Scheduler:
         if record is None:
             return
         job = self._job(item.job, now)
-        if item.holding is not None and item.node not in job.records and not self.is_collecting:
-            self._logs.send(item.job, [item.node], self.dispatcher.workers)
+        if item.holding is not None and item.node not in job.records and not self.term.is_collecting:
+            self._logs.send(item.job, [item.node])
         self.custody.take_holder(job, item.node, item.holding, now)
         self._trimming.take_holding(job, item.node, item.holding)
         note_brought(job, item.node)
-        if self.is_collecting and item.holding is not None:
+        if self.term.is_collecting and item.holding is not None:
             numbers = [number for number in item.holding.parts if record.needs_part(number)]
             self.pending.await_parts(item.job, numbers, record.parts)
 
@@ -334,7 +374,7 @@ class Scheduler:
         job = self.jobs.get(job_id)
         if job is not None and not job.may_run(completion.task):
             return
-        if self.is_collecting or job is None or completion.task >= job.task_count:
+        if self.term.is_collecting or job is None or completion.task >= job.task_count:
             self.pending.hold(job_id, completion)
             return
         task = job.tasks.get(completion.task)
@@ -445,7 +485,7 @@ class Scheduler:
             self._surplus.take_kept(kept, self.jobs, self.dispatcher)
         elif kind == OBJECT_LOST:
             self._take_losses(sender, body.take_list(), now)
-        elif kind == TASKS_BESIDE and self.is_collecting:
+        elif kind == TASKS_BESIDE and self.term.is_collecting:
             self._note_found(attempts_untrusted(sender, body, True), now)
         elif kind == TASKS_BESIDE:
             self._note_found(take_beside(self.jobs, self.dispatcher, sender, body), now)
@@ -502,42 +542,60 @@ class Scheduler:
                     self.pending.note_outputs(job_id, completion)
             else:
                 self.counts["duplicates"] += 1
-        if sender == self._me and not self.is_collecting:
+        if sender == self._me and not self.term.is_collecting:
             self.custody.spread_own(completions, self.jobs, self.dispatcher.workers, now)
 
     def _take_question(self, sender: NodeId, body: Body, now: float) -> None:
         request, op = body.take_int(), body.take_text()
         args = body.take_map()
-        if self.is_collecting:
+        if self.term.is_collecting:
             if len(self._questions) < QUESTIONS_MAX:
                 self._questions.append((sender, [request, op, args]))
             return
-        if op in PROCESS_OPS:
-            workers = list(self.dispatcher.workers.values())
-            ok, value = self._directory.answer(sender, op, args, self.jobs, workers, now)
+        asked = Request(sender, request, op, args, now)
+        if op in PROCESS_OPS or not self.archivist.take_question(asked, now):
+            ok, value = _ANSWERS.get(op, Scheduler.answer_query)(self, asked, now)
             self._effects.append(Message(sender, ANSWER, [request, ok, value]))
-            return
-        if self.archivist.take_question(Request(sender, request, op, args, now), now):
-            return
-        tasks = args.get("task")
-        if op == "cancel" and isinstance(tasks, list) and "parts" in args:
-            answer = self._cancel_futures(args, tasks, now)
-            self._effects.append(Message(sender, ANSWER, [request, "needed" in answer, answer]))
-            return
-        refusal = self._take_wish(op, args, now) if op == "cancel" or op in SUSPENDING_OPS else ""
-        if refusal:
-            told: dict[str, object] = {"code": CODE_FAILED, "message": refusal}
-            self._effects.append(Message(sender, ANSWER, [request, False, told]))
-            return
-        if op == "only_on":
-            alone = only_on(args.get("node"), self.jobs, self.dispatcher.workers)
-            self.archivist.add_only_on(args.get("node"), alone)
-            self._effects.append(Message(sender, ANSWER, [request, True, alone]))
-            return
-        if op == "checkpoint":
-            self._effects.append(Message(sender, ANSWER, [request, True, self._propose(args)]))
-            return
-        is_sure = self.dispatcher.has_all_reports()
+
+    def answer_process(self, asked: Request, now: float) -> Answer:
+        """Answer a question about long-lived processes."""
+        workers = list(self.dispatcher.workers.values())
+        return self._directory.answer(asked.node, asked.op, asked.args, self.jobs, workers, now)
+
+    def answer_cancel(self, asked: Request, now: float) -> Answer:
+        """Cancel a job, a task, or the tasks of some futures."""
+        tasks = asked.args.get("task")
+        if not isinstance(tasks, list) or "parts" not in asked.args:
+            return self.answer_wish(asked, now)
+        answer = self._cancel_futures(asked.args, tasks, now)
+        return ("needed" in answer, answer)
+
+    def answer_wish(self, asked: Request, now: float) -> Answer:
+        """Cancel, suspend or continue a job or a task, and answer with its state."""
+        refusal = self._take_wish(asked.op, asked.args, now)
+        return (
+            (False, {"code": CODE_FAILED, "message": refusal}) if refusal else self.answer_query(asked, now)
+        )
+
+    def answer_only_on(self, asked: Request, now: float) -> Answer:
+        """Answer what would be lost if a node left."""
+        alone = only_on(asked.args.get("node"), self.jobs, self.dispatcher.workers)
+        self.archivist.add_only_on(asked.args.get("node"), alone)
+        return (True, alone)
+
+    def answer_checkpoint(self, asked: Request, now: float) -> Answer:
+        """Propose a checkpoint of a session; there is none while a member could not lead a job with one."""
+        # Not under "job": a leader of 0.1.0 then says no, whatever it knows, and the client can tell why.
+        job = find_job(self.jobs, asked.args.get("session"))
+        if not isinstance(job, Job):
+            return (True, {"checkpoint": None, "pause_s": self._config.collect_s})
+        self._touched[job.job] = True
+        is_mixed = any([worker.is_legacy for worker in self.dispatcher.workers.values()])
+        return (True, propose(job, None if is_mixed else asked.args.get("after"), self._config))
+
+    def answer_query(self, asked: Request, now: float) -> Answer:
+        """Answer a question that changes nothing."""
+        op, args, is_sure = asked.op, asked.args, self.dispatcher.has_all_reports()
         ok, value = answer_question(
             self.jobs, self._records, self.watches, self.names, op, args, now, is_sure, self.dispatcher
         )
@@ -547,17 +605,7 @@ class Scheduler:
             job = find_job(self.jobs, args.get("job"))
             assert isinstance(job, Job), "there was an answer about it"
             value["running"] = running_of(job, self.dispatcher.workers, self.names)
-        self._effects.append(Message(sender, ANSWER, [request, ok, value]))
-
-    def _propose(self, args: dict[str, object]) -> dict[str, object]:
-        """Answer "checkpoint"; there is none while a member could not lead a job that has one."""
-        # Not under "job": a leader of 0.1.0 then says no, whatever it knows, and the client can tell why.
-        job = find_job(self.jobs, args.get("session"))
-        if not isinstance(job, Job):
-            return {"checkpoint": None, "pause_s": self._config.collect_s}
-        self._touched[job.job] = True
-        is_mixed = any([worker.is_legacy for worker in self.dispatcher.workers.values()])
-        return propose(job, None if is_mixed else args.get("after"), self._config)
+        return (ok, value)
 
     def _take_watch(self, node: NodeId, job_id: JobId, is_on: bool, now: float) -> None:
         if not is_on:
@@ -575,7 +623,7 @@ class Scheduler:
             self.watches.tell_forgotten(job_id, verdict, node, self._records.archived.why_gone(job_id))
         elif job is None:
             self._effects.extend(ask_for_ends([job_id], list(self.dispatcher.workers), self._me))
-        if not verdict and (job is not None or self.is_collecting):
+        if not verdict and (job is not None or self.term.is_collecting):
             self.watches.owe(job_id, [node])
 
     # Collecting
@@ -593,22 +641,21 @@ class Scheduler:
         self.ledger.send_all(sender)
         self._reputation.want_look(now)
         self.custody.want_spread(now)
-        self.results.note_members(self.jobs, now)
         self._timers.cancel(TIMER_REPORT, sender)
         running = [row.key() for row in attempts]
         self._touch(give_back_missing(self.jobs, self.dispatcher, self.pending, sender, running))
         self._note_found(attempts + copies, now)
-        self.archivist.note_members(b"", now)
-        if not self.is_collecting:
+        self._note_members(now)
+        if not self.term.is_collecting:
             self._ask_about([row.job for row in attempts + copies])
         self._check_collected(now)
 
     def _check_collected(self, now: float) -> None:
-        if self.is_collecting and self.dispatcher.has_all_reports() and not self.pending.awaits_parts():
+        if self.term.is_collecting and self.dispatcher.has_all_reports() and not self.pending.awaits_parts():
             self._end_collection(now)
 
     def _end_collection(self, now: float) -> None:
-        self.is_collecting = False
+        self.term.is_collecting = False
         self._timers.cancel(TIMER_COLLECT, b"")
         self.dispatcher.now = now
         self._ask_about(self.pending.jobs())
@@ -676,11 +723,18 @@ class Scheduler:
 
     def handle_deadline(self, now: float) -> None:
         """Let due timers act."""
-        self._handle_parts_deadline(now)
-        while True:
-            due = self._timers.pop_due(now)
-            if due is None:
-                return
+        for part in self._parts:
+            if part.next_deadline() <= now:
+                part.due_at = math.inf
+                part.handle_deadline(now)
+        if self.dispatcher.experience.due_at <= now:
+            self._effects.extend(self.dispatcher.experience.tell(self.dispatcher.workers, self._me))
+        if self.ledger.due_at <= now:
+            self.ledger.tell([node for node in self.dispatcher.workers if node != self._me])
+        self._handle_timers(now)
+
+    def _handle_timers(self, now: float) -> None:
+        while (due := self._timers.pop_due(now)) is not None:
             kind, subject = due
             if kind == TIMER_COLLECT:
                 self._end_collection(now)
@@ -701,35 +755,9 @@ class Scheduler:
             elif kind == TIMER_SLICE:
                 self._touched[subject] = True
 
-    def _handle_parts_deadline(self, now: float) -> None:
-        if self.custody.next_deadline() <= now:
-            self.custody.handle_deadline(self.jobs, self.dispatcher.workers, self.is_collecting, now)
-        self.quarantine.handle_deadline(self.dispatcher.workers, now)
-        self._stragglers.handle_deadline(now)
-        if self.dispatcher.experience.due_at <= now:
-            self._effects.extend(self.dispatcher.experience.tell(self.dispatcher.workers, self._me))
-        self._handle_validation_deadline(now)
-        if self.results.next_deadline() <= now:
-            self.results.handle_deadline(self.jobs, self.dispatcher.workers, now)
-        self._touch(self.safekeeping.take_due(now))
-        if self._logs.due_at <= now:
-            self._logs.write_all(self.jobs, self.watches, self.dispatcher.workers, now)
-        if self.archivist.due_at <= now:
-            self.archivist.tick(now)
-        if self._surplus.look_at <= now:
-            self._effects.extend(self._surplus.look(self.jobs, self.dispatcher.workers, now))
-
-    def _handle_validation_deadline(self, now: float) -> None:
-        if self._validator.due_at <= now:
-            self._validator.due_at = math.inf  # the next pass serves
-        if self._reputation.due_at <= now and not self.is_collecting:
-            self._reputation.look(now)
-        if self.ledger.due_at <= now:
-            self.ledger.tell([node for node in self.dispatcher.workers if node != self._me])
-
     def _let_go(self, job: Job, now: float) -> None:
         """Have an ended job archived or forgotten."""
-        self._logs.write(job, self.watches, self.dispatcher.workers)
+        self._logs.write(job)
         again_at = self.archivist.let_go(job, now)
         if again_at < math.inf:
             self._timers.set(TIMER_EXPIRE, job.job, again_at)
@@ -748,16 +776,10 @@ class Scheduler:
             self._effects.extend(tell_end(job_id, self._records, self.dispatcher, self._me))
         if job is not None:
             self.dispatcher.forget_job(job)
-            self.safekeeping.forget_job(job)
         self.pending.drop_job(job_id)
         self.checkpoints.drop_ended(job_id, None, self.dispatcher.workers)
-        self.custody.forget_job(job_id)
-        self.results.forget_job(job_id)
-        self._trimming.forget_job(job_id)
-        self.quarantine.forget_job(job_id)
-        self._stragglers.forget_job(job_id)
-        self._validator.forget_job(job_id)
-        self.lost_clients.forget_job(job_id)
+        for part in self._parts:
+            part.forget_job(job_id)
         self._doubtful.pop(job_id, None)
         if not is_archived:
             self.watches.drop_job(job_id)
@@ -770,11 +792,8 @@ class Scheduler:
 
     def run_pass(self, now: float) -> None:
         """Do the heavy work once for all inputs since the last pass (rule R11)."""
-        if (
-            not self.is_leading
-            or self.is_collecting
-            or not (self.jobs or self._touched or self.watches.replays)
-        ):
+        has_work = self.jobs or self._touched or self.watches.replays
+        if not self.is_leading or self.term.is_collecting or not has_work:
             return
         self.dispatcher.now = now
         self._catch_up(now)
@@ -821,7 +840,7 @@ class Scheduler:
                 self.jobs[job_id].is_withheld = False
                 self.jobs[job_id].changed = True
         touched = list(self._touched)
-        self._touched = {}
+        self._touched.clear()
         for job_id in touched:
             job = self.jobs.get(job_id)
             if job is None:
@@ -829,7 +848,7 @@ class Scheduler:
             self.dispatcher.cancel_stopped(job)
             if self._may_end(job, now):
                 self.custody.spread(self.jobs, self.dispatcher.workers, now)
-                self._logs.write(job, self.watches, self.dispatcher.workers)
+                self._logs.write(job)
                 self.archivist.note_end(job, len(self.watches.watchers(job_id)) > 0)
                 keepers = self.custody.new_keepers(job_id)
                 self._effects.extend(finish_job(job, self.dispatcher, self._records, self._me, keepers, now))
@@ -846,58 +865,6 @@ class Scheduler:
                 self._effects.extend(self._trimming.tell(job, self.dispatcher.workers))
         self._make_room(now)
 
-    def _forget_all(self) -> None:
-        """Forget everything that only a leader needs, but not what tasks printed.
-
-        Nobody else may have that, and this node may be the next leader: see `forget_output`.
-        """
-        self.is_leading = False
-        self.is_collecting = False
-        self.jobs = {}
-        self.dispatcher = Dispatcher(self._config, self.dispatcher.experience)
-        self._stragglers = Stragglers(self._config, self.dispatcher)
-        self.dispatcher.experience.stop_telling()
-        before, self.watches = self.watches, Watches(self._config.output_bytes_max)
-        for job_id in before.printed_jobs():
-            if self._records.record(job_id) is not None:
-                self.watches.take_output_of(before, job_id)
-        self.pending = Pending()
-        self.custody = Custody(self._config, self._me, self._records)
-        self.results = Results(self._config)
-        self.safekeeping = Safekeeping(self._config)
-        self._trimming = Trimming(self._config.replicas)
-        self._surplus = SurplusCopies(self._config)
-        self.quarantine = Quarantine(self._config)
-        self.ledger.tell([])
-        self._reputation = Reputation(self.ledger, self.dispatcher, self.quarantine)
-        self._validator = Validator(
-            self._config, self.dispatcher, self._records, self._reputation, self.names
-        )
-        self.lost_clients = LostClients()
-        self._directory = Directory(self._config, self._records, self.names)
-        self._logs = LogReplicas(self._config, self._records)
-        self.archivist = self._new_archivist()
-        self._doubtful = {}
-        self._questions = []
-        self._losses = []
-        self._touched = {}
-        self._uncompared = {}
-        self._has_ended = False
-        self._timers = Timers()
-
-    def forget_output(self) -> None:
-        """Forget what tasks printed: another node leads, and is told it by those that ran them."""
-        assert not self.is_leading, "a leader keeps the output of its jobs"
-        self.watches = Watches(self._config.output_bytes_max)
-
-    def _tidy(self, job: Job, now: float) -> None:
-        """Do a slice of what a job has put off, release unneeded outputs, and pack what has ended."""
-        if (job.backlog or job.sweep_from >= 0) and not self._timers.is_set(TIMER_SLICE, job.job):
-            if work_off(job, self.dispatcher):
-                self._timers.set(TIMER_SLICE, job.job, now + SLICE_PAUSE_S)
-        self.dispatcher.release_idle(job)
-        job.pack_finished()
-
     # Jobs
 
     def _job(self, job_id: JobId, now: float) -> Job:
@@ -906,7 +873,7 @@ class Scheduler:
             self._order += 1
             record = self._records.record(job_id)
             submitted_at = -1.0 if record is None else record.submitted_at
-            if submitted_at < 0 and not self.is_collecting:
+            if submitted_at < 0 and not self.term.is_collecting:
                 submitted_at = now  # A new job of which others keep the record.
             config = self._config
             job = Job(job_id, self._order, submitted_at, config.unpacked_tasks_max, config.slice_tasks)
@@ -1104,12 +1071,12 @@ class Scheduler:
     def _may_end(self, job: Job, now: float) -> bool:
         """Return whether a job gets its verdict now: nothing is left to run, and its results are safe."""
         if job.verdict or not job.is_complete() or self._is_in_doubt(job):
-            self.safekeeping.forget_job(job)
+            self.safekeeping.stop_waiting(job)
             return False
         was_waiting = job.is_safekeeping
         may_end = self.safekeeping.may_end(job, self.dispatcher.workers, now)
         if may_end or not job.is_complete():
-            self.safekeeping.forget_job(job)
+            self.safekeeping.stop_waiting(job)
         elif not was_waiting:
             self.results.note_job(job, now, 0.0)
         return may_end
@@ -1118,7 +1085,7 @@ class Scheduler:
 
     def _take_losses(self, sender: NodeId, rows: list[object], now: float) -> None:
         """Take that a node could not get objects; a new leader knows later who waits for them."""
-        if self.is_collecting:
+        if self.term.is_collecting:
             if len(self._losses) < LOSSES_MAX:
                 self._losses.append((sender, rows))
             return
@@ -1151,7 +1118,7 @@ class Scheduler:
             elif found.node != self._me and found.job not in ended:
                 ended[found.job] = True  # it was away when the job was forgotten
                 self._effects.append(Message(found.node, JOB_FORGET, [[self._records.tombstone(found.job)]]))
-        if not self.is_collecting:
+        if not self.term.is_collecting:
             for job_id in concerned:
                 self._adopt(job_id)
 
@@ -1187,46 +1154,39 @@ class Scheduler:
 
     def next_deadline(self) -> float:
         """Return when `handle_deadline` is wanted next."""
-        first, second = self._timers.next_deadline(), self.custody.next_deadline()
-        if second < first:
-            first = second
-        second = self.results.next_deadline()
-        if second < first:
-            first = second
-        second = self.safekeeping.next_deadline()
-        if second < first:
-            first = second
-        second = min(self.quarantine.next_deadline(), self._surplus.look_at)
-        second = min(second, self._logs.due_at, self.archivist.due_at, self._stragglers.due_at)
-        second = min(second, self.dispatcher.experience.due_at)
-        second = min(second, self._validator.due_at, self.ledger.due_at)
-        second = second if self.is_collecting else min(second, self._reputation.due_at)
-        return second if second < first else first
+        if not self.is_leading:
+            return math.inf
+        first = min(self._timers.next_deadline(), self.dispatcher.experience.due_at, self.ledger.due_at)
+        for part in self._parts:
+            when = part.next_deadline()
+            if when < first:
+                first = when
+        return first
 
     def has_effects(self) -> bool:
         """Return whether `take_effects` would return any."""
-        has_orders = self.dispatcher.has_effects() or self.results.has_effects()
-        has_news = self.watches.has_effects() or self.quarantine.has_effects()
-        has_news = has_news or len(self.checkpoints.effects) > 0
-        has_orders = has_orders or len(self.archivist.effects) + len(self.ledger.effects) > 0
-        return len(self._effects) > 0 or has_orders or has_news or self.safekeeping.has_effects()
+        if len(self._effects) + len(self.term.effects) > 0:
+            return True
+        return self.dispatcher.has_effects() or self.watches.has_effects()
 
     def take_effects(self) -> list[Effect]:
         """Return and clear the effects, oldest first: messages, orders, then what watchers are told."""
-        effects = self._effects
-        self._effects = []
-        effects.extend(self.dispatcher.take_effects())
-        effects.extend(self.results.take_effects())
-        effects.extend(self.safekeeping.take_effects())
-        effects.extend(self.checkpoints.effects)
-        self.checkpoints.effects.clear()
-        effects.extend(self.quarantine.take_effects())
-        effects.extend(self.archivist.effects)
-        self.archivist.effects.clear()
-        effects.extend(self.ledger.effects)
-        self.ledger.effects.clear()
+        effects = self._effects + self.dispatcher.take_effects()
+        effects.extend(self.term.effects)
         effects.extend(self.watches.take_effects())
+        self._effects.clear()
+        self.term.effects.clear()
         return effects
+
+
+_ANSWERS: Final[dict[str, Callable[[Scheduler, Request, float], Answer]]] = {
+    "cancel": Scheduler.answer_cancel,
+    "checkpoint": Scheduler.answer_checkpoint,
+    "only_on": Scheduler.answer_only_on,
+    **dict.fromkeys(SUSPENDING_OPS, Scheduler.answer_wish),
+    **dict.fromkeys(PROCESS_OPS, Scheduler.answer_process),
+}
+"""Who answers which question; `Scheduler.answer_query` has the others."""
 
 
 def _is_vote(task: Task, completion: Completion) -> bool:

@@ -62,7 +62,7 @@ class Dispatcher:
     def __init__(self, config: SchedulerConfig, experience: Experience | None = None) -> None:
         """Make one that starts from what earlier leaders have measured, or from nothing."""
         self._config = config
-        self.workers: dict[NodeId, Worker] = {}
+        self.workers: Final[dict[NodeId, Worker]] = {}
         self.experience: Final = experience or Experience(config)
         self.estimates: Final = self.experience.estimates
         self.planner: Final = Planner(config, self.estimates, self.experience.links)
@@ -90,7 +90,8 @@ class Dispatcher:
         if worker is None:
             worker = Worker(node, facts)
             self.workers[node] = worker
-            self.workers = {key: self.workers[key] for key in sorted(self.workers)}
+            for key in sorted(self.workers):  # in place: the parts of the leader share the dictionary
+                self.workers[key] = self.workers.pop(key)
         else:
             worker.update(facts)
         worker.set_pace(self.estimates.pace(node))

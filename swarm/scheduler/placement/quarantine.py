@@ -19,13 +19,13 @@ from __future__ import annotations
 
 from typing import Final, final
 
-from swarm.core.effects import Effect, Message, Notify
+from swarm.core.effects import Message, Notify
 from swarm.core.ids import JobId, NodeId, short
 from swarm.core.timers import Timers
-from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.jobs.task_states import Task
 from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.placement.workers import Worker
+from swarm.scheduler.term import Part, Term
 from swarm.wire.messages import ERROR_CANCELLED, ERROR_EXECUTOR_DIED, ERROR_NODE, QUARANTINED
 
 FAILURES_MAX: Final = 1000
@@ -35,15 +35,16 @@ _TIMER_PROBE: Final = 1
 
 
 @final
-class Quarantine:
+class Quarantine(Part):
     """Who fails what others do; see the module's text."""
 
-    def __init__(self, config: SchedulerConfig) -> None:
-        self._config: Final = config
+    def __init__(self, term: Term) -> None:
+        super().__init__(term)
+        self._config: Final = term.config
         self._failed: dict[NodeId, dict[tuple[JobId, int], bool]] = {}
         self._pauses_s: dict[NodeId, float] = {}
         self._timers: Final = Timers()
-        self._effects: list[Effect] = []
+        self._effects: Final = term.effects
 
     def on_success(self, job: JobId, task: Task, node: NodeId, dispatcher: Dispatcher, now: float) -> None:
         """Take that an attempt on a node succeeded: that node is well; those that failed it may not be."""
@@ -94,7 +95,7 @@ class Quarantine:
         worker.suspect_pause_s = 0.0
         self._let_out(worker)
 
-    def lose(self, node: NodeId) -> None:
+    def lose_node(self, node: NodeId, now: float) -> None:
         """Take that a node is gone; when it comes back it is another run of it."""
         self._failed.pop(node, None)
         self._pauses_s.pop(node, None)
@@ -141,26 +142,16 @@ class Quarantine:
         }
         self._effects.append(Notify("quarantine", values))
 
-    def handle_deadline(self, workers: dict[NodeId, Worker], now: float) -> None:
+    def handle_deadline(self, now: float) -> None:
         """Let nodes be probed whose pause is over."""
         while True:
             due = self._timers.pop_due(now)
             if due is None:
                 return
-            worker = workers.get(due[1])
+            worker = self.term.workers.get(due[1])
             if worker is not None:
                 worker.is_probed = True
 
     def next_deadline(self) -> float:
         """Return when :meth:`handle_deadline` is wanted next."""
         return self._timers.next_deadline()
-
-    def has_effects(self) -> bool:
-        """Return whether `take_effects` would return any."""
-        return len(self._effects) > 0
-
-    def take_effects(self) -> list[Effect]:
-        """Return and clear what nodes and the log are told, oldest first."""
-        effects = self._effects
-        self._effects = []
-        return effects

@@ -6,7 +6,6 @@ The first run of such a task is given out like any other task. From then on the 
 
 from __future__ import annotations
 
-from abc import ABC, abstractmethod
 from typing import Final, final
 
 from swarm.core.ids import JobId, NodeId, borrowed_output
@@ -17,6 +16,7 @@ from swarm.scheduler.jobs.tally import Tally, Vote
 from swarm.scheduler.jobs.task_states import Task
 from swarm.scheduler.placement.node_choice import is_within_reach, make_assignment
 from swarm.scheduler.placement.workers import Worker
+from swarm.scheduler.term import Part
 from swarm.wire.codec import pack
 from swarm.wire.job_part import TaskOptions
 from swarm.wire.messages import KIND_COMPARISON
@@ -27,12 +27,12 @@ UNSERVED_MAX: Final = 256
 """No task of a job is begun while so many of its open tasks wait for a node: each pass looks at them all."""
 
 
-class RunGiver(ABC):
-    """Knows what open tasks lack."""
+class RunGiver(Part):
+    """The part of the leader that knows what open tasks lack."""
 
-    @abstractmethod
     def give_next(self, job: Job, task: Task, now: float) -> bool:
         """Give out one run or comparison of an open task; return False if none is lacking or finds a node."""
+        raise NotImplementedError
 
 
 @final

@@ -17,13 +17,13 @@ from typing import Final, final
 
 from swarm.core.ids import AttemptKey, JobId
 from swarm.core.resources import whole_cores
-from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_states import Task
 from swarm.scheduler.placement.decisions import WHY_SECOND_COPY
 from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.placement.node_choice import missing_bytes
 from swarm.scheduler.placement.workers import Worker
+from swarm.scheduler.term import Part, Term
 
 LOOK_S: Final = 0.25
 RAN_MIN_S: Final = 1.0
@@ -50,17 +50,17 @@ class _Run:
 
 
 @final
-class Stragglers:
+class Stragglers(Part):
     """Watches the runs of speculative tasks.
 
     Attributes:
         due_at: when the next look is due; `math.inf` when any pass may look.
     """
 
-    def __init__(self, config: SchedulerConfig, dispatcher: Dispatcher) -> None:
-        self._config: Final = config
+    def __init__(self, term: Term, dispatcher: Dispatcher) -> None:
+        super().__init__(term)
+        self._config: Final = term.config
         self._dispatcher: Final = dispatcher
-        self.due_at = math.inf
         self._looked_at = -math.inf
         self._begun: dict[AttemptKey, float] = {}
         self._samples: dict[JobId, list[float]] = {}
@@ -77,11 +77,6 @@ class Stragglers:
     def forget_job(self, job: JobId) -> None:
         """Forget a job that is gone."""
         self._samples.pop(job, None)
-
-    def handle_deadline(self, now: float) -> None:
-        """Let the next pass look, if that is due."""
-        if self.due_at <= now:
-            self.due_at = math.inf
 
     def look(self, now: float) -> None:
         """After a pass, start the copies that are worthwhile; does nothing between two looks."""

@@ -14,13 +14,15 @@ from __future__ import annotations
 from typing import Final, final
 
 from swarm.core.ids import JobId, NodeId
+from swarm.scheduler.term import Part, Term
 
 
 @final
-class LostClients:
+class LostClients(Part):
     """Which nodes are lost, and which sessions may have their clients there; see the module's text."""
 
-    def __init__(self) -> None:
+    def __init__(self, term: Term) -> None:
+        super().__init__(term)
         self._lost: Final[dict[NodeId, bool]] = {}
         self._places: Final[dict[JobId, dict[NodeId, bool]]] = {}
         self._stopped: Final[dict[JobId, bool]] = {}

@@ -24,15 +24,14 @@ from typing import Final, final
 
 from swarm.core.ids import JobId, NodeId
 from swarm.core.timers import Timers
-from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_states import Task
 from swarm.scheduler.placement.workers import Worker
-from swarm.scheduler.records.core import JobRecords
 from swarm.scheduler.records.job_facts import Holding
 from swarm.scheduler.records.pending_writes import fetch_time_s
 from swarm.scheduler.records.replica_selection import Keeper, are_enough, choose_copies
 from swarm.scheduler.replication.record_copy import Copying
+from swarm.scheduler.term import Part, Term
 from swarm.wire.facts import Completion
 from swarm.wire.messages import KIND_DATA
 
@@ -63,7 +62,7 @@ _TIMER_SLOT: Final = 6
 
 
 @final
-class Custody:
+class Custody(Part):
     """Who keeps the records of a leader's jobs; see the module's text.
 
     Attributes:
@@ -71,10 +70,11 @@ class Custody:
         counts: copies asked for and made since this node leads.
     """
 
-    def __init__(self, config: SchedulerConfig, node_id: NodeId, records: JobRecords) -> None:
-        self._config: Final = config
-        self._me: Final = node_id
-        self._records: Final = records
+    def __init__(self, term: Term) -> None:
+        super().__init__(term)
+        self._config: Final = term.config
+        self._me: Final = term.me
+        self._records: Final = term.records
         self._told: dict[JobId, dict[NodeId, bool]] = {}
         self._dirty: dict[JobId, bool] = {}
         self._queued: dict[JobId, bool] = {}
@@ -174,16 +174,14 @@ class Custody:
         for key in [key for key in self._refused if key[0] == job]:
             del self._refused[key]
 
-    def lose(self, node: NodeId, jobs: dict[JobId, Job], now: float) -> None:
+    def lose_node(self, node: NodeId, now: float) -> None:
         """Take that a member is gone, and with it its copies."""
-        self.distrust(node, now)
         self._records.take_heard(node)
-        for job in jobs.values():
+        for job in self.term.jobs.values():
             job.offered.pop(node, None)
             if job.records.pop(node, None) is not None:
                 self._dirty[job.job] = True
             self._stop_waiting(job.job, node)
-        self.note_members(now)
 
     def forget_job(self, job: JobId) -> None:
         """Forget a job."""
@@ -438,16 +436,15 @@ class Custody:
 
     # Time
 
-    def handle_deadline(
-        self, jobs: dict[JobId, Job], workers: dict[NodeId, Worker], is_collecting: bool, now: float
-    ) -> None:
+    def handle_deadline(self, now: float) -> None:
         """Let everything that is due happen; nobody is sent anything while the leader still collects."""
+        jobs, workers = self.term.jobs, self.term.workers
         while True:
             due = self._timers.pop_due(now)
             if due is None:
                 return
             kind, subject = due
-            if is_collecting and kind != _TIMER_END:
+            if self.term.is_collecting and kind != _TIMER_END:
                 self._timers.set(kind, subject, now + FACTS_FLUSH_S)
             elif kind == _TIMER_FACTS:
                 self.spread(jobs, workers, now)

@@ -19,10 +19,9 @@ from __future__ import annotations
 import math
 from typing import Final, final
 
-from swarm.core.effects import Effect, Message, Notify
+from swarm.core.effects import Message, Notify
 from swarm.core.ids import JobId, NodeId, short
 from swarm.core.timers import Timers
-from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_states import Task
 from swarm.scheduler.placement.workers import Worker
@@ -35,6 +34,7 @@ from swarm.scheduler.replication.result_replicas import (
     is_large,
     size_of,
 )
+from swarm.scheduler.term import Part, Term
 from swarm.wire.batches import cut_rows
 from swarm.wire.messages import OBJECT_KEEP
 
@@ -68,14 +68,15 @@ class _Wait:
 
 
 @final
-class Safekeeping:
+class Safekeeping(Part):
     """The jobs of a leader that wait for their large results to be safe; see the module's text."""
 
-    def __init__(self, config: SchedulerConfig) -> None:
-        self._config: Final = config
+    def __init__(self, term: Term) -> None:
+        super().__init__(term)
+        self._config: Final = term.config
         self._waits: dict[JobId, _Wait] = {}
         self._timers: Final = Timers()
-        self._effects: list[Effect] = []
+        self._effects: Final = term.effects
 
     def may_end(self, job: Job, workers: dict[NodeId, Worker], now: float) -> bool:
         """Return whether a complete job may get its verdict; else order what is missing.
@@ -129,39 +130,29 @@ class Safekeeping:
         if wait is not None:
             wait.asked.get(node, {}).pop(task, None)
 
-    def distrust(self, node: NodeId) -> None:
+    def distrust(self, node: NodeId, now: float) -> None:
         """Take that what a node was told may be lost, or what it has confirmed: it is asked again."""
         for wait in self._waits.values():
             wait.asked.pop(node, None)
 
-    def forget_job(self, job: Job) -> None:
+    def stop_waiting(self, job: Job) -> None:
         """Wait no more for a job: it has ended, or has something to make again."""
         if self._waits.pop(job.job, None) is not None:
             self._timers.cancel(_TIMER_LOOK, job.job)
             job.is_safekeeping = False
 
-    def take_due(self, now: float) -> list[JobId]:
-        """Return the jobs of which `may_end` is to be asked again although nothing has happened."""
-        jobs: list[JobId] = []
-        due = self._timers.pop_due(now)
-        while due is not None:
-            jobs.append(due[1])
-            due = self._timers.pop_due(now)
-        return jobs
+    def forget_job(self, job: JobId) -> None:
+        """Forget a job."""
+        self._waits.pop(job, None)
+
+    def handle_deadline(self, now: float) -> None:
+        """Have `may_end` asked again of the jobs whose time has come."""
+        while (due := self._timers.pop_due(now)) is not None:
+            self.term.touched[due[1]] = True
 
     def next_deadline(self) -> float:
-        """Return when :meth:`take_due` is wanted next."""
+        """Return when :meth:`handle_deadline` is wanted next."""
         return self._timers.next_deadline() if self._waits else math.inf
-
-    def has_effects(self) -> bool:
-        """Return whether `take_effects` would return any."""
-        return len(self._effects) > 0
-
-    def take_effects(self) -> list[Effect]:
-        """Return and clear the orders, oldest first."""
-        effects = self._effects
-        self._effects = []
-        return effects
 
     def _ask_holders(self, job: Job, wait: _Wait, workers: dict[NodeId, Worker]) -> bool:
         """Ask the holders that were not asked yet; return whether there were any."""

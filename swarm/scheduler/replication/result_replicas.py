@@ -17,13 +17,13 @@ import math
 from hashlib import blake2b
 from typing import Final, final
 
-from swarm.core.effects import Effect, Message
+from swarm.core.effects import Message
 from swarm.core.ids import JobId, NodeId
-from swarm.core.timers import Timers
 from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_states import DONE, Task
 from swarm.scheduler.placement.workers import Worker
+from swarm.scheduler.term import Part, Term
 from swarm.wire.batches import cut_rows
 from swarm.wire.messages import KIND_DATA, OBJECT_WANTED
 from swarm.wire.orders import InputRef
@@ -43,27 +43,25 @@ REFUSED_FIRST_S: Final = 2.0
 REFUSED_MAX_S: Final = 60.0
 """How long a node that did not get a result is not asked for it again: doubles from the first to this."""
 
-_TIMER_LOOK: Final = 1
-
 
 @final
-class Results:
+class Results(Part):
     """Results of which there are too few copies; see the module's text.
 
     Attributes:
         counts: copies asked for since this node leads.
     """
 
-    def __init__(self, config: SchedulerConfig) -> None:
-        self._config: Final = config
+    def __init__(self, term: Term) -> None:
+        super().__init__(term)
+        self._config: Final = term.config
         self._dirty: dict[JobId, bool] = {}
         self._without_large: dict[JobId, bool] = {}
         self._queue: dict[tuple[JobId, int], float] = {}
         self._fetching: dict[tuple[JobId, int], tuple[NodeId, float]] = {}
         self._refused: dict[JobId, dict[int, dict[NodeId, tuple[float, float]]]] = {}
         self._told: dict[JobId, dict[int, list[NodeId]]] = {}  # who knows that a result is to stay
-        self._timers: Final = Timers()
-        self._effects: list[Effect] = []
+        self._effects: Final = term.effects
         self.counts: Final[dict[str, int]] = {"results_asked": 0}
 
     def note_job(self, job: Job, now: float, pause_s: float = LOOK_S) -> None:
@@ -72,23 +70,23 @@ class Results:
             return
         if job.is_safekeeping or (job.verdict and not job.is_session) or _has_replicas(job):
             self._dirty[job.job] = True
-            self._look_by(now + pause_s)
+            self.wake_at(now + pause_s)
 
     def note_done(self, job: Job, task: Task, now: float) -> None:
         """Take that outputs are there."""
         if task.spec.options.replicas > 1 and task.state == DONE:
             self._queue[(job.job, task.index)] = now
-            self._look_by(now + SOON_S)
+            self.wake_at(now + SOON_S)
 
-    def note_members(self, jobs: dict[JobId, Job], now: float) -> None:
+    def note_members(self, now: float) -> None:
         """Take that a member came or went, or can be reached now."""
-        for job in jobs.values():
+        for job in self.term.jobs.values():
             self.note_job(job, now)
 
     def note_copies(self, now: float) -> None:
         """Take that nodes have copies now: what waits for its turn need not wait for the next look."""
         if self._queue and self._fetching:
-            self._look_by(now + SOON_S)
+            self.wake_at(now + SOON_S)
 
     def note_lost(self, job: Job, task: int, node: NodeId, now: float) -> None:
         """Take that a node did not get a result, or has it no more."""
@@ -97,7 +95,7 @@ class Results:
             self._refuse((job.job, task), node, now)
         self.note_job(job, now)
 
-    def distrust(self, node: NodeId) -> None:
+    def distrust(self, node: NodeId, now: float) -> None:
         """Take that what a node was told may be lost, or that it has begun anew: it can be asked again."""
         for key in [key for key in self._fetching if self._fetching[key][0] == node]:
             del self._fetching[key]
@@ -118,36 +116,16 @@ class Results:
         for key in [key for key in self._fetching if key[0] == job]:
             del self._fetching[key]
 
-    def handle_deadline(self, jobs: dict[JobId, Job], workers: dict[NodeId, Worker], now: float) -> None:
+    def handle_deadline(self, now: float) -> None:
         """Have results copied of which there are too few copies."""
-        if self._timers.pop_due(now) is None:
-            return
+        jobs, workers = self.term.jobs, self.term.workers
         self._scan(jobs, workers, now)
         self._see_fetches(jobs, workers, now)
         again_at = self._serve(jobs, workers, now)
         if self._fetching or again_at < math.inf:
-            self._look_by(now + LOOK_S if self._fetching else max(again_at, now + LOOK_S))
+            self.wake_at(now + LOOK_S if self._fetching else max(again_at, now + LOOK_S))
         if self._dirty:
-            self._look_by(now + SOON_S)
-
-    def next_deadline(self) -> float:
-        """Return when :meth:`handle_deadline` is wanted next."""
-        return self._timers.next_deadline()
-
-    def has_effects(self) -> bool:
-        """Return whether `take_effects` would return any."""
-        return len(self._effects) > 0
-
-    def take_effects(self) -> list[Effect]:
-        """Return and clear the orders, oldest first."""
-        effects = self._effects
-        self._effects = []
-        return effects
-
-    def _look_by(self, when: float) -> None:
-        """See to it that `handle_deadline` is wanted at that time at the latest."""
-        if when < self._timers.next_deadline():
-            self._timers.set(_TIMER_LOOK, b"", when)
+            self.wake_at(now + SOON_S)
 
     def _tell_holders(
         self, job: Job, task: Task, workers: dict[NodeId, Worker], orders: dict[NodeId, list[object]]

@@ -7,18 +7,17 @@ Both are orders, so a node that has confirmed to one leader cannot be told to dr
 
 from __future__ import annotations
 
-import math
 from typing import Final, final
 
-from swarm.core.effects import Effect, Message
+from swarm.core.effects import Message
 from swarm.core.ids import JobId, NodeId, ObjectName
-from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_states import Task
 from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.placement.workers import Worker
 from swarm.scheduler.recovery.inventory import Found
 from swarm.scheduler.replication.result_replicas import is_large
+from swarm.scheduler.term import Part, Term
 from swarm.wire.batches import cut_rows
 from swarm.wire.messages import OBJECT_KEEP
 
@@ -43,24 +42,25 @@ class _Trim:
 
 
 @final
-class SurplusCopies:
+class SurplusCopies(Part):
     """The results of a leader's jobs that have more holders than they need."""
 
-    def __init__(self, config: SchedulerConfig) -> None:
-        self._config: Final = config
+    def __init__(self, term: Term) -> None:
+        super().__init__(term)
+        self._config: Final = term.config
         self._noted: dict[JobId, bool] = {}
         self._trims: dict[tuple[JobId, int], _Trim] = {}
-        self.look_at = math.inf
 
     def note_job(self, job: JobId, now: float) -> None:
         """Take that nodes have told of copies of a job's objects."""
         self._noted[job] = True
-        self.look_at = min(self.look_at, now + INTERVAL_S)
+        self.wake_at(now + INTERVAL_S)
 
-    def look(self, jobs: dict[JobId, Job], workers: dict[NodeId, Worker], now: float) -> list[Effect]:
-        """Find the surplus; return the questions to those who are to keep what was idle at the last look."""
+    def handle_deadline(self, now: float) -> None:
+        """Find the surplus, and ask those who are to keep what was idle at the last look."""
+        jobs, workers = self.term.jobs, self.term.workers
         noted, before = [jobs[job] for job in self._noted if job in jobs], self._trims
-        self._noted, self._trims, self.look_at = {}, {}, math.inf
+        self._noted, self._trims = {}, {}
         orders: dict[NodeId, list[object]] = {}
         for job in noted:
             for task in job.tasks.unpacked():
@@ -76,10 +76,8 @@ class SurplusCopies:
                         for name, digest in _stored(job.job, task):
                             trim.unconfirmed[(node, name[2])] = digest
                             orders.setdefault(node, []).append([name[0], name[1], name[2], digest])
-        effects: list[Effect] = []
         for node, rows in orders.items():
-            effects.extend([Message(node, OBJECT_KEEP, [batch]) for batch in cut_rows(rows)])
-        return effects
+            self.term.effects.extend([Message(node, OBJECT_KEEP, [batch]) for batch in cut_rows(rows)])
 
     def take_kept(self, rows: list[Found], jobs: dict[JobId, Job], dispatcher: Dispatcher) -> None:
         """Take that a node has objects on its disk; with the last one of a result, its other copies go."""

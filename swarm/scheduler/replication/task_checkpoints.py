@@ -32,17 +32,18 @@ class TaskCheckpoints:
     Args:
         me: this node.
         replicas: how many nodes keep each, the leader included.
+        effects: a list to share with the owner.
 
     Attributes:
         jobs: checkpoints by job and task, to be read only.
         effects: for the owner to take and clear.
     """
 
-    def __init__(self, me: NodeId, replicas: int) -> None:
+    def __init__(self, me: NodeId, replicas: int, effects: list[Effect] | None = None) -> None:
         self._me: Final = me
         self._replicas: Final = replicas
         self.jobs: Final[dict[JobId, dict[int, TaskCheckpoint]]] = {}
-        self.effects: Final[list[Effect]] = []
+        self.effects: Final[list[Effect]] = [] if effects is None else effects
         self._sizes: Final[dict[tuple[JobId, int], int]] = {}  # the oldest first
         self._bytes = 0
 

@@ -15,15 +15,17 @@ from swarm.core.ids import JobId, NodeId
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.placement.workers import Worker
 from swarm.scheduler.records.job_facts import Holding
+from swarm.scheduler.term import Part, Term
 from swarm.wire.messages import JOB_TRIM
 
 
 @final
-class Trimming:
+class Trimming(Part):
     """Which node was told of which checkpoint."""
 
-    def __init__(self, replicas: int) -> None:
-        self._replicas: Final = replicas
+    def __init__(self, term: Term) -> None:
+        super().__init__(term)
+        self._replicas: Final = term.config.replicas
         self._told: Final[dict[JobId, dict[NodeId, int]]] = {}
 
     def tell(self, job: Job, workers: dict[NodeId, Worker]) -> list[Effect]:
@@ -53,7 +55,7 @@ class Trimming:
         ):
             self._told.get(job.job, {}).pop(node, None)
 
-    def distrust(self, node: NodeId) -> None:
+    def distrust(self, node: NodeId, now: float) -> None:
         """Take that what a node was told may be lost."""
         for told in self._told.values():
             told.pop(node, None)

@@ -83,10 +83,10 @@ class Ledger:
         effects: for the owner to take and clear.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, effects: list[Effect] | None = None) -> None:
         self.records: Final[dict[NodeId, NodeRecord]] = {}
         self.due_at = math.inf
-        self.effects: Final[list[Effect]] = []
+        self.effects: Final[list[Effect]] = [] if effects is None else effects
         self._changed: Final[dict[NodeId, bool]] = {}
 
     def restore(self, rows: list[tuple[str, bytes, bytes]]) -> None:

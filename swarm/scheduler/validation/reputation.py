@@ -18,6 +18,7 @@ from swarm.core.ids import JobId, NodeId
 from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.placement.quarantine import Quarantine
 from swarm.scheduler.placement.workers import Worker
+from swarm.scheduler.term import Part, Term
 from swarm.scheduler.validation.credit import claim
 from swarm.scheduler.validation.ledger import Ledger
 from swarm.wire.facts import Completion, digest_of
@@ -29,19 +30,15 @@ FORGIVEN_S: Final = 3600.0
 
 
 @final
-class Reputation:
-    """Scores results, and tells placement which nodes are trusted or suspected.
+class Reputation(Part):
+    """Scores results, and tells placement which nodes are trusted or suspected."""
 
-    Attributes:
-        due_at: when `look` is to be called.
-    """
-
-    def __init__(self, ledger: Ledger, dispatcher: Dispatcher, quarantine: Quarantine) -> None:
+    def __init__(self, term: Term, ledger: Ledger, dispatcher: Dispatcher, quarantine: Quarantine) -> None:
+        super().__init__(term)
         self._ledger: Final = ledger
         self._dispatcher: Final = dispatcher
         self._quarantine: Final = quarantine
         self._forgiven_at: Final[dict[NodeId, float]] = {}
-        self.due_at = math.inf
 
     def trusts(self, job: JobId, task: int, node: NodeId) -> bool:
         """Return whether a result may count unchecked; the sample is a function of its names."""
@@ -81,9 +78,12 @@ class Reputation:
         if self._ledger.records:
             self.due_at = now
 
-    def look(self, now: float) -> None:
+    def next_deadline(self) -> float:
+        """Return when :meth:`handle_deadline` is wanted next; never while the leader collects."""
+        return math.inf if self.term.is_collecting else self.due_at
+
+    def handle_deadline(self, now: float) -> None:
         """Apply the records of all nodes, and forgive what is due."""
-        self.due_at = math.inf
         for worker in self._dispatcher.workers.values():
             if self._forgiven_at.get(worker.node, math.inf) <= now:
                 self._ledger.change(worker.node, now).strikes = 0

@@ -11,7 +11,6 @@ import math
 from typing import Final, final
 
 from swarm.core.ids import JobId, NodeId
-from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.tally import (
     ACCEPT,
@@ -29,8 +28,8 @@ from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.placement.node_choice import choose_worker, lacking_data, without_failed_builds
 from swarm.scheduler.placement.redundancy import RunGiver, on_other_machines
 from swarm.scheduler.placement.workers import Worker
-from swarm.scheduler.records.core import JobRecords
 from swarm.scheduler.recovery.earlier_winners import CHOOSER, choice_of
+from swarm.scheduler.term import Term
 from swarm.scheduler.validation.credit import low_average
 from swarm.scheduler.validation.reputation import Reputation
 from swarm.scheduler.validation.verdicts import failure_of, who_answered
@@ -51,22 +50,15 @@ class Validator(RunGiver):
         due_at: when a pass is wanted although nothing has happened.
     """
 
-    def __init__(
-        self,
-        config: SchedulerConfig,
-        dispatcher: Dispatcher,
-        records: JobRecords,
-        reputation: Reputation,
-        names: dict[NodeId, str],
-    ) -> None:
-        self._config: Final = config
+    def __init__(self, term: Term, dispatcher: Dispatcher, reputation: Reputation) -> None:
+        super().__init__(term)
+        self._config: Final = term.config
         self._dispatcher: Final = dispatcher
         self._redundancy: Final = dispatcher.redundancy
-        self._records: Final = records
+        self._records: Final = term.records
         self._reputation: Final = reputation
-        self._names: Final = names
+        self._names: Final = term.names
         self._redundancy.giver = self
-        self.due_at = math.inf
 
     # Facts
 

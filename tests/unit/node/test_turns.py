@@ -86,7 +86,7 @@ def test_a_new_leader_knows_the_facts_of_the_last_node_before_it_chooses_winners
     env.say(RECORD_GIVE, [JOB, 0, 1, chain(2).to_wire()])
     env.say(FACTS, [JOB, [Completion(0, 1, TWO, b"", 0.1, [output_of("one")], None).to_wire()]])
     env.take()
-    env.node.scheduler.lead(env.node.election.ballot(), env.now)
+    env.node.scheduler = env.node.scheduler.lead(env.now)
     env.node.records.on_leader(ME)
     env.node._is_scheduler_new = env.node._members_changed = True
     ((request, _),) = [body for kind, body in env.take() if kind == REPORT_WANTED]

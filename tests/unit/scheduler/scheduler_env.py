@@ -152,7 +152,7 @@ class SchedulerEnv:
 
     def lead(self) -> None:
         """Start to lead (again)."""
-        self.core.lead((1, ME), self.now)
+        self.core = self.core.lead(self.now)
         self.records.on_leader(ME)
 
     def join(self, node: NodeId, is_reporting: bool = True, **facts: object) -> None:

@@ -13,9 +13,8 @@ from __future__ import annotations
 import math
 from typing import Final, final
 
-from swarm.core.effects import Effect, Message, SpillObject
+from swarm.core.effects import Message, SpillObject
 from swarm.core.ids import JOB_ID_SIZE, JobId, NodeId, ids_beginning, short
-from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.leader.queries import CODE_FAILED
 from swarm.scheduler.leader.retention.archive import large_objects, pack_archive
@@ -23,10 +22,9 @@ from swarm.scheduler.leader.retention.archive_reader import ArchiveReader, Reque
 from swarm.scheduler.leader.retention.object_replicas import ObjectReplicas, takes_replicas
 from swarm.scheduler.leader.retention.periods import keep_of, period_text, ttl_of
 from swarm.scheduler.leader.subscriptions import Watches, summary_of
-from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.records.archived_jobs import ARCHIVE_TASK, pack_objects
-from swarm.scheduler.records.core import JobRecords
 from swarm.scheduler.recovery.inventory import Found
+from swarm.scheduler.term import Part, Term
 from swarm.wire.codec import Body
 from swarm.wire.facts import digest_of
 from swarm.wire.messages import ANSWER, ENCODING_RAW, JOB_FORGET, KIND_DATA, KIND_PYTHON
@@ -42,45 +40,29 @@ LOOKED_MAX: Final = 1000
 
 
 @final
-class Archivist:
-    """See the module's text; a leader makes one when it begins.
+class Archivist(Part):
+    """See the module's text; a leader makes one when it begins."""
 
-    Args:
-        config, node_id, records: of the leader.
-        jobs, dispatcher, watches, names: its scheduler's, as they change.
-
-    Attributes:
-        due_at: when :meth:`tick` is wanted.
-        effects: for the scheduler to take and clear.
-    """
-
-    def __init__(
-        self,
-        config: SchedulerConfig,
-        node_id: NodeId,
-        records: JobRecords,
-        jobs: dict[JobId, Job],
-        dispatcher: Dispatcher,
-        watches: Watches,
-        names: dict[NodeId, str],
-    ) -> None:
-        self._config: Final = config
-        self._me: Final = node_id
-        self._records: Final = records
-        self._archived: Final = records.archived.jobs
-        self._jobs: Final = jobs
-        self._dispatcher: Final = dispatcher
-        self.effects: Final[list[Effect]] = []
-        self._replicas: Final = ObjectReplicas(config, self.effects)
-        self._names: Final = names
-        self.reader: Final = ArchiveReader(node_id, records, self._replicas, watches, names, self.effects)
+    def __init__(self, term: Term, watches: Watches) -> None:
+        super().__init__(term)
+        self._config: Final = term.config
+        self._me: Final = term.me
+        self._records: Final = term.records
+        self._archived: Final = term.records.archived.jobs
+        self._jobs: Final = term.jobs
+        self._workers: Final = term.workers
+        self.effects: Final = term.effects
+        self._replicas: Final = ObjectReplicas(term.config, self.effects)
+        self._names: Final = term.names
+        self.reader: Final = ArchiveReader(
+            term.me, term.records, self._replicas, watches, term.names, self.effects
+        )
         self._drafts: Final[dict[JobId, InputRef]] = {}
         self._begun: Final[dict[JobId, float]] = {}  # when the first draft was written
         self._unfetched: Final[dict[JobId, dict[tuple[int, int], bool]]] = {}
         self._unchecked: Final[dict[JobId, bool]] = {}
         self._check_from = 0.0
         self._expire_at = math.inf
-        self.due_at = math.inf
 
     # Jobs in memory
 
@@ -99,7 +81,7 @@ class Archivist:
             return math.inf
         draft = self._drafts.get(job.job)
         # A node of 0.1.0 drops all objects of a job that gets a tombstone.
-        is_mixed = any([worker.is_legacy for worker in self._dispatcher.workers.values()])
+        is_mixed = any([worker.is_legacy for worker in self._workers.values()])
         may_archive = not is_mixed and len(job.tasks) <= TASKS_MAX
         is_stuck = not may_archive or now - self._begun.get(job.job, now) >= self._config.session_ttl_s
         is_crowded = job.is_crowded_out or len(self._jobs) > self._config.jobs_max // 2
@@ -125,14 +107,14 @@ class Archivist:
         self._drafts[job_id] = InputRef(ARCHIVE_TASK, number, digest, len(data), ENCODING_RAW, None, [])
         self.effects.append(SpillObject((job_id, ARCHIVE_TASK, number), data))
         self._replicas.sync(Found(self._me, job_id, ARCHIVE_TASK, 0, number, digest))
-        self._wake(now + TICK_S)
+        self.wake_at(now + TICK_S)
 
     def _commit(self, job: Job, draft: InputRef, now: float) -> None:
         """Replace the record of a job by its archive when that is safe, else ask for another replica."""
-        takers = [worker for worker in self._dispatcher.workers.values() if takes_replicas(worker)]
+        takers = [worker for worker in self._workers.values() if takes_replicas(worker)]
         wanted = max(1, min(SYNCED_MIN, self._config.replicas, len(takers)))
         if self._replicas.synced_count(job.job, draft) < wanted:
-            self._replicas.replicate(job.job, draft, self._dispatcher.workers, now)
+            self._replicas.replicate(job.job, draft, self._workers, now)
             return
         is_fetched = job.job in self._unfetched and not self._unfetched[job.job]
         fields: list[object] = [now - job.ended_at, keep_of(job, self._config), is_fetched]
@@ -163,7 +145,7 @@ class Archivist:
             self._check(job_id, now)
         if self._archived and (job is None or not job.is_session):
             self._expire_at = min(self._expire_at, max(now + TICK_S, self._check_from))
-            self._wake(self._expire_at)
+            self.wake_at(self._expire_at)
         return archived is not None
 
     # What nodes hold
@@ -176,7 +158,7 @@ class Archivist:
         self._replicas.note(found)
         self.reader.load(found.job, now)
         if found.job in self._unchecked:
-            self._wake(now)
+            self.wake_at(now)
         return True
 
     def take_synced(self, rows: list[Found], now: float) -> None:
@@ -196,19 +178,21 @@ class Archivist:
                 self._replicas.note_lost(key, sender)
                 self._check(key[0], now)
 
-    def note_members(self, lost: NodeId, now: float) -> None:
-        """Take that members have changed, or reported; `lost` is one that went, else b""."""
-        if lost:
-            self._replicas.lose(lost)
+    def lose_node(self, node: NodeId, now: float) -> None:
+        """Handle the loss of a member."""
+        self._replicas.lose(node)
+
+    def note_members(self, now: float) -> None:
+        """Take that members have changed, or reported."""
         if self._archived:
             self._unchecked.update(dict.fromkeys(self._archived, True))
             self._check_from = now + self._config.recopy_delay_s
             self._expire_at = min(self._expire_at, self._check_from)
-            self._wake(self._check_from)
+            self.wake_at(self._check_from)
 
     def add_only_on(self, node: object, alone: dict[str, object]) -> None:
         """Add to the answer to "only_on" what of archived jobs no other node has that stays."""
-        workers = self._dispatcher.workers
+        workers = self._workers
         counts = {"records": 0, "results": 0, "bytes": 0}
         for job_id, archived in self._archived.items():
             for ref in archived.objects():
@@ -230,7 +214,7 @@ class Archivist:
     def watch(self, job_id: JobId, node: NodeId, now: float) -> None:
         """Tell a node the whole state of an archived job."""
         self.reader.ask(job_id, Request(node, 0, "", {}, now), now)
-        self._wake(now + TICK_S)
+        self.wake_at(now + TICK_S)
 
     def take_question(self, request: Request, now: float) -> bool:
         """Answer "remove", "fetched" and what is about an archived job; return whether it is one of those."""
@@ -249,7 +233,7 @@ class Archivist:
             return self._reply(request, "", job_id)
         if job_id in self._archived:
             self.reader.ask(job_id, request, now)
-            self._wake(now + TICK_S)
+            self.wake_at(now + TICK_S)
             return True
         task, output = request.args.get("task"), request.args.get("output", 0)
         if request.op == "locate" and isinstance(task, int) and isinstance(output, int):
@@ -302,9 +286,8 @@ class Archivist:
 
     # Time
 
-    def tick(self, now: float) -> None:
+    def handle_deadline(self, now: float) -> None:
         """Do what is due."""
-        self.due_at = math.inf
         self.reader.tick(now)
         for job_id, draft in self._drafts.items():
             self._commit(self._jobs[job_id], draft, now)
@@ -313,16 +296,13 @@ class Archivist:
         if self._check_from <= now:
             self._replicate(now)
         if self._drafts or self._unchecked or not self.reader.is_idle():
-            self._wake(now + TICK_S)
-        self._wake(self._expire_at)
-
-    def _wake(self, when: float) -> None:
-        self.due_at = min(self.due_at, when)
+            self.wake_at(now + TICK_S)
+        self.wake_at(self._expire_at)
 
     def _check(self, job_id: JobId, now: float) -> None:
         if job_id in self._archived:
             self._unchecked[job_id] = True
-            self._wake(now + TICK_S)
+            self.wake_at(now + TICK_S)
 
     def _replicate(self, now: float) -> None:
         """Ask for missing replicas, job after job; one that lacks any is looked at again."""
@@ -335,7 +315,7 @@ class Archivist:
             first = len(self.effects)
             for ref in [] if archived is None else archived.objects():
                 room -= 1
-                if self._replicas.replicate(job_id, ref, self._dispatcher.workers, now):
+                if self._replicas.replicate(job_id, ref, self._workers, now):
                     self._unchecked[job_id] = True
                 if ref.task == ARCHIVE_TASK and len(self.effects) > first:
                     self._tell_new_holder(job_id)

@@ -288,21 +288,21 @@ def test_a_leader_that_succeeds_itself_keeps_what_was_printed() -> None:
     here: list[list[object]] = [[JOB, 0, 1, 1, 0, b"tick 1\n"], [JOB, 0, 1, 1, 7, b"tick 2\n"]]
     env.receive(ONE, TASK_OUTPUT, [[gone]])
     env.receive(ME, TASK_OUTPUT, [[here[0]]])
-    env.core.follow(env.now)  # between two ballots nobody leads
+    env.core = env.core.follow()  # between two ballots nobody leads
     new_leader(env)
     env.receive(ME, TASK_OUTPUT, [here])
     env.receive(ME, TASK_OUTPUT, [[[JOB, 0, 1, 1, 0, b"tick 1\n"]]])
     kept = [[*gone[1:], ONE], [*here[0][1:], ME], [*here[1][1:], ME]]
     assert env.core.watches.output_rows(JOB)[:3] == kept, "what a node tells again is there once"
-    env.core.follow(env.now)
-    env.core.forget_output()
+    env.core = env.core.follow()
+    env.core = env.core.follow(False)
     assert env.core.watches.output_rows(JOB) == []
 
 
 def test_who_stops_to_lead_forgets_everything() -> None:
     env = SchedulerEnv(2)
     env.submit(bag(2))
-    env.core.follow(env.now)
+    env.core = env.core.follow()
     assert not env.core.jobs
     env.pump()
     env.receive(ONE, COMPLETIONS, [[]])

@@ -180,7 +180,7 @@ def test_the_next_leader_knows_what_this_one_has_measured():
     finish(env, first, 40)
     env.wait(5.0)
     heir = SchedulerEnv(1)
-    heir.core.follow(0.0)
+    heir.core = heir.core.follow()
     for body in env.take(ESTIMATES, ONE):
         heir.receive(ME, ESTIMATES, body)
     heir.receive(ME, ESTIMATES, [[["use", 1, -5.0, 0.0]], []])

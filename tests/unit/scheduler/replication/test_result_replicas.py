@@ -27,6 +27,7 @@ from swarm.scheduler.replication.result_replicas import (
     WANTED_MAX,
     Results,
 )
+from swarm.scheduler.term import Term
 from swarm.wire.codec import Body
 from swarm.wire.facts import Output, digest_of
 from swarm.wire.job_part import TaskOptions
@@ -96,7 +97,7 @@ def test_a_copy_on_which_the_leader_counts_is_to_stay() -> None:
         env.core.results.note_job(env.job(), env.now)
         env.wait(LOOK_S + 0.1)
         assert wanted(env) == []
-    env.core.results.distrust(other)
+    env.core.results.distrust(other, env.now)
     env.core.results.note_job(env.job(), env.now)
     env.wait(LOOK_S + 0.1)
     assert wanted(env) == [(other, 0)], "it may not have heard"
@@ -381,19 +382,20 @@ def test_what_waits_for_a_slot_is_asked_for_as_soon_as_others_have_arrived() -> 
 
 def test_many_results_are_seen_through_a_few_jobs_at_a_time() -> None:
     env, _ = ended(1)
-    looked = Results(CONFIG)
+    looked = Results(Term(CONFIG, ME, env.records, env.core.dispatcher.workers))
     vast = Job(OTHER_JOB, 2, env.now)
     vast.verdict = "done"
     spec = env.task(0).spec
     vast.tasks = TaskTable([env.task(0), *[Task(index, spec) for index in range(1, SCANNED_MAX)]])
     env.join(ONE)
-    jobs, workers = {OTHER_JOB: vast, JOB: env.job()}, env.core.dispatcher.workers
-    looked.note_members(jobs, 0.0)
-    looked.handle_deadline(jobs, workers, LOOK_S)
+    looked.term.jobs.update({OTHER_JOB: vast, JOB: env.job()})
+    looked.note_members(0.0)
+    looked.due_at = float("inf")
+    looked.handle_deadline(LOOK_S)
     assert [row[0] for row in wanted_rows(looked)] == [OTHER_JOB]
     assert looked.next_deadline() == LOOK_S + SOON_S, "the rest is not left for the next second"
-    looked.handle_deadline(jobs, workers, LOOK_S + SOON_S)
-    assert [row[0] for row in wanted_rows(looked)] == [JOB]
+    looked.handle_deadline(LOOK_S + SOON_S)
+    assert [row[0] for row in wanted_rows(looked)] == [OTHER_JOB, JOB]
 
 
 def test_a_node_that_may_copy_again_is_asked_for_a_second_copy() -> None:
@@ -411,7 +413,7 @@ def test_a_node_that_may_copy_again_is_asked_for_a_second_copy() -> None:
 def wanted_rows(looked: Results) -> list[tuple[bytes, int, int]]:
     """Take the names of the results that nodes were told to fetch."""
     rows: list[tuple[bytes, int, int]] = []
-    for effect in looked.take_effects():
+    for effect in looked.term.effects:
         assert isinstance(effect, Message)
         rows.extend([name for name, _ in wanted_objects_untrusted(Body(effect.body).take_list())])
     return rows

@@ -1,0 +1,74 @@
+"""What the parts of a leader share during one term of leadership, and the interface that they all have."""
+
+from __future__ import annotations
+
+import math
+from typing import Final, final
+
+from swarm.core.effects import Effect
+from swarm.core.ids import JobId, NodeId
+from swarm.scheduler.config import SchedulerConfig
+from swarm.scheduler.jobs.job import Job
+from swarm.scheduler.placement.workers import Worker
+from swarm.scheduler.records.core import JobRecords
+
+
+@final
+class Term:
+    """The shared state of one term. It is dropped when the term ends, with the effects not yet taken.
+
+    Attributes:
+        config, me, records: the settings, this node, and the facts that it holds.
+        jobs, workers, names: the leader's jobs, the members, and their names.
+        effects: what the parts want done, oldest first.
+        touched: the jobs that the next pass looks at.
+        is_collecting: whether the leader still waits for reports, and may give no orders.
+    """
+
+    def __init__(
+        self, config: SchedulerConfig, me: NodeId, records: JobRecords, workers: dict[NodeId, Worker]
+    ) -> None:
+        self.config: Final = config
+        self.me: Final = me
+        self.records: Final = records
+        self.jobs: Final[dict[JobId, Job]] = {}
+        self.workers: Final = workers
+        self.names: Final[dict[NodeId, str]] = {}
+        self.effects: Final[list[Effect]] = []
+        self.touched: Final[dict[JobId, bool]] = {}
+        self.is_collecting = False
+
+
+class Part:
+    """A part of the leader. The scheduler calls these methods on all its parts; by default they do nothing.
+
+    Attributes:
+        due_at: when :meth:`handle_deadline` is wanted, unless the part overrides :meth:`next_deadline`.
+    """
+
+    def __init__(self, term: Term) -> None:
+        self.term: Final = term
+        self.due_at = math.inf
+
+    def next_deadline(self) -> float:
+        """Return when :meth:`handle_deadline` is wanted next."""
+        return self.due_at
+
+    def wake_at(self, when: float) -> None:
+        """Have :meth:`handle_deadline` called at this time at the latest."""
+        self.due_at = min(self.due_at, when)
+
+    def handle_deadline(self, now: float) -> None:
+        """Do what is due. `due_at` has been cleared, and a scheduling pass follows."""
+
+    def note_members(self, now: float) -> None:
+        """Handle a member that came, went, reported, or changed its willingness to keep replicas."""
+
+    def distrust(self, node: NodeId, now: float) -> None:
+        """Assume that what a node was told is lost: it is being asked for a new report, or is gone."""
+
+    def lose_node(self, node: NodeId, now: float) -> None:
+        """Handle the loss of a member; :meth:`distrust` came before, and :meth:`note_members` follows."""
+
+    def forget_job(self, job: JobId) -> None:
+        """Forget a job that has a tombstone."""
