@@ -633,7 +633,7 @@ class Node:
         """Tell records and gateway of everybody; only clients need it."""
         view = view_of(self.gossip.members(), self._me, self.foreigners.ids)
         self.records.acceptances.on_keepers(view.mine, view.keepers, self._now)
-        self.gateway.set_peers(view.peers, view.names, view.free)
+        self.gateway.set_peers(view.peers, view.names, view.free, view.levels)
 
     def _tell_reach(self) -> None:
         """Tell the election where everybody is."""

@@ -18,6 +18,7 @@ from swarm.core.machines import CPU
 from swarm.core.resources import RESOURCES_FREE
 from swarm.node.capacity import CHANGING, COPIES_NOTHING, HELD, SHARE, STRAIN
 from swarm.wire.codec import pack
+from swarm.wire.levels import LEVEL_FACT
 
 SERVICES: Final = "services"
 """Fact: names of published services, all or as many as fit."""
@@ -33,7 +34,7 @@ SERVICES_SIZE_MAX: Final = 160
 SERVICES_COUNT_MAX: Final = 32
 _SPARE_BYTES: Final = 24
 _GIVING_WAY: Final = (CPU, "version", RESOURCES_FREE, *CHANGING)
-_GIVING_WAY_LAST: Final = (COPIES_NOTHING, SHARE, STRAIN, SERVICES_LEFT_OUT)
+_GIVING_WAY_LAST: Final = (LEVEL_FACT, COPIES_NOTHING, SHARE, STRAIN, SERVICES_LEFT_OUT)
 
 
 def merged(facts: dict[str, object], changes: dict[str, object]) -> dict[str, object]:
@@ -81,7 +82,9 @@ def check_room(facts: dict[str, object], size_max: int) -> None:
     Raises:
         ConfigError: it does not.
     """
-    least = _without_surplus(merged(facts, {SERVICES: None, "draining": True}), 0, _GIVING_WAY)
+    least = _without_surplus(
+        merged(facts, {SERVICES: None, LEVEL_FACT: None, "draining": True}), 0, _GIVING_WAY
+    )
     excess = len(pack(least)) - size_max
     if excess > 0:
         raise ConfigError(

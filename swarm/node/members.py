@@ -19,6 +19,7 @@ from swarm.gossip.table.rumours import DEAD, STATE_NAMES
 from swarm.node.capacity import MEMORY_FREE
 from swarm.scheduler.leader.core import Scheduler
 from swarm.scheduler.records.replica_selection import Keeper
+from swarm.wire.levels import level_of
 
 PRESENT: Final = ("alive", "suspect")
 
@@ -32,6 +33,7 @@ class MembersView:
         names: of all.
         peers: [node, name, host, port] of the present ones, for clients.
         free: bytes of memory that the present ones have free, as far as they tell.
+        levels: the feature levels of the present ones.
     """
 
     def __init__(self, me: NodeId) -> None:
@@ -40,6 +42,7 @@ class MembersView:
         self.names: dict[NodeId, str] = {}
         self.peers: list[list[object]] = []
         self.free: dict[NodeId, int] = {}
+        self.levels: dict[NodeId, int] = {}
 
 
 def view_of(members: list[Member], me: NodeId, foreign: dict[NodeId, bool] | None = None) -> MembersView:
@@ -58,6 +61,8 @@ def view_of(members: list[Member], me: NodeId, foreign: dict[NodeId, bool] | Non
         elif is_present:
             if member.facts.get("draining") is not True:
                 view.keepers.append(keeper)
+        if is_present:
+            view.levels[member.node_id] = level_of(member.facts)
         free = member.facts.get(MEMORY_FREE)
         if is_present and isinstance(free, int):
             view.free[member.node_id] = free

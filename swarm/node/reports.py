@@ -10,6 +10,7 @@ from swarm.exec.worker.core import ExecCore
 from swarm.exec.worker.reports import Reports
 from swarm.wire.batches import cut_rows
 from swarm.wire.codec import Frame
+from swarm.wire.levels import LEVEL
 from swarm.wire.messages import (
     COMPLETIONS,
     OBJECT_COPIED,
@@ -82,7 +83,7 @@ def inventory_body(core: ExecCore, request: int, now: float) -> list[object]:
     beside, run_times = core.beside.attempts(), core.holding.run_times(now)
     rows: list[object] = [[*attempt, attempt in beside, run_times.get(attempt, 0)] for attempt in running]
     copies: list[object] = [[name[0], name[1], name[2], digest] for name, digest, _, _ in objects]
-    return [request, rows, copies, True]
+    return [request, rows, copies, True, LEVEL]
 
 
 def leadership_news(change: LeaderChanged) -> Notify:

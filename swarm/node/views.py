@@ -17,6 +17,7 @@ from swarm.scheduler.leader.core import Scheduler
 from swarm.scheduler.leader.subscriptions import shown_state
 from swarm.scheduler.records.core import JobRecords
 from swarm.scheduler.validation.ledger import NodeRecord
+from swarm.wire.levels import LEVEL, LEVEL_FACT, level_of
 
 
 def count_states(members: list[Member]) -> dict[str, int]:
@@ -113,6 +114,7 @@ def node_row(
         "slots": facts.get("cores"),
         "speed": facts.get("speed"),
         "version": facts.get("version"),
+        LEVEL_FACT: level_of(facts),
         "python": facts.get("python"),
         "arch": facts.get("arch"),
         "platform": facts.get("platform"),
@@ -132,6 +134,7 @@ def node_row(
 def own_facts(config: NodeConfig) -> dict[str, object]:
     """Return what a node tells the mesh about itself; every node has its name and its id among its tags."""
     facts = dict(config.facts)
+    facts.setdefault(LEVEL_FACT, LEVEL)
     facts["cores"] = config.cores
     facts["memory"] = config.memory_bytes
     if config.resources:

@@ -9,9 +9,9 @@ is one part; a session that submits task by task adds one part for each bunch.
   on_error ("fail" or "continue"), priority (int, higher first); a later part of a session may have
   checkpoint (bytes, see `swarm.wire.checkpoint`) and no tasks;
 * ``options``: list of ``[cpus, memory_bytes, retries, timeout_s, tags, python, disk_bytes, replicas,
-  environment, resources, is_speculative, crashes_max, validation, signer, needs_0_2]``; those from
+  environment, resources, is_speculative, crashes_max, validation, signer, is_above_level_1]``; those from
   disk_bytes on may be missing; resources are words such as ``gpu=1``; for validation see
-  `swarm.wire.validation`;
+  `swarm.wire.validation`, and for higher levels `swarm.wire.levels`;
 * ``names``: list of text;
 * ``tasks``: list of ``[kind, name, function, payload, inputs, output_count, option, is_kept]`` where name
   and option are indexes, function is 0 or 1 + the index of the DATA task that holds the callable, and
@@ -34,6 +34,7 @@ from swarm.core.resources import PROCESS_TAG, Resources, resource_words, resourc
 from swarm.wire.checkpoint import Checkpoint, checkpoint_untrusted
 from swarm.wire.codec import Body, pack, split_rows, unpack_untrusted
 from swarm.wire.facts import Output, digest_of
+from swarm.wire.levels import LEVEL_0_1, LEVEL_0_2, LEVEL_TAG
 from swarm.wire.messages import KIND_DATA, KIND_FOREIGN, KIND_PYTHON
 from swarm.wire.validation import VALIDATION_TAG, Validation, validation_untrusted
 
@@ -89,7 +90,7 @@ class TaskOptions(Record):
         is_speculative: whether a second copy may run beside an attempt that is slow.
         crashes_max: how many executors may die of it before it fails, 0 for the mesh's default.
         signer: id of the key that signed it, "" for none; it only guides placement.
-        needs_0_2: whether it would fail on a node of release 0.1.0.
+        level: the lowest feature level (`swarm.wire.levels`) that its code and arguments need.
         validation: when its results count, None for the first one.
         hints: on their way from a client's options into a `TaskSpec`. They travel with the task, so options
             that were decoded have none, and tasks that differ only in hints are of one kind.
@@ -103,8 +104,8 @@ class TaskOptions(Record):
         "hints",
         "is_process",
         "is_speculative",
+        "level",
         "memory_bytes",
-        "needs_0_2",
         "python",
         "replicas",
         "resources",
@@ -132,9 +133,9 @@ class TaskOptions(Record):
         hints: Hints | None = None,
         validation: Validation | None = None,
         signer: str = "",
-        needs_0_2: bool = False,
+        level: int = LEVEL_0_1,
     ) -> None:
-        self.needs_0_2: Final = needs_0_2
+        self.level: Final = level
         self.hints: Final = hints
         self.validation: Final = validation
         self.signer: Final = signer
@@ -168,7 +169,7 @@ class TaskOptions(Record):
             self.crashes_max,
             self.validation,
             self.signer,
-            self.needs_0_2,
+            self.level,
             self.hints,  # stays the last
         )
 
@@ -176,8 +177,12 @@ class TaskOptions(Record):
         """Return the layout described at the top of this module."""
         fields = list(self.fields()[:-1])
         fields[9] = resource_words(self.resources)
+        fields[14] = self.level > LEVEL_0_1
+        tags = [*self.tags, f"{LEVEL_TAG}{self.level}"] if self.level > LEVEL_0_2 else list(self.tags)
         if self.validation is not None:
-            fields[4], fields[12] = [*self.tags, VALIDATION_TAG], list(self.validation.fields())
+            tags.append(VALIDATION_TAG)
+            fields[12] = list(self.validation.fields())
+        fields[4] = tags
         while len(fields) > 9 and not fields[-1]:  # what later releases added is left out unless it is used
             fields.pop()
         return fields
@@ -456,7 +461,12 @@ def options_untrusted(item: object) -> TaskOptions:
     rules = body.take_any() if body.has_more() else None
     validation = None if rules is None else validation_untrusted(Body([rules]).take_body())
     signer = body.take_text() if body.has_more() else ""
-    needs_0_2 = body.take_bool() if body.has_more() else False
+    level = LEVEL_0_2 if body.has_more() and body.take_bool() else LEVEL_0_1
+    for word in [word for word in tags if word.startswith(LEVEL_TAG)]:
+        digits = word[len(LEVEL_TAG) :]
+        if digits.isdecimal() and len(digits) < 5:
+            level = max(level, int(digits))
+            tags.remove(word)
     if replicas < 1:
         raise DecodeError(f"outputs are kept on at least one node, not {replicas}")
     words = tuple([tag for tag in tags if validation is None or tag != VALIDATION_TAG])
@@ -475,7 +485,7 @@ def options_untrusted(item: object) -> TaskOptions:
         crashes_max,
         validation=validation,
         signer=signer,
-        needs_0_2=needs_0_2,
+        level=level,
     )
 
 

@@ -99,9 +99,10 @@ JOB_ENDED: Final = 58
 # Streams between nodes: orders (fenced by the ballot of their stamp) and reports
 
 INVENTORY: Final = 60
-"""[request, running: list of [job, task, attempt], objects: list of [job, task, output, digest], true] the
-answer to REPORT_WANTED, behind RECORD_OFFER and FACTS; running tasks may have two more items: whether they
-are in TASKS_BESIDE, and for how many seconds they have run. Release 0.1.0 omits the last item"""
+"""[request, running: list of [job, task, attempt], objects: list of [job, task, output, digest], true,
+level] the answer to REPORT_WANTED, behind RECORD_OFFER and FACTS; running tasks may have two more items:
+whether they are in TASKS_BESIDE, and for how many seconds they have run. Release 0.2.0 omits the last item,
+and 0.1.0 the last two"""
 ASSIGN: Final = 61
 """[list of assignments]: see swarm.wire.orders"""
 CANCEL_ATTEMPTS: Final = 62
@@ -275,9 +276,10 @@ CLIENT_UNWATCH: Final = 88
 CLIENT_RELEASE: Final = 89
 """[job, list of task, parts: int]: the client no longer wants these results, nor do parts after so many"""
 CLIENT_WELCOME: Final = 90
-"""[node: NodeId, name, leader: NodeId, peers: list of [NodeId, name, host, port], memory_free: int] first
-frame of a session, and again when members change; the last is the least that this node and the leader have,
-rounded down to a power of two, 0 when unknown"""
+"""[node: NodeId, name, leader: NodeId, peers: list of [NodeId, name, host, port], memory_free: int,
+leader_level, mesh_level] first frame of a session, and again when members change; memory_free is the least
+that this node and the leader have, rounded down to a power of two; mesh_level is the lowest of all members;
+each of the three is 0 when unknown"""
 
 # Job intents (JOB_INTENT.what)
 

@@ -131,6 +131,8 @@ class Session:
         node_name: its name.
         peers: the nodes that the last welcome named.
         memory_free: bytes, the least that it and the leader have; 0 when it does not say.
+        leader_level, mesh_level: the feature level (`swarm.wire.levels`) of the leader, and the lowest of all
+            members; 0 when unknown: nobody leads, or the attached node is older than 0.3.
         counts: of frames received, refused and undecodable.
     """
 
@@ -138,7 +140,7 @@ class Session:
         self.node: NodeId = b""
         self.node_name = ""
         self.peers: list[Peer] = []
-        self.memory_free = 0
+        self.memory_free = self.leader_level = self.mesh_level = 0
         self.counts = {"frames": 0, "bad_frames": 0, "late_answers": 0, "connections": 0}
         self._last_node: NodeId = b""
         self._is_connected = False
@@ -444,6 +446,8 @@ class Session:
             names[peer] = peer_name
         self.node, self.node_name, self.peers = node, name, peers
         self.memory_free = body.take_int() if body.has_more() else 0
+        self.leader_level = body.take_int() if body.has_more() else 0
+        self.mesh_level = body.take_int() if body.has_more() else 0
         self._names.update(names)
 
     # Sending

@@ -16,6 +16,7 @@ from swarm.core.sizes import size_of
 from swarm.core.tags import tag_of
 from swarm.serialization.serialize import PYTHON_VERSION
 from swarm.wire.job_part import HINT_MAX_S, Hints, TaskOptions
+from swarm.wire.levels import LEVEL_0_1, LEVEL_0_2
 from swarm.wire.validation import Validation
 
 QUORUM_OPTIONS: Final = (
@@ -292,9 +293,14 @@ def with_tag(options: TaskOptions, tag: str) -> TaskOptions:
 
 
 @lru_cache(maxsize=256)
+def at_level(options: TaskOptions, level: int) -> TaskOptions:
+    """Return the same options for work that needs at least this feature level (`swarm.wire.levels`)."""
+    return _changed(options, options.python, options.environment, level=level)
+
+
 def for_release_0_2(options: TaskOptions) -> TaskOptions:
     """Return the same options for work that a node of release 0.1.0 cannot run."""
-    return _changed(options, options.python, options.environment, needs_0_2=True)
+    return at_level(options, LEVEL_0_2)
 
 
 def of_process(options: TaskOptions, retries: int) -> TaskOptions:
@@ -315,7 +321,7 @@ def _changed(
     retries: int = 0,
     validation: Validation | None = None,
     signer: str = "",
-    needs_0_2: bool = False,
+    level: int = LEVEL_0_1,
 ) -> TaskOptions:
     return TaskOptions(
         options.cpus,
@@ -333,5 +339,5 @@ def _changed(
         hints=options.hints,
         validation=validation or options.validation,
         signer=signer,
-        needs_0_2=needs_0_2 or options.needs_0_2,
+        level=max(level, options.level),
     )

@@ -6,7 +6,7 @@ from collections.abc import Callable, Sequence
 from posixpath import normpath
 from typing import Final
 
-from swarm.client.specs.options import for_release_0_2, with_tag
+from swarm.client.specs.options import at_level, with_tag
 from swarm.client.specs.parts import Data
 from swarm.client.specs.sendable import packed
 from swarm.client.specs.tasks import Program
@@ -14,6 +14,7 @@ from swarm.core.machines import ARCH_TAG, needed_tag
 from swarm.core.variants import BETWEEN, VARIANTS_TAG
 from swarm.serialization.serialize import Reference
 from swarm.wire.job_part import TaskOptions
+from swarm.wire.levels import LEVEL_0_2
 from swarm.wire.messages import ENCODING_RAW, KIND_FOREIGN, KIND_PROGRAM
 
 Position = Callable[[Reference], int]
@@ -94,7 +95,7 @@ def options_of(program: Program) -> TaskOptions:
     """
     options, first = program.options, program.argv[0]
     if program.executor is None and CREATED in program.outputs.values():
-        options = for_release_0_2(options)
+        options = at_level(options, LEVEL_0_2)
     if program.variants:
         return with_tag(options, VARIANTS_TAG + BETWEEN.join([one.condition for one in program.variants]))
     if program.executor is not None or program.shell or not isinstance(first, str) or "/" not in first:

@@ -105,6 +105,7 @@ class Gateway:
         self.why_no_leader = ""
         self._peers: list[list[object]] = []
         self._memory_free = 0
+        self._levels = (0, 0)
         self._sessions: dict[int, dict[JobId, bool]] = {}
         self._latest: Final = LatestNews()
         self._released: dict[JobId, Released] = {}  # results that clients here want no more
@@ -142,7 +143,11 @@ class Gateway:
             del self._released[job]
 
     def set_peers(
-        self, peers: list[list[object]], names: dict[NodeId, str], free: dict[NodeId, int] | None = None
+        self,
+        peers: list[list[object]],
+        names: dict[NodeId, str],
+        free: dict[NodeId, int] | None = None,
+        levels: dict[NodeId, int] | None = None,
     ) -> None:
         """Take where clients can go when this node dies, and how much they may submit at a time.
 
@@ -150,19 +155,25 @@ class Gateway:
             peers: [node, name, host, port] of each member.
             names: of all members.
             free: bytes of memory that members have free, as far as they tell.
+            levels: the feature levels of the present members.
         """
         self.names = names
         known = [size for node, size in (free or {}).items() if node in (self._me, self._leader)]
         memory_free = 1 << (max(min(known), 1).bit_length() - 1) if known else 0
-        if peers != self._peers or memory_free != self._memory_free:
-            self._peers, self._memory_free = peers, memory_free
+        told = (levels.get(self._leader, 0), min(levels.values())) if levels else (0, 0)
+        if peers != self._peers or memory_free != self._memory_free or told != self._levels:
+            self._peers, self._memory_free, self._levels = peers, memory_free, told
             for session in self._sessions:
                 self._welcome(session)
 
     def _welcome(self, session: int) -> None:
         peers: list[object] = []
         peers.extend(self._peers)
-        self._send(session, CLIENT_WELCOME, [self._me, self._name, self._leader, peers, self._memory_free])
+        self._send(
+            session,
+            CLIENT_WELCOME,
+            [self._me, self._name, self._leader, peers, self._memory_free, *self._levels],
+        )
 
     def on_leader(self, leader: NodeId, now: float) -> None:
         """Take the leader, b"" for none: watches and open questions go to it."""

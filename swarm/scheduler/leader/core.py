@@ -74,6 +74,7 @@ from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.placement.node_deaths import note_death
 from swarm.scheduler.placement.quarantine import Quarantine
 from swarm.scheduler.placement.stragglers import Stragglers
+from swarm.scheduler.placement.workers import lowest_level
 from swarm.scheduler.records.core import JobRecords
 from swarm.scheduler.records.job_facts import (
     NEWS_COMPLETION,
@@ -100,6 +101,7 @@ from swarm.scheduler.validation.reputation import Reputation
 from swarm.scheduler.validation.validator import Validator
 from swarm.wire.codec import Body
 from swarm.wire.facts import Completion
+from swarm.wire.levels import LEVEL_0_1, LEVEL_0_2
 from swarm.wire.messages import (
     ANSWER,
     ASK,
@@ -590,7 +592,7 @@ class Scheduler:
         if not isinstance(job, Job):
             return (True, {"checkpoint": None, "pause_s": self._config.collect_s})
         self._touched[job.job] = True
-        is_mixed = any([worker.is_legacy for worker in self.dispatcher.workers.values()])
+        is_mixed = lowest_level(self.dispatcher.workers) < LEVEL_0_2
         return (True, propose(job, None if is_mixed else asked.args.get("after"), self._config))
 
     def answer_query(self, asked: Request, now: float) -> Answer:
@@ -635,7 +637,9 @@ class Scheduler:
             return
         self.dispatcher.now = now
         attempts, copies = attempts_untrusted(sender, body), copies_untrusted(sender, body)
-        worker.has_reported, worker.is_legacy = True, not body.has_more()
+        level = LEVEL_0_2 if body.has_more() and body.take_bool() else LEVEL_0_1
+        self.dispatcher.raise_level(worker, body.take_int() if body.has_more() else level)
+        worker.has_reported = True
         self._touch([job.job for job in self.jobs.values() if job.scope is not None or META_KEY in job.meta])
         self.lost_clients.find(sender)
         self.ledger.send_all(sender)
@@ -864,6 +868,14 @@ class Scheduler:
             if job.scope is not None:
                 self._effects.extend(self._trimming.tell(job, self.dispatcher.workers))
         self._make_room(now)
+
+    def _tidy(self, job: Job, now: float) -> None:
+        """Do a slice of what a job has put off, release unneeded outputs, and pack what has ended."""
+        if (job.backlog or job.sweep_from >= 0) and not self._timers.is_set(TIMER_SLICE, job.job):
+            if work_off(job, self.dispatcher):
+                self._timers.set(TIMER_SLICE, job.job, now + SLICE_PAUSE_S)
+        self.dispatcher.release_idle(job)
+        job.pack_finished()
 
     # Jobs
 

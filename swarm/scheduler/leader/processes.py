@@ -282,7 +282,7 @@ def _status_of(task: Task) -> str | None:
 def _why_none_fits(options: TaskOptions, workers: list[Worker]) -> str:
     reasons: dict[str, bool] = {}
     for worker in workers:
-        reason = worker.why_unfit(options) or ("it runs release 0.1.0" if worker.is_legacy else "")
+        reason = worker.why_unfit(options)
         if not reason:
             return ""
         reasons[reason] = True

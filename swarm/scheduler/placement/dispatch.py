@@ -98,6 +98,11 @@ class Dispatcher:
         self._fitting = {}
         return worker
 
+    def raise_level(self, worker: Worker, level: int) -> None:
+        """Take the level that a report shows: gossip leaves it out beside very long tags."""
+        if level > worker.level:
+            worker.level, self._fitting = level, {}
+
     def remove_worker(self, node: NodeId) -> Worker | None:
         """Forget a node."""
         self._fitting = {}

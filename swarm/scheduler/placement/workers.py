@@ -10,6 +10,7 @@ from swarm.core.resources import PROCESS_TAG, PROCESSES_MAX, RESOURCES, Resource
 from swarm.core.variants import VARIANTS_TAG, conditions_in, why_no_variant
 from swarm.scheduler.config import SchedulerConfig
 from swarm.wire.job_part import TaskOptions
+from swarm.wire.levels import LEVEL, LEVEL_0_1, LEVEL_0_2, level_of, why_too_old
 
 SCRIPTS_MAX: Final = 8
 ASK_FIRST_S: Final = 1.0
@@ -92,7 +93,7 @@ class Worker:
         cancelled: attempts that were cancelled while its report was awaited, which may still name them.
         asked_at: when it was asked.
         ask_at: when it is asked again, while it has not reported.
-        is_legacy: whether its inventory showed a release that knows no checkpoints.
+        level: its feature level (`swarm.wire.levels`).
         is_leader: whether it is the leader's own node.
         is_draining: whether it is about to leave.
         has_left: whether it said goodbye: no task has taken it down.
@@ -151,7 +152,8 @@ class Worker:
         self.cancelled: dict[AttemptKey, bool] = {}
         self.asked_at = 0.0
         self.ask_at = 0.0
-        self.is_draining = self.has_left = self.is_legacy = self.is_leader = False
+        self.is_draining = self.has_left = self.is_leader = False
+        self.level = LEVEL_0_1
         self.held = ""
         self.copies_nothing = False
         self.retract_open = False
@@ -175,6 +177,7 @@ class Worker:
 
     def update(self, facts: dict[str, object]) -> None:
         """Take a member's facts; what is missing or wrong keeps its last value."""
+        self.level = max(self.level, level_of(facts))
         cores, memory, speed = facts.get("cores"), facts.get("memory"), facts.get("speed")
         if isinstance(cores, (int, float)) and cores >= 0:
             self.cores = float(cores)
@@ -274,8 +277,10 @@ class Worker:
         for name, count in options.resources:
             if self.resources.get(name, 0) < count:
                 return f"it has {self.resources.get(name, 0)} {name} of the {count} asked for"
-        if self.is_legacy and options.needs_0_2:
-            return "it runs swarm 0.1.0, and the task needs 0.2 or later; upgrade it"
+        if self.level < max(options.level, LEVEL_0_2) and (
+            why := why_too_old(self.level, _level_needed(options))
+        ):
+            return why
         return self.why_distrusts(options) if self.trusts else ""
 
     def why_distrusts(self, options: TaskOptions) -> str:
@@ -291,8 +296,6 @@ class Worker:
         return "" if is_met else f"it has no tag {tag}"
 
     def _why_no_variant(self, tag: str) -> str:
-        if self.is_legacy:
-            return "it runs release 0.1.0, which knows no variants"
         amounts = {name: float(count) for name, count in self.resources.items()}
         amounts["cores"], amounts["memory"] = self.cores, float(self.memory_bytes)
         return why_no_variant(conditions_in(tag), self.tags + self.machine_tags, amounts)
@@ -346,9 +349,7 @@ class Worker:
 
     def _fits_process(self, cpus: float) -> bool:
         """Return whether its processes leave room for one more; tasks end, and do not count."""
-        if self.is_legacy or self.processes >= PROCESSES_MAX:
-            return False
-        return self.process_cpus + cpus <= self.cores
+        return self.processes < PROCESSES_MAX and self.process_cpus + cpus <= self.cores
 
     def _count_processes(self, count: int, cpus: float) -> None:
         self.processes += count
@@ -474,6 +475,16 @@ class Worker:
         self.cpus = self.cpus - whole_cores(options.cpus) if has_others else 0.0
         if options.cpus == 0:
             self.scripts -= 1
+
+
+def _level_needed(options: TaskOptions) -> int:
+    is_new = options.is_process or any([tag.startswith(VARIANTS_TAG) for tag in options.tags])
+    return max(options.level, LEVEL_0_2 if is_new else LEVEL_0_1)
+
+
+def lowest_level(workers: dict[NodeId, Worker]) -> int:
+    """Return the feature level that all these members have."""
+    return min([worker.level for worker in workers.values()], default=LEVEL)
 
 
 def nearest_miss(workers: list[Worker], options: TaskOptions) -> Worker | None:

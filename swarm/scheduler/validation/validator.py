@@ -12,16 +12,7 @@ from typing import Final, final
 
 from swarm.core.ids import JobId, NodeId
 from swarm.scheduler.jobs.job import Job
-from swarm.scheduler.jobs.tally import (
-    ACCEPT,
-    COMPARE,
-    NO_AGREEMENT,
-    RUN,
-    TOO_MANY_ERRORS,
-    Step,
-    Tally,
-    Vote,
-)
+from swarm.scheduler.jobs.tally import ACCEPT, COMPARE, NO_AGREEMENT, RUN, TOO_MANY_ERRORS, Step, Tally, Vote
 from swarm.scheduler.jobs.task_graph import expected_inputs_digest
 from swarm.scheduler.jobs.task_states import DONE, Task
 from swarm.scheduler.placement.dispatch import Dispatcher
@@ -34,6 +25,7 @@ from swarm.scheduler.validation.credit import low_average
 from swarm.scheduler.validation.reputation import Reputation
 from swarm.scheduler.validation.verdicts import failure_of, who_answered
 from swarm.wire.facts import Completion, Failure
+from swarm.wire.levels import LEVEL_0_2
 from swarm.wire.messages import ERROR_NODE
 from swarm.wire.validation import DIFFERENT, EQUAL
 
@@ -296,7 +288,9 @@ class Validator(RunGiver):
         dispatcher, options = self._dispatcher, task.spec.options
         holders = [vote.node for vote in votes if vote.is_large]
         gone = [node for node in holders if node not in dispatcher.workers]
-        fitting = [one for one in dispatcher.workers.values() if one.could_run(options) and not one.is_legacy]
+        fitting = [
+            one for one in dispatcher.workers.values() if one.could_run(options) and one.level >= LEVEL_0_2
+        ]
         able = [worker for worker in fitting if _reaches(worker, holders, now)]
         if gone or (fitting and not able):
             reach = [len([one for one in fitting if _reaches(one, [node], now)]) for node in holders]

@@ -205,7 +205,7 @@ def test_a_report_names_what_runs_and_who_watches_here() -> None:
     env.client(CLIENT_WATCH, [1, JOB, False])
     assert env.take(WATCH) == [[JOB, True]]
     env.receive(REPORT_WANTED, [7])
-    ((request, running, objects, _),) = env.take(INVENTORY)
+    ((request, running, objects, _, _),) = env.take(INVENTORY)
     assert (request, running, objects) == (7, [], [])
     assert env.take(WATCH) == [[JOB, True]], "the leader may have believed this node dead"
 
@@ -225,7 +225,7 @@ def test_an_object_kept_for_a_record_is_found_by_the_leader() -> None:
     assert env.take(RECORD_STORED) == [[5, JOB, 0, True]]
     assert env.take(OBJECT_COPIED) == [[[[JOB, 0, 0, fetch.digest]]]]
     env.receive(REPORT_WANTED, [8])
-    ((_, _, objects, _),) = env.take(INVENTORY)
+    ((_, _, objects, _, _),) = env.take(INVENTORY)
     assert objects == [[JOB, 0, 0, fetch.digest]]
 
 

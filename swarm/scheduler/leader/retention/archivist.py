@@ -22,11 +22,13 @@ from swarm.scheduler.leader.retention.archive_reader import ArchiveReader, Reque
 from swarm.scheduler.leader.retention.object_replicas import ObjectReplicas, takes_replicas
 from swarm.scheduler.leader.retention.periods import keep_of, period_text, ttl_of
 from swarm.scheduler.leader.subscriptions import Watches, summary_of
+from swarm.scheduler.placement.workers import lowest_level
 from swarm.scheduler.records.archived_jobs import ARCHIVE_TASK, pack_objects
 from swarm.scheduler.recovery.inventory import Found
 from swarm.scheduler.term import Part, Term
 from swarm.wire.codec import Body
 from swarm.wire.facts import digest_of
+from swarm.wire.levels import LEVEL_0_2
 from swarm.wire.messages import ANSWER, ENCODING_RAW, JOB_FORGET, KIND_DATA, KIND_PYTHON
 from swarm.wire.orders import InputRef
 
@@ -81,7 +83,7 @@ class Archivist(Part):
             return math.inf
         draft = self._drafts.get(job.job)
         # A node of 0.1.0 drops all objects of a job that gets a tombstone.
-        is_mixed = any([worker.is_legacy for worker in self._workers.values()])
+        is_mixed = lowest_level(self._workers) < LEVEL_0_2
         may_archive = not is_mixed and len(job.tasks) <= TASKS_MAX
         is_stuck = not may_archive or now - self._begun.get(job.job, now) >= self._config.session_ttl_s
         is_crowded = job.is_crowded_out or len(self._jobs) > self._config.jobs_max // 2

@@ -9,6 +9,7 @@ from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.leader.retention.periods import keep_of
 from swarm.scheduler.leader.subscriptions import Watches
 from swarm.scheduler.term import Part, Term
+from swarm.wire.levels import LEVEL_0_2
 
 PAUSE_S: Final = 2.0
 BYTES_S: Final = 50_000
@@ -49,5 +50,5 @@ class LogReplicas(Part):
         """Send the log of a job to keepers of its record."""
         workers = self.term.workers
         for node in keepers:
-            if node in workers and not workers[node].is_legacy:
+            if node in workers and workers[node].level >= LEVEL_0_2:
                 self._records.send_log(node, job)

@@ -12,6 +12,7 @@ from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.placement.workers import Worker
 from swarm.scheduler.records.archived_jobs import ARCHIVE_TASK
 from swarm.scheduler.recovery.inventory import Found
+from swarm.wire.levels import LEVEL_0_2
 from swarm.wire.messages import OBJECT_KEEP, OBJECT_WANTED
 from swarm.wire.orders import InputRef
 
@@ -125,4 +126,8 @@ class ObjectReplicas:
 
 def takes_replicas(worker: Worker) -> bool:
     """Return whether a node may be asked to keep objects of archived jobs."""
-    return worker.has_reported and not (worker.is_draining or worker.copies_nothing or worker.is_legacy)
+    return (
+        worker.has_reported
+        and worker.level >= LEVEL_0_2
+        and not (worker.is_draining or worker.copies_nothing)
+    )

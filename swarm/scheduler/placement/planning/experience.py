@@ -19,6 +19,7 @@ from swarm.scheduler.placement.planning.links import Links
 from swarm.scheduler.placement.workers import Worker
 from swarm.wire.batches import cut_rows
 from swarm.wire.codec import Body
+from swarm.wire.levels import LEVEL_0_2
 from swarm.wire.messages import ESTIMATES
 
 HEIRS: Final = 4
@@ -74,7 +75,7 @@ class Experience:
     def tell(self, workers: dict[NodeId, Worker], me: NodeId) -> list[Effect]:
         """Return the messages that bring the heirs up to date; one that is new is told everything."""
         others = [
-            one for one in workers.values() if one.node != me and one.has_reported and not one.is_legacy
+            one for one in workers.values() if one.node != me and one.has_reported and one.level >= LEVEL_0_2
         ]
         heirs = sorted(others, key=_by_fitness)[:HEIRS]
         estimates, links = self.estimates, self.links

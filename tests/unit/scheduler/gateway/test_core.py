@@ -107,7 +107,7 @@ class GatewayEnv:
 def test_a_client_is_welcomed_with_the_ways_to_others() -> None:
     env = GatewayEnv()
     env.core.set_peers([[TWO, "two", "10.0.0.3", 7117]], {TWO: "two"})
-    assert env.take_frames(CLIENT_WELCOME) == [[ME, "me", ONE, [[TWO, "two", "10.0.0.3", 7117]], 0]]
+    assert env.take_frames(CLIENT_WELCOME) == [[ME, "me", ONE, [[TWO, "two", "10.0.0.3", 7117]], 0, 0, 0]]
     env.core.set_peers([[TWO, "two", "10.0.0.3", 7117]], {TWO: "two"})
     env.check_empty()
     assert env.core.session_count() == 1

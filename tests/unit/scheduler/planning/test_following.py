@@ -9,6 +9,7 @@ from swarm.scheduler.placement.decisions import WHY_AWAITS_INPUTS, WHY_AWAITS_NO
 from swarm.scheduler.placement.planning.survey import WHOLE_MAX
 from swarm.wire.facts import Completion, Output, digest_of_inputs
 from swarm.wire.job_part import Hints, TaskOptions, TaskSpec
+from swarm.wire.levels import LEVEL
 from swarm.wire.messages import COMPLETIONS, ESTIMATES, KIND_PROGRAM, OBJECT_COPIED, OBJECT_WANTED
 from tests.unit.scheduler.scheduler_builder import JOB, ME, ONE, part
 from tests.unit.scheduler.scheduler_env import SchedulerEnv
@@ -36,7 +37,7 @@ def mesh(**facts_of_one):
     env = SchedulerEnv(2)
     env.join(ONE, **facts_of_one)
     for worker in env.core.dispatcher.workers.values():
-        worker.is_legacy = False
+        worker.level = LEVEL
     return env
 
 

@@ -13,6 +13,7 @@ from swarm.scheduler.validation.reputation import FORGIVEN_S
 from swarm.wire.codec import unpack_untrusted
 from swarm.wire.facts import Completion
 from swarm.wire.job_part import TaskOptions, options_untrusted
+from swarm.wire.levels import LEVEL
 from swarm.wire.messages import COMPLETIONS, KIND_COMPARISON, NODE_RECORDS, QUARANTINED, REPORT_WANTED
 from swarm.wire.plain_values import scalar_text
 from swarm.wire.validation import DIFFERENT, EQUAL, VALIDATION_TAG, Validation, verdict_output
@@ -29,7 +30,7 @@ def quorum(count=2, copies=2, errors=1, **more):
 def mesh(nodes=3):
     env = SchedulerEnv(nodes)
     for worker in env.core.dispatcher.workers.values():
-        worker.is_legacy = False
+        worker.level = LEVEL
     return env
 
 
@@ -209,7 +210,7 @@ def test_large_results_that_a_new_leader_cannot_fetch_are_made_again_and_no_link
     env.take_given(1, A)
     lead_again(env)
     for worker in env.core.dispatcher.workers.values():
-        worker.is_legacy = False
+        worker.level = LEVEL
     env.submit(bag(1, options=TaskOptions(tags=("nowhere",))), OTHER_JOB)  # brings about a pass
     assert [one.node for one in env.take_given() if one.order.kind == KIND_COMPARISON] == [A]
     env.lost(A, 0, B)
