@@ -68,14 +68,17 @@ if TYPE_CHECKING:
 
 CODE_INTERRUPTED: Final = 130
 GOODBYE_TIMEOUT_S: Final = 7.0
+ABRUPT_GOODBYE_S: Final = 0.002
+"""Enough for the driver to send the first datagrams."""
+PRELOAD_TIMEOUT_S: Final = 10.0
 NEARBY_LISTEN_S: Final = 1.0
 """How long a first start listens for other meshes before it founds one."""
 KNOWN_ADDRESS_COUNT: Final = 8
 TRACEBACK_SIZE_MAX: Final = 4000
 
 
-def main(arguments: Sequence[str]) -> int:
-    """Run a node until it is stopped; return the exit code of the process."""
+def main(arguments: Sequence[str], preload: Sequence[str] = (), is_abrupt: bool = False) -> int:
+    """Run a node until it is stopped; return the exit code of the process. See `Daemon` for the options."""
     options, descriptors = parse_arguments(arguments)
     report = StartReport(descriptors.status)
     try:
@@ -84,7 +87,7 @@ def main(arguments: Sequence[str]) -> int:
         assembly = Assembly(options, invitation)
     except SwarmError as error:
         return report.failed(error)
-    daemon = Daemon(assembly, report, descriptors.lifeline)
+    daemon = Daemon(assembly, report, descriptors.lifeline, preload, is_abrupt)
     try:
         code = daemon.run()
     except SwarmError as error:
@@ -112,13 +115,18 @@ class Daemon:
         assembly: its parts that do not serve yet.
         report: is told when it is ready.
         lifeline: descriptor of a pipe with whose end the node ends, -1 for a node that stands on its own.
+        preload: modules for the executors of a temporary node, which is ready only when they are imported.
+        is_abrupt: on SIGTERM it sends its goodbye and exits at once, leaving its home as a crash would.
 
     Attributes:
         begins_again: it ended only to be started anew in the same process.
         is_renewing: it does so because its identity is another process's.
     """
 
-    def __init__(self, assembly: Assembly, report: StartReport, lifeline: int) -> None:
+    def __init__(
+        self, assembly: Assembly, report: StartReport, lifeline: int, preload: Sequence[str], is_abrupt: bool
+    ) -> None:
+        self._preload, self._is_abrupt = preload, is_abrupt
         self._assembly = assembly
         self._report = report
         self._lifeline = lifeline
@@ -306,7 +314,7 @@ class Daemon:
                 nursery.start_soon(self._watch_identity, nursery.cancel_scope)
                 await nursery.start(self.pool.run)
                 if self._assembly.options.temporary and self._assembly.settings.cores:
-                    self.pool.warm_up_nowait()
+                    self.pool.warm_up_nowait(self._preload)
                 await self._start(nursery, outer)
                 self._is_ready = True
                 await self._stop_wanted.wait()
@@ -370,6 +378,8 @@ class Daemon:
         keep_options(parts.home.options, parts.options)
         make_guest_home(parts.home, parts.keys.invitation, parts.sockets.port, parts.settings.limits)
         await nursery.start(functools.partial(_run_part, parts.keys))
+        with trio.move_on_after(PRELOAD_TIMEOUT_S if self._preload else 0):
+            await self.pool.prepared.wait()
         self._write_ready()
         calm_collector()
 
@@ -413,6 +423,12 @@ class Daemon:
     async def _obey_signals(self, scope: trio.CancelScope) -> None:
         with trio.open_signal_receiver(signal.SIGTERM, signal.SIGINT, signal.SIGHUP) as signals:
             async for number in signals:
+                if number == signal.SIGTERM and self._is_abrupt:
+                    if self._is_ready and not self._is_aside:
+                        self._assembly.driver.leave()
+                        await trio.sleep(ABRUPT_GOODBYE_S)
+                    os.closerange(3, 4096)  # the kernel would free the ports only after the memory
+                    os._exit(0)
                 if self._stop_wanted.is_set() and self._drain_s is None:
                     scope.cancel()
                 if number == signal.SIGINT:

@@ -10,6 +10,7 @@ from __future__ import annotations
 import ipaddress
 import json
 import os
+import shutil
 import socket
 from pathlib import Path
 from typing import Any, Final, NamedTuple
@@ -89,6 +90,16 @@ def running_nodes(server_port: int | None = None) -> list[dict[str, Any]]:
     """Return the entries of the nodes that run here; with a port, of those of that cluster."""
     entries = [_running(path) for path in sorted(_path("node", "*").parent.glob(_path("node", "*").name))]
     return [entry for entry in entries if entry and server_port in (None, entry["server"])]
+
+
+def remove_ended(home_prefix: str) -> None:
+    """Remove the entries and homes of nodes that a signal has ended; a home's name must have the prefix."""
+    for path in _path("node", "*").parent.glob(_path("node", "*").name):
+        entry = read_json_file(path) or {}
+        home = Home(Path(entry.get("home", "")))
+        if home.root.name.startswith(home_prefix) and running_pid(home) is None:
+            path.unlink(missing_ok=True)
+            shutil.rmtree(home.root, ignore_errors=True)
 
 
 def has_node(port: int) -> bool:

@@ -7,11 +7,14 @@ from __future__ import annotations
 
 import contextlib
 import os
+import signal
 import threading
 import time
 
 import pytest
 
+from swarm.home.directory import running_pid
+from swarm.home.launch import ready_of
 from tests.rain_clusters import Cluster
 
 # isort: split
@@ -94,6 +97,26 @@ def test_waiting_and_closing(capsys):
                 time.sleep(0.5)
             rows.append((f"a task after a closed session's {kind}, s", seconds(client, following), 0, most))
         rows.append(("two tasks of 1 s on one CPU, s", seconds(client, lambda: sleeps(1, 1)), 1.9, 2.1))
+    judge(capsys, rows)
+
+
+def test_the_first_task_and_sigterm(capsys):
+    with contextlib.closing(Cluster()) as cluster:
+        with cluster.start([1]).client().new_session() as session:
+            task = remote()(lambda ctx: repr(time.time()))()
+            task.output.keep()
+            submitted = time.time()
+            session.submit()
+            started = float(task.output.fetch().get_str())
+        rows = [("until the first task of a new governor starts, s", started - submitted, 0, 0.05)]
+        for home in cluster.homes():
+            ready, signalled = ready_of(home), time.monotonic()
+            os.kill(ready["pid"], signal.SIGTERM)
+            while running_pid(home):  # its lock goes with its ports
+                time.sleep(0.001)
+            rows.append(
+                (f"from SIGTERM until {ready['name']} lets go, s", time.monotonic() - signalled, 0, 0.02)
+            )
     judge(capsys, rows)
 
 

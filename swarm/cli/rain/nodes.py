@@ -1,4 +1,8 @@
-"""Running a server or a governor. The node runs in this very process, so that a signal reaches it."""
+"""Running a server or a governor. The node runs in this very process, so that a signal reaches it.
+
+Scripts send SIGTERM, clean up and start again without waiting, as they could with Rain. So the process then
+ends at once, and the next start removes its home.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +24,7 @@ from swarm.cli.rain.events_api import EventsServer
 from swarm.client.local_nodes import HOME_PREFIX, sweep_homes
 from swarm.compat.rain.cluster.event_log import EventLog
 from swarm.compat.rain.executor.external import COMMANDS_VARIABLE
-from swarm.compat.rain.executor.runner import EXECUTOR_TAG
+from swarm.compat.rain.executor.runner import EXECUTOR_TAG, run_task
 from swarm.core.errors import ConfigError, ConnectFailed, SwarmError
 from swarm.core.ids import Address
 from swarm.daemon import daemon
@@ -128,9 +132,14 @@ def read_executors(path: Path) -> dict[str, list[str]]:
     Raises:
         ConfigError: the file cannot be read, or is no such configuration.
     """
-    tables = parse_toml(read_text(path), str(path)).get("executors", {})
+    document = parse_toml(read_text(path), str(path))
+    for key in [key for key in document if key != "executors"]:
+        raise ConfigError(f"{path}: unknown key {key!r}; there are only tables [executors.NAME]")
+    tables = document.get("executors", {})
     commands = {}
     for name, table in tables.items() if isinstance(tables, dict) else [("NAME", None)]:
+        for key in [key for key in table if key != "command"] if isinstance(table, dict) else ():
+            raise ConfigError(f"{path}: unknown key {key!r} in [executors.{name}]; there is only `command`")
         command = table.get("command") if isinstance(table, dict) else None
         try:
             words = shlex.split(command) if isinstance(command, str) and "\0" not in command else []
@@ -161,6 +170,7 @@ def _known_invitation() -> str:
 def _new_home(folder: Path, log: Path) -> Home:
     """Return a home for this process alone, whose log outlives it."""
     sweep_homes(folder)
+    registry.remove_ended(HOME_PREFIX)
     home = Home(Path(tempfile.mkdtemp(prefix=HOME_PREFIX, dir=folder)))
     home.log.symlink_to(log)
     return home
@@ -175,7 +185,8 @@ def _run(home: Home, options: DaemonOptions, invitation: str, accompany: Callabl
     os.environ[registry.MESH_VARIABLE] = invitation  # the daemon takes it out again
     threading.Thread(target=accompany, daemon=True).start()
     try:
-        return daemon.main(options.to_arguments())
+        preload = [] if options.cores == "0" else [run_task.__module__]
+        return daemon.main(options.to_arguments(), preload, is_abrupt=True)
     finally:
         for path in _written:
             path.unlink(missing_ok=True)

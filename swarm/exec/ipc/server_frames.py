@@ -17,7 +17,7 @@ THROTTLE: Final = 5
 HOLD: Final = 6
 """[generation, whether this one executor stands still] to the server"""
 PREPARE: Final = 7
-"""[] to the server: load now what the first executor needs"""
+"""[modules] to the server: load these and what every executor needs; [] from it when that is done"""
 
 DESCRIPTOR_COUNT: Final = 5
 """With a SPAWN: channel, standard output, standard error, shared page, permits."""

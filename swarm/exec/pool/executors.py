@@ -22,7 +22,7 @@ import signal
 import socket
 import subprocess
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any, Final
 
@@ -94,6 +94,7 @@ class ExecutorPool:
         self._nursery: trio.Nursery | None = None
         self._cancel = trio.CancelScope()
         self._finished = trio.Event()
+        self.prepared = trio.Event()
         self._server: subprocess.Popen[bytes] | None = None
         self._share = 1.0
         names = (
@@ -134,9 +135,9 @@ class ExecutorPool:
         self._order(order, link.take_child_ends())
         self._nursery.start_soon(self._serve_link, link)
 
-    def warm_up_nowait(self) -> None:
-        """Have the fork server load its modules now: tasks are expected soon."""
-        self._order([PREPARE], [])
+    def warm_up_nowait(self, modules: Sequence[str] = ()) -> None:
+        """Have the fork server load its modules and these now, and set `prepared`: tasks are expected."""
+        self._order([PREPARE, list(modules)], [])
 
     def run_nowait(self, executor: int, tasks: list[ExecutorTask]) -> None:
         """Give tasks to a started executor, which runs them one after the other.
@@ -320,6 +321,8 @@ class ExecutorPool:
             for frame in reader.feed(data):
                 if frame[0] == ENDED:
                     self._on_ended(frame)
+                elif frame[0] == PREPARE:
+                    self.prepared.set()
 
     async def _send_orders(self, control: socket.socket) -> None:
         while True:

@@ -17,6 +17,7 @@ from __future__ import annotations
 
 import contextlib
 import gc
+import importlib
 import os
 import select
 import signal
@@ -24,6 +25,7 @@ import socket
 import sys
 import time
 from collections import deque
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Any, Final, NoReturn
 
@@ -128,7 +130,8 @@ class ForkServer:
                         self._killed[pid] = "killed, because it closed its connection to the node"
                     _kill_group(pid)
         elif frame[0] == PREPARE:
-            self._prepare()
+            self._prepare(frame[1])
+            self._tell([PREPARE])
         elif frame[0] == FREEZE:
             self._freezer.freeze(frame[1])
         elif frame[0] == THROTTLE:
@@ -157,12 +160,14 @@ class ForkServer:
                 os.setpgid(pid, pid)
             self._executors[pid] = generation
 
-    def _prepare(self) -> None:
+    def _prepare(self, modules: Sequence[str] = ()) -> None:
         """Load what nearly every executor needs, once, so that they share its memory."""
         if self._is_prepared:
             return
         self._is_prepared = True
         serialize.prepare()  # not before the first executor: an idle node stays small
+        for name in modules:
+            importlib.import_module(name)
         gc.collect()
         gc.freeze()
 

@@ -127,9 +127,23 @@ def several_submits(client, _folder):
                 chain.keep()
             session.submit()
         assert [chain.fetch().get_str() for chain in chains] == [f"{n}aaaabbbbcccc" for n in range(30)]
-        tasks.Concat([suffix])
-        with pytest.raises(RainException, match=f"{suffix.id}.*not kept"):
+        dropped = tasks.Concat([suffix]).output
+        session.submit()
+        tasks.Concat([dropped])
+        with pytest.raises(RainException, match=f"{dropped.id}.*not kept"):
             session.submit()
+
+
+@program
+def constants_are_used_again_without_keep(client, folder):
+    (folder / "constant").mkdir()
+    (folder / "constant" / "a").write_text("a")
+    with client.new_session() as session:
+        small, large, tree = blob("s"), blob(b"l" * 500_000), directory(folder / "constant")
+        session.submit()
+        for _ in range(2):
+            joined = tasks.Concat([small, large, tasks.SliceDirectory(tree, "a")])
+            assert fetched(session, joined) == [b"s" + b"l" * 500_000 + b"a"]
 
 
 @program

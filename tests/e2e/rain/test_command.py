@@ -116,6 +116,17 @@ def test_a_server_that_is_started_again_finds_its_governors_and_its_events(machi
     assert len(post(machine, {"session": equal(session.session_id)})[1]) == 5
 
 
+def test_after_sigterm_the_next_start_tidies_up(machine):
+    machine.start([1])
+    homes = [home.root for home in machine.homes()]
+    for process in machine.processes.values():
+        process.terminate()
+    assert [process.wait() for process in machine.processes.values()] == [0, 0]
+    assert [home.exists() for home in homes] == [True, True]
+    machine.start_server()
+    assert [home.exists() for home in homes] == [False, False]
+
+
 def test_a_start_that_fails_says_why(one, machine):
     done = machine.run(
         "start", "--simple", f"--listen=127.0.0.1:{machine.port}", f"--http-listen={one.http_port}"

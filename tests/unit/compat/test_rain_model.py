@@ -197,6 +197,8 @@ def test_files_from_any_editor(encoding, tmp_path):
         (read_hosts, b"attic \x00\x01"),
         (read_executors, b"[executors"),
         (read_executors, b"executors = 1"),
+        (read_executors, b'[executor.a]\ncommand = "a"'),
+        (read_executors, b'[executors.a]\ncommand = "a"\nargs = ["b"]'),
         (read_executors, b"[executors.a]\ncommand = 1"),
         (read_executors, b'[executors.a]\ncommand = "\'"'),
     ],
@@ -205,3 +207,16 @@ def test_a_faulty_file_is_named(read, data, tmp_path):
     (tmp_path / "faulty").write_bytes(data)
     with pytest.raises(ConfigError, match="faulty"):
         read(tmp_path / "faulty")
+
+
+def test_a_graph_is_built_in_a_session_without_a_server():
+    with Session(None, 1) as session:
+        task = tasks.Concat([blob("a"), remote()(lambda ctx: b"b")()])
+        task.output.keep()
+        task.output.unkeep()
+        assert (task.id.session_id, session.task_count) == (1, 2)
+        assert "digraph" in session.make_graph().make_dot()
+        for needs_server in (session.submit, session.wait_all):
+            with pytest.raises(RainException, match="has no server"):
+                needs_server()
+    assert not session.active

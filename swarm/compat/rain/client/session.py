@@ -20,6 +20,7 @@ from swarm.compat.rain.model.errors import RainException
 from swarm.compat.rain.model.ids import ID
 from swarm.compat.rain.sessions.attached import AttachedRun
 from swarm.compat.rain.sessions.run import Run, object_info
+from swarm.compat.rain.sessions.serverless import ServerlessRun
 
 __all__ = ["Session", "get_active_session"]
 
@@ -30,7 +31,8 @@ class Session:
     """Made by `Client.new_session`. In its ``with`` block it is the active session; the end closes it.
 
     When a task fails, the others are stopped, and every method that needs the cluster raises the same
-    `TaskException` from then on.
+    `TaskException` from then on. ``Session(None, 1)`` has no server: a graph can be built in it, but not
+    submitted.
 
     Attributes:
         session_id: unique in the cluster.
@@ -39,18 +41,28 @@ class Session:
         tasks, dataobjs: what has been submitted.
     """
 
-    def __init__(self, client: object, session_id: int, run: Run, detached: bool = False) -> None:
+    def __init__(
+        self,
+        client: object,
+        session_id: int,
+        run: Run | None = None,
+        detached: bool = False,
+        *,
+        default: bool = False,
+    ) -> None:
         self.client = client
         self.session_id = session_id
         self.active = True
         self.detached = detached
         self.tasks: list[Task] = []
         self.dataobjs: list[DataObject] = []
-        self._run = run
+        self._run = run or ServerlessRun(session_id)
         self._numbers = itertools.count(10)
         self._tasks: list[Task] = []
         self._dataobjs: list[DataObject] = []
         self._functions: dict[Callable[..., Any], tuple[DataObject, str]] = {}
+        if default:
+            self.set_as_default()
 
     @property
     def task_count(self) -> int:
@@ -194,7 +206,7 @@ class Session:
     def _check_input(self, task: Task, given: DataObject) -> None:
         if given._session is not self:
             raise RainException(f"Input object {given!r} for task {task.id} is from a different session")
-        if given.state is not None and not given.is_kept():
+        if given.state is not None and given._producer is not None and not given.is_kept():
             raise RainException(f"Task {task.id} uses {given!r} of an earlier submit, which is not kept")
         _check_has_source(given)
 
