@@ -218,6 +218,11 @@ def reports(home: Path) -> dict[str, list[str]]:
     return {command: sorted(fields(value)) for command, value in found.items()}
 
 
+def wait_for_task(home: Path, name: str) -> None:
+    while not any(job["name"] == name and job["tasks"]["done"] for job in ask(home, "jobs")):
+        time.sleep(0.2)
+
+
 def wait_for_row(home: Path, table: str) -> None:
     print(f"waiting for a row in the journal's table {table}", file=sys.stderr)
     while True:
@@ -235,14 +240,18 @@ def write_home(home: Path) -> None:
     join(home, "--new --name stored --no-multicast --listen 127.0.0.1 --preset local --cores 4")
     ask(home, "policy set frozen_s=77 upload_rate=5000000")
     ask(home, "key rotate")
+    second = home.with_name("second")
+    join(second, f"{ask(home, 'invite')['invitation']} --name second --no-multicast --listen 127.0.0.1")
+    run(home, "-c", SUBMIT, "stored_state.py", "quorum")
+    wait_for_task(home, "quorum")
+    ask(second, "leave")
     run(home, "-c", SUBMIT, "stored_state.py", "archived")
     wait_for_row(home, "archived")
     run(home, "-c", SUBMIT, "stored_jobs.py")
     run(home, "-c", SUBMIT, "swarm", "submit", "--detach", "--name=script", "--tag=gate=open", "script.py")
     run(home, "-c", SUBMIT, "stored_state.py", "running")
     wait_for_row(home, "task_checkpoints")
-    while not any(job["name"] == "unfinished" and job["tasks"]["done"] for job in ask(home, "jobs")):
-        time.sleep(0.2)
+    wait_for_task(home, "unfinished")
     facts = {"node": ask(home, "status")["node"], "key": ask(home, "key list")["keys"][0]["fingerprint"]}
     facts["session"] = json.loads(run(home, "-c", SUBMIT, "stored_state.py", "session"))
     (home.parent / "facts.json").write_text(json.dumps(facts), encoding="utf-8")

@@ -33,6 +33,10 @@ def resume():
     return str(state["step"] + 1).encode()
 
 
+def text_of(value):
+    return str(int(value)).encode()
+
+
 def graph_of(**tasks):
     graph = nx.DiGraph()
     for name, task in tasks.items():
@@ -49,9 +53,15 @@ def archived(mesh):
 
 def running(mesh):
     assert mesh.options(name="visits", detached=True, max_restarts=-1).actor(Counter, 40).add().result() == 41
-    # With one node, the job has one of the two answers that it needs.
-    agreed = mesh.run_graph(graph_of(answer=swarm.task(bytes, [52, 50], quorum=2)), name="quorum")
-    return agreed, mesh.run_graph(graph_of(long=swarm.task(resume)), name="resumed")
+    return mesh.run_graph(graph_of(long=swarm.task(resume)), name="resumed")
+
+
+def quorum(mesh):
+    """Submit a task on which two nodes agree now, and one on which they have to agree later."""
+    checked = swarm.remote(quorum=2)(text_of)
+    graph = graph_of(first=checked(42), last=checked.options(tags=["gate=open"])(swarm.result_of("first")))
+    graph.add_edge("first", "last")
+    return mesh.run_graph(graph, name="quorum")
 
 
 def session(mesh):

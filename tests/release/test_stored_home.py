@@ -86,9 +86,10 @@ def test_archives_checkpoints_actors_and_quorums_open(stored, monkeypatch):
     assert saved_results(node, "archived") == [bytes(300_000), b"small"]
     assert "kept in the archive" in recorder.run(home, "-m", "swarm", "logs", archived["job"])
 
-    assert job_named(node, "quorum")["state"] == "running"
+    waiting = job_named(node, "quorum")
+    assert (waiting["state"], waiting["tasks"]["done"]) == ("running", 1)
     second = node.host.node("second", *f"--no-multicast --listen 127.0.0.1 --port {free_port()}".split())
-    second.join(recorder.ask(home, "invite")["invitation"])
+    second.join(recorder.ask(home, "invite")["invitation"], "--tag", "gate=open")
     for name in ("quorum", "resumed"):
         wait_for(lambda name=name: job_named(node, name)["state"] == "done", 60, f"the end of {name}")
         assert saved_result(node, name) == b"42"
