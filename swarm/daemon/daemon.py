@@ -27,7 +27,7 @@ from typing import TYPE_CHECKING, Final, final
 import trio
 
 from swarm.core.errors import StorageError, SwarmError
-from swarm.core.hosts import is_numeric
+from swarm.core.hosts import address_for_others, is_numeric
 from swarm.core.ids import Address, short
 from swarm.daemon.api.operations import Operations, ready_fields
 from swarm.daemon.api.server import LocalApi
@@ -471,7 +471,11 @@ class Daemon:
         return current.placed(self._known_addresses())
 
     def _known_addresses(self) -> list[Address]:
-        found = [*self._assembly.udp.addresses(), *self._assembly.seeds()]
+        """Return where to reach the mesh: here, and at other members for when this one is off."""
+        own = self._assembly.udp.addresses()
+        members = [address_for_others(places) for places in NodeGround(self._assembly).members() if places]
+        half = KNOWN_ADDRESS_COUNT // 2
+        found = [*own[:half], *members[:half], *own[half:], *self._assembly.seeds()]
         return list(dict.fromkeys(found))[:KNOWN_ADDRESS_COUNT]
 
     def _about(self) -> dict[str, object]:
