@@ -2,7 +2,8 @@
 
 A task's estimate comes from the first of these that exists: its submitter's hint, corrected by how such hints
 have turned out; earlier runs of its name; earlier runs of its *family*, the names that differ from it only in
-numbers (``resize-17``, ``resize-18``). Means fade exponentially. Durations are those on a node of speed 1.
+numbers (``resize-17``, ``resize-18``); the first runs of other families with its function in its job. Means
+fade exponentially. Durations are those on a node of speed 1.
 
 Nodes measure their own speed with a short benchmark. That is corrected by comparing successive runs of one
 family on different nodes, as in the Elo rating: what one node gains the other loses, and a comparison counts
@@ -15,7 +16,7 @@ import math
 import re
 from typing import Final, final
 
-from swarm.core.ids import NodeId
+from swarm.core.ids import JobId, NodeId
 from swarm.scheduler.jobs.task_states import Task
 from swarm.wire.facts import Output
 
@@ -24,6 +25,11 @@ WEIGHT: Final = 0.2
 FAMILY_WEIGHT: Final = 0.05
 TRUST: Final = 0.25
 NAMES_MAX: Final = 10_000
+NEW_NAMES_MIN: Final = 8
+"""So many families of one function must have run before they tell what the next one is like."""
+COMMON_RUNS: Final = 256
+SMALL_BYTES: Final = 64 * 1024
+"""After so many short runs with outputs below this size, a further name like them gets no profile."""
 NODES_MAX: Final = 2_000
 COMPARED_MIN_S: Final = 0.05
 """Shorter runs say little about a node's speed."""
@@ -70,6 +76,19 @@ class Profile:
         self.square_bytes: Final = Mean(weight)
         self.family: Final = family
         self.trend: Trend | None = None
+
+    def add(self, duration_s: float, size_bytes: float) -> None:
+        """Take a run; a size of -1 is none."""
+        self.seconds.add(duration_s)
+        if size_bytes >= 0:
+            self.size_bytes.add(size_bytes)
+            self.square_bytes.add(size_bytes * size_bytes)
+
+    def is_common(self, duration_s: float, size_bytes: float) -> bool:
+        """Return whether this stands for many names whose runs are short and small, as a further one is."""
+        is_short = max(duration_s, self.seconds.value) < COMPARED_MIN_S
+        is_small = max(size_bytes, self.size_bytes.value) < SMALL_BYTES
+        return self.family is None and self.seconds.count >= COMMON_RUNS and is_short and is_small
 
 
 @final
@@ -132,6 +151,7 @@ class Estimates:
         self.families: dict[str, Profile] = {}
         self.paces: dict[NodeId, float] = {}
         self.changed: dict[str, bool] = {}
+        self._functions: Final[dict[tuple[JobId, int], Profile]] = {}
         self._last_name, self._last_family = "", ""
 
     def is_known(self, name: str) -> bool:
@@ -140,19 +160,21 @@ class Estimates:
 
     def duration_s(self, name: str) -> float:
         """Return the estimate for a task of this name that has no hint, overhead included."""
-        profile = self._find(name)
+        return self._seconds(self._find(name))
+
+    def _seconds(self, profile: Profile | None) -> float:
         return (self._default_s if profile is None else profile.seconds.value) + self._overhead_s
 
     def is_measured(self, task: Task) -> bool:
         """Return whether the duration of a task is more than a guess."""
         hints = task.spec.hints
-        return (hints is not None and hints.duration_s >= 0) or self.is_known(task.spec.name)
+        return (hints is not None and hints.duration_s >= 0) or self._profile_of(task) is not None
 
     def task_s(self, task: Task) -> float:
         """Return the expected duration of a task, overhead included."""
         hints = task.spec.hints
         if hints is None or hints.duration_s < 0:
-            return self.duration_s(task.spec.name)
+            return self._seconds(self._profile_of(task))
         trend = self._trend(task.spec.name)
         hinted_s = hints.duration_s
         return (hinted_s if trend is None else trend.seconds.corrected(hinted_s)) + self._overhead_s
@@ -166,7 +188,7 @@ class Estimates:
             hinted = float(hints.size_bytes(output))
             trend = self._trend(task.spec.name)
             return hinted if trend is None else trend.size_bytes.corrected(hinted)
-        profile = self._find(task.spec.name)
+        profile = self._profile_of(task)
         if profile is None or not profile.size_bytes.count:
             return -1.0
         # Of a family the root mean square: one giant output on a slow link costs more than many small save.
@@ -181,12 +203,8 @@ class Estimates:
         profile = self._profile(name)
         family = profile.family
         assert family is not None, "a name has a family"
-        profile.seconds.add(duration_s * speed)
-        family.seconds.add(duration_s * speed)
-        if size_bytes >= 0:
-            profile.size_bytes.add(size_bytes)
-            family.size_bytes.add(size_bytes)
-            family.square_bytes.add(size_bytes * size_bytes)
+        profile.add(duration_s * speed, size_bytes)
+        family.add(duration_s * speed, size_bytes)
         self.changed[name] = True
         return family
 
@@ -197,8 +215,17 @@ class Estimates:
         total_bytes = 0
         for output in outputs:
             total_bytes += output.size
-        family = self.observe(task.spec.name, duration_s, speed, total_bytes / max(len(outputs), 1))
-        hints = task.spec.hints
+        size_bytes, hints = total_bytes / max(len(outputs), 1), task.spec.hints
+        known = self._profile_of(task)
+        if hints is None and known is not None and known.is_common(duration_s, size_bytes):
+            known.add(duration_s * speed, size_bytes)
+            return b""
+        if not self.is_known(task.spec.name):
+            if len(self._functions) >= NAMES_MAX:
+                self._functions.clear()
+            key = (task.job, task.spec.function)
+            self._functions.setdefault(key, Profile(FAMILY_WEIGHT, None)).add(duration_s * speed, size_bytes)
+        family = self.observe(task.spec.name, duration_s, speed, size_bytes)
         if hints is None and duration_s < COMPARED_MIN_S:
             return b""
         trend = family.trend = family.trend or Trend()
@@ -244,6 +271,13 @@ class Estimates:
         profile = self.profiles.get(name)
         if profile is None and self.families:
             return self.families.get(self.family_of(name))
+        return profile
+
+    def _profile_of(self, task: Task) -> Profile | None:
+        profile = self._find(task.spec.name)
+        if profile is None and task.spec.function >= 0:
+            profile = self._functions.get((task.job, task.spec.function))
+            return profile if profile is not None and profile.seconds.count >= NEW_NAMES_MIN else None
         return profile
 
     def family_of(self, name: str) -> str:

@@ -22,7 +22,14 @@ from swarm.core.ids import INDEX_MAX, AttemptKey, JobId, NodeId
 from swarm.scheduler.jobs.estimates import Estimates
 from swarm.scheduler.jobs.history import History
 from swarm.scheduler.jobs.parentage import NO_LIFE, account_of, caller_of, life_of, parent_of
-from swarm.scheduler.jobs.ranking import HeapKeys, index_of, rank_new_tasks
+from swarm.scheduler.jobs.ranking import (
+    LINKS_MAX,
+    SPARE_PER_SLOT,
+    HeapKeys,
+    index_of,
+    rank_new_tasks,
+    urge_chain,
+)
 from swarm.scheduler.jobs.task_graph import (
     dependency_failure,
     expected_inputs_digest,
@@ -74,6 +81,7 @@ class Job:
         slice_tasks: how many tasks one step of a long operation handles.
         backlog: what did not fit into the step in which a task ended; `work_off` continues it.
         sweep_from: where the search for outputs that nobody needs any more goes on, -1 when it is over.
+        slots: of the mesh, as of the last pass in which the job had ready tasks to spare.
         retry_plan: see `resubmit`.
         task_count, work_count: how many it has had, and how many of those are not data.
         meta: that of its first part.
@@ -132,8 +140,8 @@ class Job:
         self.retry_of, self.shift, self.owner = b"", 0, b""
         self.caller: AttemptKey | None = None
         self._parts: dict[int, tuple[int, int, bytes]] = {}
-        self.tasks, self.unpacked_max = TaskTable([], self._parts), unpacked_max
-        self.slice_tasks, self.sweep_from = slice_tasks, -1
+        self.tasks, self.unpacked_max = TaskTable([], self._parts, job), unpacked_max
+        self.slice_tasks, self.sweep_from, self.slots = slice_tasks, -1, 1.0
         self.backlog: list[Fanout] = []
         self.retry_plan: object = None
         self.task_count, self.work_count, self.depth = 0, 0, 0
@@ -246,7 +254,7 @@ class Job:
         """Let the job have these tasks, and hold no part of which a checkpoint has left none."""
         numbers = {task.part: True for task in tasks if not task.is_settled}
         self._parts = {number: part for number, part in self._parts.items() if number in numbers}
-        self.tasks = TaskTable(tasks, self._parts)
+        self.tasks = TaskTable(tasks, self._parts, self.job)
 
     def _add_tasks(self, number: int, tasks: list[Task], estimates: Estimates) -> None:
         for task in tasks:
@@ -560,7 +568,19 @@ class Job:
     def start(self, task: Task, node: NodeId, is_ahead: bool) -> int:
         """Give out a new attempt of a task to a node; return its number."""
         self.adopt(task, task.attempts + 1, node, is_ahead)
+        self.urge(task)
         return task.attempts
+
+    def begins_chain(self, task: Task) -> bool:
+        """Return whether the few tasks that need this one should follow it at once; see `ranking`."""
+        has_spare = self.ready_count > SPARE_PER_SLOT * self.slots
+        return has_spare and not self.is_in_order and 0 < len(task.dependents) <= LINKS_MAX
+
+    def urge(self, task: Task) -> None:
+        """Let the chain of a task that is about to run go before those that have not begun."""
+        if self.begins_chain(task):
+            for other in urge_chain(self.tasks, task):
+                self.push_back(other)
 
     def adopt(self, task: Task, attempt: int, node: NodeId, is_ahead: bool) -> None:
         """Take that an attempt of a task is under way on a node."""

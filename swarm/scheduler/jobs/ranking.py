@@ -4,6 +4,10 @@ The upward rank of a task is the length in seconds of the longest estimated path
 end of the job. Source: Topcuoglu, Hariri, Wu, "Performance-effective and low-complexity task
 scheduling for heterogeneous computing" (HEFT, 2002), equation 5, with communication left out; plans
 (`swarm.scheduler.placement.planning`) count it.
+
+By ranks alone, a thousand chains would all take their first steps before any takes its second, and their
+intermediate results would pile up. So while a job has ready tasks to spare, what continues a begun chain goes
+before what begins another, as in Dask's depth-first order. The last chains go by rank, and so end together.
 """
 
 from __future__ import annotations
@@ -12,17 +16,21 @@ import struct
 from typing import Final, final
 
 from swarm.scheduler.jobs.estimates import Estimates
-from swarm.scheduler.jobs.task_states import Task
+from swarm.scheduler.jobs.task_states import READY, Task
 from swarm.scheduler.jobs.task_table import TaskTable
 
 ANCESTOR_STEPS_MAX: Final = 256
+LINKS_MAX: Final = 8
+"""A task with more dependents or inputs is no link of a chain."""
+SPARE_PER_SLOT: Final = 2
+"""Chains go first while a job has more ready tasks than these for each slot of the mesh."""
 _INDEX_BITS: Final = 32
 _INDEX_MASK: Final = (1 << _INDEX_BITS) - 1
 
 
 @final
 class HeapKeys:
-    """Makes the entries of heaps of ready tasks: numbers that sort as (-rank, index) does.
+    """Makes the entries of heaps of ready tasks: numbers that sort as (-priority, index) does.
 
     They take less than half the memory of such tuples, and are compared much faster.
     """
@@ -32,15 +40,35 @@ class HeapKeys:
 
     def of(self, task: Task) -> int:
         """Return the entry of a task."""
-        if task.rank != self._rank:  # the bits of floats >= 0 sort as they do
-            bits = int.from_bytes(struct.pack(">d", task.rank), "big")
-            self._rank, self._base = task.rank, -bits << _INDEX_BITS
+        rank = task.priority()
+        if rank != self._rank:  # the bits of floats >= 0 sort as they do
+            bits = int.from_bytes(struct.pack(">d", rank), "big")
+            self._rank, self._base = rank, -bits << _INDEX_BITS
         return self._base + task.index
 
 
 def index_of(key: int) -> int:
     """Return the task that an entry of a heap stands for."""
     return key & _INDEX_MASK
+
+
+def urge_chain(tasks: TaskTable, task: Task) -> list[Task]:
+    """Raise the dependents of a task, and what else they need, above it; return those that are READY."""
+    ready: list[Task] = []
+    priority, steps = task.priority(), LINKS_MAX * LINKS_MAX
+    stack = list(task.dependents)
+    while stack and steps:
+        index, steps = stack.pop(), steps - 1
+        if index == task.index or tasks.state_of(index) > READY:
+            continue
+        other = tasks[index]
+        if other.urgency <= priority and len(other.spec.inputs) <= 2 * LINKS_MAX:
+            other.urgency = priority * (1 + 1e-9) + other.rank * 1e-6  # among themselves they go by rank
+            if other.state == READY:
+                ready.append(other)
+            else:
+                stack.extend(other.spec.inputs[::2])
+    return ready
 
 
 def rank_new_tasks(tasks: TaskTable, new: list[Task], estimates: Estimates) -> None:

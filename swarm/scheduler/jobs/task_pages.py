@@ -33,9 +33,9 @@ PROGRAM: Final = 64
 NOT_PACKED: Final = 255
 """In place of the flags of a task that is unpacked or does not exist."""
 
-_ROW: Final = struct.Struct("<dIIiI")
-"""`rank`, `consumers_left`, `klass`, `number` and `part` of a task."""
-_ROW_BYTES: Final = 24
+_ROW: Final = struct.Struct("<dIIiId")
+"""`rank`, `consumers_left`, `klass`, `number`, `part` and `urgency` of a task."""
+_ROW_BYTES: Final = 32
 _NO_TASKS: Final[list[Task | None]] = [None] * (PAGE_MASK + 1)
 
 
@@ -119,7 +119,7 @@ class Page:
             self._rows.extend(bytes(_ROW_BYTES * more))
             self._tails.extend([b""] * more)
         self.flags[at], self.waiting[at] = flags_of(task), task.waiting_count
-        row = (task.rank, task.consumers_left, task.klass, task.number, task.part)
+        row = (task.rank, task.consumers_left, task.klass, task.number, task.part, task.urgency)
         _ROW.pack_into(self._rows, at * _ROW_BYTES, *row)
         if task.attempts or task.state in (DONE, FAILED):
             self._tails[at] = pack([task.dependents.tobytes(), losses, _outcome_of(task)])
@@ -130,7 +130,7 @@ class Page:
         if not self.unpacked_count and len(self.tasks) > PAGE_MASK:
             self.tasks = _NO_TASKS
 
-    def row(self, at: int) -> tuple[float, int, int, int, int]:
+    def row(self, at: int) -> tuple[float, int, int, int, int, float]:
         """Return the fields of `_ROW` of a packed task."""
         self._open()
         return _ROW.unpack_from(self._rows, at * _ROW_BYTES)
@@ -141,7 +141,7 @@ class Page:
         task, flags = Task(index, spec), self.flags[at]
         task.state, task.waiting_count = flags & STATE_MASK, self.waiting[at]
         task.is_kept, task.is_released = flags & KEPT != 0, flags & RELEASED != 0
-        task.rank, task.consumers_left, task.klass, task.number, task.part = self.row(at)
+        task.rank, task.consumers_left, task.klass, task.number, task.part, task.urgency = self.row(at)
         if self._tails[at]:
             tail: Any = unpack_untrusted(self._tails[at])
             task.dependents.frombytes(tail[0])

@@ -42,7 +42,7 @@ class Task:
     """What the leader knows of one task.
 
     Attributes:
-        index: position in the job.
+        job, index: its job, and its position there.
         spec: what the client submitted.
         number: what people call it: counts the job's tasks that are not data, from 0.
         part: the number of the part that describes it, or with which its large outputs were brought.
@@ -54,6 +54,7 @@ class Task:
         dependents: tasks that use an output of this one, in order of submission.
         consumers_left: dependents that are not DONE, FAILED or CANCELLED.
         rank: upward rank in seconds: the longest estimated path from here to the job's end.
+        urgency: what counts in place of the rank, if higher, because its chain was begun; see `ranking`.
         is_raised: whether `ranking` has it among those whose ranks it is about to raise.
         attempts: highest attempt number given out so far.
         running: attempt -> node, for the attempts believed to be under way.
@@ -91,6 +92,7 @@ class Task:
     """
 
     def __init__(self, index: int, spec: TaskSpec) -> None:
+        self.job = b""
         self.index: Final = index
         self.spec: Final = spec
         self.number, self.part = -1, 0
@@ -100,7 +102,7 @@ class Task:
         self.waiting_count = 0
         self.dependents = array("I")
         self.consumers_left = 0
-        self.rank, self.is_raised = 0.0, False
+        self.rank, self.urgency, self.is_raised = 0.0, 0.0, False
         self.attempts = 0
         self.running: dict[int, NodeId] = {}
         self.ahead = False
@@ -134,6 +136,10 @@ class Task:
     def is_final(self) -> bool:
         """Return whether nothing more is to be done for this task."""
         return self.state >= DONE
+
+    def priority(self) -> float:
+        """Return what orders ready tasks, the highest first."""
+        return self.rank if self.rank >= self.urgency else self.urgency
 
     def runs_max(self) -> int:
         """Return how many attempts may be under way at once. Two of a script would share its sessions."""

@@ -42,13 +42,17 @@ class TaskTable:
     """Is read like a `dict[int, Task]` whose keys are in order.
 
     Attributes:
+        job: whose tasks they are.
         parts: number -> (first index, last index + 1, bytes) of the parts from which specs are read again.
         packed_count, packed_unfinished: how many tasks are packed, and how many of those are not final.
         packed_bytes: inline outputs of packed tasks that were not released.
         finished: final tasks that `pack_finished` has not seen, oldest first.
     """
 
-    def __init__(self, tasks: list[Task], parts: dict[int, tuple[int, int, bytes]] | None = None) -> None:
+    def __init__(
+        self, tasks: list[Task], parts: dict[int, tuple[int, int, bytes]] | None = None, job: bytes = b""
+    ) -> None:
+        self.job: Final = job
         self.parts: Final = {} if parts is None else parts
         self._readers: Final[dict[int, PartRows]] = {}
         self._pages: Final[dict[int, Page]] = {}
@@ -65,7 +69,7 @@ class TaskTable:
 
     def put(self, task: Task) -> None:
         """Add a task, or replace the one of its index."""
-        number = task.index >> PAGE_BITS
+        task.job, number = self.job, task.index >> PAGE_BITS
         if number not in self._pages:
             self._pages[number] = Page()
         self._count += 1 if self.get(task.index) is None else 0
@@ -247,6 +251,7 @@ class TaskTable:
                 self._readers.clear()
             self._readers[number] = PartRows(self.parts[number][2])
         task = page.read(index, self._readers[number].spec(index), self._lost_at)
+        task.job = self.job
         self._packable.append(task)
         self._count_packed(task, -1)
         return task

@@ -45,6 +45,8 @@ from swarm.wire.orders import Assignment, brought_rows
 from swarm.wire.task_checkpoints import TaskCheckpoint
 
 ORDER_BATCH: Final = 1000
+QUEUED_BYTES_MAX: Final = 4e6
+"""Intermediate results of this size fill the queue of a slot, however quickly they are made."""
 RETRACTIONS_MAX: Final = 2
 RETRACT_PAUSE_S: Final = 0.1
 BROUGHT_RETRY_S: Final = 0.5
@@ -352,6 +354,9 @@ class Dispatcher:
         spec = task.spec
         is_fixed = is_fixed or is_ahead or task.retractions >= RETRACTIONS_MAX
         estimate_s = self.estimates.task_s(task)
+        if job.begins_chain(task):
+            filled = min(self.estimates.output_bytes(task, 0) * spec.output_count / QUEUED_BYTES_MAX, 0.5)
+            estimate_s = max(estimate_s, filled * self._config.window_s * worker.speed)
         given = worker.give((job.job, task.index, attempt), spec.options, estimate_s, is_fixed, self.now)
         given.is_guessed = not self.estimates.is_measured(task)
         self.planner.note_given(job, task)

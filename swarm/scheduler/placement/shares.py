@@ -26,6 +26,7 @@ from swarm.core.resources import whole_cores
 from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.jobs.estimates import Estimates
 from swarm.scheduler.jobs.job import Job
+from swarm.scheduler.jobs.ranking import SPARE_PER_SLOT
 from swarm.scheduler.jobs.task_states import Task
 from swarm.scheduler.placement.reservations import Reservations, needs_much
 from swarm.scheduler.placement.workers import Worker
@@ -109,7 +110,10 @@ class Shares:
     def begin(self, jobs: list[Job], workers: dict[NodeId, Worker], now: float) -> None:
         """Begin a pass over these jobs, oldest first."""
         self._enrol(jobs)
-        self._free = 0.0
+        self._free = slots = 0.0
+        for share in self._active:
+            if share.job.ready_count > SPARE_PER_SLOT:
+                share.job.slots = slots = slots or max(sum([one.slots for one in workers.values()]), 1.0)
         if len(self.shares) > 1 and self._active:
             self._sites = [self._survey(worker, now) for worker in workers.values()]
             self._claim_slow_nodes()

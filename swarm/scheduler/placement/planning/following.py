@@ -59,6 +59,8 @@ class Follower:
                     lane.has_news = lane.has_news or worker.cpus < worker.slots
                     if not earlier and worker.cpus < worker.slots:
                         self.blocked = step
+                elif earlier and worker.cpus >= worker.slots and plan.job.begins_chain(task):
+                    return None  # it would queue in front of the ends of begun chains
                 elif not self._is_in_the_way(step, earlier, now):
                     return step
             earlier.append(step)

@@ -104,6 +104,7 @@ class Work:
         widths: cores that it takes, by node; 0 where it cannot run.
         ready_s: when the running tasks that it needs end.
         tail_s: the longest path behind it through tasks that are not in the model.
+        is_urged: whether it continues a chain.
         output_bytes: what tasks that are not in the model need of it.
         previous: the node that the last plan chose, -1 for none; `previous_s`: the start that it chose.
         parents, children, inputs, outputs: its edges in the model.
@@ -116,7 +117,7 @@ class Work:
         self.duration_s: Final = duration_s
         self.widths: Final = widths
         self.ready_s, self.tail_s, self.output_bytes = 0.0, 0.0, 0.0
-        self.previous, self.previous_s = -1, 0.0
+        self.previous, self.previous_s, self.is_urged = -1, 0.0, False
         self.parents: Final[list[Work]] = []
         self.children: Final[list[Work]] = []
         self.inputs: Final[list[Item]] = []

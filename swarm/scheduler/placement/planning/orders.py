@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from swarm.scheduler.jobs.ranking import LINKS_MAX, SPARE_PER_SLOT
 from swarm.scheduler.placement.planning.model import Model, Work
 
 
@@ -24,6 +25,26 @@ def by_rank(model: Model, speed: float, byte_s: float) -> list[Work]:
                 longest_s = max(longest_s, user.rank_s + item.size_bytes * byte_s)
         work.rank_s = longest_s + work.duration_s / speed
     return sorted(model.works, key=_falling_rank)
+
+
+def chains_first(ranked: list[Work], slots: float) -> list[Work]:
+    """Reorder works by falling rank so that chains stay unbroken; see `swarm.scheduler.jobs.ranking`."""
+    order: list[Work] = []
+    is_seen = [False] * len(ranked)
+    roots = len([work for work in ranked if not work.parents])
+    begun = [work for work in ranked if work.is_urged and not work.parents]
+    for root in begun + ranked if roots > SPARE_PER_SLOT * slots else ranked:
+        stack = [] if is_seen[root.number] else [root]
+        while stack:
+            work, before = stack.pop(), len(order)
+            _add_with_ancestors(work, is_seen, order)
+            roots -= len([one for one in order[before:] if not one.parents])
+            if roots > SPARE_PER_SLOT * slots and len(work.children) <= LINKS_MAX:
+                links = [one for one in work.children if len(one.parents) <= LINKS_MAX]
+                stack.extend(
+                    [one for one in sorted(links, key=_falling_rank)[::-1] if not is_seen[one.number]]
+                )
+    return order
 
 
 def depth_first(ranked: list[Work]) -> list[Work]:

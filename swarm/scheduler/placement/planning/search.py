@@ -12,7 +12,7 @@ from typing import Final, final
 
 from swarm.scheduler.placement.planning.list_scheduling import ListScheduler, Schedule
 from swarm.scheduler.placement.planning.model import Host, Model, Work
-from swarm.scheduler.placement.planning.orders import as_before, by_rank, depth_first
+from swarm.scheduler.placement.planning.orders import as_before, by_rank, chains_first, depth_first
 
 BY_RANK: Final = 0
 BY_RUN_TIME: Final = 1
@@ -154,6 +154,7 @@ class _Orders:
             )
             byte_s = len(hosts) / math.fsum([host.up_bytes_s for host in hosts])
             works = by_rank(self._model, speed, 0.0 if order == BY_RUN_TIME else byte_s)
+            works = chains_first(works, sum([host.slots for host in hosts]))
             self._works[order] = depth_first(works) if order == DEPTH_FIRST else works
         return self._works[order]
 

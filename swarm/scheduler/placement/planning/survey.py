@@ -6,6 +6,7 @@ The model has a bound, so that the cost of a plan does not grow with the job.
 from __future__ import annotations
 
 import heapq
+import math
 from typing import Final, final
 
 from swarm.core.ids import NodeId
@@ -72,7 +73,7 @@ class Survey:
         self._widths: Final[dict[int, list[float]]] = {}
         self._cut_off: Final = [worker for worker in self.workers if worker.cut_from]
         self._met: Final[dict[int, int]] = {}
-        self._frontier: Final[list[tuple[float, int]]] = []
+        self._frontier: Final[list[tuple[float, int, int]]] = []
         job = self._job
         left = len(job.tasks) - job.done - job.failed - job.cancelled - job.running
         self._limit: Final = WHOLE_MAX if left <= WHOLE_MAX else HORIZON
@@ -146,7 +147,7 @@ class Survey:
         refused: list[Task] = []
         self._take_ready(refused)
         while self._frontier:
-            task = job.tasks[heapq.heappop(self._frontier)[1]]
+            task = job.tasks[heapq.heappop(self._frontier)[2]]
             # A long chain must not keep all that is ready and less urgent out of the plan.
             share = 1.0 if task.index in self.taken or model.is_whole else 1.0 - READY_SHARE
             if len(model.works) >= share * self._limit or model.edge_count >= share * EDGES_MAX:
@@ -166,7 +167,8 @@ class Survey:
     def _take_ready(self, refused: list[Task]) -> None:
         job = self._job
         for klass in range(len(job.ready)):
-            for _ in range(self._limit):
+            priority = math.inf  # the other inputs of a chain are urged, and come right behind the first
+            for place in range(self._limit):
                 task = job.pop_ready(klass)
                 if task is None:
                     break
@@ -176,7 +178,9 @@ class Survey:
                 if not self._widths_of(task):
                     refused.append(task)
                     break
-                heapq.heappush(self._frontier, (-task.rank, task.index))
+                job.urge(task)
+                priority = min(priority, task.priority())
+                heapq.heappush(self._frontier, (-priority, place, task.index))
 
     def _meet_dependents(self, task: Task) -> None:
         """Let the tasks join the frontier of which this is the last input that was not in the model."""
@@ -186,7 +190,7 @@ class Survey:
             count = self._met.get(index, 0) + 1
             self._met[index] = count
             if count == dependent.waiting_count and dependent.state == WAITING:
-                heapq.heappush(self._frontier, (-dependent.rank, index))
+                heapq.heappush(self._frontier, (-dependent.priority(), self._limit + index, index))
 
     def _add_work(self, task: Task) -> bool:
         widths = self._widths_of(task)
@@ -197,6 +201,7 @@ class Survey:
                 return False
         work = Work(len(self.tasks), task.index, self._forecast.duration_s(task), widths)
         self.is_uncertain = self.is_uncertain or not self._forecast.estimates.is_measured(task)
+        work.is_urged = task.urgency > 0 and len(task.spec.inputs) > 0
         if task.spec.function >= 0:
             self._follow(work, task.spec.function)
         inputs = task.spec.inputs

@@ -2,18 +2,20 @@
 
 from __future__ import annotations
 
+import itertools
 import random
 
 import pytest
 
 from swarm.client.specs.options import make_options, with_tag
 from swarm.core.errors import ConfigError
-from swarm.scheduler.jobs.estimates import NAMES_MAX, WEIGHT, Estimates
+from swarm.scheduler.jobs.estimates import COMMON_RUNS, NAMES_MAX, NEW_NAMES_MIN, WEIGHT, Estimates
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_states import Task
 from swarm.wire.facts import Output
 from swarm.wire.job_part import Hints, JobPart, TaskOptions, TaskSpec, digest_of_task, job_part_untrusted
 from swarm.wire.messages import KIND_PROGRAM
+from tests.unit.scheduler.scheduler_builder import ONE, call, output_of
 
 
 def spec(name="f", options=None, hints=None):
@@ -108,3 +110,17 @@ def test_hints_travel_with_the_task_and_make_no_new_kind():
 def test_a_bad_hint_is_named(name, value):
     with pytest.raises(ConfigError, match=name):
         make_options(**{name: value})
+
+
+def test_new_names_are_expected_to_be_like_the_earlier_ones_of_their_function():
+    estimates, outputs = Estimates(1.0, 0.0), [output_of("small")]
+    names = ["".join(letters) for letters in itertools.product("uvwxyz", repeat=4)]
+    for number, name in enumerate(names):
+        one = Task(1, call(0, name=name))
+        assert estimates.is_measured(one) == (number >= NEW_NAMES_MIN)
+        estimates.observe_run(one, ONE, 1.0, 0.001, outputs)
+    assert estimates.task_s(Task(1, call(0, name="new"))) == pytest.approx(0.001)
+    assert not estimates.is_measured(Task(2, call(1, name="new")))
+    assert len(estimates.profiles) == COMMON_RUNS
+    estimates.observe_run(Task(1, call(0, name="long")), ONE, 1.0, 9.0, outputs)
+    assert estimates.duration_s("long") == 9.0

@@ -123,6 +123,7 @@ def test_a_finished_task_is_the_same_after_packing_and_compression():
     page.write(0, before, 0)
     page.compress()
     after = page.read(0, before.spec, {})
+    after.job = JOB  # the table's part
     names = [name for name in dir(before) if name[0] != "_" and not callable(getattr(before, name))]
     assert len(names) > 40
     assert {name: getattr(after, name) for name in names} == {name: getattr(before, name) for name in names}

@@ -141,6 +141,8 @@ def test_dependents_become_ready_in_slices_and_wait_again_when_their_input_is_lo
     env.wait(0.1)
     assert 0 < env.job().ready_count < COUNT // 2
     env.lose(first.node)
+    for one in env.take_given():
+        env.retracted(one.node, [(JOB, *one.key[1:])])
     env.wait(2.0)
     assert env.task(COUNT).waiting_count == 1
     assert "ready" not in env.states()[1:]
