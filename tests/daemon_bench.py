@@ -42,6 +42,9 @@ class VirtualClock:
     def suspended_s(self) -> float:
         return self.suspended
 
+    def computed_s(self) -> float:
+        return 0.0
+
 
 class ScriptedNode:
     """Notes its inputs; gives the effects that a test has put in, one batch per call."""

@@ -89,7 +89,7 @@ class EndChecker(Checker):
             if not self._has(other, "parts", job) and not self._has(other, "tombs", job):
                 continue
             unsettled = [task for task in shown if not is_closed(other, job, task)]
-            if all([self._has(other, "facts", job + task.to_bytes(4, "big")) for task in unsettled]):
+            if {key[0] for key in other.disk.completions(job)}.issuperset(unsettled):
                 return
             is_well = self.truth.is_well(other.index, WELL_S) and self._ways.are_sound(teller, other, WELL_S)
             if is_well and not other.disk.is_lying and other.index not in held_up:

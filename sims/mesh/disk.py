@@ -6,6 +6,7 @@ from typing import Final, final
 
 from swarm.core.effects import Effect, Erase, Persist
 from swarm.core.rng import Rng
+from swarm.scheduler.records.fact_table import FactKey, completions_in
 
 KEEP: Final = "keep"
 TORN: Final = "torn"
@@ -35,6 +36,11 @@ class Disk:
     def write(self, effect: Effect) -> None:
         """Take a Persist or an Erase; it is in memory only until :meth:`sync`."""
         self._unsynced.append(effect)
+
+    def completions(self, job: bytes) -> list[FactKey]:
+        """Return task, attempt and node of the completions of a job that are on the disk."""
+        chunks = [value for key, value in self.tables.get("chunks", {}).items() if key.startswith(job)]
+        return [(one.task, one.attempt, one.node) for chunk in chunks for one in completions_in(chunk)]
 
     def sync(self) -> None:
         """Put everything written so far on disk, or say so."""

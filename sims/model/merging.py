@@ -147,12 +147,12 @@ def _known(records: JobRecords) -> tuple[object, ...]:
         record.ended,
         record.suspensions,
         dict(record.task_intents),
-        sorted(record.facts.items(), key=_key_of),
+        sorted(record.facts.values(), key=_key_of),
     )
 
 
-def _key_of(item: tuple[tuple[int, int, NodeId], Completion]) -> tuple[int, int, NodeId]:
-    return item[0]
+def _key_of(one: Completion) -> tuple[int, int, NodeId]:
+    return (one.task, one.attempt, one.node)
 
 
 def _is_within(known: tuple[Any, ...], more: tuple[Any, ...]) -> bool:
@@ -179,12 +179,14 @@ def _merged(core: JobRecords, other: JobRecords) -> tuple[object, ...]:
     for effect in other.take_effects():
         if isinstance(effect, Message):
             core.receive_message(NODE_A, effect.kind, effect.body, 0.0)
-    for effect in core.take_effects():
-        if isinstance(effect, Message) and effect.kind == RECORD_WANT:
-            other.receive_message(NODE_B, effect.kind, effect.body, 0.0)
-    for effect in other.take_effects():
-        if isinstance(effect, Message):
-            core.receive_message(NODE_A, effect.kind, effect.body, 0.0)
+    while wants := [
+        one for one in core.take_effects() if isinstance(one, Message) and one.kind == RECORD_WANT
+    ]:
+        for want in wants:
+            other.receive_message(NODE_B, want.kind, want.body, 0.0)
+        for effect in other.take_effects():
+            if isinstance(effect, Message):
+                core.receive_message(NODE_A, effect.kind, effect.body, 0.0)
     return _known(core)
 
 

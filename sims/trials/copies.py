@@ -79,7 +79,7 @@ def records_differ(job: bytes, hosts: list[Host]) -> str:
         names = f"{one.spec.name} and {other.spec.name}"
         if _end_of(one, job) != _end_of(other, job):
             return f"{names} keep different ends, {_end_of(one, job)} and {_end_of(other, job)}"
-        if odd := _completions_of(one, job) ^ _completions_of(other, job):
+        if odd := set(one.disk.completions(job)) ^ set(other.disk.completions(job)):
             return f"{len(odd)} completions are kept by only one of {names}"
     return ""
 
@@ -87,10 +87,6 @@ def records_differ(job: bytes, hosts: list[Host]) -> str:
 def _end_of(host: Host, job: bytes) -> int:
     row = host.disk.row("intents", job)
     return 0 if row is None else int(read_intents(row)[2])
-
-
-def _completions_of(host: Host, job: bytes) -> set[bytes]:
-    return {key for key in host.disk.tables.get("facts", {}) if key.startswith(job)}
 
 
 def _judge_results(trial: Trial, core: list[Host]) -> None:

@@ -53,11 +53,10 @@ def _left_over(plan: JobPlan, client: SimulatedClient, core: list[Host]) -> str:
     if len(known) > 2 * len(held_tasks(plan)):
         return f"the leader knows the tasks {known}, and only {held_tasks(plan)} are held"
     for host in core:
-        rows = [key for key in host.disk.tables.get("facts", {}) if key.startswith(client.job)]
-        tasks = [int.from_bytes(key[JOB_SIZE : JOB_SIZE + 4], "big") for key in rows]
+        tasks = [key[0] for key in host.disk.completions(client.job)]
         tasks += [name[1] for name in host.store if name[0] == client.job]
         if host.node is not None:
-            tasks += [key[0] for key in host.node.records.facts_of(client.job)]
+            tasks += [one.task for one in host.node.records.facts_of(client.job).values()]
             tasks += [name[1] for name, _, _, _ in host.node.exec.inventory([client.job])[1]]
         forgotten = sorted({task for task in tasks if task not in known})
         if forgotten:

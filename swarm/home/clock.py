@@ -18,8 +18,14 @@ from typing import Final, Protocol
 STALL_S: Final = 3.0
 """A loop that saw nothing for so long was stopped, or the machine slept; above the longest election lease."""
 
+BUSY_SHARE: Final = 0.05
+"""A loop that had this share of a core meanwhile was computing, however slowly, and was not stopped."""
+
 SLEEP_S: Final = 0.5
 """Suspended time that counts as a sleep; well above the noise between two readings of two clocks."""
+
+_COMPUTED_EVERY_S: Final = 0.05
+"""Reading the processor time is a system call, and the clock is read for every input."""
 
 
 class Clock(Protocol):
@@ -31,6 +37,10 @@ class Clock(Protocol):
 
     def suspended_s(self) -> float:
         """Return how long the machine has been suspended since that moment, roughly; never falls."""
+        ...
+
+    def computed_s(self) -> float:
+        """Return the processor time that this process has used."""
         ...
 
 
@@ -49,6 +59,10 @@ class SystemClock:
         """Return how long the machine has been suspended since boot; 0 where that is not known."""
         return 0.0 if self._boottime is None else time.clock_gettime(self._boottime) - time.monotonic()
 
+    def computed_s(self) -> float:
+        """Return the processor time that this process has used."""
+        return time.process_time()
+
 
 class Watch:
     """Readings of a clock that never decrease, and the gaps between them.
@@ -64,6 +78,7 @@ class Watch:
         self._clock = clock
         self._last = clock.now()
         self._suspended = clock.suspended_s()
+        self._computed = (self._last, clock.computed_s())  # when it was read, and the reading
         self.gap_count = 0
         self.slept_s = 0.0
 
@@ -77,7 +92,11 @@ class Watch:
         slept = suspended - self._suspended
         self._last = now
         self._suspended = suspended
-        if elapsed > STALL_S or slept > SLEEP_S:
+        is_stalled = False
+        if now - self._computed[0] > _COMPUTED_EVERY_S:
+            before, self._computed = self._computed[1], (now, self._clock.computed_s())
+            is_stalled = elapsed > STALL_S and self._computed[1] - before < BUSY_SHARE * elapsed
+        if is_stalled or slept > SLEEP_S:
             self.gap_count += 1
             self.slept_s = min(slept, elapsed) if slept > SLEEP_S else 0.0
             return now, max(elapsed, slept)

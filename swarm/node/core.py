@@ -569,7 +569,8 @@ class Node:
         if kind == REFUSED:
             self.election.observe_ballot(body.take_ballot(), now)
         elif kind == REPORT_WANTED:
-            self._report(sender, body.take_int(), self.records.take_many_facts(body))
+            request, _ = body.take_int(), body.has_more() and body.take_list()
+            self._report(sender, request, body.has_more() and body.take_bool())
         else:
             self._own.extend(obey(self.exec, self.records, self._brought, sender, ballot, kind, body, now))
 
@@ -659,13 +660,13 @@ class Node:
 
     # Reports to the leader
 
-    def _report(self, leader: NodeId, request: int, known: dict[JobId, bytes]) -> None:
+    def _report(self, leader: NodeId, request: int, is_pulling: bool) -> None:
         # What has not started goes back: where its inputs are to come from, another leader decided.
         self._own.extend(give_back(self.exec, leader, self.election.ballot(), self._now))
         self._own.extend(self.scheduler.checkpoints.messages_for(leader))
         self.exec.tell_checkpoints_again()
         self._tell(leader)  # What has ended is not in the inventory, and would be given out again.
-        self.records.offer(leader, known)
+        self.records.offer(leader, is_pulling)
         self.scheduler.ledger.send_all(leader)
         # A leader that believed this node dead has forgotten who watches here, and waits for the inventory.
         self.gateway.say_watches()

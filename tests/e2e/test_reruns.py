@@ -15,7 +15,8 @@ from typing import Any
 import pytest
 
 import swarm
-from swarm.scheduler.records.job_facts import TABLE_FACTS
+from swarm.scheduler.records.fact_table import completions_in
+from swarm.scheduler.records.job_facts import TABLE_CHUNKS
 from tests.mesh_processes import (
     Host,
     Node,
@@ -142,8 +143,8 @@ def wait_for_facts(nodes: list[Node], shared: Path) -> None:
 def facts_on_disk(node: Node) -> int:
     """How many completions a node's journal has."""
     with closing(sqlite3.connect(f"file:{node.home.journal}?mode=ro", uri=True)) as journal:
-        (count,) = journal.execute("SELECT count(*) FROM rows WHERE tab = ?", [TABLE_FACTS]).fetchone()
-    return int(count)
+        chunks = journal.execute("SELECT value FROM rows WHERE tab = ?", [TABLE_CHUNKS]).fetchall()
+    return sum(len(completions_in(chunk)) for (chunk,) in chunks)
 
 
 def lines(path: Path) -> list[str]:

@@ -94,7 +94,7 @@ def state_of(core: JobRecords) -> dict[bytes, Any]:
             record.ended,
             record.suspensions,
             dict(sorted(record.task_intents.items())),
-            dict(sorted(record.facts.items())),
+            {(one.task, one.attempt, one.node): one for one in record.facts.values()},
         )
         if any(facts):
             state[job] = facts
@@ -124,12 +124,14 @@ def exchange(core: JobRecords, other: JobRecords) -> None:
     for effect in other.take_effects():
         assert isinstance(effect, Message)
         core.receive_message(TWO, effect.kind, effect.body, 0.0)
-    for effect in core.take_effects():
-        if isinstance(effect, Message) and effect.kind == RECORD_WANT:
-            other.receive_message(ONE, effect.kind, effect.body, 0.0)
-    for effect in other.take_effects():
-        assert isinstance(effect, Message)
-        core.receive_message(TWO, effect.kind, effect.body, 0.0)
+    while wants := [
+        one for one in core.take_effects() if isinstance(one, Message) and one.kind == RECORD_WANT
+    ]:
+        for want in wants:
+            other.receive_message(ONE, want.kind, want.body, 0.0)
+        for effect in other.take_effects():
+            assert isinstance(effect, Message)
+            core.receive_message(TWO, effect.kind, effect.body, 0.0)
 
 
 @given(Batches, Batches, Batches)
@@ -188,7 +190,7 @@ def test_the_journal_holds_what_is_kept(batch: list[Any]) -> None:
     assert restored is not None
     stored = {number: blob for number, blob in kept.parts.items() if number in restored.parts}
     assert restored.parts == stored
-    assert restored.facts == kept.facts
+    assert restored.facts.values() == kept.facts.values()
     assert restored.intents() == kept.intents()
 
 

@@ -291,15 +291,15 @@ class Journal:
 
 
 def _perform(connection: sqlite3.Connection, writes: list[Write]) -> None:
-    rows: list[Persist] = []
+    rows: dict[tuple[str, bytes], Persist] = {}  # an open chunk of completions is written many times
     for write in writes:
         if isinstance(write, Persist):
-            rows.append(write)
+            rows[write.table, write.key] = write
         else:
-            _insert(connection, rows)
-            rows = []
+            _insert(connection, list(rows.values()))
+            rows = {}
             _erase(connection, write)
-    _insert(connection, rows)
+    _insert(connection, list(rows.values()))
 
 
 def _insert(connection: sqlite3.Connection, rows: list[Persist]) -> None:

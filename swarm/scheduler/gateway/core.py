@@ -387,7 +387,14 @@ class Gateway:
             elif ok and question.op in PAGED_OPS:
                 self._take_page(question, body.take_any(), now)
             else:
-                self._reply(question, ok, body.take_any())
+                self._take_answer(question, ok, body.take_any(), now)
+
+    def _take_answer(self, question: Question, ok: bool, value: object, now: float) -> None:
+        """Reply, unless the leader is still reading a large job and has said to ask again."""
+        if not ok and isinstance(value, dict) and value.get("again") and question.session in self._sessions:
+            self._timers.set(_TIMER_PAGE, self._enlist(question, now).to_bytes(8, "big"), now + PAGE_PAUSE_S)
+        else:
+            self._reply(question, ok, value)
 
     def _take_page(self, question: Question, value: object, now: float) -> None:
         """Ask for the next page, or answer with all. Rows wait packed, in a fifth of the memory."""

@@ -123,6 +123,7 @@ class Job:
         is_safekeeping: whether all its tasks are final, and its verdict waits for large results to be safe.
         is_discarded: whether whoever cancelled it wants nothing of it kept; only this leader knows that.
         is_crowded_out: whether it has ended and later jobs need its memory.
+        is_loading: whether the leader has yet to read all of its record; nothing is decided meanwhile.
         is_reloaded: whether it had ended before this leader came.
         is_suspended: whether nothing of it is given out because somebody said so; `stall` says it.
         suspended_tasks: the same for single tasks; those that are READY may be in no heap meanwhile.
@@ -169,6 +170,7 @@ class Job:
         self.cpus_running = 0.0
         self.verdict, self.reason, self.stall, self.disagreement = "", "", "", ""
         self.is_discarded = self.has_speculative = self.has_validation = False
+        self.is_loading = False
         self.is_reloaded = self.is_suspended = self.is_withheld = self.is_safekeeping = False
         self.started_at: Final = now
         self.kept_bytes, self.ended_at, self.is_crowded_out = 0, 0.0, False

@@ -6,8 +6,8 @@ inventory (REPORT_WANTED), waits until all that seem alive have answered, at mos
 runs and what is held, and only then gives orders.
 Its parts share a `swarm.scheduler.term.Term`.
 
-Facts that arrive while it collects are held back and taken successes first, so that the outcome does not
-depend on their order.
+It then reads the record of each job in the background (`swarm.scheduler.recovery.loading`), successes first,
+so that the outcome does not depend on the order of facts. Jobs that have been read run meanwhile.
 
 Timers: the end of the collection; reports asked again, each time later; retries whose back-off is over;
 ended jobs that expire, or whose records are compared; sessions whose client is gone. Invariants J1 to J5
@@ -21,13 +21,14 @@ K3 No orders are given while collecting, or to a node that has not reported.
 from __future__ import annotations
 
 import math
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import Final, TypeAlias
 
 from swarm.core.effects import Effect, Message, Notify
 from swarm.core.errors import DecodeError
 from swarm.core.ids import JOB_ID_SIZE, JobId, NodeId, short
 from swarm.core.timers import Timers
+from swarm.scheduler.background import WAIT, Background
 from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.jobs.checkpoints import propose
 from swarm.scheduler.jobs.compaction import apply_checkpoint, note_brought
@@ -59,8 +60,8 @@ from swarm.scheduler.leader.reports import (
 from swarm.scheduler.leader.retention.archive_reader import Request
 from swarm.scheduler.leader.retention.archivist import Archivist
 from swarm.scheduler.leader.retention.log_replicas import LogReplicas
-from swarm.scheduler.leader.retention.periods import ttl_of
-from swarm.scheduler.leader.subscriptions import SLICE_PAUSE_S, Watches
+from swarm.scheduler.leader.retention.periods import keep_of, ttl_of
+from swarm.scheduler.leader.subscriptions import SLICE_PAUSE_S, Watches, summary_of
 from swarm.scheduler.leader.suspension import SUSPENDING_OPS, mode_asked, suspend, take_suspension
 from swarm.scheduler.leader.task_intents import (
     cancellation_of,
@@ -82,11 +83,22 @@ from swarm.scheduler.records.job_facts import (
     NEWS_HOLDER,
     NEWS_INTENT,
     NEWS_PART,
+    NEWS_SYNC,
+    JobRecord,
     News,
 )
 from swarm.scheduler.recovery.earlier_winners import CHOOSER, choice_of, winners_first
 from swarm.scheduler.recovery.early_reports import Pending
 from swarm.scheduler.recovery.inventory import Found, adopt_found, attempts_untrusted, copies_untrusted
+from swarm.scheduler.recovery.loading import (
+    READING,
+    Load,
+    by_task,
+    failure_order,
+    is_plain,
+    read_meta,
+    verdict_of,
+)
 from swarm.scheduler.recovery.lost_clients import LostClients
 from swarm.scheduler.replication.drain import only_on
 from swarm.scheduler.replication.record_replicas import Custody
@@ -139,6 +151,8 @@ TIMER_ORPHAN: Final = 5
 TIMER_DOUBT: Final = 6
 TIMER_COMPARE: Final = 7
 TIMER_SLICE: Final = 20
+TIMER_QUESTIONS: Final = 8
+STILL_READING: Final = "a new leader is still reading the records of jobs; try again in a minute"
 COMPARE_S: Final = 10.0
 """So often the records of ended jobs of which there was news are compared with those of their keepers."""
 LOSSES_MAX: Final = 10_000
@@ -181,11 +195,12 @@ class Scheduler:
         self._touched: Final = term.touched
         self.watches: Final = Watches(config.output_bytes_max)
         self.pending: Final = Pending()
+        self.background: Final = Background(term)
         self.custody: Final = Custody(term)
         self.results: Final = Results(term)
         self.safekeeping: Final = Safekeeping(term)
         self.quarantine: Final = Quarantine(term)
-        self.archivist: Final = Archivist(term, self.watches)
+        self.archivist: Final = Archivist(term, self.watches, self.background)
         self.lost_clients: Final = LostClients(term)
         self._stragglers: Final = Stragglers(term, self.dispatcher)
         self._trimming: Final = Trimming(term)
@@ -194,6 +209,7 @@ class Scheduler:
         self._validator: Final = Validator(term, self.dispatcher, self._reputation)
         self._logs: Final = LogReplicas(term, self.watches)
         self._parts: Final[list[Part]] = [
+            self.background,
             self.custody,
             self.quarantine,
             self._stragglers,
@@ -211,7 +227,8 @@ class Scheduler:
         self.is_leading = False
         self._order = 0
         self._doubtful: dict[JobId, list[Task]] = {}
-        self._questions: list[tuple[NodeId, list[object]]] = []
+        self._loads: Final[dict[JobId, Load]] = {}
+        self._questions: list[Request] = []
         self._losses: list[tuple[NodeId, list[object]]] = []
         self._uncompared: dict[JobId, bool] = {}
         self._has_ended = False
@@ -284,7 +301,7 @@ class Scheduler:
             part.distrust(node, now)
         unended = [job.job for job in self.jobs.values() if not job.verdict]
         self._effects.extend(ask_for_ends(unended, [node], self._me))
-        wanted: list[object] = [self._report_request, self._records.many_facts()]
+        wanted: list[object] = [self._report_request, [], True]
         self._effects.append(Message(node, REPORT_WANTED, wanted))
         self._timers.set(TIMER_REPORT, node, again_at)
 
@@ -324,6 +341,12 @@ class Scheduler:
                 self._take_intent(item.job, item.number, now)
             elif item.kind == NEWS_PART:
                 self._take_part(item, now)
+            elif item.kind == NEWS_SYNC:
+                self.custody.note_sync(item.job, item.node, now)
+                self.background.wake(item.job, now)
+        if self.background.due_at <= now:
+            self.dispatcher.now, self.background.due_at = now, math.inf
+            self.background.handle_deadline(now)
 
     def _take_holder(self, item: News, now: float) -> None:
         record = self._records.record(item.job)
@@ -335,15 +358,19 @@ class Scheduler:
         self.custody.take_holder(job, item.node, item.holding, now)
         self._trimming.take_holding(job, item.node, item.holding)
         note_brought(job, item.node)
-        if self.term.is_collecting and item.holding is not None:
-            numbers = [number for number in item.holding.parts if record.needs_part(number)]
-            self.pending.await_parts(item.job, numbers, record.parts)
 
     def _take_part(self, item: News, now: float) -> None:
         record = self._records.record(item.job)
         if record is None or item.number not in record.parts:
             return
         job = self._job(item.job, now)
+        if not (job.parts_added or job.is_loading):
+            if len(record.facts) or self._records.pulls.is_awaited(item.job):
+                self._begin_load(job, record, now)
+        if not job.is_loading or self._loads[item.job].has_parts:
+            self._add_part(job, record, item, now)
+
+    def _add_part(self, job: Job, record: JobRecord, item: News, now: float) -> None:
         if not job.parts_added and not record.is_kept:
             self._effects.extend(ask_for_ends([item.job], list(self.dispatcher.workers), self._me))
         self.custody.note_job(item.job, now)
@@ -352,8 +379,6 @@ class Scheduler:
         if apply_checkpoint(job, self.dispatcher.estimates):
             self._take_checkpoint(job, now)
         drop_released(job, self.pending)
-        if self.pending.take_part(item.job, item.number):
-            self._check_collected(now)
         self._watch_orphan(item.job, now, is_found=True)
 
     def _take_checkpoint(self, job: Job, now: float) -> None:
@@ -374,9 +399,19 @@ class Scheduler:
 
     def _take_completion(self, job_id: JobId, completion: Completion, is_live: bool, now: float) -> None:
         job = self.jobs.get(job_id)
-        if job is not None and not job.may_run(completion.task):
+        if job is None or not job.parts_added:
+            if not self.pending.has(job_id):  # one is enough to ask about it: the record is read later
+                self.pending.hold(job_id, completion)
+        elif not job.is_loading:
+            self._apply_completion(job, completion, is_live, now)
+        elif not self._loads[job_id].will_read(completion):
+            self.pending.hold(job_id, completion)
+
+    def _apply_completion(self, job: Job, completion: Completion, is_live: bool, now: float) -> None:
+        job_id = job.job
+        if not job.may_run(completion.task):
             return
-        if self.term.is_collecting or job is None or completion.task >= job.task_count:
+        if completion.task >= job.task_count:
             self.pending.hold(job_id, completion)
             return
         task = job.tasks.get(completion.task)
@@ -549,15 +584,43 @@ class Scheduler:
 
     def _take_question(self, sender: NodeId, body: Body, now: float) -> None:
         request, op = body.take_int(), body.take_text()
-        args = body.take_map()
-        if self.term.is_collecting:
-            if len(self._questions) < QUESTIONS_MAX:
-                self._questions.append((sender, [request, op, args]))
+        self._answer(Request(sender, request, op, body.take_map(), now), now)
+
+    def _answer(self, asked: Request, now: float) -> None:
+        sender, request, op = asked.node, asked.number, asked.op
+        if self.term.is_collecting or (self._loads and self._needs_load(asked, now)):
+            if asked.until <= now:
+                told: dict[str, object] = {"code": CODE_NO_MESH, "message": STILL_READING, "again": True}
+                self._effects.append(Message(sender, ANSWER, [request, False, told]))
+            elif len(self._questions) < QUESTIONS_MAX:
+                self._questions.append(asked)
+                self._timers.set(TIMER_QUESTIONS, b"", self._questions[0].until)
             return
-        asked = Request(sender, request, op, args, now)
         if op in PROCESS_OPS or not self.archivist.take_question(asked, now):
             ok, value = _ANSWERS.get(op, Scheduler.answer_query)(self, asked, now)
             self._effects.append(Message(sender, ANSWER, [request, ok, value]))
+
+    def _needs_load(self, asked: Request, now: float) -> bool:
+        """Return whether a question has to wait for jobs to be read, and have those read first."""
+        op, args = asked.op, asked.args
+        is_whole = args.get("task") is None and (op == "cancel" or op in SUSPENDING_OPS)
+        if is_whole or op in ("jobs", "remove", "fetched"):
+            return False
+        named = find_job(self.jobs, args.get("session" if op == "checkpoint" else "job"))
+        needed = [named.job] if isinstance(named, Job) and named.is_loading else []
+        for job in [self.jobs[job_id] for job_id in self._loads]:
+            is_process = op in PROCESS_OPS and (META_KEY in job.meta or not job.meta)
+            if is_process or op == "only_on" or (op == "submitted" and (job.life[0] or not job.meta)):
+                needed.append(job.job)
+        for job_id in needed:
+            self._ask_for_load(job_id, False, now)
+        return len(needed) > 0
+
+    def _answer_waiting(self, now: float) -> None:
+        questions, self._questions = self._questions, []
+        self._timers.cancel(TIMER_QUESTIONS, b"")
+        for asked in questions:
+            self._answer(asked, now)
 
     def answer_process(self, asked: Request, now: float) -> Answer:
         """Answer a question about long-lived processes."""
@@ -617,6 +680,7 @@ class Scheduler:
             return
         self.watches.watch(job_id, node)
         self._find_client(job_id)
+        self._ask_for_load(job_id, False, now)
         job = self.jobs.get(job_id)
         verdict = self._records.verdict(job_id)
         if job_id in self._records.archived.jobs:
@@ -655,7 +719,7 @@ class Scheduler:
         self._check_collected(now)
 
     def _check_collected(self, now: float) -> None:
-        if self.term.is_collecting and self.dispatcher.has_all_reports() and not self.pending.awaits_parts():
+        if self.term.is_collecting and self.dispatcher.has_all_reports():
             self._end_collection(now)
 
     def _end_collection(self, now: float) -> None:
@@ -663,53 +727,108 @@ class Scheduler:
         self._timers.cancel(TIMER_COLLECT, b"")
         self.dispatcher.now = now
         self._ask_about(self.pending.jobs())
-        for job_id in self.pending.jobs():
-            self._take_pending(job_id, now)
-        for job in self.jobs.values():
-            self._take_orders(job, now)  # before questions are answered, and losses: what ended stays so
-            self.watches.owe(job.job, self.watches.watchers(job.job))
-            self._watch_orphan(job.job, now, is_found=True)
+        self.background.handle_deadline(now)
         self._take_early_losses(now)
-        questions, self._questions = self._questions, []
-        for sender, question in questions:
-            self._take_question(sender, Body(question), now)
+        self._answer_waiting(now)
         self._effects.append(
             Notify("leading", {"jobs": len(self.jobs), "nodes": len(self.dispatcher.workers)})
         )
 
-    def _take_pending(self, job_id: JobId, now: float) -> None:
+    def _begin_load(self, job: Job, record: JobRecord, now: float) -> None:
+        job.is_loading, job.stall = True, READING
+        self._loads[job.job] = Load()
+        self.background.add(job.job, self._load(job, record, self._loads[job.job]), now)
+
+    def _ask_for_load(self, job_id: JobId, is_deferred: bool, now: float) -> None:
+        if job_id in self._loads:
+            self._loads[job_id].is_asked = True
+            self.background.defer(job_id, is_deferred, now)
+
+    def _load(self, job: Job, record: JobRecord, load: Load) -> Iterator[int]:
+        """Read the record of a job. An ended one waits for others, and if it is large until it is needed."""
+        background = self.background
+        while True:
+            if record.ended and not job.meta:
+                read_meta(job, record)
+                yield len(record.parts.get(0, b"")) // 256
+            if record.ended and not load.is_asked and not self.watches.watchers(job.job):
+                background.defer(job.job, True, background.now)
+                if record.summary:
+                    self._timers.set(TIMER_EXPIRE, job.job, background.now + ttl_of(job, self._config, True))
+                    yield WAIT
+                    continue
+            if not self._records.pulls.is_awaited(job.job):
+                break
+            yield WAIT
+        self._timers.cancel(TIMER_EXPIRE, job.job)
+        read: dict[int, bool] = {}
+        while numbers := sorted([number for number in record.parts if number not in read]):
+            for number in numbers:
+                read[number], count = True, job.task_count
+                if number in record.parts:
+                    self._add_part(job, record, News(NEWS_PART, job.job, number, None, None), background.now)
+                yield job.task_count - count + len(record.parts.get(number, b"")) // 256
+        self.pending.take_held(job.job)
+        load.has_parts = True
+        pages = record.facts.pages() if job.parts_added else []
+        load.unread = dict.fromkeys(sorted(pages, reverse=True), True)
+        while load.unread:
+            yield self._load_page(job, record.facts.read(load.unread.popitem()[0]), background.now)
+            while job.backlog:
+                job.work_off()
+                yield job.slice_tasks
+        yield from self._take_pending(job)
+        self._end_load(job, background.now)
+
+    def _load_page(self, job: Job, completions: list[Completion], now: float) -> int:
+        for group in by_task(completions):
+            may_win = is_plain(job, group)
+            for completion in group:
+                if may_win and completion.failure is None:
+                    self._apply_completion(job, completion, False, now)
+                else:
+                    self.pending.hold(job.job, completion)
+        job.updates = []  # watchers are told the whole state at the end
+        self.dispatcher.release_idle(job)
+        job.pack_finished()
+        return len(completions)
+
+    def _end_load(self, job: Job, now: float) -> None:
+        del self._loads[job.job]
+        job.is_loading, job.stall = False, ""
+        self._touched[job.job] = True
+        self._take_orders(job, now)  # before questions are answered, and losses: what ended stays so
+        self.watches.owe(job.job, self.watches.watchers(job.job))
+        self._watch_orphan(job.job, now, is_found=True)
+        if self._questions or self._losses:
+            self._timers.set(TIMER_QUESTIONS, b"", now)
+
+    def _take_pending(self, job: Job) -> Iterator[int]:
         """Take what waited for a job: completions first, then what was found of its attempts and objects.
 
-        Failures of tasks that may run twice at once come last: the other run may be among what was found.
+        Of a job with quorums, all that may bring a result is taken and judged first. Failures of tasks that
+        may run twice at once come last: the other run may be among what was found.
         """
-        job = self.jobs.get(job_id)
-        if job is None:
-            return
+        rest: list[Completion] = []
         last: list[Completion] = []
-        may_wait = job.has_speculative and not self._has_ended_before(job)
-        for completion in self._take_votes_first(job, self._take_held(job), now):
-            task = job.tasks.get(completion.task) if may_wait and completion.failure is not None else None
-            if task is not None and task.runs_max() > 1:
+        for completion in self._take_held(job):
+            task = job.tasks.get(completion.task) if completion.failure is not None else None
+            if completion.failure is None or (task is not None and _is_vote(task, completion)):
+                self._apply_completion(job, completion, False, self.dispatcher.now)
+                yield 1
+            elif task is not None and task.runs_max() > 1 and not self._has_ended_before(job):
                 last.append(completion)
             else:
-                self._take_completion(job_id, completion, False, now)
-        self._adopt(job_id)
-        for completion in last:
-            self._take_completion(job_id, completion, False, now)
-
-    def _take_votes_first(self, job: Job, held: list[Completion], now: float) -> list[Completion]:
-        """Of a job with quorums, take and judge all that may bring a result; return the other completions."""
-        if not job.has_validation:
-            return held
-        rest: list[Completion] = []
-        for completion in held:
-            task = job.tasks.get(completion.task)
-            if completion.failure is None or (task is not None and _is_vote(task, completion)):
-                self._take_completion(job.job, completion, False, now)
-            else:
                 rest.append(completion)
-        self._judge(job, now)
-        return rest
+        if job.has_validation:
+            self._judge(job, self.dispatcher.now)
+        for completion in sorted(rest, key=failure_order):
+            self._apply_completion(job, completion, False, self.dispatcher.now)
+            yield 1
+        job.is_loading = False
+        self._adopt(job.job)
+        for completion in last:
+            self._apply_completion(job, completion, False, self.dispatcher.now)
 
     def _take_orders(self, job: Job, now: float) -> None:
         """Take that a job was cancelled or suspended, or ended under an earlier leader."""
@@ -727,6 +846,7 @@ class Scheduler:
 
     def handle_deadline(self, now: float) -> None:
         """Let due timers act."""
+        self.dispatcher.now = now
         for part in self._parts:
             if part.next_deadline() <= now:
                 part.due_at = math.inf
@@ -756,11 +876,20 @@ class Scheduler:
                 self._settle_doubts(now, False)
             elif kind == TIMER_COMPARE:
                 self._compare_records(now)
+            elif kind == TIMER_QUESTIONS:
+                self._take_early_losses(now)
+                self._answer_waiting(now)
             elif kind == TIMER_SLICE:
                 self._touched[subject] = True
 
     def _let_go(self, job: Job, now: float) -> None:
         """Have an ended job archived or forgotten."""
+        if job.is_loading and keep_of(job, self._config):
+            self._ask_for_load(job.job, True, now)
+            return
+        if job.is_loading:
+            self._records.forget(job.job, verdict_of(self._records.record(job.job)), now)
+            return
         self._logs.write(job)
         again_at = self.archivist.let_go(job, now)
         if again_at < math.inf:
@@ -785,6 +914,7 @@ class Scheduler:
         for part in self._parts:
             part.forget_job(job_id)
         self._doubtful.pop(job_id, None)
+        self._loads.pop(job_id, None)
         if not is_archived:
             self.watches.drop_job(job_id)
         elif job is not None:
@@ -809,7 +939,7 @@ class Scheduler:
         earliest = min(earliest, self.watches.replay_at) if self.watches.replays else earliest
         if self._records.has_fresh():
             self.custody.want_spread(now)
-        jobs = list(self.jobs.values())
+        jobs = [job for job in self.jobs.values() if not job.is_loading]
         self._validator.begin_pass(self.jobs, now)
         self.dispatcher.place(jobs, now)
         self._stragglers.look(now)
@@ -830,12 +960,13 @@ class Scheduler:
     def _catch_up(self, now: float) -> None:
         """Draw the conclusions from the facts and orders that have come since the last pass."""
         for job_id in list(self.dispatcher.redundancy.open):
-            self._judge(self.jobs[job_id], now)
+            if not self.jobs[job_id].is_loading:
+                self._judge(self.jobs[job_id], now)
         for job_id in list(self._touched):
-            if self.pending.has(job_id):
-                self._take_pending(job_id, now)
             job = self.jobs.get(job_id)
-            if job is not None:
+            if job is not None and not job.is_loading:
+                if self.pending.has(job_id):
+                    list(self._take_pending(job))
                 self._take_orders(job, now)
 
     def _settle_jobs(self, now: float) -> None:
@@ -847,7 +978,7 @@ class Scheduler:
         self._touched.clear()
         for job_id in touched:
             job = self.jobs.get(job_id)
-            if job is None:
+            if job is None or job.is_loading:
                 continue
             self.dispatcher.cancel_stopped(job)
             if self._may_end(job, now):
@@ -856,6 +987,8 @@ class Scheduler:
                 self.archivist.note_end(job, len(self.watches.watchers(job_id)) > 0)
                 keepers = self.custody.new_keepers(job_id)
                 self._effects.extend(finish_job(job, self.dispatcher, self._records, self._me, keepers, now))
+                if len(job.tasks) > self._config.slice_tasks:
+                    self._records.add_summary(job_id, summary_of(job, now))
                 self.custody.withhold(job, now)
             if job.verdict and not self._timers.is_set(TIMER_EXPIRE, job_id):
                 self._let_expire(job, now)
@@ -890,6 +1023,8 @@ class Scheduler:
             config = self._config
             job = Job(job_id, self._order, submitted_at, config.unpacked_tasks_max, config.slice_tasks)
             self.jobs[job_id] = job
+            if self.term.is_collecting and record is not None:
+                self._begin_load(job, record, now)
         self._touched[job_id] = True
         return job
 
@@ -1016,7 +1151,7 @@ class Scheduler:
         if job is None or not _needs_client(job):
             return
         # Nobody knows who watches at a node that has not reported.
-        if may_run_again(self.jobs, job) or not self.dispatcher.has_all_reports():
+        if job.is_loading or may_run_again(self.jobs, job) or not self.dispatcher.has_all_reports():
             self._watch_orphan(job_id, now)
             return
         self._end_unwanted(job_id, now)
@@ -1030,7 +1165,7 @@ class Scheduler:
         if is_disowned or (job.life[0] and is_script_cancelled(self.jobs, job)):
             self._end_unwanted(job.job, now, True)
             return
-        if job.caller is None or not self.dispatcher.has_all_reports():
+        if job.caller is None or job.caller[0] in self._loads or not self.dispatcher.has_all_reports():
             return
         if is_caller_gone(self.jobs, job.caller) and not self.pending.has(job.caller[0]):
             if job.owner and has_caller_finished(self.jobs, job.caller):
@@ -1058,7 +1193,7 @@ class Scheduler:
         """Return whether it may turn out yet that results which nobody has are not wanted."""
         # The client of a session will say which ones it wants.
         is_unwatched = job.is_session and not self.watches.watchers(job.job)
-        return is_unwatched or is_coming_back(job, self._records)
+        return is_unwatched or job.is_loading or is_coming_back(job, self._records)
 
     def _settle_doubts(self, now: float, is_waiting: bool) -> None:
         """Let tasks run again whose outputs nobody has, once everybody who might have them has reported.
@@ -1097,10 +1232,14 @@ class Scheduler:
 
     def _take_losses(self, sender: NodeId, rows: list[object], now: float) -> None:
         """Take that a node could not get objects; a new leader knows later who waits for them."""
-        if self.term.is_collecting:
-            if len(self._losses) < LOSSES_MAX:
-                self._losses.append((sender, rows))
-            return
+        early = rows
+        late: list[object] = []
+        if not self.term.is_collecting:
+            late = [row for row in rows if Body([row]).take_body().take_bytes() not in self._loads]
+            early = [row for row in rows if Body([row]).take_body().take_bytes() in self._loads]
+        if early and len(self._losses) < LOSSES_MAX:
+            self._losses.append((sender, early))
+        rows = late
         self.archivist.take_losses(sender, rows, now)
         for job, task in take_lost(self.jobs, self.dispatcher, sender, rows, now):
             self._touched[job.job] = True
@@ -1150,7 +1289,7 @@ class Scheduler:
 
     def _adopt(self, job_id: JobId) -> None:
         job = self.jobs.get(job_id)
-        if job is None or not job.task_count:
+        if job is None or job.is_loading or not job.task_count:
             return
         facts = self._records.facts_of(job_id)
         found, is_doubted = self.pending.take_found(job_id), job_id in self._doubtful

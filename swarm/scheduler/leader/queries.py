@@ -14,6 +14,7 @@ from swarm.scheduler.leader.suspension import SUSPENDING_OPS
 from swarm.scheduler.leader.timeline import history_of
 from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.records.core import JobRecords
+from swarm.scheduler.recovery.loading import verdict_of
 from swarm.wire.live import NO_TASK
 
 CODE_FAILED = 1
@@ -39,7 +40,7 @@ def answer_question(
     `dispatcher` knows why tasks wait; an archived job needs none.
     """
     if op == "jobs":
-        rows = [summary_of(job, now) for job in jobs.values() if job.parts_added]
+        rows = [_row_of(job, records, now) for job in jobs.values() if job.parts_added or job.meta]
         return (True, rows)
     if op == "submitted":
         return (True, submitted(jobs, args))
@@ -54,7 +55,7 @@ def answer_question(
         message = f"job {short(found.job)} has ended ({found.verdict}): nothing of it can be suspended"
         return (False, {"code": CODE_FAILED, "message": message})
     if op == "cancel" or op in SUSPENDING_OPS:
-        return (True, summary_of(found, now))
+        return (True, _row_of(found, records, now))
     if not found.parts_added and not found.verdict:
         message = f"what job {short(found.job)} consists of is on its way to a new leader; try again"
         return (False, {"code": CODE_NO_MESH, "message": message})
@@ -79,6 +80,14 @@ def _tell_results(
         value = again(job, records, cursor, first, args.get("split") is True)
         return (False, {"code": CODE_FAILED, "message": value}) if isinstance(value, str) else (True, value)
     return (False, {"code": CODE_USAGE, "message": f"unknown question {op!r}"})
+
+
+def _row_of(job: Job, records: JobRecords, now: float) -> dict[str, object]:
+    """Return the summary of a job; while it is not read, with what its record says of its end."""
+    record, row = records.record(job.job), summary_of(job, now)
+    if job.is_loading and record is not None and record.ended:
+        return {**row, **record.summary, "state": verdict_of(record)}
+    return row
 
 
 def find_job(jobs: dict[JobId, Job], wanted: object) -> Job | str:

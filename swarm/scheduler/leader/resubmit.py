@@ -175,17 +175,13 @@ def _refusal(job: Job) -> str:
     return ""
 
 
-def small_results(job: Job, facts: list[Completion]) -> dict[tuple[int, int], Output]:
-    """Return the winning outputs whose bytes the facts carry, by (task, output)."""
-    small: dict[tuple[int, int], Output] = {}
+def with_data(output: Output, number: int, facts: list[Completion]) -> Output:
+    """Return an output with its bytes, if one of the completions of its task carries them."""
     for completion in facts:
-        won = job.tasks[completion.task].outputs if completion.task < len(job.tasks) else None
-        if won is None or completion.outputs is None:
-            continue
-        for number, output in enumerate(completion.outputs[: len(won)]):
-            if output.data is not None and output.digest == won[number].digest:
-                small[(completion.task, number)] = output
-    return small
+        for made in (completion.outputs or [])[number : number + 1]:
+            if made.data is not None and made.digest == output.digest:
+                return made
+    return output
 
 
 def _available(job: Job, task: Task, number: int, records: JobRecords) -> Output | None:
@@ -194,8 +190,7 @@ def _available(job: Job, task: Task, number: int, records: JobRecords) -> Output
         return None
     output = task.outputs[number]
     if output.data is None:
-        facts = [fact for key, fact in records.facts_of(job.job).items() if key[0] == task.index]
-        output = small_results(job, facts).get((task.index, number), output)
+        output = with_data(output, number, records.facts_of(job.job).of_task(task.index))
     return output if output.data is not None or (not task.is_released and is_available(task)) else None
 
 

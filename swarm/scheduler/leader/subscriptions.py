@@ -275,8 +275,8 @@ class Watches:
 
 
 def _is_unknown(job: Job) -> bool:
-    """Return whether no part of a job has come yet, so that it may have ended long ago."""
-    return not job.parts_added and job.state() == "running"
+    """Return whether a job has not been read yet, so that it may have ended long ago."""
+    return job.is_loading or (not job.parts_added and job.state() == "running")
 
 
 def completion_of(task: Task) -> Completion | None:

@@ -19,7 +19,7 @@ from swarm.wire.orders import InputRef
 
 TABLE_ARCHIVED: Final = "archived"
 ARCHIVE_TASK: Final = INDEX_MAX - 1
-"""Stands for the task in the name of the object that is a job's archive; no job has so many."""
+"""Stands for the task in the name of the objects of a job's archive; no job has so many."""
 EXPIRED: Final = "its results have expired"
 NOTE_SIZE_MAX: Final = 300
 SAVE_S: Final = 600.0
@@ -50,12 +50,17 @@ class Archived:
         self.summary: Final = body.take_map()
         self.retry_of: Final = body.take_bytes()
         self._objects: Final = body.take_bytes()  # packed: every node holds this
-        self.archive: Final = _object_of(Body(self._rows()).take_body())
+        _object_of(Body(self._rows()).take_body())
         self.objects()
 
     def objects(self) -> list[InputRef]:
         """Return the archive and the large results, without holders."""
         return [_object_of(Body([row]).take_body()) for row in self._rows()]
+
+    def pages(self) -> list[InputRef]:
+        """Return the objects of the archive in the order in which they are read: the head last."""
+        head, *others = self.objects()
+        return [*[one for one in others if one.task == ARCHIVE_TASK], head]
 
     def _rows(self) -> list[object]:
         return Body([unpack_untrusted(self._objects)]).take_list()
@@ -67,7 +72,7 @@ class Archived:
 
 
 def pack_objects(objects: list[InputRef]) -> bytes:
-    """Return the last field of :class:`Archived`; the archive comes first."""
+    """Return the last field of :class:`Archived`; the head of the archive comes first."""
     return pack([[one.task, one.output, one.digest, one.size, one.encoding] for one in objects])
 
 

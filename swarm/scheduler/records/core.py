@@ -10,7 +10,7 @@ says so (`swarm.scheduler.records.write_path`). No leader is needed. The node do
 with the further parts of a job (`swarm.scheduler.records.write_behind`).
 
 *Offering.* A node offers the ids it holds to every new leader and whenever it gets a part; the leader
-asks for what it lacks. That is how a job survives its submitter, its leader and its council.
+pulls what it lacks (`swarm.scheduler.records.pulls`). So a job survives its submitter and its leader.
 
 *Trimming.* What a checkpoint of a session replaces is dropped (`swarm.scheduler.replication.trimming`).
 
@@ -23,7 +23,7 @@ R3 A forgotten job has a tombstone and no facts.
 
 from __future__ import annotations
 
-from typing import Final, TypeAlias
+from typing import Final
 
 from swarm.core.effects import Effect, Erase, Message, Persist, Sync
 from swarm.core.errors import DecodeError
@@ -31,13 +31,17 @@ from swarm.core.ids import JOB_ID_SIZE, NO_NODE, NODE_ID_SIZE, JobId, NodeId, Ob
 from swarm.core.timers import Timers
 from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.records.archived_jobs import TABLE_ARCHIVED, ArchivedJobs
+from swarm.scheduler.records.fact_table import FactTable
 from swarm.scheduler.records.job_facts import (
     NEWS_COMPLETION,
     NEWS_FORGET,
     NEWS_HOLDER,
     NEWS_INTENT,
     NEWS_PART,
+    NEWS_SYNC,
     NEWS_TRIM,
+    SUMMARY_KEY,
+    TABLE_CHUNKS,
     TABLE_FACTS,
     TABLE_INTENTS,
     TABLE_LOGS,
@@ -51,6 +55,7 @@ from swarm.scheduler.records.job_facts import (
 )
 from swarm.scheduler.records.job_log import log_rows, merge_logs
 from swarm.scheduler.records.pending_writes import Keeping, Promise, fetch_time_s
+from swarm.scheduler.records.pulls import Pulls
 from swarm.scheduler.records.replica_eviction import GivingUp
 from swarm.scheduler.records.write_behind import UnsyncedPart, WriteBehind, is_plain
 from swarm.scheduler.records.write_path import Acceptances, PartAccepted, PartRefused
@@ -95,17 +100,15 @@ OFFER_PAUSE_S: Final = 1.0
 """An offer names all parts of a job. While there are no more than so many it follows each new one at once,
 and then after a millisecond for each, up to this pause: a script may submit thousands, one by one."""
 
-MANY_FACTS: Final = 100
-"""So many completions of a job are not told to a leader that has the same ones: a mesh that has done much in
-the last hour would keep its new leader busy with them for seconds."""
+PUSHED_BYTES: Final = 512 * 1024
+PUSHED_PAGES: Final = 8
+"""A report brings the newest pages of completions along, so that what has just ended is not given out again:
+so many of one job, and so many bytes in all."""
 
 TIMER_TOMB: Final = 1
 TIMER_OFFER: Final = 2
 NO_REQUEST: Final = 0
 """Number of a RECORD_STORE whose sender does not wait for the answer: it hears of the copy by an offer."""
-
-Heard: TypeAlias = dict[JobId, dict[tuple[int, int, NodeId], bool]]
-"""Which completions a node has, by job."""
 
 
 class JobRecords:
@@ -118,6 +121,7 @@ class JobRecords:
     Attributes:
         keeping: parts that wait for their objects.
         archived: what tombstones say besides their verdicts.
+        pulls: what this node, as the leader, still wants from others.
     """
 
     def __init__(self, config: SchedulerConfig, node_id: NodeId) -> None:
@@ -125,13 +129,15 @@ class JobRecords:
         self._me: Final = node_id
         self._leader: NodeId = b""
         self._untold: dict[JobId, bool] = {}  # changed without a leader; who leads on does not ask for it
-        self._records: dict[JobId, JobRecord] = {}
+        self._records: Final[dict[JobId, JobRecord]] = {}
         self._tombs: dict[JobId, str] = {}
         self.keeping = Keeping()
         self._timers = Timers()
         self._effects: Final[list[Effect]] = []
         self.archived: Final = ArchivedJobs(self._effects)
-        self._news: list[News] = []
+        self._news: Final[list[News]] = []
+        self.pulls = Pulls(self._records, self._effects, self._news)
+        self._puller: NodeId = b""  # the last leader that said that it pulls pages; one of 0.2.0 is sent all
         self.counts: dict[str, int] = {
             "malformed": 0,
             "conflicting_parts": 0,
@@ -140,7 +146,6 @@ class JobRecords:
             "given_up": 0,
             "differing": 0,
         }
-        self._heard: dict[NodeId, Heard] = {}
         self._fresh: dict[JobId, list[Completion]] = {}
         self._astray: dict[JobId, list[Completion]] = {}
         self.acceptances = Acceptances(config, node_id)
@@ -158,36 +163,48 @@ class JobRecords:
             self._timers.set(TIMER_TOMB, job, now + self._config.tombstone_ttl_s)
 
     def on_leader(self, leader: NodeId) -> None:
-        """Take the leader, b"" for none; this node itself when it leads: then all becomes news."""
+        """Take the leader, b"" for none; this node itself when it leads: then all jobs are news."""
         self._leader = leader
-        self._heard = {}
+        self.pulls = Pulls(self._records, self._effects, self._news)
         self._fresh = {}
         self._pass_on_astray()
         if leader == self._me:
-            # Those of before are told with all others: a failure that was heard twice would count twice.
-            self._news = [item for item in self._news if item.kind != NEWS_COMPLETION]
+            # The scheduler reads these from the records: a failure that was heard twice would count twice.
+            self._news[:] = [item for item in self._news if item.kind != NEWS_COMPLETION]
             for job in sorted(self._records):
-                self._announce(job)
+                self._news.append(News(NEWS_INTENT, job, 0, None, None))
+                self._hear_own(job)
         elif leader:
             for job in [job for job in self._untold if job in self._records]:
                 self._offer(job)
             self._untold = {}
 
-    def offer(self, leader: NodeId, known: dict[JobId, bytes] | None = None) -> None:
-        """Offer all jobs held here, and all completions but those `known`, to a leader that asked for it."""
+    def offer(self, leader: NodeId, is_pulling: bool = False) -> None:
+        """Offer all jobs held here to a leader that asked; one that does not pull is sent all completions."""
         if leader == self._me:
             return
         rows: list[object] = [self._offer_row(job) for job in sorted(self._records)]
         if rows:
             self._effects.append(Message(leader, RECORD_OFFER, [rows]))
-        for job in sorted(self._records):
-            record = self._records[job]
-            if known and job in known and record.digest_of_facts() == known[job]:
-                self._effects.append(Message(leader, FACTS, [job, [], known[job]]))
-            else:
-                self.send_facts(leader, job, list(record.facts.values()))
+        self._puller, room = leader if is_pulling else b"", PUSHED_BYTES
+        for _, job in sorted([(record.ended, job) for job, record in self._records.items()]):
+            room -= self._report_facts(leader, job, room)
+            if self._records[job].summary:
+                self.spread_intent(job, INTENT_END, self._records[job].ended, [leader])
             self.send_task_intents([leader], job)
             self.send_log(leader, job)
+
+    def _report_facts(self, leader: NodeId, job: JobId, room: int) -> int:
+        """Send the newest pages of a job that fit into `room` bytes, and all digests; return the bytes."""
+        record, size = self._records[job], 0
+        facts, pages = record.facts, record.facts.pages()
+        for page in pages[-PUSHED_PAGES:] if leader == self._puller else pages:
+            if size + facts.size_of(page) <= room or leader != self._puller:
+                size += self.send_page(leader, job, page)
+        if pages and leader == self._puller:
+            digests = {page: facts.digest_of(page) for page in pages}
+            self._effects.append(Message(leader, FACTS, [job, [], digests, len(facts) * record.is_kept]))
+        return size
 
     def accept(
         self,
@@ -280,9 +297,16 @@ class JobRecords:
 
     def spread_intent(self, job: JobId, what: int, value: int, holders: list[NodeId]) -> None:
         """Send an intent to the other holders of a job's record (the leader's duty)."""
-        for node in holders:
-            if node != self._me:
-                self._effects.append(Message(node, JOB_INTENT, [job, what, value]))
+        summary = self._records[job].summary if what == INTENT_END else {}
+        fields: list[object] = [job, what, value, summary] if summary else [job, what, value]
+        self._effects.extend([Message(node, JOB_INTENT, fields) for node in holders if node != self._me])
+
+    def add_summary(self, job: JobId, summary: dict[str, object]) -> None:
+        """Keep the summary of an ended job; it travels with the end."""
+        record = self._records.get(job)
+        if record is not None and summary and not record.summary:
+            record.summary = summary
+            self._effects.append(Persist(TABLE_INTENTS, job + SUMMARY_KEY, pack(summary), False))
 
     def add_completion(self, job: JobId, completion: Completion) -> bool:
         """Keep a completion as a fact, on disk when this node keeps the record; return whether it is new."""
@@ -322,20 +346,14 @@ class JobRecords:
         """Tell a node that its copy of a record is spare, and who else keeps it."""
         self._effects.append(Message(node, RECORD_SPARE, [job, keepers]))
 
-    def heard(self, node: NodeId, job: JobId) -> dict[tuple[int, int, NodeId], bool]:
-        """Return which completions of a job a node has told since it was asked, for the leader."""
-        return self._heard.get(node, {}).get(job, {})
-
-    def take_heard(self, node: NodeId) -> Heard:
-        """Return and forget which completions a node has told since it was asked, for the leader."""
-        return self._heard.pop(node, {})
-
     def receive_message(self, sender: NodeId, kind: int, body: list[object], now: float) -> None:
         """Take a message about job records; a malformed one is counted and dropped."""
         try:
             self._receive(sender, kind, Body(body), now)
         except DecodeError:
             self.counts["malformed"] += 1
+        if kind in (RECORD_OFFER, RECORD_GIVE, FACTS):
+            self.pulls.ask(now)
 
     def on_object_fetched(self, name: ObjectName, now: float) -> Output | None:
         """Take that an object is in the own store now; return it when a part kept here refers to it."""
@@ -354,6 +372,8 @@ class JobRecords:
     def handle_deadline(self, now: float) -> None:
         """Replace keepers that are silent; offer what waits for it; forget tombstones that are old enough."""
         self.acceptances.handle_deadline(now)
+        if self.pulls.due_at <= now:
+            self.pulls.ask(now)
         if self.archived.save_at <= now:
             self.archived.save(now)
         while True:
@@ -370,7 +390,7 @@ class JobRecords:
         """Return when `handle_deadline` is wanted next."""
         first, second = (
             self.acceptances.next_deadline(),
-            min(self._timers.next_deadline(), self.archived.save_at),
+            min(self._timers.next_deadline(), self.archived.save_at, self.pulls.due_at),
         )
         return first if first < second else second
 
@@ -396,8 +416,8 @@ class JobRecords:
 
     def take_news(self) -> list[News]:
         """Return and clear what became known, oldest first."""
-        news = self._news
-        self._news = []
+        news = self._news.copy()
+        self._news.clear()
         return news
 
     def check_invariants(self) -> None:
@@ -412,15 +432,6 @@ class JobRecords:
             )
         for job in self._tombs:
             assert job not in self._records, "R3: a forgotten job has facts"
-
-    def _announce(self, job: JobId) -> None:
-        record = self._records[job]
-        for number in sorted(record.parts):
-            self._news.append(News(NEWS_PART, job, number, None, None))
-        self._news.append(News(NEWS_INTENT, job, 0, None, None))
-        for completion in list(record.facts.values()):
-            self._news.append(News(NEWS_COMPLETION, job, 0, None, completion))
-        self._hear_own(job)
 
     def _tell_leader(self, job: JobId, number: int, asked: list[NodeId], now: float) -> None:
         leader = self._leader
@@ -441,12 +452,15 @@ class JobRecords:
             self._on_want(sender, body)
         elif kind == RECORD_GIVE:
             job, number, parts_total = body.take_id(JOB_ID_SIZE), body.take_index(), body.take_index()
-            self._on_give(job, number, parts_total, body.take_bytes())
+            blob = body.take_bytes()
+            self.pulls.on_answer(job, number, len(blob), now)
+            self._on_give(job, number, parts_total, blob)
         elif kind == FACTS:
-            self._on_facts(sender, body.take_id(JOB_ID_SIZE), body)
+            self._on_facts(sender, body.take_id(JOB_ID_SIZE), body, now)
         elif kind == JOB_INTENT:
             job, what = body.take_id(JOB_ID_SIZE), body.take_int()
             self._on_intent(sender, job, what, body.take_index())
+            self.add_summary(job, body.take_map() if body.has_more() else {})
         elif kind == JOB_FORGET:
             self._on_forget(sender, body.take_list(), now)
         elif kind == JOB_ENDED:
@@ -456,21 +470,21 @@ class JobRecords:
         elif kind in MORE_FACTS:
             self._on_more_facts(sender, kind, body)
 
-    def _on_facts(self, sender: NodeId, job: JobId, body: Body) -> None:
-        rows, record = body.take_list(), self._records.get(job)
-        heard: dict[tuple[int, int, NodeId], bool] = {}
-        if self._leader == self._me:
-            heard = self._heard.setdefault(sender, {}).setdefault(job, {})
-        if body.has_more() and record is not None and body.take_bytes() == record.digest_of_facts():
-            heard.update(dict.fromkeys(record.facts, True))
-        for row in rows:
+    def _on_facts(self, sender: NodeId, job: JobId, body: Body, now: float) -> None:
+        for row in body.take_list():
             completion = completion_untrusted(Body([row]).take_list())
-            heard[(completion.task, completion.attempt, completion.node)] = True
             if self.add_completion(job, completion):
                 self._news.append(News(NEWS_COMPLETION, job, 0, None, completion))
                 if self._leader not in (sender, self._me) and self._records[job].is_kept:
                     self._astray.setdefault(job, []).append(completion)
         self._pass_on_astray()
+        more = body.take_any() if body.has_more() else None
+        if isinstance(more, int):
+            self.pulls.on_answer(job, ~more, self.facts_of(job).size_of(more), now)
+        elif isinstance(more, dict) and self._leader == self._me and job not in self._tombs:
+            self._open(job)
+            digests = {Body([page]).take_index(): Body([one]).take_int() for page, one in more.items()}
+            self.pulls.want_pages(sender, job, digests, body.take_int())
 
     def _pass_on_astray(self) -> None:
         """Tell the leader what an earlier one sent here, or what was meant for this node when it led."""
@@ -533,7 +547,7 @@ class JobRecords:
         record.is_kept = False
         record.kept, record.written = {}, {}
         self.counts["given_up"] += 1
-        self._effects.extend([Erase(table, job) for table in (TABLE_PARTS, TABLE_INTENTS, TABLE_FACTS)])
+        self._effects.extend([Erase(table, job) for table in (TABLE_PARTS, TABLE_INTENTS, TABLE_CHUNKS)])
         self._erase_log(job, record)
         if self._leader == self._me:
             self._hear_holder(job, self._me, None)
@@ -591,7 +605,6 @@ class JobRecords:
             self.counts["late"] += 1
 
     def _on_offer(self, sender: NodeId, body: Body) -> None:
-        wanted: list[object] = []
         for row in body.take_list():
             entry = Body([row]).take_body()
             job = entry.take_id(JOB_ID_SIZE)
@@ -613,12 +626,10 @@ class JobRecords:
             if not numbers:
                 continue  # The sender has no part: it asks whether the job has ended.
             held = self._open(job)
-            missing: list[object] = [one for one in numbers if one not in held.parts and held.needs_part(one)]
+            missing = [one for one in numbers if one not in held.parts and held.needs_part(one)]
             if missing:
-                wanted.append([job, missing])
+                self.pulls.want_parts(sender, job, missing)
             self._hear_holder(job, sender, holding)
-        if wanted:
-            self._effects.append(Message(sender, RECORD_WANT, [wanted]))
 
     def _on_give(self, job: JobId, number: int, parts_total: int, blob: bytes) -> None:
         held = self._records.get(job)
@@ -636,10 +647,10 @@ class JobRecords:
         """Return the record of a job, None when there is none here."""
         return self._records.get(job)
 
-    def facts_of(self, job: JobId) -> dict[tuple[int, int, NodeId], Completion]:
-        """Return the completions known of a job, by (task, attempt, node)."""
+    def facts_of(self, job: JobId) -> FactTable:
+        """Return the completions known of a job."""
         record = self._records.get(job)
-        return {} if record is None else record.facts
+        return FactTable() if record is None else record.facts
 
     def jobs(self) -> list[JobId]:
         """Return the jobs known here, sorted."""
@@ -669,11 +680,17 @@ class JobRecords:
 
     def restore(self, rows: list[tuple[str, bytes, bytes]]) -> None:
         """Take the rows that an earlier run persisted; unreadable ones are counted and left out."""
-        for table, key, value in rows:
+        single = [row for row in rows if row[0] == TABLE_FACTS]
+        for table, key, value in [row for row in rows if row[0] != TABLE_FACTS] + single:
             try:
                 self._restore_row(table, key, value)
             except DecodeError:
                 self.counts["malformed"] += 1
+        for job, record in self._records.items():
+            if not record.is_kept and len(record.facts):  # a power cut came between the erasures of a copy
+                self._effects.append(Erase(TABLE_CHUNKS, job))
+        if single:
+            self._effects.append(Erase(TABLE_FACTS, b""))
 
     def _restore_row(self, table: str, key: bytes, value: bytes) -> None:
         job = key[:JOB_ID_SIZE]
@@ -684,10 +701,12 @@ class JobRecords:
         if table == TABLE_TOMBS:
             self._tombs[job] = Body([unpack_untrusted(value)]).take_text()
             self._records.pop(job, None)
-        elif table in (TABLE_PARTS, TABLE_INTENTS, TABLE_FACTS) and job not in self._tombs:
+        elif table in (TABLE_PARTS, TABLE_INTENTS, TABLE_CHUNKS) and job not in self._tombs:
             record = self._records.get(job) or JobRecord()
             record.restore(table, key[JOB_ID_SIZE:], value)
             self._records[job] = record
+        elif table == TABLE_FACTS:
+            self._merge_fact(job, completion_untrusted(Body([unpack_untrusted(value)]).take_list()))
         elif table == TABLE_LOGS and job not in self._tombs:
             log_rows(value)
             self._open(job).log = value
@@ -732,6 +751,7 @@ class JobRecords:
             return
         self._erase_log(job, self._records.pop(job, None))
         self.keeping.forget_job(job)
+        self.pulls.forget_job(job)
         self._tombs[job] = verdict
         self._timers.set(TIMER_TOMB, job, now + self._config.tombstone_ttl_s)
         self._effects.append(Persist(TABLE_TOMBS, job, pack(verdict), False))
@@ -740,7 +760,7 @@ class JobRecords:
                 if oldest not in self.archived.jobs:
                     self._drop_tombstone(oldest)
                     break
-        for table in (TABLE_PARTS, TABLE_INTENTS, TABLE_FACTS):
+        for table in (TABLE_PARTS, TABLE_INTENTS, TABLE_CHUNKS):
             self._effects.append(Erase(table, job))
         self._news.append(News(NEWS_FORGET, job, 1 if is_more else 0, None, None))
 
@@ -775,8 +795,8 @@ class JobRecords:
                 self._effects.append(Persist(TABLE_LOGS, job, record.log, False))
             if record.has_intents():  # they left the disk if a copy was given up here before
                 self._effects.append(Persist(TABLE_INTENTS, job, pack(record.intents()), False))
-            for completion in list(record.facts.values()):
-                self._persist_fact(job, completion)
+            for key, value in record.facts.rows():
+                self._effects.append(Persist(TABLE_CHUNKS, job + key, value, False))
         # Before the part: the sync of the part's row is that of all rows before it.
         if parts_total:
             self._merge_intent(job, INTENT_CLOSE, parts_total, False)
@@ -859,16 +879,14 @@ class JobRecords:
             return False
         if record.trimmed is not None and not record.trimmed.may_run(completion.task):
             return False
-        kept = record.add_fact(completion)
+        key, value = record.facts.add(completion)
         if record.is_kept:
-            self._persist_fact(job, kept)
+            row = Persist(TABLE_CHUNKS, job + key, value, False)
+            last = self._effects[-1] if self._effects else None
+            if isinstance(last, Persist) and last.key == row.key and last.table == TABLE_CHUNKS:
+                self._effects.pop()
+            self._effects.append(row)
         return True
-
-    def _persist_fact(self, job: JobId, completion: Completion) -> None:
-        key = (
-            job + completion.task.to_bytes(4, "big") + completion.attempt.to_bytes(4, "big") + completion.node
-        )
-        self._effects.append(Persist(TABLE_FACTS, key, pack(completion.to_wire()), False))
 
     def _hear_holder(self, job: JobId, node: NodeId, holding: Holding | None) -> None:
         news = News(NEWS_HOLDER, job, 0, None, None)
@@ -889,6 +907,12 @@ class JobRecords:
         for batch in cut_rows([completion.to_wire() for completion in completions]):
             self._effects.append(Message(node, FACTS, [job, batch]))
 
+    def send_page(self, node: NodeId, job: JobId, page: int) -> int:
+        """Send a page of completions; return about how many bytes that takes."""
+        facts = self.facts_of(job)
+        self.send_facts(node, job, facts.read(page))
+        return facts.size_of(page)
+
     def send_intents(self, node: NodeId, job: JobId) -> None:
         """Send all intents known of a job to a keeper of its record."""
         record = self._records[job]
@@ -899,7 +923,7 @@ class JobRecords:
             (INTENT_SUSPEND, record.suspensions),
         ):
             if value:
-                self._effects.append(Message(node, JOB_INTENT, [job, what, value]))
+                self.spread_intent(job, what, value, [node])
         self.send_task_intents([node], job)
 
     def send_task_intents(self, nodes: list[NodeId], job: JobId) -> None:
@@ -921,7 +945,10 @@ class JobRecords:
             job = entry.take_id(JOB_ID_SIZE)
             record = self._records.get(job)
             for number in entry.take_list():
-                if record is not None and isinstance(number, int) and number in record.parts:
+                if isinstance(number, int) and number < 0:
+                    self.send_page(sender, job, ~number)
+                    self._effects.append(Message(sender, FACTS, [job, [], ~number]))
+                elif record is not None and isinstance(number, int) and number in record.parts:
                     fields: list[object] = [job, number, record.parts_total, record.parts[number]]
                     self._effects.append(Message(sender, RECORD_GIVE, fields))
 
@@ -939,8 +966,12 @@ class JobRecords:
             ):
                 self.counts["differing"] += 1
                 differing[job] = True
-                self.send_facts(sender, job, list(record.facts.values()))
-                self.send_intents(sender, job)
+                if self._leader == self._me:
+                    self._news.append(News(NEWS_SYNC, job, 0, None, None))
+                    self._news[-1].node = sender
+                else:
+                    self._report_facts(sender, job, PUSHED_BYTES)
+                    self.send_intents(sender, job)
         if self._leader != self._me:
             self.compare(sender, list(differing))
 
@@ -969,23 +1000,6 @@ class JobRecords:
         self._news.append(News(NEWS_TRIM, job, number, None, None))
         if record.is_kept and not record.kept:
             self._give_up(job)
-
-    def many_facts(self) -> list[object]:
-        """Return of which jobs there are many completions here, and their digest, for REPORT_WANTED."""
-        rows: list[object] = []
-        for job, record in self._records.items():
-            if len(record.facts) >= MANY_FACTS:
-                rows.append([job, record.digest_of_facts()])
-        return rows
-
-    def take_many_facts(self, body: Body) -> dict[JobId, bytes]:
-        """Return what another node has told so; one of an earlier version tells nothing."""
-        found: dict[JobId, bytes] = {}
-        for row in body.take_list() if body.has_more() else []:
-            entry = Body([row]).take_body()
-            job = entry.take_id(JOB_ID_SIZE)
-            found[job] = entry.take_bytes()
-        return found
 
     def _offer(self, job: JobId) -> None:
         """Tell the leader what is here of one job."""

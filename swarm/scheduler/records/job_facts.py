@@ -5,19 +5,22 @@ from __future__ import annotations
 from hashlib import blake2b
 from typing import Final, final
 
-from swarm.core.effects import Effect, Erase
+from swarm.core.effects import Effect, Erase, Persist
 from swarm.core.ids import JobId, NodeId
-from swarm.scheduler.records.failure_details import FailureDetails
+from swarm.scheduler.records.fact_table import FactTable
 from swarm.wire.checkpoint import Scope
 from swarm.wire.codec import Body, pack, unpack_untrusted
-from swarm.wire.facts import Completion, completion_untrusted
+from swarm.wire.facts import Completion
 from swarm.wire.job_part import JobPart
 
 TABLE_PARTS: Final = "parts"
 TABLE_INTENTS: Final = "intents"
+TABLE_CHUNKS: Final = "chunks"
 TABLE_FACTS: Final = "facts"
+"""Up to release 0.2.0, a row for each completion. A node moves these into chunks when it starts."""
 TABLE_LOGS: Final = "logs"
 TABLE_TOMBS: Final = "tombs"
+SUMMARY_KEY: Final = b"summary"
 
 NEWS_PART: Final = 1
 NEWS_COMPLETION: Final = 2
@@ -25,6 +28,8 @@ NEWS_INTENT: Final = 3
 NEWS_HOLDER: Final = 4
 NEWS_FORGET: Final = 5
 NEWS_TRIM: Final = 6
+NEWS_SYNC: Final = 7
+"""A pull has ended; or, with a node, that replica differs from the leader's record."""
 
 
 @final
@@ -38,8 +43,9 @@ class JobRecord:
         ended: how the job ended, as the value of INTENT_END; 0 while it has not.
         suspensions: the highest value of INTENT_SUSPEND; `swarm.scheduler.leader.suspension` reads it.
         task_intents: task -> the same for that task alone.
-        facts: (task, attempt, node) -> completion.
+        facts: the completions.
         log: what the job printed (`swarm.scheduler.records.job_log`), b"" for nothing.
+        summary: the row in `swarm jobs` of a large job that has ended, so that no leader has to read it.
         kept: parts that this node has on its disk with all objects they refer to, or is writing there.
         is_kept: whether it keeps the record: it has parts on disk, and then facts and intents too.
         submitted_at, ended_at: when a client brought the job, and when this node heard of its end; -1 where
@@ -56,10 +62,9 @@ class JobRecord:
         self.ended = 0
         self.suspensions = 0
         self.task_intents: dict[int, int] = {}
-        self.facts: dict[tuple[int, int, NodeId], Completion] = {}
+        self.facts: Final = FactTable()
         self.log = b""
-        self._details = FailureDetails()
-        self._digest: tuple[int, bytes] = (-1, b"")  # of so many completions
+        self.summary: dict[str, object] = {}
         self.kept: dict[int, bool] = {}
         self.written: dict[int, int] = {}  # parts that are on their way to the disk -> number of their sync
         self.is_kept = False
@@ -86,45 +91,17 @@ class JobRecord:
         self.kept = {number: True for number in self.kept if scope.needs_part(number)}
         self.written = {number: sync for number, sync in self.written.items() if scope.needs_part(number)}
         self.task_intents = {task: value for task, value in self.task_intents.items() if scope.may_run(task)}
-        before, self.facts = self.facts, {}
-        self._details, self._digest = FailureDetails(), (-1, b"")
-        dropped: dict[int, bool] = {}
-        for completion in before.values():
-            if scope.may_run(completion.task):
-                self.add_fact(completion)
-            else:
-                dropped[completion.task] = True
-        # Keys of 256 tasks in a row begin alike, and mostly go together.
-        staying = {key[0] >> 8: True for key in self.facts}
-        prefixes = {task.to_bytes(4, "big")[: 4 if task >> 8 in staying else 3]: True for task in dropped}
         # Also without parts: a power cut may have undone the end of the erasure of a whole copy.
-        effects.extend([Erase(TABLE_FACTS, job + prefix) for prefix in prefixes])
+        for key, value in self.facts.trim(scope):
+            is_kept = self.is_kept and value != b""
+            row = Persist(TABLE_CHUNKS, job + key, value, False)
+            effects.append(row if is_kept else Erase(TABLE_CHUNKS, job + key))
         return effects
 
     def note_submission(self, now: float) -> None:
         """Take that a client brings the job, or more of it, just now."""
         if self.submitted_at < 0:
             self.submitted_at = now
-
-    def add_fact(self, completion: Completion) -> Completion:
-        """Take a completion that is not here; return it as it is kept."""
-        if completion.failure is not None:
-            failure = self._details.fitted(completion.failure)
-            if failure is not completion.failure:
-                about = (completion.task, completion.attempt, completion.node, completion.inputs_digest)
-                completion = Completion(*about, completion.duration_s, None, failure).timed_like(completion)
-        self.facts[(completion.task, completion.attempt, completion.node)] = completion
-        return completion
-
-    def digest_of_facts(self) -> bytes:
-        """Return a digest of which completions are here; what each says never changes."""
-        count = len(self.facts)
-        if self._digest[0] != count:
-            hasher = blake2b(digest_size=16)
-            for task, attempt, node in sorted(self.facts):
-                hasher.update(task.to_bytes(4, "big") + attempt.to_bytes(4, "big") + node)
-            self._digest = (count, hasher.digest())
-        return self._digest[1]
 
     def restore(self, table: str, key: bytes, value: bytes) -> None:
         """Take a row that was persisted for this job; `key` is what follows the job's id.
@@ -137,6 +114,8 @@ class JobRecord:
             self.is_kept = True
             self.kept[number] = True
             self.parts[number] = value
+        elif table == TABLE_INTENTS and key == SUMMARY_KEY:
+            self.summary = Body([unpack_untrusted(value)]).take_map()
         elif table == TABLE_INTENTS:
             body = Body([unpack_untrusted(value)]).take_body()
             self.parts_total, self.is_cancelled, self.ended = (
@@ -146,8 +125,8 @@ class JobRecord:
             )
             self.suspensions = body.take_index() if body.has_more() else 0
             self.task_intents = task_intents_untrusted(body) if body.has_more() else {}
-        elif table == TABLE_FACTS:
-            self.add_fact(completion_untrusted(Body([unpack_untrusted(value)]).take_list()))
+        elif table == TABLE_CHUNKS:
+            self.facts.restore(key, value)
 
     def has_intents(self) -> bool:
         """Return whether anybody closed, ended or suspended the job, or a task of it."""
@@ -173,7 +152,7 @@ class JobRecord:
 
     def digest_of_history(self) -> bytes:
         """Return a digest of all but the parts: which completions and which intents are here."""
-        return blake2b(self.digest_of_facts() + pack(self.intents()), digest_size=16).digest()
+        return blake2b(pack([self.facts.digest, self.intents()]), digest_size=16).digest()
 
 
 def task_intents_untrusted(body: Body) -> dict[int, int]:

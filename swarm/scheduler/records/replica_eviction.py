@@ -111,6 +111,5 @@ def digest_of_record(record: JobRecord) -> bytes:
     hasher = blake2b(digest_size=16)
     for number in sorted(record.kept):
         hasher.update(number.to_bytes(4, "big"))
-    hasher.update(b"|" + record.digest_of_facts())
-    hasher.update(repr(record.intents()).encode())
+    hasher.update(b"|" + record.digest_of_history())
     return hasher.digest()

@@ -50,7 +50,7 @@ def winners_first(
         found: what nodes hold of the job.
         has_ended: whether its record says so: then nothing is needed any more.
     """
-    completions = _chosen_first(completions)
+    completions = chosen_first(completions)
     successes = _different_successes(tasks, completions)
     disputed = [index for index, known in successes.items() if len(known) > 1]
     if not disputed:
@@ -71,7 +71,7 @@ def winners_first(
     return list(chosen.values()) + [one for one in completions if chosen.get(one.task) is not one]
 
 
-def _chosen_first(completions: list[Completion]) -> list[Completion]:
+def chosen_first(completions: list[Completion]) -> list[Completion]:
     """Return completions with the successes in front that an earlier leader recorded as winners."""
     chosen = {(one.task, one.attempt): True for one in completions if one.node == CHOOSER}
     if not chosen:
@@ -89,7 +89,7 @@ def _different_successes(tasks: TaskTable, completions: list[Completion]) -> dic
         if completion.outputs is None or index not in tasks or tasks[index].state == DONE:
             continue
         known = successes.setdefault(index, [])
-        if not [one for one in known if _digests(one) == _digests(completion)]:
+        if not [one for one in known if digests_of(one) == digests_of(completion)]:
             known.append(completion)
     return successes
 
@@ -160,5 +160,6 @@ def _attempt(completion: Completion) -> int:
     return completion.attempt
 
 
-def _digests(completion: Completion) -> list[bytes]:
+def digests_of(completion: Completion) -> list[bytes]:
+    """Return the digests of the inputs and the outputs of a success."""
     return [completion.inputs_digest, *[output.digest for output in completion.outputs or []]]

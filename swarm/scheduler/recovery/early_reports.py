@@ -1,7 +1,7 @@
 """What the leader was told before it can use it: completions, rows of inventories, unwanted results.
 
-They wait here while it collects, and later when they are about a part that has not come yet. Successes are
-taken before failures, so that the outcome does not depend on the order in which they came.
+They wait here while it reads their job, and later when they are about a part that has not come yet. Successes
+are taken before failures, so that the outcome does not depend on the order in which they came.
 """
 
 from __future__ import annotations
@@ -32,7 +32,6 @@ class Pending:
         self._found: dict[JobId, list[Found]] = {}
         self._found_count = 0
         self._released: dict[JobId, Released] = {}
-        self._awaited: dict[tuple[JobId, int], bool] = {}
         self.dropped = 0
 
     def hold(self, job: JobId, completion: Completion) -> None:
@@ -51,20 +50,6 @@ class Pending:
         """Note who has the outputs of a success that waits, as an inventory would tell."""
         for number, output in enumerate(completion.outputs or []):
             self.note(Found(completion.node, job, completion.task, 0, number, output.digest))
-
-    def await_parts(self, job: JobId, numbers: list[int], known: dict[int, bytes]) -> None:
-        """Take which parts a keeper has: those that are not known were asked for, and are on their way."""
-        for number in numbers:
-            if number not in known:
-                self._awaited[(job, number)] = True
-
-    def take_part(self, job: JobId, number: int) -> bool:
-        """Take that a part is here; return whether it was the last that was awaited."""
-        return self._awaited.pop((job, number), False) and not self._awaited
-
-    def awaits_parts(self) -> bool:
-        """Return whether parts are on their way: without them an ended job would seem to go on."""
-        return len(self._awaited) > 0
 
     def note_released(self, job: JobId, tasks: list[object], parts: int) -> None:
         """Let the word that results are not wanted wait for the parts that may need them."""
@@ -108,8 +93,6 @@ class Pending:
         self.take_held(job)
         self.take_found(job)
         self._released.pop(job, None)
-        for key in [key for key in self._awaited if key[0] == job]:
-            del self._awaited[key]
 
     def drop_attempts(self, node: NodeId, attempts: dict[AttemptKey, bool] | None = None) -> None:
         """Forget that a node was found to run these attempts, or any: it gave them back, or tells anew."""

@@ -9,8 +9,8 @@ from swarm.core.records import Record
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_states import ASSIGNED, DONE, READY, WAITING, Task
 from swarm.scheduler.placement.dispatch import Dispatcher
+from swarm.scheduler.records.fact_table import FactTable
 from swarm.wire.codec import Body
-from swarm.wire.facts import Completion
 
 AHEAD_S: Final = 1.0
 """By so much an attempt has to be ahead of another one for that to be cancelled."""
@@ -87,7 +87,7 @@ def copies_untrusted(node: NodeId, body: Body) -> list[Found]:
 def adopt_found(
     job: Job,
     found: list[Found],
-    facts: dict[tuple[int, int, NodeId], Completion],
+    facts: FactTable,
     dispatcher: Dispatcher,
     is_doubted: bool,
 ) -> list[Found]:

@@ -7,12 +7,9 @@ from typing import Final, final
 from swarm.core.ids import JobId, NodeId
 from swarm.scheduler.records.core import JobRecords
 from swarm.scheduler.records.job_facts import Holding
-from swarm.wire.batches import ROWS_MAX
-from swarm.wire.facts import Completion, data_bytes
 
-BATCH_BYTES: Final = 256 * 1024
-FACT_BYTES: Final = 128
-"""Of a completion, about, without the outputs that ride in it."""
+MESSAGE_BYTES: Final = 128
+"""What a message takes besides its content, about."""
 
 
 @final
@@ -22,19 +19,21 @@ class Copying:
     Attributes:
         job: whose record.
         node: who is to keep it.
+        pages: of completions that are still to be sent.
+        fact_count: completions that the node has once those have come, at least.
         patience_s: how long the node is waited for when all was sent, set by who begins it.
         confirm_by: when it is given up unless the node offers the job.
     """
 
     def __init__(
-        self, job: JobId, node: NodeId, facts: list[Completion], parts: list[int], sources: list[NodeId]
+        self, job: JobId, node: NodeId, pages: list[int], parts: list[int], sources: list[NodeId]
     ) -> None:
         self.job: Final = job
         self.node: Final = node
-        self._facts: Final = facts
+        self.pages: Final = pages
         self._parts: Final = parts
         self._sources: Final = sources
-        self._fact_at = 0
+        self.fact_count = 0
         self._part_at = 0
         self._are_intents_sent = False
         self.patience_s = self.confirm_by = 0.0
@@ -54,36 +53,17 @@ class Copying:
                 return False
         return True
 
-    def fact_count(self) -> int:
-        """Return how many completions are copied."""
-        return len(self._facts)
-
-    def unsent_facts(self) -> list[Completion]:
-        """Return the completions that were not sent yet."""
-        return self._facts[self._fact_at :]
-
     def send_some(self, records: JobRecords) -> int:
         """Send the next piece; return about how many bytes that took, at least 1."""
-        if self._fact_at < len(self._facts):
-            return self._send_facts(records)
+        if self.pages:
+            return records.send_page(self.node, self.job, self.pages.pop()) + MESSAGE_BYTES
         if not self._are_intents_sent:
             self._are_intents_sent = True
             records.send_intents(self.node, self.job)
-            return FACT_BYTES
+            return MESSAGE_BYTES
         number = self._parts[self._part_at]
         self._part_at += 1
         record = records.record(self.job)
         if record is None or number not in record.parts:
-            return FACT_BYTES  # a checkpoint has replaced it meanwhile
-        return records.send_copy(self.node, self.job, number, self._sources) + FACT_BYTES
-
-    def _send_facts(self, records: JobRecords) -> int:
-        batch: list[Completion] = []
-        size = 0
-        while self._fact_at < len(self._facts) and size < BATCH_BYTES and len(batch) < ROWS_MAX:
-            completion = self._facts[self._fact_at]
-            self._fact_at += 1
-            batch.append(completion)
-            size += FACT_BYTES + data_bytes(completion)
-        records.send_facts(self.node, self.job, batch)
-        return size
+            return MESSAGE_BYTES  # a checkpoint has replaced it meanwhile
+        return records.send_copy(self.node, self.job, number, self._sources) + MESSAGE_BYTES

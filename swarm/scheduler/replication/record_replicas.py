@@ -105,7 +105,7 @@ class Custody(Part):
         copying = self._copyings.get((job.job, node))
         if node not in job.records and copying is not None and copying.has_parts():
             # The completions went before the parts, on the same stream; yet it may have forgotten them.
-            if holding.fact_count >= copying.fact_count():
+            if holding.fact_count >= copying.fact_count:
                 self._told.setdefault(job.job, {})[node] = True
         job.records[node] = holding
         if _NOBODY in self._withheld.get(job.job, {}):
@@ -157,6 +157,7 @@ class Custody(Part):
 
     def distrust(self, node: NodeId, now: float) -> None:
         """Take that what a node was sent may be lost: it is asked what it has, and to keep it once more."""
+        self._records.pulls.forget_node(node, now)
         for told in self._told.values():
             told.pop(node, None)
         for key in [key for key in self._copyings if key[1] == node]:
@@ -165,6 +166,11 @@ class Custody(Part):
         for key in [key for key in self._refused if key[1] == node]:
             del self._refused[key]
             self.note_job(key[0], now)
+
+    def note_sync(self, job: JobId, differing: NodeId, now: float) -> None:
+        """Handle the end of a pull, or the news that a replica differs: it is sent what it lacks."""
+        self._told.get(job, {}).pop(differing, None)
+        self.want_spread(now)
 
     def forgive(self, job: JobId) -> None:
         """Take that one node more has what a job's client brought: who could not get it, may now.
@@ -176,7 +182,6 @@ class Custody(Part):
 
     def lose_node(self, node: NodeId, now: float) -> None:
         """Take that a member is gone, and with it its copies."""
-        self._records.take_heard(node)
         for job in self.term.jobs.values():
             job.offered.pop(node, None)
             if job.records.pop(node, None) is not None:
@@ -262,15 +267,10 @@ class Custody(Part):
                 worker = workers.get(node)
                 if node in told or (job.job, node) in self._copyings:
                     continue
-                if node == self._me or (worker is not None and worker.has_reported):
+                is_heard = worker is not None and worker.has_reported
+                if node == self._me or (is_heard and not self._records.pulls.is_awaited(job.job, node)):
                     told[node] = True
-                    heard = self._records.heard(node, job.job)
-                    if job.records[node].fact_count < len(heard):
-                        heard.clear()  # it was no keeper yet at the job's end, and forgot what it had told
-                    self._catch_up(job.job, node, now)
-        for node, worker in workers.items():
-            if worker.has_reported:
-                self._records.take_heard(node)
+                    self._catch_up(job, node, now)
 
     def _listeners(self, job: JobId) -> list[NodeId]:
         """Return who is sent news of a job: the told keepers and those who are about to be keepers."""
@@ -280,17 +280,13 @@ class Custody(Part):
                 nodes.append(node)
         return nodes
 
-    def _catch_up(self, job: JobId, node: NodeId, now: float) -> None:
+    def _catch_up(self, job: Job, node: NodeId, now: float) -> None:
         """Send a keeper what it has not told that it has."""
-        if node == self._me:
-            return
-        heard = self._records.heard(node, job)
-        facts = self._records.facts_of(job)
-        missing = [facts[key] for key in facts if key not in heard]
-        record = self._records.record(job)
-        if not missing and (record is None or not record.has_intents()):
-            return
-        self._begin(Copying(job, node, missing, [], []), now)
+        record = self._records.record(job.job)
+        if node != self._me and record is not None:
+            pages = self._records.pulls.take_lacking(node, job.job, job.records[node].fact_count)
+            if pages or record.has_intents():
+                self._begin(Copying(job.job, node, pages, [], []), now)
 
     # Copies
 
@@ -361,11 +357,10 @@ class Custody(Part):
                 parts = [job.checkpoint_part, *[number for number in parts if number != job.checkpoint_part]]
             sources = [source for source in _sources(job) if source != node]
             under_way = self._copyings.get((job.job, node))
-            if held is None:
-                facts = list(record.facts.values())
-            else:
-                facts = [] if under_way is None else under_way.unsent_facts()
-            copying = Copying(job.job, node, facts, parts, sources or [self._me])
+            unsent = [] if under_way is None else under_way.pages
+            pages = record.facts.pages() if held is None else unsent
+            copying = Copying(job.job, node, pages, parts, sources or [self._me])
+            copying.fact_count = len(record.facts)
             copying.patience_s = fetch_time_s([one for task in _brought(job) for one in task.outputs or []])
             self._begin(copying, now)
             self.counts["copies_asked"] += 1

@@ -16,12 +16,16 @@ class FakeClock:
     def __init__(self) -> None:
         self.time = 100.0
         self.suspended = 7.0
+        self.computed = 3.0
 
     def now(self) -> float:
         return self.time
 
     def suspended_s(self) -> float:
         return self.suspended
+
+    def computed_s(self) -> float:
+        return self.computed
 
 
 def test_readings_follow_the_clock() -> None:
@@ -49,6 +53,16 @@ def test_a_stall_is_a_gap() -> None:
     assert watch.read() == (clock.time, STALL_S + 0.5)
     assert watch.read() == (clock.time, 0.0)
     assert watch.gap_count == 1
+
+
+def test_a_long_computation_on_a_fifth_of_a_core_is_no_gap() -> None:
+    clock = FakeClock()
+    watch = Watch(clock)
+    clock.time += 10.0
+    clock.computed += 2.0
+    assert watch.read() == (110.0, 0.0)
+    clock.time += 10.0
+    assert watch.read() == (120.0, 10.0), "a stop right after it is one"
 
 
 def test_a_short_sleep_is_a_gap() -> None:

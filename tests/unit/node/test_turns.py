@@ -69,7 +69,7 @@ class Leading:
 
     def answer(self) -> None:
         """ONE is asked for a report, and has nothing."""
-        ((request, _),) = [body for kind, body in self.take() if kind == REPORT_WANTED]
+        ((request, *_),) = [body for kind, body in self.take() if kind == REPORT_WANTED]
         self.say(INVENTORY, [request, [], []])
 
 
@@ -89,7 +89,7 @@ def test_a_new_leader_knows_the_facts_of_the_last_node_before_it_chooses_winners
     env.node.scheduler = env.node.scheduler.lead(env.now)
     env.node.records.on_leader(ME)
     env.node._is_scheduler_new = env.node._members_changed = True
-    ((request, _),) = [body for kind, body in env.take() if kind == REPORT_WANTED]
+    ((request, *_),) = [body for kind, body in env.take() if kind == REPORT_WANTED]
     two = output_of("two")
     first = Completion(0, 2, ONE, b"", 0.1, [two], None)
     second = Completion(1, 1, ONE, digest_of_inputs([two.digest]), 0.1, [output_of("end")], None)

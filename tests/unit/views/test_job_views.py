@@ -8,10 +8,11 @@ import pytest
 
 from swarm.core.errors import SwarmError
 from swarm.scheduler.jobs.history import RUN, RUN_DONE, RUNS_DROPPED, RUNS_MAX, History
+from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_states import Task
 from swarm.scheduler.jobs.task_table import TaskTable
 from swarm.scheduler.leader.queries import answer_question
-from swarm.scheduler.leader.retention.archive import pack_archive, unpack_archive
+from swarm.scheduler.leader.retention.archive import pack_archive, read_head
 from swarm.scheduler.leader.timeline import TASKS_PAGE
 from swarm.views.graph import graph_svg
 from swarm.views.job_model import GROUPS_MAX, OTHERS, JobModel, NodeRuns, Run, group_name
@@ -151,10 +152,11 @@ def test_a_lost_run_and_its_retry_are_drawn_and_an_archive_keeps_them():
         assert "<script" not in svg
         assert any([text.startswith("<script>&") for text in texts(svg)])
 
-    archive = pack_archive(env.job(), env.records.record(JOB), env.core.names, 0.0)
+    (archive,) = pack_archive(env.job(), env.records.record(JOB), env.core.names, 0.0)
 
     def from_archive(packed):
-        jobs = {JOB: unpack_archive(JOB, packed)[0]}
+        jobs = {JOB: Job(JOB, 0, -1.0)}
+        read_head(jobs[JOB], packed)
         return lambda op, args: answer_question(jobs, env.records, env.core.watches, {}, op, args, 1e6, True)[
             1
         ]

@@ -1,21 +1,25 @@
-"""The archive of an ended job: the leader's view of it, packed into one object.
+"""The archive of an ended job: the leader's view of it, packed into one object or several pages.
 
-``[FORMAT, parts, parts_total, verdict, reason, counters, tasks, log, history]``; the last may be missing. It
-holds the winners and not the facts, so that whoever reads it gives the answers that were given before. Large
-results stay objects of their own.
+The head is ``[format, parts, parts_total, verdict, reason, counters, tasks, log, history]``; the last may be
+missing. In format 2, the parts and tasks that do not fit there come before it, in pages of ``[parts, tasks]``
+compressed with zlib. An archive holds the winners and not the facts, so that whoever reads it gives the
+answers that were given before. Large results stay objects of their own.
 """
 
 from __future__ import annotations
 
+import zlib
+from collections.abc import Iterator
 from typing import Final
 
 from swarm.core.errors import DecodeError
-from swarm.core.ids import NODE_ID_SIZE, JobId, NodeId
+from swarm.core.ids import NODE_ID_SIZE, NodeId
 from swarm.scheduler.jobs.compaction import apply_checkpoint
 from swarm.scheduler.jobs.estimates import Estimates
 from swarm.scheduler.jobs.job import VERDICT_DONE, Job
+from swarm.scheduler.jobs.task_pages import inline_bytes
 from swarm.scheduler.jobs.task_states import CANCELLED, DONE, Task
-from swarm.scheduler.leader.resubmit import small_results
+from swarm.scheduler.leader.resubmit import with_data
 from swarm.scheduler.records.job_facts import JobRecord
 from swarm.scheduler.records.job_log import log_rows
 from swarm.wire.codec import Body, pack, unpack_untrusted
@@ -23,50 +27,95 @@ from swarm.wire.facts import failure_untrusted, outputs_untrusted
 from swarm.wire.job_part import job_part_untrusted
 from swarm.wire.orders import InputRef
 
-FORMAT: Final = 1
+WHOLE: Final = 1
+PAGED: Final = 2
+PAGE_BYTES: Final = 256 * 1024
+ROW_BYTES: Final = 128
+"""A page ends once it has so many bytes, counting so many for a task besides its outputs and its error."""
+_TASKS_AT_ONCE: Final = 32
 
 
-def pack_archive(job: Job, record: JobRecord, names: dict[NodeId, str], wall_offset_s: float) -> bytes:
-    """Return the archive of an ended job; the names of nodes and the clock are for its history."""
-    small = small_results(job, list(record.facts.values())) if _may_be_retried(job) else {}
+def pack_archive(
+    job: Job, record: JobRecord, names: dict[NodeId, str], wall_offset_s: float, page_bytes: int = PAGE_BYTES
+) -> Iterator[bytes]:
+    """Yield the pages of an ended job's archive, the head last; names and clock are for its history."""
+    parts: list[object] = []
     tasks: list[object] = []
-    for task in job.tasks.scan():
-        outputs: list[object] = []
-        for number, output in enumerate([] if task.is_data else task.outputs or []):
-            outputs.append(small.get((task.index, number), output).to_wire())
-        failure = None if task.failure is None else task.failure.to_wire()
-        about: list[object] = [task.index, task.state, task.attempts, task.ran_on, task.duration_s]
-        why: list[object] = [task.why, task.why_s, task.why_bytes]
-        tasks.append([*about, task.is_kept, task.is_released, outputs, failure, *why])
-    parts: list[object] = [[number, record.parts[number]] for number in sorted(record.parts)]
+    numbers, first, size, layout = sorted(record.parts, reverse=True), 0, 0, WHOLE
+    while numbers or first < job.task_count:
+        if size >= page_bytes:
+            yield zlib.compress(pack([parts, tasks]), 1)
+            parts, tasks, size, layout = [], [], 0, PAGED
+        if numbers:
+            size += len(record.parts[numbers[-1]])
+            parts.append([numbers[-1], record.parts[numbers.pop()]])
+            continue
+        for task in job.tasks.read([one for one in range(first, first + _TASKS_AT_ONCE) if one in job.tasks]):
+            tasks.append(_row_of(job, task, record))
+            size += ROW_BYTES + inline_bytes(task) + (len(task.failure.traceback) if task.failure else 0)
+        first += _TASKS_AT_ONCE
     counters = [job.done, job.failed, job.cancelled, job.attempts, job.duplicates, job.unsure]
-    fields: list[object] = [FORMAT, parts, job.parts_total, job.verdict, job.reason, counters, tasks]
-    return pack([*fields, record.log, job.history.to_wire(names, wall_offset_s)])
+    fields: list[object] = [layout, parts, job.parts_total, job.verdict, job.reason, counters, tasks]
+    yield pack([*fields, record.log, job.history.to_wire(names, wall_offset_s)])
 
 
-def unpack_archive(job_id: JobId, data: bytes) -> tuple[Job, list[object]]:
-    """Return the job in an archive, without holders, and the rows of its log; raises DecodeError."""
+def _row_of(job: Job, task: Task, record: JobRecord) -> list[object]:
+    outputs: list[object] = []
+    for number, output in enumerate([] if task.is_data else task.outputs or []):
+        is_wanted = output.data is None and _may_be_retried(job)
+        outputs.append(
+            with_data(output, number, record.facts.of_task(task.index) if is_wanted else []).to_wire()
+        )
+    failure = None if task.failure is None else task.failure.to_wire()
+    about: list[object] = [task.index, task.state, task.attempts, task.ran_on, task.duration_s]
+    return [*about, task.is_kept, task.is_released, outputs, failure, task.why, task.why_s, task.why_bytes]
+
+
+def read_page(job: Job, data: bytes) -> int:
+    """Add a page of an archive to a job; return how many tasks it had. Raises DecodeError."""
+    try:
+        body = Body([unpack_untrusted(zlib.decompress(data))]).take_body()
+    except zlib.error as error:
+        raise DecodeError(f"a page is damaged: {error}") from None
+    return _read_rows(job, body.take_list(), body.take_list())
+
+
+def read_head(job: Job, data: bytes) -> list[object]:
+    """Complete a job, without holders, from the head of its archive; return its log. Raises DecodeError."""
     body = Body([unpack_untrusted(data)]).take_body()
-    if body.take_int() != FORMAT:
+    if body.take_int() not in (WHOLE, PAGED):
         raise DecodeError("a later release of swarm wrote it")
-    job, estimates = Job(job_id, 0, -1.0), Estimates(1.0, 0.0)
-    for row in body.take_list():
-        part = Body([row]).take_body()
-        job.add_part(part.take_index(), job_part_untrusted(part.take_bytes()), estimates)
-        apply_checkpoint(job, estimates)
-    job.parts_total, job.verdict, job.reason = body.take_index(), body.take_text(), body.take_text()
+    parts, parts_total, verdict, reason = (
+        body.take_list(),
+        body.take_index(),
+        body.take_text(),
+        body.take_text(),
+    )
     counters = body.take_body()
+    _read_rows(job, parts, body.take_list())
+    job.parts_total, job.verdict, job.reason = parts_total, verdict, reason
     job.done, job.failed, job.cancelled = counters.take_int(), counters.take_int(), counters.take_int()
     job.attempts, job.duplicates, job.unsure = counters.take_int(), counters.take_int(), counters.take_int()
-    for row in body.take_list():
-        fields = Body([row]).take_body()
-        task = job.tasks.get(fields.take_index())
-        if task is not None:
-            _restore(task, fields)
     log = log_rows(body.take_bytes())
     if body.has_more():
         job.history.restore(body.take_body())
-    return job, log
+    return log
+
+
+def _read_rows(job: Job, parts: list[object], tasks: list[object]) -> int:
+    count, estimates = job.task_count, Estimates(1.0, 0.0)
+    for row in parts:
+        part = Body([row]).take_body()
+        job.add_part(part.take_index(), job_part_untrusted(part.take_bytes()), estimates)
+        apply_checkpoint(job, estimates)
+        job.ready = [[] for _ in job.ready]  # nothing of it will run
+    for row in tasks:
+        fields, mark = Body([row]).take_body(), job.tasks.mark()
+        task = job.tasks.get(fields.take_index())
+        if task is not None:
+            _restore(task, fields)
+        job.tasks.repack(mark)
+    return job.task_count - count + len(tasks)
 
 
 def _restore(task: Task, body: Body) -> None:

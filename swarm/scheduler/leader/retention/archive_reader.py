@@ -3,18 +3,19 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Iterator
 from typing import Final, final
 
-from swarm.core.effects import Effect, Message, ReadObject
+from swarm.core.effects import Message, ReadObject
 from swarm.core.errors import DecodeError
 from swarm.core.ids import JobId, NodeId, short
+from swarm.scheduler.background import WAIT, Background
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.leader.queries import CODE_NO_MESH, answer_question
-from swarm.scheduler.leader.retention.archive import unpack_archive
+from swarm.scheduler.leader.retention.archive import read_head, read_page
 from swarm.scheduler.leader.retention.object_replicas import ObjectReplicas
 from swarm.scheduler.leader.subscriptions import Watches
 from swarm.scheduler.records.archived_jobs import Archived
-from swarm.scheduler.records.core import JobRecords
 from swarm.wire.facts import digest_of
 from swarm.wire.messages import ANSWER, RELEASE_OBJECTS
 from swarm.wire.orders import InputRef
@@ -44,36 +45,28 @@ class ArchiveReader:
     """The archived jobs that clients ask about.
 
     Args:
-        node_id: the leader.
-        records: know which jobs are archived.
+        background: reads the pages in its slices.
         replicas: know where their objects are.
         watches: hold the logs of loaded jobs, and tell watchers.
-        names: of nodes.
-        effects: takes answers, and what is to be read.
     """
 
-    def __init__(
-        self,
-        node_id: NodeId,
-        records: JobRecords,
-        replicas: ObjectReplicas,
-        watches: Watches,
-        names: dict[NodeId, str],
-        effects: list[Effect],
-    ) -> None:
-        self._me: Final = node_id
-        self._records: Final = records
+    def __init__(self, background: Background, replicas: ObjectReplicas, watches: Watches) -> None:
+        self._background: Final = background
+        self._config: Final = background.term.config
+        self._me: Final = background.term.me
+        self._records: Final = background.term.records
         self._replicas: Final = replicas
         self._watches: Final = watches
-        self._names: Final = names
-        self._effects: Final = effects
+        self._names: Final = background.term.names
+        self._effects: Final = background.term.effects
         self._loaded: Final[dict[JobId, tuple[Job, float]]] = {}  # -> when it was asked for; oldest first
         self._waiting: Final[dict[JobId, list[Request]]] = {}
-        self._reading: Final[dict[JobId, bool]] = {}
+        self._pages: Final[dict[JobId, bytes | None]] = {}  # None while the store is reading one
+        self._read_at: Final[dict[JobId, float]] = {}  # when a job that is being read last got on
 
     def is_idle(self) -> bool:
         """Return whether nothing is loaded or awaited."""
-        return not self._loaded and not self._waiting
+        return not self._loaded and not self._waiting and not self._read_at
 
     def ask(self, job_id: JobId, request: Request, now: float) -> None:
         """Answer a request, now or when the job is read."""
@@ -86,40 +79,61 @@ class ArchiveReader:
             self.load(job_id, now)
 
     def load(self, job_id: JobId, now: float) -> None:
-        """Take the next step for a job that is awaited: fetch its archive, or read it."""
+        """Begin or continue to read the archive of a job that is awaited."""
         archived = self._records.archived.jobs.get(job_id)
-        if archived is None or job_id not in self._waiting or job_id in self._reading:
-            return
-        ref = archived.archive
-        holders = self._replicas.holders(job_id, ref)
-        if self._me in holders:
-            self._reading[job_id] = True
-            self._effects.append(ReadObject((job_id, ref.task, ref.output)))
-        elif holders:
-            self._replicas.fetch(job_id, ref, self._me, now)
+        if archived is not None and job_id in self._waiting and not self._background.has(job_id):
+            self._background.add(job_id, self._read(job_id, archived.pages()), now)
+        elif job_id in self._read_at:
+            self._background.wake(job_id, now)
 
     def on_read(self, job_id: JobId, data: bytes, now: float) -> None:
-        """Take the bytes of an archive; a damaged one is dropped, and fetched from another holder."""
-        archived = self._records.archived.jobs.get(job_id)
-        if not self._reading.pop(job_id, False) or archived is None:
-            return
-        ref = archived.archive
-        if digest_of(data) != ref.digest:
-            self._replicas.note_lost((job_id, ref.task, ref.output), self._me)
-            self._effects.append(Message(self._me, RELEASE_OBJECTS, [[[job_id, ref.task, ref.output]]]))
-            self.load(job_id, now)
-            return
+        """Take the bytes of a page from the store."""
+        if job_id in self._pages:
+            self._pages[job_id] = data
+            self._background.wake(job_id, now)
+
+    def _read(self, job_id: JobId, pages: list[InputRef]) -> Iterator[int]:
+        while self._loaded and not self._has_room():
+            self._unload(next(iter(self._loaded)))
+        job = Job(job_id, 0, -1.0, self._config.slice_tasks, self._config.slice_tasks)
+        self._read_at[job_id] = -math.inf
         try:
-            job, log = unpack_archive(job_id, data)
+            for ref in pages:
+                while (data := self._take_page(job_id, ref)) is None:
+                    yield WAIT
+                self._read_at[job_id] = self._background.now
+                if ref is pages[-1]:
+                    self._watches.restore_output(job_id, read_head(job, data))
+                else:
+                    yield read_page(job, data)
         except DecodeError as error:
             self._refuse(job_id, f"its archive cannot be read ({error})", math.inf)
-            return
-        if len(self._loaded) >= LOADED_MAX:
-            self._unload(next(iter(self._loaded)))
-        self._loaded[job_id] = (job, now)
-        self._watches.restore_output(job_id, log)
-        for request in self._waiting.pop(job_id, []):
-            self._answer(job, request, now)
+        else:
+            self._loaded[job_id] = (job, self._background.now)
+            for request in self._waiting.pop(job_id, []):
+                self._answer(job, request, self._background.now)
+        del self._read_at[job_id]
+
+    def _has_room(self) -> bool:
+        tasks = sum([len(job.tasks) for job, _ in self._loaded.values()])
+        return len(self._loaded) < LOADED_MAX and tasks <= self._config.ended_tasks_max
+
+    def _take_page(self, job_id: JobId, ref: InputRef) -> bytes | None:
+        """Return a page if it has come, else ask for it; a damaged one is fetched from another holder."""
+        name, data = (job_id, ref.task, ref.output), self._pages.get(job_id)
+        if data is not None:
+            del self._pages[job_id]
+            if digest_of(data) == ref.digest:
+                return data
+            self._replicas.note_lost(name, self._me)
+            self._effects.append(Message(self._me, RELEASE_OBJECTS, [[[*name]]]))
+        holders = [] if job_id in self._pages else self._replicas.holders(job_id, ref)
+        if self._me in holders:
+            self._pages[job_id] = None
+            self._effects.append(ReadObject(name))
+        elif holders:
+            self._replicas.fetch(job_id, ref, self._me, self._background.now)
+        return None
 
     def tick(self, now: float) -> None:
         """Drop jobs that nobody asks about, and give up on questions that have waited too long."""
@@ -128,12 +142,17 @@ class ArchiveReader:
         for job_id in list(self._waiting):
             self._refuse(job_id, "no node that holds its archive has delivered it; is one offline?", now)
             self.load(job_id, now)
+        for job_id, read_at in list(self._read_at.items()):
+            if job_id not in self._waiting and read_at + IDLE_S <= now:
+                self._background.forget_job(job_id)
+                self.forget_job(job_id)
 
     def forget_job(self, job_id: JobId) -> None:
         """Take that a job's results are gone."""
         self._refuse(job_id, self._records.archived.why_gone(job_id), math.inf)
         self._waiting.pop(job_id, None)
-        self._loaded.pop(job_id, None)
+        for known in (self._loaded, self._pages, self._read_at):
+            known.pop(job_id, None)
 
     def _unload(self, job_id: JobId) -> None:
         del self._loaded[job_id]
@@ -145,6 +164,8 @@ class ArchiveReader:
         for request in self._waiting.pop(job_id, []):
             if request.op and request.until <= now:
                 told: dict[str, object] = {"code": CODE_NO_MESH, "message": f"job {short(job_id)}: {why}"}
+                if now < self._read_at.get(job_id, -math.inf) + PATIENCE_S:
+                    told["message"], told["again"] = f"job {short(job_id)} is being read; try again", True
                 self._effects.append(Message(request.node, ANSWER, [request.number, False, told]))
             elif request.op or (now < math.inf and request.node in self._watches.watchers(job_id)):
                 left.append(request)
@@ -157,7 +178,7 @@ class ArchiveReader:
             return
         index = request.args.get("task")
         if request.op == "again":
-            self._find_holders(job, job.tasks.indexes(), -1)
+            self._find_holders(job, [task.index for task in job.tasks.unpacked()], -1)
         elif request.op == "locate" and isinstance(index, int) and index in job.tasks:
             number = request.args.get("output", 0)
             self._find_holders(job, [index], number if isinstance(number, int) else 0)
@@ -165,6 +186,7 @@ class ArchiveReader:
         ok, value = answer_question(
             jobs, self._records, self._watches, self._names, request.op, request.args, now, True
         )
+        job.pack_finished()
         if ok and isinstance(value, dict) and "wall_s" in value:
             archived: Archived = self._records.archived.jobs[job.job]
             value["wall_s"] = archived.summary.get("wall_s")

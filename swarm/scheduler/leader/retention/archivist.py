@@ -1,9 +1,9 @@
 """The leader's care for ended jobs that are kept: it archives them, replicates them and lets them expire.
 
 A job is archived in two steps. The leader writes its archive (see `archive` in this package) into its
-store and has it replicated. Once that is on enough disks, the record becomes a tombstone that names the
-archive and the large results (`swarm.scheduler.records.archived_jobs`). Until then nothing has changed, so a
-leader that fails in between leaves only a spare file, which goes with the record.
+store, page by page, and has it replicated. Once it is on enough disks, the record becomes a tombstone that
+names the archive and the large results (`swarm.scheduler.records.archived_jobs`).
+Until then nothing has changed, so a leader that fails leaves only spare files, which go with the record.
 
 Only the leader lets archived jobs expire, because it knows which of them a retry still needs.
 """
@@ -11,32 +11,35 @@ Only the leader lets archived jobs expire, because it knows which of them a retr
 from __future__ import annotations
 
 import math
+from collections.abc import Iterator
 from typing import Final, final
 
 from swarm.core.effects import Message, SpillObject
-from swarm.core.ids import JOB_ID_SIZE, JobId, NodeId, ids_beginning, short
+from swarm.core.ids import INDEX_MAX, JOB_ID_SIZE, JobId, NodeId, ids_beginning, short
+from swarm.scheduler.background import Background
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.leader.queries import CODE_FAILED
-from swarm.scheduler.leader.retention.archive import large_objects, pack_archive
+from swarm.scheduler.leader.retention.archive import PAGE_BYTES, large_objects, pack_archive
 from swarm.scheduler.leader.retention.archive_reader import ArchiveReader, Request
 from swarm.scheduler.leader.retention.object_replicas import ObjectReplicas, takes_replicas
-from swarm.scheduler.leader.retention.periods import keep_of, period_text, ttl_of
+from swarm.scheduler.leader.retention.periods import LARGE_TASKS, keep_of, period_text, ttl_of
 from swarm.scheduler.leader.subscriptions import Watches, summary_of
 from swarm.scheduler.placement.workers import lowest_level
 from swarm.scheduler.records.archived_jobs import ARCHIVE_TASK, pack_objects
+from swarm.scheduler.records.job_facts import JobRecord
 from swarm.scheduler.recovery.inventory import Found
+from swarm.scheduler.recovery.loading import verdict_of
 from swarm.scheduler.term import Part, Term
 from swarm.wire.codec import Body
 from swarm.wire.facts import digest_of
-from swarm.wire.levels import LEVEL_0_2
+from swarm.wire.levels import LEVEL_0_2, LEVEL_0_3
 from swarm.wire.messages import ANSWER, ENCODING_RAW, JOB_FORGET, KIND_DATA, KIND_PYTHON
 from swarm.wire.orders import InputRef
 
 TICK_S: Final = 1.0
 SYNCED_MIN: Final = 2
 """On so many disks an archive is before it replaces the record, where there are as many nodes."""
-TASKS_MAX: Final = 20_000
-"""An archive is packed and read in one step: with more tasks the leader would stall, and lose its place."""
+PAGES_AT_ONCE: Final = 4
 LOOKED_MAX: Final = 1000
 """Objects whose replicas are counted in one tick, about."""
 
@@ -45,7 +48,7 @@ LOOKED_MAX: Final = 1000
 class Archivist(Part):
     """See the module's text; a leader makes one when it begins."""
 
-    def __init__(self, term: Term, watches: Watches) -> None:
+    def __init__(self, term: Term, watches: Watches, background: Background) -> None:
         super().__init__(term)
         self._config: Final = term.config
         self._me: Final = term.me
@@ -56,11 +59,10 @@ class Archivist(Part):
         self.effects: Final = term.effects
         self._replicas: Final = ObjectReplicas(term.config, self.effects)
         self._names: Final = term.names
-        self.reader: Final = ArchiveReader(
-            term.me, term.records, self._replicas, watches, term.names, self.effects
-        )
-        self._drafts: Final[dict[JobId, InputRef]] = {}
-        self._begun: Final[dict[JobId, float]] = {}  # when the first draft was written
+        self._background: Final = background
+        self.reader: Final = ArchiveReader(background, self._replicas, watches)
+        self._drafts: Final[dict[JobId, list[InputRef]]] = {}  # the pages written so far
+        self._moved_at: Final[dict[JobId, float]] = {}  # when a draft began, or a page of it reached a disk
         self._unfetched: Final[dict[JobId, dict[tuple[int, int], bool]]] = {}
         self._unchecked: Final[dict[JobId, bool]] = {}
         self._check_from = 0.0
@@ -81,11 +83,10 @@ class Archivist(Part):
         keep_s, record = keep_of(job, self._config), self._records.record(job.job)
         if record is None:
             return math.inf
-        draft = self._drafts.get(job.job)
-        # A node of 0.1.0 drops all objects of a job that gets a tombstone.
-        is_mixed = lowest_level(self._workers) < LEVEL_0_2
-        may_archive = not is_mixed and len(job.tasks) <= TASKS_MAX
-        is_stuck = not may_archive or now - self._begun.get(job.job, now) >= self._config.session_ttl_s
+        # A node of 0.1.0 drops all objects of a job that gets a tombstone, and one of 0.2.0 reads no pages.
+        level = lowest_level(self._workers)
+        may_archive = level >= LEVEL_0_3 or (level == LEVEL_0_2 and len(job.tasks) <= LARGE_TASKS)
+        is_stuck = not may_archive or now - self._moved_at.get(job.job, now) >= self._config.session_ttl_s
         is_crowded = job.is_crowded_out or len(self._jobs) > self._config.jobs_max // 2
         why = ""
         if (job.is_crowded_out and not keep_s) or (is_crowded and is_stuck and keep_s):
@@ -97,30 +98,41 @@ class Archivist(Part):
             note = self._records.archived.note(why, now) if keep_s or is_dated else None
             self._records.forget(job.job, job.verdict, now, note)
             return math.inf
-        if may_archive and (draft is None or not self._replicas.holders(job.job, draft)):
-            archive = pack_archive(job, record, self._names, self._records.archived.wall_offset_s)
-            self._write(job.job, archive, now)
+        draft = self._drafts.get(job.job, [])
+        is_whole = len(draft) > 0 and all([len(self._replicas.holders(job.job, ref)) > 0 for ref in draft])
+        if may_archive and not is_whole and not self._background.has(job.job):
+            self._moved_at.setdefault(job.job, now)
+            page_bytes = PAGE_BYTES if level >= LEVEL_0_3 else INDEX_MAX
+            self._background.add(job.job, self._write(job, record, page_bytes), now)
         return now + max(self._config.session_ttl_s, ttl_of(job, self._config))
 
-    def _write(self, job_id: JobId, data: bytes, now: float) -> None:
-        self._begun.setdefault(job_id, now)
-        digest = digest_of(data)
-        number = int.from_bytes(digest[:3], "big")  # two leaders may write different ones
-        self._drafts[job_id] = InputRef(ARCHIVE_TASK, number, digest, len(data), ENCODING_RAW, None, [])
-        self.effects.append(SpillObject((job_id, ARCHIVE_TASK, number), data))
-        self._replicas.sync(Found(self._me, job_id, ARCHIVE_TASK, 0, number, digest))
-        self.wake_at(now + TICK_S)
+    def _write(self, job: Job, record: JobRecord, page_bytes: int) -> Iterator[int]:
+        draft: list[InputRef] = []
+        self._drafts[job.job] = draft
+        for data in pack_archive(job, record, self._names, self._records.archived.wall_offset_s, page_bytes):
+            digest = digest_of(data)
+            number = int.from_bytes(digest[:3], "big")  # two leaders may write different ones
+            while any([ref.output == number for ref in draft]):
+                number = (number + 1) % 2**24
+            draft.append(InputRef(ARCHIVE_TASK, number, digest, len(data), ENCODING_RAW, None, []))
+            self.effects.append(SpillObject((job.job, ARCHIVE_TASK, number), data))
+            self._replicas.sync(Found(self._me, job.job, ARCHIVE_TASK, 0, number, digest))
+            self.wake_at(self._background.now + TICK_S)
+            yield min(len(job.tasks), job.slice_tasks)
 
-    def _commit(self, job: Job, draft: InputRef, now: float) -> None:
-        """Replace the record of a job by its archive when that is safe, else ask for another replica."""
+    def _commit(self, job: Job, draft: list[InputRef], now: float) -> None:
+        """Replace the record of a job by its archive when that is safe, else ask for more replicas."""
         takers = [worker for worker in self._workers.values() if takes_replicas(worker)]
         wanted = max(1, min(SYNCED_MIN, self._config.replicas, len(takers)))
-        if self._replicas.synced_count(job.job, draft) < wanted:
-            self._replicas.replicate(job.job, draft, self._workers, now)
+        unsafe = [ref for ref in draft if self._replicas.synced_count(job.job, ref) < wanted]
+        for ref in unsafe[:PAGES_AT_ONCE]:
+            self._replicas.replicate(job.job, ref, self._workers, now)
+        if unsafe or self._background.has(job.job):
             return
         is_fetched = job.job in self._unfetched and not self._unfetched[job.job]
         fields: list[object] = [now - job.ended_at, keep_of(job, self._config), is_fetched]
-        fields.extend([summary_of(job, now), job.retry_of, pack_objects([draft, *large_objects(job)])])
+        objects = [draft[-1], *draft[:-1], *large_objects(job)]
+        fields.extend([summary_of(job, now), job.retry_of, pack_objects(objects)])
         self._records.forget(job.job, job.verdict, now, fields)
 
     def on_forgotten(self, job_id: JobId, job: Job | None, found: list[Found], now: float) -> bool:
@@ -132,7 +144,7 @@ class Archivist(Part):
             now: seconds.
         """
         self._drafts.pop(job_id, None)
-        self._begun.pop(job_id, None)
+        self._moved_at.pop(job_id, None)
         self._unfetched.pop(job_id, None)
         archived = self._archived.get(job_id)
         if archived is None:
@@ -169,6 +181,7 @@ class Archivist(Part):
             if found.task == ARCHIVE_TASK and self.take_found(found, now):
                 self._replicas.note_synced(found)
                 if found.job in self._drafts:
+                    self._moved_at[found.job] = now
                     self._commit(self._jobs[found.job], self._drafts[found.job], now)
 
     def take_losses(self, sender: NodeId, rows: list[object], now: float) -> None:
@@ -260,13 +273,16 @@ class Archivist(Part):
     def _remove(self, job_id: JobId, now: float) -> str:
         """Drop the results of a job; return why not."""
         name, job = short(job_id), self._jobs.get(job_id)
-        if job is not None and not job.verdict:
+        verdict = self._records.verdict(job_id) if job is None else job.verdict
+        if job is not None and job.is_loading:
+            verdict = verdict_of(self._records.record(job_id))
+        if not verdict:
             return f"job {name} has not ended; wait for it, or run `swarm cancel {name}` first"
         retry = self._retries().get(job_id)
         if retry is not None:
             return f"job {name} holds results of its retry {short(retry)}; remove that job first"
         note = self._records.archived.note("they were removed with `swarm rm`", now)
-        self._records.forget(job_id, self._records.verdict(job_id) if job is None else job.verdict, now, note)
+        self._records.forget(job_id, verdict, now, note)
         return ""
 
     def _note_fetched(self, job_id: JobId, now: float) -> None:

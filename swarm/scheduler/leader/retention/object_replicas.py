@@ -37,7 +37,7 @@ class ObjectReplicas:
         self._config: Final = config
         self._effects: Final = effects
         self._held: Final[dict[JobId, dict[tuple[int, int], dict[NodeId, bytes]]]] = {}
-        self._synced: Final[dict[JobId, dict[NodeId, bytes]]] = {}
+        self._synced: Final[dict[JobId, dict[tuple[NodeId, bytes | None], bool]]] = {}
         self._fetching: Final[dict[Key, tuple[NodeId, float]]] = {}
         self._round = 0
 
@@ -58,12 +58,12 @@ class ObjectReplicas:
 
     def note_synced(self, found: Found) -> None:
         """Take that an archive is on the disk of a node."""
-        self._synced.setdefault(found.job, {})[found.node] = found.digest
+        self._synced.setdefault(found.job, {})[(found.node, found.digest)] = True
 
     def synced_count(self, job: JobId, archive: InputRef) -> int:
         """Return how many nodes have said that an archive is on their disks."""
         synced = self._synced.get(job, {})
-        return len([node for node in self.holders(job, archive) if synced.get(node) == archive.digest])
+        return len([node for node in self.holders(job, archive) if (node, archive.digest) in synced])
 
     def note_lost(self, key: Key, node: NodeId) -> None:
         """Take that a node does not have an object."""

@@ -11,6 +11,8 @@ DISCARDED_TTL_S: Final = 1.0
 """Time for the end of a job to be told before the job is forgotten."""
 MEMORY_SHARE: Final = 0.05
 """A job is archived after this share of its time, if that is sooner than `archive_s`."""
+LARGE_TASKS: Final = 20_000
+"""A job of more is archived as soon as its client has had time to fetch the results."""
 
 
 def keep_of(job: Job, config: SchedulerConfig) -> float:
@@ -19,14 +21,14 @@ def keep_of(job: Job, config: SchedulerConfig) -> float:
     There is always `session_ttl_s` for a client to fetch the results.
     """
     asked = job.meta.get("keep_s")
-    if job.is_session or job.is_discarded or not job.parts_added:
+    if job.is_session or job.is_discarded or not (job.parts_added or job.is_loading):
         return 0.0
     if isinstance(asked, (int, float)) and 0 <= asked < 1e12:
         return max(float(asked), config.session_ttl_s)
     return max(config.keep_s, config.session_ttl_s) if config.keep_s else 0.0
 
 
-def ttl_of(job: Job, config: SchedulerConfig) -> float:
+def ttl_of(job: Job, config: SchedulerConfig, is_large: bool = False) -> float:
     """Return how many seconds an ended job stays in memory while there is room; then it is archived, or goes.
 
     A session's results were for its client alone; a script that runs again wants those of its sessions.
@@ -34,6 +36,8 @@ def ttl_of(job: Job, config: SchedulerConfig) -> float:
     if job.is_discarded:
         return DISCARDED_TTL_S
     keep_s = keep_of(job, config)
+    if keep_s and (is_large or len(job.tasks) > LARGE_TASKS):
+        return min(config.archive_s, config.session_ttl_s)
     if keep_s:
         return min(config.archive_s, MEMORY_SHARE * keep_s)
     return config.session_ttl_s if job.is_session and not job.life[0] else config.results_ttl_s

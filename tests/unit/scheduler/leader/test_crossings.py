@@ -63,7 +63,7 @@ def test_what_was_just_stopped_is_not_adopted_and_frees_what_it_held() -> None:
     env.take_given(1)
     env.core.on_link_lost(ONE, env.now)
     env.wait(0.15)
-    ((request, _),) = env.take(REPORT_WANTED, ONE)
+    ((request, *_),) = env.take(REPORT_WANTED, ONE)
     env.core.receive_message(ME, ASK, [1, "suspend", {"job": JOB}], env.now)
     env.core.receive_message(ONE, INVENTORY, [request, [[JOB, 0, 1]], []], env.now)
     env.pump()

@@ -5,7 +5,8 @@ from __future__ import annotations
 import pytest
 
 from swarm.core.ids import short
-from swarm.scheduler.leader.retention.archive import pack_archive, unpack_archive
+from swarm.scheduler.jobs.job import Job
+from swarm.scheduler.leader.retention.archive import pack_archive, read_head
 from swarm.scheduler.leader.subscriptions import details_of
 from swarm.scheduler.placement import decisions
 from swarm.wire.job_part import TaskOptions
@@ -107,7 +108,8 @@ def test_the_reason_stays_in_the_archive() -> None:
     env = SchedulerEnv(1)
     env.submit(bag(1))
     env.done(*env.take_given(1))
-    job, _ = unpack_archive(JOB, pack_archive(env.job(), env.records.record(JOB), {}, 0.0))
+    job = Job(JOB, 0, -1.0)
+    read_head(job, *pack_archive(env.job(), env.records.record(JOB), {}, 0.0))
     assert details_of(job, 0.0, {})["tasks_detail"][0]["why"] == "the only node that could run it"
 
 

@@ -275,8 +275,8 @@ def test_a_job_known_by_an_offer_is_fetched() -> None:
 def test_a_malformed_part_of_a_record_is_counted() -> None:
     env = SchedulerEnv()
     env.records._open(JOB).parts[0] = b"nonsense"
-    env.records.on_leader(ME)
-    env.pump()
+    env.lead()
+    env.join(ME)
     assert env.core.counts["malformed"] == 1
 
 

@@ -6,20 +6,20 @@ import pytest
 
 from swarm.core.effects import Erase, Message, Persist
 from swarm.scheduler.config import SchedulerConfig
-from swarm.scheduler.records.core import MANY_FACTS, OFFER_PAUSE_S, OFFERED_AT_ONCE_MAX
+from swarm.scheduler.records.core import OFFER_PAUSE_S, OFFERED_AT_ONCE_MAX
 from swarm.scheduler.records.job_facts import (
     NEWS_COMPLETION,
     NEWS_FORGET,
     NEWS_HOLDER,
     NEWS_INTENT,
     NEWS_PART,
-    TABLE_FACTS,
+    NEWS_SYNC,
+    TABLE_CHUNKS,
     TABLE_INTENTS,
     TABLE_PARTS,
     TABLE_TOMBS,
 )
-from swarm.wire.batches import ROWS_MAX
-from swarm.wire.codec import Body, pack
+from swarm.wire.codec import pack
 from swarm.wire.messages import (
     FACTS,
     INTENT_CANCEL,
@@ -153,7 +153,7 @@ def test_a_leader_that_was_out_of_sight_is_told_what_came_meanwhile() -> None:
 def test_all_is_offered_to_the_leader_that_asks() -> None:
     env = RecordsEnv()
     env.accept()
-    for index in range(ROWS_MAX + 1):
+    for index in range(257):
         env.core.add_completion(JOB, success(index))
     env.core.intend(JOB, INTENT_CANCEL, 0, 0.0)
     env.take()
@@ -164,41 +164,9 @@ def test_all_is_offered_to_the_leader_that_asks() -> None:
         (TWO, FACTS),
         (TWO, FACTS),
     ]
-    assert sent[0].body == [[[JOB, [0], 1, True, 0, [], ROWS_MAX + 1]]]
+    assert sent[0].body == [[[JOB, [0], 1, True, 0, [], 257]]]
     env.core.offer(ME)
     assert env.take() == []
-
-
-def test_a_leader_is_not_told_many_completions_that_it_has() -> None:
-    leader, holder = RecordsEnv(leader=ME), RecordsEnv()
-    for env in (leader, holder):
-        env.accept()
-        for index in range(MANY_FACTS):
-            env.core.add_completion(JOB, success(index))
-        env.take()
-    known = holder.core.take_many_facts(Body([leader.core.many_facts()]))
-    holder.core.offer(TWO, known)
-    ((_, told),) = holder.take_messages(FACTS)
-    assert told[:2] == [JOB, []]
-    leader.receive(FACTS, told, ONE)
-    assert len(leader.core.heard(ONE, JOB)) == MANY_FACTS, "it need not be sent to the holder again"
-
-    holder.core.add_completion(JOB, success(MANY_FACTS))
-    holder.core.offer(TWO, known)
-    ((_, told),) = holder.take_messages(FACTS)
-    assert isinstance(told[1], list)
-    assert len(told[1]) == MANY_FACTS + 1
-
-
-def test_who_has_fewer_completions_than_it_was_asked_about_is_sent_them() -> None:
-    leader = RecordsEnv(leader=ME)
-    leader.accept()
-    for index in range(MANY_FACTS):
-        leader.core.add_completion(JOB, success(index))
-    ((_, digest),) = [row for row in leader.core.many_facts() if isinstance(row, list)]
-    leader.core.add_completion(JOB, success(MANY_FACTS))
-    leader.receive(FACTS, [JOB, [], digest], ONE)
-    assert leader.core.heard(ONE, JOB) == {}
 
 
 def test_nothing_to_offer_is_not_offered() -> None:
@@ -218,7 +186,7 @@ def test_what_is_missing_is_wanted_and_given() -> None:
     ((_, given),) = holder.take_messages(RECORD_GIVE)
     leader.take_news()
     leader.receive(RECORD_GIVE, given)
-    assert leader.take_news() == [NEWS_PART]
+    assert leader.take_news() == [NEWS_SYNC, NEWS_PART]
     leader.receive(RECORD_GIVE, given)
     assert leader.take_news() == []
     assert not [
@@ -247,7 +215,7 @@ def test_a_new_leader_learns_all_from_itself() -> None:
     env.core.add_completion(JOB, success(0))
     env.take_news()
     env.core.on_leader(ME)
-    assert env.take_news() == [NEWS_PART, NEWS_INTENT, NEWS_COMPLETION, NEWS_HOLDER]
+    assert env.take_news() == [NEWS_INTENT, NEWS_HOLDER]
 
 
 # Facts and intents
@@ -261,7 +229,7 @@ def test_a_completion_is_kept_once() -> None:
     assert not env.core.add_completion(JOB, success(0))
     (row,) = env.take()
     assert isinstance(row, Persist)
-    assert (row.table, row.durable) == (TABLE_FACTS, False)
+    assert (row.table, row.durable) == (TABLE_CHUNKS, False)
 
 
 def test_completions_of_strangers_jobs_are_on_disk_once_the_part_is() -> None:
@@ -270,7 +238,7 @@ def test_completions_of_strangers_jobs_are_on_disk_once_the_part_is() -> None:
     assert env.take() == []
     env.accept()
     assert [effect.table for effect in env.take() if isinstance(effect, Persist)] == [
-        TABLE_FACTS,
+        TABLE_CHUNKS,
         TABLE_INTENTS,
         TABLE_PARTS,
     ]

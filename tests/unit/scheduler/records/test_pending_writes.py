@@ -8,6 +8,7 @@ from swarm.core.effects import DropObject, Effect, Erase, FetchObject, Message, 
 from swarm.core.ids import DIGEST_SIZE
 from swarm.core.spans import Spans
 from swarm.scheduler.records.job_facts import (
+    TABLE_CHUNKS,
     TABLE_FACTS,
     TABLE_INTENTS,
     TABLE_PARTS,
@@ -132,8 +133,8 @@ def test_a_trim_erases_completions_that_are_on_disk_without_any_part():
     completion = Completion(
         7, 1, ONE, bytes(DIGEST_SIZE), 0.1, [Output(bytes(DIGEST_SIZE), 1, 0, b"x")], None
     )
-    record.restore(TABLE_FACTS, b"", pack(completion.to_wire()))
-    assert record.trim(JOB, Scope(1, 8, Spans(), Spans(), Spans())) == [Erase(TABLE_FACTS, JOB + bytes(3))]
+    record.facts.add(completion)
+    assert record.trim(JOB, Scope(1, 8, Spans(), Spans(), Spans())) == [Erase(TABLE_CHUNKS, JOB + bytes(7))]
 
 
 def test_a_keeper_that_cannot_get_an_object_says_so() -> None:
@@ -225,7 +226,7 @@ def test_what_was_persisted_is_there_after_a_restart() -> None:
     assert before is not None
     assert after is not None
     assert before.parts == after.parts
-    assert before.facts == after.facts
+    assert before.facts.values() == after.facts.values()
     assert (after.parts_total, after.is_cancelled, after.is_kept) == (2, True, True)
     assert again.core.verdict(OTHER_JOB) == "failed"
     assert again.core.counts["malformed"] == 0

@@ -41,7 +41,7 @@ def question(env: RecordsEnv, keepers: list[NodeId] | None = None, sender: NodeI
 def gives_up(env: RecordsEnv) -> bool:
     effects = env.take()
     tables = [effect.table for effect in effects if isinstance(effect, Erase)]
-    assert tables in ([], ["parts", "intents", "facts"])
+    assert tables in ([], ["parts", "intents", "chunks"])
     return bool(tables)
 
 
@@ -57,7 +57,7 @@ def test_a_spare_copy_goes_when_three_others_have_confirmed() -> None:
     assert not gives_up(env)
     env.receive(RECORD_CHECKED, [JOB, True], THREE)
     effects = env.take()
-    assert [effect.table for effect in effects if isinstance(effect, Erase)] == ["parts", "intents", "facts"]
+    assert [effect.table for effect in effects if isinstance(effect, Erase)] == ["parts", "intents", "chunks"]
     assert effects[-1] == Message(FOUR, RECORD_OFFER, [NO_COPY])
 
 

@@ -55,10 +55,11 @@ def test_equally_many_completions_that_are_others_are_found_and_exchanged() -> N
     pair.keeper.add_completion(JOB, success(0, 7, TWO))
     pair.env.done(pair.given)
     pair.talk(3, without=FACTS)
-    assert pair.keeper.facts_of(JOB).keys().isdisjoint(pair.env.records.facts_of(JOB))
+    assert (0, 7, TWO) not in pair.env.records.facts_of(JOB)
+    assert len(pair.keeper.facts_of(JOB)) == 1
     pair.talk(SECONDS)
     assert len(pair.keeper.facts_of(JOB)) == 2
-    assert pair.keeper.facts_of(JOB) == pair.env.records.facts_of(JOB)
+    assert pair.keeper.facts_of(JOB).digest == pair.env.records.facts_of(JOB).digest
     assert pair.talk(SECONDS) == []
 
 

@@ -23,6 +23,7 @@ from swarm.wire.messages import (
     RECORD_STORE,
     REPORT_WANTED,
 )
+from tests.unit.scheduler.records_env import success
 from tests.unit.scheduler.scheduler_builder import JOB, ME, ONE, OTHER_JOB, THREE, TWO, bag, data, part
 from tests.unit.scheduler.scheduler_env import NODES, SchedulerEnv
 
@@ -252,23 +253,24 @@ def test_a_keeper_that_is_known_late_gets_what_it_missed() -> None:
     assert tasks_told(env, TWO) == [0]
 
 
-@pytest.mark.parametrize(("fact_count", "sent"), [(1, [1]), (0, [0, 1])])
-def test_after_a_break_a_keeper_gets_what_it_does_not_name(fact_count: int, sent: list[int]) -> None:
-    """And what it did name, when it says that it has fewer than that: it has forgotten them since."""
-    env = leader(4, ONE, TWO, tasks=3)
-    given = env.take_given(3)
+@pytest.mark.parametrize(("fact_count", "sent"), [(1, [256]), (0, [0, 256])])
+def test_after_a_break_a_keeper_gets_the_pages_that_differ(fact_count: int, sent: list[int]) -> None:
+    """And the others, when it says that it has fewer than it reported: it has forgotten them since."""
+    env = leader(4, ONE, TWO, tasks=257)
+    given = env.take_given()
+    given = [one for one in given if one.order.task == 0]
     env.done(given[0])
     env.wait(1.0)
     env.outbox.clear()
     env.core.on_link_lost(TWO, env.now)
     env.wait(0.1)
-    env.done(given[1])
+    env.receive(ONE, FACTS, [JOB, [success(256).to_wire()]])
     env.wait(0.5)
-    assert tasks_told(env, ONE) == [1]
+    assert tasks_told(env, ONE) == [256]
     assert tasks_told(env, TWO) == [], "who knows what of the first arrived"
     (body,) = env.take(REPORT_WANTED, TWO)
     env.receive(TWO, RECORD_OFFER, [[[JOB, [0], 1, False, 0, [], fact_count]]])
-    env.receive(TWO, FACTS, [JOB, [env.completion_of(given[0]).to_wire()]])
+    env.receive(TWO, FACTS, [JOB, [], {0: env.records.facts_of(JOB).digest_of(0)}, 1])
     env.receive(TWO, INVENTORY, [body[0], [], []])
     env.wait(0.2)
     assert tasks_told(env, TWO) == sent

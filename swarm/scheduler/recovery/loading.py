@@ -1,0 +1,81 @@
+"""The order in which a new leader reads the record of a job: parts, plain successes by page, then the rest.
+
+Inputs come before their users, so the pages can be read one after the other. Only what needs a view of the
+whole job waits for the end: failures, votes, and results that differ, with all that was built on them.
+"""
+
+from __future__ import annotations
+
+from typing import Final, final
+
+from swarm.core.errors import DecodeError
+from swarm.scheduler.jobs.job import VERDICTS, Job
+from swarm.scheduler.records.fact_table import PAGE_BITS
+from swarm.scheduler.records.job_facts import JobRecord
+from swarm.scheduler.recovery.earlier_winners import chosen_first, digests_of
+from swarm.wire.codec import Body, unpack_untrusted
+from swarm.wire.facts import Completion
+from swarm.wire.messages import ERROR_CANCELLED
+
+READING: Final = "a new leader is reading its record"
+
+
+@final
+class Load:
+    """How far the record of a job has been read.
+
+    Attributes:
+        is_asked: whether the job is needed even if it has ended.
+        has_parts: whether the parts have been read; one that comes later is taken at once.
+        unread: the pages of completions that are still to be read, last first.
+    """
+
+    def __init__(self) -> None:
+        self.is_asked = False
+        self.has_parts = False
+        self.unread: dict[int, bool] = {}
+
+    def will_read(self, completion: Completion) -> bool:
+        """Return whether a completion that has just entered the record will be found there."""
+        return not self.has_parts or completion.task >> PAGE_BITS in self.unread
+
+
+def by_task(completions: list[Completion]) -> list[list[Completion]]:
+    """Return the completions of each task, in the order of the tasks; a recorded winner comes first."""
+    groups: dict[int, list[Completion]] = {}
+    for completion in chosen_first(completions):
+        groups.setdefault(completion.task, []).append(completion)
+    return [groups[index] for index in sorted(groups)]
+
+
+def is_plain(job: Job, completions: list[Completion]) -> bool:
+    """Return whether the successes among the completions of one task can win at once."""
+    successes = [one for one in completions if one.failure is None]
+    task = job.tasks.get(completions[0].task) if successes else None
+    if task is None or task.spec.options.validation is not None:
+        return False
+    if task.waiting_count:
+        return False
+    return len(successes) == 1 or all([digests_of(one) == digests_of(successes[0]) for one in successes])
+
+
+def failure_order(completion: Completion) -> tuple[float, int]:
+    """Return the key that sorts failures as they happened; futures were cancelled from the last one on."""
+    is_cancelled = completion.failure is not None and completion.failure.kind == ERROR_CANCELLED
+    return (completion.ended_at, -completion.task if is_cancelled else 0)
+
+
+def read_meta(job: Job, record: JobRecord) -> None:
+    """Give a job the name and the settings in its first part, without reading its tasks."""
+    try:
+        body = Body([unpack_untrusted(record.parts.get(0, b""))]).take_body()
+        body.take_int()
+        body.take_int()
+        job.read_meta(body.take_map())
+    except DecodeError:
+        return  # a checkpoint has replaced that part
+
+
+def verdict_of(record: JobRecord | None) -> str:
+    """Return how a job has ended by its record, "" if it has not."""
+    return VERDICTS[min(record.ended, len(VERDICTS)) - 1] if record is not None and record.ended else ""
