@@ -20,6 +20,7 @@ from sims.checkers.frames import (
 from sims.checkers.leadership import FenceChecker
 from sims.checkers.records import RecordChecker
 from sims.checkers.ways import Ways
+from sims.mesh.executors import named_inputs
 from sims.mesh.host import Host
 from sims.mesh.observer import MESSAGE
 from swarm.core.effects import DropObject, Effect, ExecutorTask, KillExecutor, RunTasks, SendMessage
@@ -231,7 +232,7 @@ class VersionChecker(Checker):
                     self._judge(host, task)
 
     def _judge(self, host: Host, task: ExecutorTask) -> None:
-        used = [given.digest for given in task.inputs]
+        used = [given.digest for given in named_inputs(task)]
         orders = self._ordered.get((host.index, host.epoch, task.job, task.task, task.attempt))
         if orders is None:
             return

@@ -6,6 +6,7 @@ from typing import Final
 
 from sims.checkers.base import Checker, Truth
 from sims.checkers.frames import CLIENT_UPDATE, kind_of, read
+from sims.mesh.executors import named_inputs
 from sims.mesh.host import Host
 from swarm.core.effects import Effect, Persist, RunTasks, SendToClient
 from swarm.wire.codec import Body, unpack_untrusted
@@ -51,5 +52,5 @@ class ValidationChecker(Checker):
             if right is None or task.kind == KIND_COMPARISON:
                 continue
             wanted = [right[producer] for producer in self.needs[task.job][task.task]]
-            if [given.digest for given in task.inputs] != wanted:
+            if [given.digest for given in named_inputs(task)] != wanted:
                 self.fail("V1", f"{self.name(host)} runs task {task.task} on a wrong result")

@@ -22,7 +22,7 @@ from sims.mesh.stream import NEVER, Arrival, Dial, Stuck
 from sims.mesh.streams import Streams
 from sims.mesh.trace import Trace
 from sims.network import LOST, Network
-from swarm.core.effects import FetchObject
+from swarm.core.effects import FetchObject, GatherSlices
 from swarm.core.ids import NodeId, ObjectName, original_name
 from swarm.gossip.table.limits import TokenBucket
 
@@ -37,6 +37,8 @@ EVERYBODY: Final = -1
 """A datagram sent to everybody has this minus its sender's number for a sender: no host refuses it."""
 FETCH_COUNT_MAX: Final = 8
 """Objects that a node copies at the same time (swarm.daemon.backend)."""
+SLICES_BYTES: Final = 100_000
+"""What a holder sends when it is asked for slices."""
 KEPT_CONNECTION_S: Final = 30.0
 KEPT_CONNECTION_COUNT: Final = 16
 
@@ -53,12 +55,20 @@ class Fetch:
         left_bytes: what has not arrived yet, as of the last stop.
         transfer: its number in the flow network, 0 before the first.
         silent_s: since when its node waits for bytes that do not come, infinity while they do.
+        gathering, lacking: of slices, what was asked for, and the members of which none has come yet.
     """
 
-    def __init__(self, host: int, epoch: int, effect: FetchObject) -> None:
+    def __init__(self, host: int, epoch: int, effect: FetchObject | GatherSlices) -> None:
+        self.gathering: Final = effect if isinstance(effect, GatherSlices) else None
+        self.lacking: Final[dict[ObjectName, bool]] = {}
+        if isinstance(effect, GatherSlices):
+            inline = dict(effect.inline)
+            self.lacking.update({name: True for name in effect.members if name not in inline})
+            sources = [(node, addresses) for node, addresses, _ in effect.sources if addresses]
+            effect = FetchObject(effect.name, b"gathered", SLICES_BYTES, sources)
         self.host: Final = host
         self.epoch: Final = epoch
-        self.effect: Final = effect
+        self.effect: Final[FetchObject] = effect
         self.left_bytes = float(effect.size)
         self.position = 0
         self.source = -1
@@ -177,14 +187,18 @@ class Carrier(Streams):
 
     # Copies of objects
 
-    def _begin_fetch(self, now: float, host: Host, effect: FetchObject) -> None:
+    def _begin_fetch(self, now: float, host: Host, effect: FetchObject | GatherSlices) -> None:
         """Begin to copy an object, or let it wait for its turn."""
         if host.fetches >= FETCH_COUNT_MAX:
             host.fetch_queue.append(effect)
             return
         host.fetches += 1
         fetch = Fetch(host.index, host.epoch, effect)
-        if host.store.get(effect.name, (b"", 0))[0] == effect.digest:
+        if (
+            self._has_all_slices(fetch, host.index)
+            if fetch.gathering is not None
+            else host.store.get(effect.name, (b"", 0))[0] == fetch.effect.digest
+        ):
             fetch.is_here = True
             self._end_fetch(now, fetch)
         else:
@@ -195,7 +209,12 @@ class Carrier(Streams):
         host = self.hosts[fetch.host]
         if host.node is None or host.epoch != fetch.epoch:
             return
-        if fetch.step == _ANSWERED and self._has(fetch.source, fetch.effect.name, fetch.effect.digest):
+        effect, is_sliced = fetch.effect, fetch.gathering is not None
+        if fetch.step == _ANSWERED and (
+            self.hosts[fetch.source].node is not None
+            if is_sliced
+            else self._has(fetch.source, effect.name, effect.digest)
+        ):
             number = self._next_transfer
             self._next_transfer += 1
             fetch.transfer = number
@@ -238,6 +257,14 @@ class Carrier(Streams):
         held = holder.store.get(original_name(name))
         return holder.node is not None and held is not None and held[0] == digest
 
+    def _has_all_slices(self, fetch: Fetch, index: int) -> bool:
+        """Take the slices that a host was asked for and has; return whether none is lacking then."""
+        for node, _, held in [] if fetch.gathering is None else fetch.gathering.sources:
+            for name, digest in held if node == self.hosts[index].node_id else []:
+                if self._has(index, name, digest):
+                    fetch.lacking.pop(name, None)
+        return not fetch.lacking
+
     def _end_fetch(self, now: float, fetch: Fetch) -> None:
         arrival = Arrival(fetch.epoch, fetch.source, b"here" if fetch.is_here else b"missing")
         self.engine.schedule(now, kinds.FETCHED, fetch.host, arrival, fetch)
@@ -258,9 +285,14 @@ class Carrier(Streams):
         self._flow_time = NEVER
         for number in self.network.flows.take_ended(now):
             fetch = self._flying.pop(number)
-            fetch.is_here = True
+            fetch.is_here = self._has_all_slices(fetch, fetch.source)
             self._keep_giver(now, self.hosts[fetch.host], fetch.source)
-            self._end_fetch(now, fetch)
+            if fetch.is_here:
+                self._end_fetch(now, fetch)
+            else:
+                fetch.step, fetch.left_bytes, fetch.transfer = _ASK, float(SLICES_BYTES), 0
+                fetch.position += 1
+                self._go_on_fetching(now, fetch)
         self._plan_flows(now)
 
     def _look_at_ways(self, now: float) -> None:

@@ -5,12 +5,13 @@ from __future__ import annotations
 from hashlib import blake2b
 from typing import final
 
-from swarm.core.effects import ExecutorTask
+from swarm.core.effects import ExecutorTask, InputValue
 from swarm.core.errors import DecodeError
 from swarm.core.ids import ObjectName
 from swarm.wire.codec import Body, unpack_untrusted
 from swarm.wire.executor_frames import DONE, FAILED
-from swarm.wire.messages import ENCODING_RAW, ERROR_TASK, INLINE_SIZE_MAX, KIND_COMPARISON
+from swarm.wire.messages import ENCODING_GROUP, ENCODING_RAW, ERROR_TASK, INLINE_SIZE_MAX, KIND_COMPARISON
+from swarm.wire.orders import GroupDescription
 from swarm.wire.validation import DIFFERENT, EQUAL, verdict_output
 
 
@@ -33,6 +34,19 @@ class Executor:
         self.slept_s = 0.0
         self.left_s = -1.0
         self.beside = 0
+
+
+def named_inputs(task: ExecutorTask) -> list[InputValue]:
+    """Return the inputs that the leader named: not the large members that follow a task's only group."""
+    if not task.inputs or task.inputs[0].encoding != ENCODING_GROUP:
+        return task.inputs
+    packed = task.inputs[0].data
+    if packed is not None:
+        wanted = [member.digest for member in GroupDescription(packed).stored]
+        assert wanted == [one.digest for one in task.inputs[1:]], (
+            "S8: a task runs on other members than its group's"
+        )
+    return task.inputs[:1]
 
 
 def run_time_s(task: ExecutorTask) -> float:
@@ -125,7 +139,7 @@ def outcome(
     if fails:
         failure = [ERROR_TASK, "SimulatedError", f"{task.name} fails", "", b""]
         return ([FAILED, task.handle, failure, seconds], [])
-    stuff = b"".join([given.digest for given in task.inputs])
+    stuff = b"".join([given.digest for given in named_inputs(task)])
     if is_random:
         stuff += salt
     if has_quorum:

@@ -11,7 +11,7 @@ from sims.mesh.engine import Event
 from sims.mesh.executors import Executor
 from sims.mesh.settings import HostSpec, NodeSettings
 from sims.mesh.stream import NEVER, Stream
-from swarm.core.effects import NOT_KEPT, Effect, FetchObject, Persist
+from swarm.core.effects import NOT_KEPT, Effect, FetchObject, GatherSlices, Persist
 from swarm.core.ids import Address, NodeId, ObjectName
 from swarm.core.quorums import STRICT
 from swarm.core.resources import resources_of
@@ -103,7 +103,7 @@ class Host:
         self.stuck: dict[int, list[bytes]] = {}
         self.failed_dials: dict[int, float] = {}
         self.fetches = 0
-        self.fetch_queue: list[FetchObject] = []
+        self.fetch_queue: list[FetchObject | GatherSlices] = []
         self.givers: dict[int, float] = {}
         self.deadline = NEVER
         self.store: dict[ObjectName, tuple[bytes, int]] = {}

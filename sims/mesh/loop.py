@@ -34,6 +34,7 @@ from swarm.core.effects import (
     ExecutorTask,
     FetchObject,
     FreezeExecutors,
+    GatherSlices,
     KeepObject,
     KillExecutor,
     LeaveFinished,
@@ -218,6 +219,8 @@ class Loop(Workplace, ABC):
             if extra.is_here:
                 host.place_copy(extra.effect)
                 node.on_object_fetched(extra.effect.name, extra.effect.kept_encoding != NOT_KEPT, local)
+            elif extra.gathering is not None:
+                node.on_slices_missing(extra.effect.name, list(extra.lacking), local)
             else:
                 node.on_object_missing(extra.effect.name, extra.failed, local)
         elif kind == kinds.KEPT:
@@ -391,7 +394,7 @@ class Loop(Workplace, ABC):
                     return
 
     def _perform_local(self, host: Host, effect: Effect, now: float) -> None:
-        if isinstance(effect, FetchObject):
+        if isinstance(effect, (FetchObject, GatherSlices)):
             self._begin_fetch(now, host, effect)
         elif isinstance(effect, (KeepObject, Sync)):
             when = max(now + host.settings.sync_s, host.disk_stuck_until)

@@ -17,7 +17,7 @@ from sims.client import SimulatedClient
 from sims.mesh.host import Host
 from sims.trials.case import JobPlan
 from sims.trials.copies import judge_copies
-from sims.trials.jobs import answers, task_count
+from sims.trials.jobs import answers, groups_of, needs_of, task_count
 from sims.trials.releasing import judge_released
 from sims.trials.trial import Trial
 from swarm.core.quorums import STRICT
@@ -252,7 +252,7 @@ def _judge_answers(trial: Trial) -> None:
         if client.state not in allowed:
             _fail(trial, "P4", f"job {client.job.hex()[:6]} ended as {client.state}: {client.reason}")
         if client.state == "done" and plan.is_random:
-            _judge_consistency(trial, client)
+            _judge_consistency(trial, plan, client)
         elif client.state == "done":
             wanted = answers(plan, client.job)
             for task, completion in client.results.items():
@@ -273,21 +273,17 @@ def _judge_cancel(trial: Trial, client: SimulatedClient) -> None:
         )
 
 
-def _judge_consistency(trial: Trial, client: SimulatedClient) -> None:
+def _judge_consistency(trial: Trial, plan: JobPlan, client: SimulatedClient) -> None:
     """S8: every result was computed from the results that won."""
-    consumers = trial.consumers
+    needs, groups = needs_of(plan), groups_of(plan)
+    made = {task: one.outputs[0].digest for task, one in client.results.items() if one.outputs is not None}
+    for task in groups:
+        if all([member in made for member in needs[task]]):
+            made[task] = blake2b(b"".join([made[one] for one in needs[task]]), digest_size=16).digest()
     for task, completion in client.results.items():
-        inputs = [
-            producer
-            for (job, producer), needing in consumers.items()
-            if job == client.job and task in needing
-        ]
-        digests: list[bytes] = []
-        for producer in sorted(inputs):
-            made = client.results.get(producer)
-            if made is None or made.outputs is None:
-                return
-            digests.append(made.outputs[0].digest)
+        if not all([producer in made for producer in needs[task]]):
+            return
+        digests = [made[producer] for producer in needs[task]]
         wanted = blake2b(b"".join(digests), digest_size=16).digest() if digests else b""
         if completion.outputs is not None and completion.inputs_digest != wanted:
             _fail(

@@ -11,16 +11,17 @@ from sims.client import Rest, simulated_task
 from sims.trials.case import JobPlan
 from swarm.core.resources import resources_of
 from swarm.wire.facts import Output
-from swarm.wire.job_part import JobPart, TaskOptions, TaskSpec, data_payload
-from swarm.wire.messages import ENCODING_RAW, INLINE_SIZE_MAX, KIND_DATA
+from swarm.wire.job_part import GROUP_TAG, JobPart, TaskOptions, TaskSpec, data_payload
+from swarm.wire.messages import ENCODING_RAW, INLINE_SIZE_MAX, KIND_DATA, KIND_GROUP
 from swarm.wire.validation import RUNS_MAX, Validation
 
 PRINTED_BYTES: Final = 10
+SLICES: Final = 3
 
 
 def parts_of(plan: JobPlan) -> list[JobPart]:
     """Return the parts of a planned job; every task's output is a result, or needed in a later part."""
-    needs = needs_of(plan)
+    needs, groups = needs_of(plan), groups_of(plan)
     resources = resources_of(plan.resources, "resources")
     options = TaskOptions(
         cpus=plan.cpus,
@@ -40,7 +41,14 @@ def parts_of(plan: JobPlan) -> list[JobPart]:
             tasks.append(TaskSpec(KIND_DATA, "data", -1, payload, [], 1, TaskOptions(), 0 in later))
             continue
         inputs = [value for producer in producers for value in (producer, 0)]
-        fails = plan.fails and number == len(needs) // 2
+        if number in groups:
+            payload, count = (b"\1", SLICES) if plan.shape == "shuffle" else (b"", 1)
+            wishes = TaskOptions(tags=(GROUP_TAG,))
+            tasks.append(TaskSpec(KIND_GROUP, "group", -1, payload, inputs, count, wishes, number in later))
+            continue
+        if plan.shape == "shuffle" and producers and producers[0] in groups:
+            inputs[1] = number % SLICES
+        fails = plan.fails and number == middle_task(plan)
         # Results of inner tasks are kept only where their digests are to be compared.
         is_kept = plan.is_random or number == len(needs) - 1 or plan.shape == "bag" or number in later
         name = f"{plan.shape}{number % 3}"
@@ -96,7 +104,7 @@ def rest_of(plan: JobPlan, parts: list[JobPart]) -> Rest:
 def held_tasks(plan: JobPlan) -> list[int]:
     """Return the tasks whose futures a session with checkpoints never drops: some old ones, and the last."""
     last = task_count(plan) - 1
-    return [task for task in range(last) if task % 16 in (2, 3)] + [last]
+    return [task for task in range(last) if task % 16 in (2, 3) and task not in groups_of(plan)] + [last]
 
 
 def _last_uses(plan: JobPlan) -> dict[int, int]:
@@ -115,6 +123,19 @@ def needs_of(plan: JobPlan) -> list[list[int]]:
     if not plan.brought_bytes:
         return needs
     return [[], *[[producer + 1 for producer in producers] or [0] for producers in needs]]
+
+
+def groups_of(plan: JobPlan) -> list[int]:
+    """Return the tasks that are groups: they never run, and stand for their producers."""
+    if plan.shape not in ("layers", "shuffle"):
+        return []
+    return [task for task, producers in enumerate(needs_of(plan)) if len(producers) > 1]
+
+
+def middle_task(plan: JobPlan) -> int:
+    """Return a task in the middle of a job that is no group."""
+    middle = task_count(plan) // 2
+    return middle + 1 if middle in groups_of(plan) else middle
 
 
 def needed_later(plan: JobPlan) -> list[int]:
@@ -144,11 +165,15 @@ def consumers_of(plan: JobPlan) -> dict[int, list[int]]:
 def answers(plan: JobPlan, job: bytes) -> list[bytes]:
     """Return the digest of every task's output, as simulated tasks make them (docs/simulator/index.md)."""
     digests: list[bytes] = []
+    groups = groups_of(plan)
     for number, producers in enumerate(needs_of(plan)):
         if number == 0 and plan.brought_bytes:
             digests.append(_brought(plan.brought_bytes).digest)
             continue
         stuff = b"".join([digests[producer] for producer in producers])
+        if number in groups:
+            digests.append(blake2b(stuff, digest_size=16).digest())
+            continue
         seed = f"{number}/0".encode() + job + stuff
         if plan.size_bytes <= INLINE_SIZE_MAX:
             data = (blake2b(seed).digest() * (plan.size_bytes // 64 + 1))[: plan.size_bytes]
@@ -205,11 +230,23 @@ def _stencil(width: int) -> list[list[int]]:
     return needs
 
 
+def _all_to_all(width: int) -> list[list[int]]:
+    """Return three layers, each followed by its group, which all of the next layer take, and a last task."""
+    needs: list[list[int]] = []
+    for _ in range(3):
+        first = len(needs)
+        needs.extend([[first - 1] if first else [] for _ in range(width + 1)])
+        needs.append(list(range(first, len(needs))))
+    return [*needs, [len(needs) - 1]]
+
+
 SHAPES: Final[dict[str, Callable[[int], list[list[int]]]]] = {
     "bag": _bag,
     "chain": _chain,
     "fork-join": _fork_join,
     "tree": _tree,
     "stencil": _stencil,
+    "layers": _all_to_all,
+    "shuffle": _all_to_all,
 }
 """Name -> (width -> the producers of each task)."""

@@ -34,7 +34,7 @@ from sims.network import Network
 from sims.network.presets import preset
 from sims.trials.acts import Stage
 from sims.trials.case import Case, Event, JobPlan
-from sims.trials.jobs import answers, consumers_of, needs_of, parts_of, rest_of, task_count
+from sims.trials.jobs import answers, consumers_of, groups_of, needs_of, parts_of, rest_of, task_count
 from swarm.core.quorums import STRICT
 from swarm.core.rng import Rng
 from swarm.scheduler.config import SchedulerConfig
@@ -172,10 +172,12 @@ class Trial:
         for task in range(task_count(plan)):
             self.cores.wants[(client.job, task)] = (plan.cpus, plan.memory_bytes)
             self.units.wants[(client.job, task)] = plan.resources
-        for task, consumers in consumers_of(plan).items():
+        reading = consumers_of(plan)
+        for task, consumers in reading.items():
             self.consumers[(client.job, task)] = consumers
             if not (plan.cancel_s or plan.fails or plan.is_random):
-                self.objects.consumers[(client.job, task)] = consumers
+                readers = [reading[one] if one in groups_of(plan) else [one] for one in consumers]
+                self.objects.consumers[(client.job, task)] = [one for some in readers for one in some]
         if (
             plan.shape == "bag"
             and plan.size_bytes <= INLINE_SIZE_MAX

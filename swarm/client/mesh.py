@@ -148,6 +148,8 @@ class Mesh(MeshBase[Future[Any]]):
         """
         job = new_job(self, name, is_session=False, on_error=on_error, priority=priority)
         keep = list(keep)
+        if id is None and not script_job():  # else its id follows from its content, on any mesh
+            self.allow_groups(job)
         kept = add_graph(job, graph, keep, defaults)
         if id is not None:
             name_work(job, id, keep)

@@ -31,7 +31,7 @@ from swarm.client.specs.tasks import Call, Preset, Program, take_options, why_no
 from swarm.client.submitter import Start, Submitter
 from swarm.client.task_output import show_output
 from swarm.core.errors import LocalProtocolError, SwarmError, TaskFailed
-from swarm.core.ids import Address, JobId
+from swarm.core.ids import GATHERED, Address, JobId
 from swarm.exec.runtime.this_task import this_task
 
 if TYPE_CHECKING:
@@ -273,6 +273,7 @@ class MeshBase(ABC, Generic[F]):
 
     async def fetch(self, job: FutureSource, task: int, output: int) -> bytes:
         """Return the bytes of a large result."""
+        output += GATHERED if job.is_sliced(task) else 0
         nearby = job.siblings_of(task) if isinstance(job, ClientJob) else []
         data, _ = await self.engine.results.fetch(job.job, task, output, nearby)
         return data
@@ -334,8 +335,13 @@ class MeshBase(ABC, Generic[F]):
         self._start_job(job)
         return job
 
+    def allow_groups(self, job: ClientJob) -> None:
+        """Let a job use groups and slices unasked, while the whole mesh knows them."""
+        job.builder.mesh_level = lambda: self.engine.session.mesh_level
+
     def _start_job(self, job: ClientJob, with_output: bool = False) -> None:
         """Let the engine follow a new job; with output when somebody else shows it, or this mesh does."""
+        self.allow_groups(job)
         if self.shows_output and not with_output:
             show_output(job)
         self._add_job(job, with_output or self.shows_output)

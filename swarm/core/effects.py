@@ -257,6 +257,38 @@ class FetchObject(Effect):
 
 
 @final
+class GatherSlices(Effect):
+    """Put one slice of each of some indexed objects into a new one in the own store.
+
+    Answered by `on_object_fetched`, `on_slices_missing`, or `on_object_missing` with the own node.
+
+    Attributes:
+        name: of the new object; its output is `swarm.core.ids.GATHERED` plus the number of the slice.
+        members: the objects, in order.
+        inline: the bytes of those that are in memory.
+        sources: holders in the order of asking, each with its addresses (none for the own store) and the
+            names and digests of what it has.
+    """
+
+    __slots__ = ("inline", "members", "name", "sources")
+
+    def __init__(
+        self,
+        name: ObjectName,
+        members: list[ObjectName],
+        inline: list[tuple[ObjectName, bytes]],
+        sources: list[tuple[NodeId, list[Address], list[tuple[ObjectName, bytes]]]],
+    ) -> None:
+        self.name: Final = name
+        self.members: Final = members
+        self.inline: Final = inline
+        self.sources: Final = sources
+
+    def fields(self) -> tuple[object, ...]:
+        return (self.name, self.members, self.inline, self.sources)
+
+
+@final
 class KeepObject(Effect):
     """Bring an object of the own store onto the disk, so that it is found again after a loss of power.
 

@@ -38,6 +38,8 @@ INDEX_MAX: Final = 2**31
 """Numbers of parts, tasks, outputs and attempts are smaller."""
 BORROWED_STEP: Final = 2**29
 """Numbers of outputs from here on are borrowed; see `borrowed_output`."""
+GATHERED: Final = 3 * BORROWED_STEP
+"""Added to the number of a slice where that stands for an output; like borrowed ones, these are transient."""
 DIGEST_ATTRIBUTE: Final = "user.swarm.digest"
 """Extended attribute in which the writer of an object's file leaves its digest, where there are any."""
 OBJECT_MODE: Final = 0o444

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Final, Protocol, final
 
 import trio
 
-from swarm.core.effects import NOT_KEPT, FetchObject, RecallTasks, RunTasks
+from swarm.core.effects import NOT_KEPT, FetchObject, GatherSlices, RecallTasks, RunTasks
 from swarm.core.errors import TransportError
 from swarm.core.ids import Address, NodeId, ObjectName, object_path
 from swarm.daemon.api.server import LocalApi
@@ -28,6 +28,7 @@ from swarm.net.security.seal import Sealer
 from swarm.net.session import Sessions
 from swarm.net.transfer.object_client import FetchFailed, ObjectClient
 from swarm.net.transfer.partial_downloads import delete_draft, has_place
+from swarm.net.transfer.slices import gather_slices
 from swarm.net.udp import UdpEndpoint
 from swarm.wire.channel_frames import FIRST_LINK_SESSION, SWITCH_SESSION
 
@@ -140,7 +141,7 @@ class MeshWorld:
         else:
             self._sessions.send_nowait(session, payload)
 
-    def fetch_object(self, effect: FetchObject) -> None:
+    def fetch_object(self, effect: FetchObject | GatherSlices) -> None:
         """Begin to copy an object into the store."""
         assert self._fetches is not None, "objects are fetched while the world runs"
         self._fetches.start_soon(self._fetch_in_turn, effect)
@@ -205,7 +206,7 @@ class MeshWorld:
         """Let all executors stand still, or go on."""
         self._pool.freeze_nowait(is_frozen)
 
-    async def _fetch_in_turn(self, effect: FetchObject) -> None:
+    async def _fetch_in_turn(self, effect: FetchObject | GatherSlices) -> None:
         """Let an object that a task and the record of its job both want come once: the second finds it."""
         while effect.name in self._under_way:
             await self._under_way[effect.name].wait()
@@ -214,19 +215,21 @@ class MeshWorld:
             while not await self._fetch_while_wanted(effect):
                 if not self._is_awaited(effect.name):  # else somebody came while the transfer was ended
                     self._counts["objects_given_up"] += 1
-                    delete_draft(self._store, object_path(effect.name), effect.digest)
+                    if isinstance(effect, FetchObject):
+                        delete_draft(self._store, object_path(effect.name), effect.digest)
                     self._driver.on_object_missing(effect.name, [self._node_id])
                     return
         finally:
             self._under_way.pop(effect.name).set()
 
-    async def _fetch_while_wanted(self, effect: FetchObject) -> bool:
+    async def _fetch_while_wanted(self, effect: FetchObject | GatherSlices) -> bool:
         """Return whether the node was told how a fetch has ended; False when nobody wanted it any more."""
         is_told = False
         async with trio.open_nursery() as nursery:
-            if effect.kept_encoding == NOT_KEPT:  # others may be for the record of a job
+            # Others may be for the record of a job.
+            if isinstance(effect, GatherSlices) or effect.kept_encoding == NOT_KEPT:
                 nursery.start_soon(self._cancel_unwanted, effect.name, nursery.cancel_scope)
-            await self._fetch(effect)
+            await (self._gather(effect) if isinstance(effect, GatherSlices) else self._fetch(effect))
             is_told = True
             nursery.cancel_scope.cancel()
         return is_told
@@ -270,7 +273,25 @@ class MeshWorld:
                 self._driver.on_object_fetched(effect.name, effect.kept_encoding != NOT_KEPT)
                 self._results.look_soon()
 
-    def _refuse(self, effect: FetchObject, reason: str) -> None:
+    async def _gather(self, effect: GatherSlices) -> None:
+        async with self._fetch_limit:
+            owner = self._owner if any([addresses for _, addresses, _ in effect.sources]) else None
+            if refusal := await owner.wait_for_transfers() if owner is not None else "":
+                self._refuse(effect, f"its owner lets this node copy nothing now: {refusal}")
+                return
+            try:
+                missing = await gather_slices(self._objects, effect, self._store, self._room.make_room)
+            except OSError as error:
+                self._refuse(effect, f"the store cannot be written: {error.strerror}")
+                return
+        self._counts["objects_missing" if missing else "objects_fetched"] += 1
+        if missing:
+            self._log.event("object_missing", {"object": object_path(missing[0]), "error": "no slice came"})
+            self._driver.on_slices_missing(effect.name, missing)
+        else:
+            self._driver.on_object_fetched(effect.name, False)
+
+    def _refuse(self, effect: FetchObject | GatherSlices, reason: str) -> None:
         """Say that this node, and no holder, is the reason why an object does not come."""
         self._room.counts["objects_refused"] += 1
         self._log.event("object_refused", {"object": object_path(effect.name), "error": reason})

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Protocol
 
-from swarm.core.effects import FetchObject, RecallTasks, RunTasks
+from swarm.core.effects import FetchObject, GatherSlices, RecallTasks, RunTasks
 from swarm.core.ids import Address, NodeId, ObjectName
 
 
@@ -31,7 +31,7 @@ class World(Protocol):
         """Queue a frame for a client's session."""
         ...
 
-    def fetch_object(self, effect: FetchObject) -> None:
+    def fetch_object(self, effect: FetchObject | GatherSlices) -> None:
         """Begin to copy an object; answered by `on_object_fetched` or `on_object_missing`."""
         ...
 

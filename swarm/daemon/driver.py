@@ -28,6 +28,7 @@ from swarm.core.effects import (
     Erase,
     FetchObject,
     FreezeExecutors,
+    GatherSlices,
     KeepObject,
     KillExecutor,
     LeaveFinished,
@@ -245,6 +246,10 @@ class Driver:
         """See `Node.on_object_missing`."""
         self._node.on_object_missing(name, failed, self._input("on_object_missing", (name, failed)))
 
+    def on_slices_missing(self, name: ObjectName, missing: list[ObjectName]) -> None:
+        """See `Node.on_slices_missing`."""
+        self._node.on_slices_missing(name, missing, self._input("on_slices_missing", (name, missing)))
+
     def on_object_put(self, name: ObjectName, digest: bytes, size: int, encoding: int) -> None:
         """See `Node.on_object_put`."""
         now = self._input("on_object_put", (name, digest, size, encoding))
@@ -382,7 +387,7 @@ class Driver:
                 world.send_to_client(effect.session, effect.payload)
             case SendHello():
                 world.send_hello(effect.payload)
-            case FetchObject():
+            case FetchObject() | GatherSlices():
                 world.fetch_object(effect)
             case KeepObject():
                 world.keep_object(effect.name, effect.digest)

@@ -362,6 +362,11 @@ class Node:
         if self.records.keeping.take_spared(name) and self.exec.find_object(name) is None:
             self._out.append(DropObject(name))
 
+    def on_slices_missing(self, name: ObjectName, missing: list[ObjectName], now: float) -> None:
+        """A `GatherSlices` failed for these members."""
+        self._advance(now)
+        self.exec.on_slices_missing(name, missing, now)
+
     def on_object_put(self, name: ObjectName, digest: bytes, size: int, encoding: int, now: float) -> None:
         """A client put an object into the own store, or one was found there at start."""
         self._advance(now)

@@ -14,6 +14,7 @@ from swarm.wire.codec import Body
 from swarm.wire.messages import (
     ASSIGN,
     CANCEL_ATTEMPTS,
+    ENCODING_GROUP,
     JOB_FORGET,
     OBJECT_COPIED,
     OBJECT_GIVE,
@@ -27,6 +28,7 @@ from swarm.wire.messages import (
 )
 from swarm.wire.orders import (
     Assignment,
+    GroupDescription,
     InputRef,
     assignment_untrusted,
     attempts_untrusted,
@@ -63,7 +65,10 @@ def obey(
         return _assign(core, records, leader, body.take_list(), now)
     if kind == OBJECT_GIVE:
         for name, output in given_objects_untrusted(body.take_list()):
-            core.put_object(name, output, now)
+            if output.encoding == ENCODING_GROUP:
+                core.groups.add(name[0], name[1], GroupDescription(output.data or b""))
+            else:
+                core.put_object(name, output, now)
         return []
     if kind == QUARANTINED:
         core.quarantine = (ballot, body.take_text())

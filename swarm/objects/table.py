@@ -36,7 +36,7 @@ from __future__ import annotations
 from enum import Enum
 from typing import Final, final
 
-from swarm.core.effects import DropObject, Effect, FetchObject, SpillObject
+from swarm.core.effects import DropObject, Effect, FetchObject, GatherSlices, SpillObject
 from swarm.core.ids import Address, JobId, NodeId, ObjectName
 from swarm.wire.facts import Output
 from swarm.wire.orders import InputRef
@@ -373,7 +373,9 @@ class ObjectTable:
             entry = self.queue.pop(name)
             entry.fetch = FetchState.NONE
             ref = self._next_wanted(entry)
-            if ref is not None:
+            if ref is not None and ref.members is not None:
+                self._fly(entry, ref, self._gathering(entry.name, ref.members))
+            elif ref is not None:
                 self._start_fetch(entry, ref)
 
     def on_fetched(self, name: ObjectName) -> None:
@@ -417,6 +419,22 @@ class ObjectTable:
         else:
             self.stray_fetch_count += 1
 
+    def on_slices_missing(self, name: ObjectName, missing: list[ObjectName]) -> None:
+        """An object could not be gathered, because no holder gave a slice of these members."""
+        entry = self.find(name)
+        if entry is None or entry.fetch is not FetchState.FLYING:
+            self.stray_fetch_count += 1
+            return
+        self.fetch_failed_count += 1
+        holders = {member.task: member.holders for member in self._end_fetch(entry).members or []}
+        for member in missing:
+            own = self.find(member)
+            if own is not None and own.is_on_disk() and own.fetch is not FetchState.FLYING:
+                self.on_missing(member, [])
+            for holder in holders.get(member[1]) or [self._node_id]:
+                self.report_lost(member, holder)
+        self._tidy(entry)
+
     def take_refused(self) -> list[int]:
         """Return and clear the users that have to go elsewhere."""
         refused = self.refused
@@ -447,11 +465,36 @@ class ObjectTable:
             self._strike_holders(entry, entry.holders or [self._node_id])
             return
         assert ref.digest is not None, "only references with a digest are fetched"
+        self._fly(entry, ref, FetchObject(entry.name, ref.digest, ref.size, sources))
+
+    def _gathering(self, name: ObjectName, members: list[InputRef]) -> GatherSlices:
+        names = [(name[0], member.task, member.output) for member in members]
+        inline: list[tuple[ObjectName, bytes]] = []
+        held: dict[NodeId, list[tuple[ObjectName, bytes]]] = {self._node_id: []}
+        for position, member in enumerate(members):
+            own = self.find(names[position])
+            data, holders = member.data, member.holders
+            if data is None and own is not None and own.serves(member):
+                data, holders = own.data, [self._node_id, *[one for one in holders if one != self._node_id]]
+            if data is not None:
+                inline.append((names[position], data))
+                continue
+            for holder in holders:
+                held.setdefault(holder, []).append((names[position], member.digest or b""))
+        others = [node for node in held if node != self._node_id and self._addresses.get(node)]
+        turn = name[2] % max(len(others), 1)  # so that readers do not all begin with the same holder
+        sources: list[tuple[NodeId, list[Address], list[tuple[ObjectName, bytes]]]] = []
+        if held[self._node_id]:
+            sources.append((self._node_id, [], held[self._node_id]))
+        sources.extend([(node, self._addresses[node], held[node]) for node in others[turn:] + others[:turn]])
+        return GatherSlices(name, names, inline, sources)
+
+    def _fly(self, entry: ObjectEntry, ref: InputRef, effect: Effect) -> None:
         entry.fetch = FetchState.FLYING
         entry.fetching = ref
         self._flying_count += 1
         self.fetch_count += 1
-        self._effects.append(FetchObject(entry.name, ref.digest, ref.size, sources))
+        self._effects.append(effect)
 
     def _end_fetch(self, entry: ObjectEntry) -> InputRef:
         ref = entry.fetching

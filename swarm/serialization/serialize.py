@@ -17,8 +17,9 @@ from __future__ import annotations
 import functools
 import io
 import pickle
+import struct
 import sys
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import IO, TYPE_CHECKING, Any, Final
 
@@ -28,7 +29,16 @@ from swarm.serialization.labels import Labelled
 from swarm.serialization.local_modules import LOCAL_MODULES
 from swarm.serialization.pickle_errors import explain, explain_call
 from swarm.serialization.release_check import with_release_check
-from swarm.wire.messages import ENCODING_BUFFERS, ENCODING_DIRECTORY, ENCODING_PICKLE, ENCODING_RAW
+from swarm.wire.messages import (
+    ENCODING_BUFFERS,
+    ENCODING_DIRECTORY,
+    ENCODING_PICKLE,
+    ENCODING_RAW,
+    ENCODING_RECORDS,
+    ENCODING_SLICE,
+    ENCODING_SLICES,
+)
+from swarm.wire.slices import slices_untrusted
 
 if TYPE_CHECKING:
     from swarm.serialization.witness import Witness
@@ -36,6 +46,8 @@ if TYPE_CHECKING:
 PROTOCOL: Final = 5
 """The pickle protocol; every supported Python reads it."""
 PYTHON_VERSION: Final = f"{sys.version_info[0]}.{sys.version_info[1]}"
+RECORDS_HEAD: Final = struct.Struct("<QB")
+"""Size and encoding of a batch of records."""
 
 _GLOBAL_OPCODE: Final = b"\x93"
 _COPIED: Final = (b"\x06Random\x94", b"__randomstate_ctor", b"\x06object\x94\x93\x94)")
@@ -88,11 +100,12 @@ class FileOf(Reference):
         return f"<file of {self.source!r}>"
 
 
-InputOf = Callable[[Reference], int]
+InputOf = Callable[[Reference], Any]
 """Returns the position among the task's inputs of what a reference stands for; must answer alike twice."""
 
-InputId = int | tuple[int, bool | None]
+InputId = int | tuple[int, bool | None] | tuple[int, int, None]
 """Stands for an input in the pickle of a call: its position, and for a file also whether it is writable.
+A group is the position of its first member, their number, and None.
 Numbers below 0 stand for parts of the function (`swarm.serialization.shared_parts`)."""
 ALL_PARTS: Final = -1
 PartIds = Mapping[int, int] | None
@@ -397,13 +410,26 @@ def load_value(data: bytes, encoding: int) -> Any:
         return _read_directory(io.BytesIO(data))
     if encoding == ENCODING_BUFFERS:
         return load_copied(data)
+    if encoding == ENCODING_SLICES:
+        return [load_value(*one) for one in slices_untrusted(data)]
+    if encoding == ENCODING_SLICE:
+        return load_value(data[1:], data[0])
+    if encoding == ENCODING_RECORDS:
+        return list(load_records(io.BytesIO(data)))
     return data if encoding == ENCODING_RAW else pickle.loads(data)
+
+
+def load_records(file: IO[bytes]) -> Iterator[Any]:
+    """Yield the records of a slice, with one batch of them in memory."""
+    while head := file.read(RECORDS_HEAD.size):
+        size, encoding = RECORDS_HEAD.unpack(head)
+        yield from load_value(file.read(size), encoding)
 
 
 def load_value_file(path: Path, encoding: int) -> Any:
     """Return the value of an object in a file; large arrays in it are mapped copy-on-write."""
-    if encoding == ENCODING_RAW:
-        return path.read_bytes()
+    if encoding in (ENCODING_RAW, ENCODING_SLICE, ENCODING_SLICES):
+        return load_value(path.read_bytes(), encoding)
     if encoding == ENCODING_BUFFERS:
         return load_mapped(path)
     with path.open("rb") as file:

@@ -19,6 +19,8 @@ is one part; a session that submits task by task adds one part for each bunch.
   with hints has two more items, ``expected_s`` (-1 for none) and a list of ``expected_bytes``. A signed task
   has both, and then its signature (`swarm.wire.signed_work`).
 
+A group (`swarm.scheduler.jobs.groups`) travels as a task of KIND_FOREIGN with `GROUP_TAG`.
+
 Task i of the list has index ``first_task + i`` in the job.
 """
 
@@ -35,10 +37,13 @@ from swarm.wire.checkpoint import Checkpoint, checkpoint_untrusted
 from swarm.wire.codec import Body, pack, split_rows, unpack_untrusted
 from swarm.wire.facts import Output, digest_of
 from swarm.wire.levels import LEVEL_0_1, LEVEL_0_2, LEVEL_TAG
-from swarm.wire.messages import KIND_DATA, KIND_FOREIGN, KIND_PYTHON
+from swarm.wire.messages import KIND_DATA, KIND_FOREIGN, KIND_GROUP, KIND_PYTHON
 from swarm.wire.validation import VALIDATION_TAG, Validation, validation_untrusted
 
 FORMAT: Final = 1
+GROUP_TAG: Final = "leader=swarm-0.3-or-later"
+"""No node has this tag, so nodes of 0.2.0 keep a part with a group, and as leaders say why it waits."""
+GROUP_OUTPUTS_MAX: Final = 10_000
 HINT_MAX_S: Final = 1e9
 TASKS_MAX: Final = 2_000_000
 """Of a job at a time; a session goes on beyond that as its checkpoints forget tasks."""
@@ -299,7 +304,7 @@ class JobPart(Record):
                 option = options.setdefault(task.options, len(options))
             function = task.function + 1
             row: list[object] = [
-                task.kind,
+                KIND_FOREIGN if task.kind == KIND_GROUP else task.kind,
                 name,
                 function,
                 task.payload,
@@ -513,15 +518,24 @@ def _task_untrusted(row: object, index: int, names: list[str], options: list[Tas
     for position in range(0, len(inputs), 2):
         if inputs[position] >= index:
             raise DecodeError(f"task {index} needs task {inputs[position]}, which does not come before it")
-    if kind == KIND_DATA:
-        if inputs or output_count != 1:
-            raise DecodeError(f"task {index} is data, which has no input and one output")
-        data_output_untrusted(payload)
+    if kind != KIND_PYTHON:
+        kind = KIND_GROUP if kind == KIND_FOREIGN and GROUP_TAG in options[option].tags else kind
+        _check_unrun(index, kind, payload, len(inputs), output_count)
     hints = _hints_untrusted(body) if body.has_more() else None
     signature = body.take_bytes() if body.has_more() else b""
     return TaskSpec(
         kind, names[name], function, payload, inputs, output_count, options[option], is_kept, hints, signature
     )
+
+
+def _check_unrun(index: int, kind: int, payload: bytes, input_count: int, output_count: int) -> None:
+    """Check data and groups."""
+    if kind == KIND_DATA:
+        if input_count or output_count != 1:
+            raise DecodeError(f"task {index} is data, which has no input and one output")
+        data_output_untrusted(payload)
+    elif kind == KIND_GROUP and (not input_count or output_count > GROUP_OUTPUTS_MAX):
+        raise DecodeError(f"task {index} is a group without members, or of {output_count} slices")
 
 
 def _hints_untrusted(body: Body) -> Hints | None:

@@ -308,6 +308,9 @@ KIND_FOREIGN: Final = 4
 
 KIND_PROCESS: Final = 5
 """in assignments only: a KIND_PYTHON task that is a long-lived process, with an executor of its own"""
+KIND_GROUP: Final = 6
+"""no run at all: stands for its inputs, or with a payload for their slices (`swarm.scheduler.jobs.groups`);
+in parts it travels as KIND_FOREIGN with `swarm.wire.job_part.GROUP_TAG`"""
 KIND_COMPARISON: Final = 9
 """in assignments only: compares two results of the task (`swarm.wire.validation`)"""
 
@@ -319,10 +322,25 @@ ENCODING_DIRECTORY: Final = 2
 """a tar of a directory's content (`swarm.serialization.directories`)"""
 ENCODING_BUFFERS: Final = 3
 """a pickle with its large buffers behind it, to be mapped (`swarm.serialization.buffers`)"""
+ENCODING_SLICES: Final = 4
+"""an indexed object: all outputs of a task, or one slice of each member of a group (`swarm.wire.slices`)"""
+ENCODING_SLICE: Final = 5
+"""one slice that a client has fetched: a byte with its encoding, then its bytes"""
+ENCODING_RECORDS: Final = 6
+"""of slices only: lists of records, each behind its u64 size and u8 encoding"""
+ENCODING_GROUP: Final = 7
+"""in orders only: the description of a group (`swarm.wire.orders`)"""
 ENCODING_VERDICT: Final = 9
 """of the output of a comparison, which is never an object (`swarm.wire.validation`)"""
 
-ENCODINGS: Final = (ENCODING_RAW, ENCODING_PICKLE, ENCODING_DIRECTORY, ENCODING_BUFFERS)
+ENCODINGS: Final = (
+    ENCODING_RAW,
+    ENCODING_PICKLE,
+    ENCODING_DIRECTORY,
+    ENCODING_BUFFERS,
+    ENCODING_SLICES,
+    ENCODING_SLICE,
+)
 
 # What went wrong with an attempt
 
@@ -344,4 +362,4 @@ ERROR_DEPENDENCY_CANCELLED: Final = 8
 """never run: something it needs was cancelled"""
 
 INLINE_SIZE_MAX: Final = 65536
-"""bytes of an object that still ride inside messages"""
+"""bytes of an object, and of all outputs of a task together, that still ride inside messages"""

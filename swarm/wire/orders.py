@@ -4,6 +4,9 @@
 timeout_s, disk_bytes, environment, resources, checkpoint | nil, signature]``, those after the timeout only as
 far as one of them is set, with function and each input ``[task, output, digest | nil, size, encoding, data |
 nil, holders]``; objects belong to the job of the task that uses them.
+
+An input with ENCODING_GROUP names a group, whose description went ahead as an object of that encoding:
+``[digest, is_sliced, members]``, each member as an input.
 """
 
 from __future__ import annotations
@@ -14,7 +17,7 @@ from swarm.core.errors import DecodeError
 from swarm.core.ids import DIGEST_SIZE, JOB_ID_SIZE, NODE_ID_SIZE, AttemptKey, JobId, NodeId, ObjectName
 from swarm.core.records import Record
 from swarm.core.resources import Resources, resource_words, resources_untrusted
-from swarm.wire.codec import Body
+from swarm.wire.codec import Body, unpack_untrusted
 from swarm.wire.facts import Output, digest_of
 from swarm.wire.task_checkpoints import TaskCheckpoint, task_checkpoint_untrusted
 
@@ -31,9 +34,10 @@ class InputRef(Record):
         encoding: an ENCODING_ of `swarm.wire.messages`.
         data: the bytes when they ride along; None when the node has them or must fetch them.
         holders: nodes that have the object in their store, best first.
+        members: of a gathered object, those whose slices it has; never on the wire.
     """
 
-    __slots__ = ("data", "digest", "encoding", "holders", "output", "size", "task")
+    __slots__ = ("data", "digest", "encoding", "holders", "members", "output", "size", "task")
 
     def __init__(
         self,
@@ -52,6 +56,7 @@ class InputRef(Record):
         self.encoding: Final = encoding
         self.data: Final = data
         self.holders: Final = holders
+        self.members: list[InputRef] | None = None
 
     def fields(self) -> tuple[object, ...]:
         return (self.task, self.output, self.digest, self.size, self.encoding, self.data, self.holders)
@@ -59,6 +64,28 @@ class InputRef(Record):
     def to_wire(self) -> list[object]:
         """Return the layout described at the top of this module."""
         return [self.task, self.output, self.digest, self.size, self.encoding, self.data, self.holders]
+
+
+@final
+class GroupDescription:
+    """A decoded description of a group; the constructor raises DecodeError.
+
+    Attributes:
+        packed: what it was decoded from.
+        stored: the members whose bytes are not in it.
+        serial: tells it from other descriptions on a node.
+    """
+
+    def __init__(self, packed: bytes) -> None:
+        body = Body([unpack_untrusted(packed)]).take_body()
+        self.packed: Final = packed
+        self.digest: Final = body.take_id(DIGEST_SIZE)
+        self.is_sliced: Final = body.take_bool()
+        self.members: Final = [_input_untrusted(item) for item in body.take_list()]
+        self.stored: Final = [member for member in self.members if member.data is None]
+        self.serial = 0
+        if any([member.digest is None for member in self.members]):
+            raise DecodeError("the members of a group have digests")
 
 
 @final

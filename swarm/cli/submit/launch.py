@@ -68,6 +68,8 @@ def launch(work: Work, given: dict[str, Any]) -> int:
         )
         if given["keep"] is not None:
             job.meta["keep_s"] = given["keep"]
+        if not given["word"]:  # else its id follows from its content, on any mesh
+            opened.allow_groups(job)
         with opened.engine.bunch():  # else each task wakes the session's thread
             kept = work.fill(job)
         job.is_complete = True

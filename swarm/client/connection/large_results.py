@@ -19,10 +19,10 @@ from swarm.client.connection.transport import Sources, Transport
 from swarm.client.errors import CODE_NO_MESH, Refused
 from swarm.client.jobs.futures import BaseFuture
 from swarm.core.errors import ConnectionLost, TransportError
-from swarm.core.ids import DIGEST_SIZE, Address, JobId, NodeId, ObjectName
+from swarm.core.ids import DIGEST_SIZE, GATHERED, Address, JobId, NodeId, ObjectName
 from swarm.net.transfer.batches import BATCH_BYTES_MAX, BATCH_COUNT_MAX, MEDIUM_BYTES_MAX
 from swarm.wire.facts import Output
-from swarm.wire.messages import INLINE_SIZE_MAX
+from swarm.wire.messages import ENCODING_SLICE
 
 PAUSE_S: Final = 1.0
 PATIENCE_S: Final = 10.0
@@ -79,7 +79,8 @@ class LargeResults:
     ) -> tuple[bytes, int]:
         """Return (bytes, encoding) of a large result, and supply those of some `nearby` futures of the job.
 
-        Where the node that had it is gone while its job goes on, it is made again, and waited for.
+        Where the node that had it is gone while its job goes on, it is made again, and waited for. An output
+        from `GATHERED` on is a slice of the task's indexed object.
 
         Raises:
             Refused: the mesh does not have it, or it cannot be brought here.
@@ -127,6 +128,8 @@ class LargeResults:
         self, sources: Sources, name: ObjectName, found: _Found, nearby: Sequence[BaseFuture[Any]]
     ) -> bytes:
         """Return a result from its holders; TransportError when none gives it."""
+        if name[2] >= GATHERED:
+            return await self._transport.fetch_slice(name, found.digest, sources)
         if found.size <= MEDIUM_BYTES_MAX:
             others = self._chosen(name, nearby)
             wanted = {name: found.digest} | {other: output.digest for other, _, output in others}
@@ -152,7 +155,12 @@ class LargeResults:
         room = BATCH_BYTES_MAX * max(len(self._session.peers), 1)
         for future in nearby:
             other, output = (name[0], future.task, future.output), future.unfetched()
-            if other != name and output is not None and INLINE_SIZE_MAX < output.size <= MEDIUM_BYTES_MAX:
+            if (
+                other != name
+                and output
+                and output.encoding != ENCODING_SLICE
+                and output.size <= MEDIUM_BYTES_MAX
+            ):
                 chosen.append((other, future, output))
                 room -= output.size
                 if room <= 0 or len(chosen) == BATCH_COUNT_MAX - 1:
@@ -178,13 +186,19 @@ class LargeResults:
             return found.data, found.encoding
         sources = [(self._session.node, [self._attached()])]
         try:
+            if name[2] >= GATHERED:
+                return await self._transport.fetch_slice(name, found.digest, sources), found.encoding
             return await self._transport.fetch(name, found.digest, found.size, sources), found.encoding
         except TransportError as error:
             raise Refused(f"the result of task {name[1]} cannot be fetched: {error}", CODE_NO_MESH) from error
 
     async def _ask_for(self, question: str, name: ObjectName) -> _Found:
         job, task, output = name
-        return _found(await self._ask(question, {"job": job, "task": task, "output": output}))
+        is_slice = output >= GATHERED
+        found = _found(
+            await self._ask(question, {"job": job, "task": task, "output": 0 if is_slice else output})
+        )
+        return found._replace(encoding=ENCODING_SLICE) if is_slice else found
 
 
 def _found(answer: object) -> _Found:

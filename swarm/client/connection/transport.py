@@ -22,6 +22,7 @@ from swarm.net.security.tls_ring import TlsRing
 from swarm.net.sockets import open_sockets
 from swarm.net.transfer.batches import Outgoing
 from swarm.net.transfer.object_client import ObjectClient
+from swarm.net.transfer.slices import fetch_slice
 from swarm.net.udp import UdpEndpoint
 from swarm.wire.codec import Stamp, pack_frame, unpack_frame_untrusted
 from swarm.wire.messages import CLIENT_HELLO, HELLO
@@ -66,6 +67,10 @@ class Transport(Protocol):
 
     async def put_batch(self, address: Address, objects: Sequence[Outgoing]) -> bool:
         """Put objects into a node's store at once; False when it takes them only one by one."""
+        ...
+
+    async def fetch_slice(self, name: ObjectName, digest: bytes, sources: Sources) -> bytes:
+        """Return a slice, named as a gathered object is; TransportError when no source gives it."""
         ...
 
     async def fetch_batch(
@@ -130,6 +135,10 @@ class NetTransport:
         with tempfile.TemporaryDirectory(prefix="swarm-") as folder:
             path = await self._objects.fetch_object(name, digest, size, sources, Path(folder))
             return await trio.Path(path).read_bytes()
+
+    async def fetch_slice(self, name: ObjectName, digest: bytes, sources: Sources) -> bytes:
+        """See :class:`Transport`."""
+        return await fetch_slice(self._objects, name, digest, sources)
 
     async def put_batch(self, address: Address, objects: Sequence[Outgoing]) -> bool:
         """See :class:`Transport`."""

@@ -11,19 +11,27 @@ and a task is released only behind the last part that refers to it.
 
 from __future__ import annotations
 
+import itertools
 import operator
 import threading
 import time
 from collections import deque
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, cast
 
 from swarm.client.errors import Diverged
 from swarm.client.jobs.data_cache import DataCache
 from swarm.client.jobs.futures import BaseFuture
+from swarm.client.jobs.groups import MEMBERS_MIN, SLICES_MIN, JobGroups
 from swarm.client.jobs.nested_tasks import inner_tasks
 from swarm.client.specs.large_calls import dump_large_call
-from swarm.client.specs.options import for_release_0_2, in_environment, make_options, pinned_to_python
+from swarm.client.specs.options import (
+    at_level,
+    for_release_0_2,
+    in_environment,
+    make_options,
+    pinned_to_python,
+)
 from swarm.client.specs.parts import (
     PART_TASKS_MAX,
     PART_UPLOAD_BYTES_MAX,
@@ -41,7 +49,16 @@ from swarm.client.specs.sendable import checked_text, packed
 from swarm.client.specs.shared_objects import may_share
 from swarm.client.specs.signatures import check_call
 from swarm.client.specs.snapshots import Batch, Snapshots
-from swarm.client.specs.tasks import Call, OutputOf, Preset, Program, ResultOf, position_of
+from swarm.client.specs.tasks import (
+    Call,
+    OutputOf,
+    Preset,
+    Program,
+    ResultOf,
+    SliceNames,
+    numbered,
+    position_of,
+)
 from swarm.core.errors import GraphError, SwarmError
 from swarm.core.ids import INDEX_MAX
 from swarm.serialization.release_check import has_release_check
@@ -55,13 +72,16 @@ from swarm.serialization.serialize import (
 from swarm.wire.checkpoint import Scope
 from swarm.wire.facts import Output, digest_of
 from swarm.wire.job_part import TASKS_MAX, JobPart, TaskOptions, TaskSpec, data_payload, digest_of_task
+from swarm.wire.levels import LEVEL_0_3
 from swarm.wire.messages import (
     INLINE_SIZE_MAX,
     KIND_DATA,
+    KIND_GROUP,
     KIND_PYTHON,
     KIND_SCRIPT,
 )
 from swarm.wire.ranges import MARK
+from swarm.wire.slices import slices_asked, slices_trailer
 
 if TYPE_CHECKING:
     from swarm.client.jobs.future_table import FutureTable
@@ -74,6 +94,7 @@ PENDING_COUNT_MAX: Final = 2 * PART_TASKS_MAX
 """Who adds to a session while more than this waits to be sent, waits too."""
 _FULL_LOOK_S: Final = 0.02
 _FUNCTIONS_MIN: Final = 4
+_UNRUN: Final = (KIND_DATA, KIND_GROUP)
 
 
 class JobBuilder:
@@ -90,6 +111,9 @@ class JobBuilder:
         is_checkpointed: whether the mesh may forget its tasks; a script that runs again needs them all.
         weight: of all parts so far; see `Part`.
         released_count: how many tasks were released.
+        groups: its groups, and the tasks that write slices.
+        mesh_level: returns the lowest feature level in the mesh; 0 where the job must not depend on that.
+        may_slice: whether numbered outputs of the next calls may become slices, which `swarm results` lacks.
         hurry: has parts taken at once; returns whether the calling thread may wait for that.
     """
 
@@ -110,6 +134,9 @@ class JobBuilder:
         self.is_checkpointed = meta.get("session") is True
         self.weight, self.released_count = 0, 0
         self.hurry: Callable[[], bool] = lambda: False
+        self.groups: Final = JobGroups(self._append)
+        self.mesh_level: Callable[[], int] = lambda: 0
+        self.may_slice = self.is_checkpointed
         self._owner = owner
         self._meta: Final = meta
         self._table = table
@@ -223,7 +250,21 @@ class JobBuilder:
             inputs.add(need)
         if sourceless or in_args:
             options = self._pinned(options, sourceless or in_args)
+        payload += self._trailer(outputs, options) if outputs else b""
         return self._add(KIND_PYTHON, name, data, payload, inputs, options, outputs)
+
+    def _trailer(self, outputs: tuple[str, ...], options: TaskOptions) -> bytes:
+        """Return what asks for a call's outputs as slices, b"" if they stay separate objects."""
+        if isinstance(outputs, SliceNames):
+            return slices_trailer(len(outputs), True)
+        # A limit of the disk holds for each file, so it would hold for all slices together.
+        is_fit = self.may_slice and len(outputs) >= SLICES_MIN and not options.disk_bytes
+        is_sliced = is_fit and outputs == numbered(len(outputs)) and self._may_group(options)
+        return slices_trailer(len(outputs), False) if is_sliced else b""
+
+    def _may_group(self, options: TaskOptions) -> bool:
+        """Return whether groups and slices may be used for a task that does not ask for them."""
+        return options.validation is None and self.is_plain() and self.mesh_level() >= LEVEL_0_3
 
     def add_task(
         self, task: Call | Program, needs: tuple[tuple[int, int], ...] = (), batch: Batch | None = None
@@ -351,6 +392,25 @@ class JobBuilder:
             raise GraphError(f"{reference!r} is understood only in a graph, behind an edge from that node")
         raise GraphError(f"{reference!r} stands for no result")
 
+    def slice_of(self, reference: Reference, number: int) -> tuple[int, int]:
+        """Return (task, output) of a slice, or an output, of the task that a reference stands for.
+
+        Raises:
+            GraphError: it has no such slice, or the reference is to one output or to another job.
+        """
+        source = self.source_of(reference)
+        if not isinstance(source, tuple) or source[1]:
+            raise GraphError(
+                f"{reference!r} has no slices here; group what submit() returned in this session"
+            )
+        count = len(self._output_names.get(source[0], ()))
+        if number >= count:
+            raise GraphError(
+                f"task {self.task_name(source[0])!r} has {count} slices, so it has no slice {number}; "
+                f"submit it with slices={number + 1} or more"
+            )
+        return source[0], number
+
     def _add_waiter(self, name: str, function: Callable[..., Any], *args: object) -> BaseFuture[Any]:
         return self.add_call(function, args, {}, make_options(cpus=0), name)
 
@@ -411,7 +471,9 @@ class JobBuilder:
         needed: set[int] = set()
         for index in reversed(range(first, first + len(pending))):
             if index in needed or not self._table.is_given_up(index):
-                needed.update(pending[index - first].inputs[::2])
+                if pending[index - first].kind != KIND_GROUP:
+                    for source in pending[index - first].inputs[::2]:
+                        needed.update([source, *self.groups.members_of(source)])
         return [task for task in tasks if task >= first or task in needed]
 
     def is_full(self) -> bool:
@@ -444,7 +506,7 @@ class JobBuilder:
             # Under the lock: no task that is added later can use a future that is gone by now.
             specs = [task.spec(self._is_kept(task, index, end)) for index, task in enumerate(taken, first)]
         blob = JobPart(first, self._meta if number == 0 else {}, specs).to_wire()
-        weight, run_count = size + TASK_WEIGHT * count, sum([spec.kind != KIND_DATA for spec in specs])
+        weight, run_count = size + TASK_WEIGHT * count, sum([spec.kind not in _UNRUN for spec in specs])
         self.weight += weight
         part = Part(number, blob, uploads, total, weight, run_count)
         part.may_run_first = self.is_checkpointed
@@ -452,8 +514,11 @@ class JobBuilder:
 
     def take_released(self) -> list[int]:
         """Return the tasks whose results neither a future needs nor a task that has not been taken."""
-        dropped = self._table.take_released()
+        gone: list[int] = []
+        dropped = self._table.take_released(gone)
         with self._lock:
+            if self.is_checkpointed:
+                self._evicted += self.groups.forget(gone)
             if dropped or self._evicted:
                 self._releases.append((self._first_pending + len(self._pending), dropped + self._evicted))
                 self._evicted = []
@@ -517,8 +582,10 @@ class JobBuilder:
         with self._lock:
             if function is not None:
                 pending.function = self._function_task(function)
-            if inputs is not None:
-                flat += self._numbered(inputs)
+            slices = slices_asked(payload) if names and kind == KIND_PYTHON else 0
+            if inputs is not None and (self._number(inputs, pending) or slices):
+                pending.options = at_level(options, LEVEL_0_3)
+                pending.output_count = 1 if slices else pending.output_count
             if options.environment:
                 flat += self._environment_inputs(options.environment)
             index = self._append(pending)
@@ -530,6 +597,8 @@ class JobBuilder:
             self._table.register(future)
             if names:
                 self._output_names[index] = names
+            if slices:
+                self.groups.sliced[index] = slices
             if self.is_checkpointed:
                 self._evicted += self._function_data.evict() + self._uploaded.evict()
         if reserved is None:
@@ -538,19 +607,22 @@ class JobBuilder:
                 self._wait_for_room()
         return future
 
-    def _numbered(self, inputs: Inputs) -> list[int]:
-        """Return inputs as numbers of task and output in turn, appending the data among them."""
-        flat: list[int] = []
+    def _number(self, inputs: Inputs, task: PendingTask) -> bool:
+        """Give a task its inputs, appending the data and groups among them; return whether it has a group."""
+        may_share = len(inputs.sources) >= MEMBERS_MIN and self._may_group(task.options)
+        has_group = bool(inputs.groups)
         keys: set[bytes] = set()
-        for source in inputs.sources:
-            if isinstance(source, tuple):
-                flat += source
+        for kind, run in itertools.groupby(inputs.sources, type):
+            if kind is tuple:
+                results = cast("list[tuple[int, int]]", list(run))
+                has_group |= self.groups.number(results, task.inputs, may_share, self.is_checkpointed)
                 continue
-            if source.key in keys:  # equal results of two futures
-                self._data.pop(source.key, None)
-            keys.add(source.key)
-            flat += (self._append_data(source, False), 0)
-        return flat
+            for data in cast("Iterable[Data]", run):
+                if data.key in keys:  # equal results of two futures
+                    self._data.pop(data.key, None)
+                keys.add(data.key)
+                task.inputs.extend((self._append_data(data, False), 0))
+        return has_group
 
     def _environment_inputs(self, environment: bytes) -> list[int]:
         if self._environments is None:
@@ -563,7 +635,7 @@ class JobBuilder:
         index = self.task_count()
         if self.signer is not None and is_own:
             self.signer.sign(index, pending)
-        self.run_count += pending.kind != KIND_DATA
+        self.run_count += pending.kind not in _UNRUN
         if self._found is not None:
             if index >= len(self._found) or digest_of_task(pending.spec(False)) != self._found[index]:
                 raise Diverged

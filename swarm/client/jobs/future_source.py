@@ -66,6 +66,10 @@ class FutureSource:
     def close_feed(self, feed: ItemFeed) -> None:
         """Send a feed nothing more."""
 
+    def is_sliced(self, task: int) -> bool:
+        """Return whether the outputs of a task are the slices of one object."""
+        return False
+
     def fetch_blocking(self, task: int, output: int, timeout: float | None) -> bytes:
         """Return the bytes of a large result, waiting for them."""
         raise AssertionError("a future keeps its bytes unless its source can fetch them")

@@ -135,8 +135,12 @@ class FutureTable:
                 if extra is not None:
                     extra.settle(outcomes[min(extra.output, len(outcomes) - 1)])
 
-    def take_released(self) -> list[int]:
-        """Return the tasks whose kept results nobody wants any more, each once."""
+    def take_released(self, gone: list[int] | None = None) -> list[int]:
+        """Return the tasks whose kept results nobody wants any more, each once.
+
+        Args:
+            gone: gets every task of which no future is left, kept or not.
+        """
         released: list[int] = []
         for _ in range(len(self.dropped)):
             task = self.dropped.popleft()
@@ -145,6 +149,8 @@ class FutureTable:
             self._first.pop(task, None)
             self._others.pop(task, None)
             self._outcomes.pop(task, None)
+            if gone is not None:
+                gone.append(task)
             if task in self._kept:
                 del self._kept[task]
                 released.append(task)

@@ -29,6 +29,7 @@ from swarm.client.jobs.job import ClientJob, Owner
 from swarm.client.jobs.nested_tasks import arguments_of
 from swarm.client.replay import replay
 from swarm.client.specs.external_calls import executor
+from swarm.client.specs.groups import Group
 from swarm.client.specs.options import WISHES
 from swarm.client.specs.sendable import checked_text, readable, shown
 from swarm.client.specs.snapshots import Batch
@@ -157,6 +158,7 @@ def add_graph(
                 raise type(error)(f"task {key!r}: {error}") from None
             is_replay = {"inputs", "duration_s"} <= graph_task.attributes.keys()
             waits = [] if is_replay else needs
+            builder.may_slice = not (is_replay or graph_task.is_sink or key in wanted)
             try:
                 future = builder.add_task(built, tuple([(builder.nodes[need], 0) for need in waits]), batch)
             except TypeError as error:  # the arguments do not fit the function
@@ -399,6 +401,8 @@ def _nodes_used(work: Call | Program, works: Mapping[Call | Program, Hashable]) 
                 stack.extend(arguments_of(item))
         elif isinstance(item, OutputOf):
             stack.append(item.work)
+        elif isinstance(item, Group):
+            stack.extend(item.members.references)
         elif isinstance(item, FileOf):
             stack.append(item.source)
         elif isinstance(item, Mapping):

@@ -14,6 +14,7 @@ from swarm.client.jobs.events import ItemFeed, TaskNews
 from swarm.client.jobs.future_source import FutureSource
 from swarm.client.jobs.future_table import FutureTable
 from swarm.client.jobs.futures import BaseFuture
+from swarm.client.jobs.groups import slice_outcomes
 from swarm.client.jobs.stall_notice import Standstill
 from swarm.client.jobs.task_errors import error_of
 from swarm.client.specs.parts import Part, Upload
@@ -189,6 +190,10 @@ class ClientJob(FutureSource):
         """Return the bytes of a large result, for the trio face."""
         return await self._owner.fetch(self, task, output)
 
+    def is_sliced(self, task: int) -> bool:
+        """Return whether the outputs of a task are the slices of one object."""
+        return task in self.builder.groups.sliced
+
     def siblings_of(self, task: int) -> list[BaseFuture[Any]]:
         """Return the futures that are likely to be read next: the task's neighbours of the same name."""
         around = [*range(task, task + SIBLINGS_REACH), *range(task - 1, max(task - SIBLINGS_REACH, -1), -1)]
@@ -308,7 +313,10 @@ class ClientJob(FutureSource):
             if isinstance(outputs, list) and isinstance(task, int):
                 if self.table.is_wanted(task):
                     has_others = bool(self.builder.output_names(task))
-                    self.table.settle(task, outputs_untrusted(outputs), has_others, self._ran(row[2], row[4]))
+                    made = outputs_untrusted(outputs)
+                    if has_others and task in self.builder.groups.sliced:
+                        made = slice_outcomes(made[0], self.builder.groups.sliced[task])
+                    self.table.settle(task, made, has_others, self._ran(row[2], row[4]))
             else:
                 self._on_failure(completion_untrusted(row))
         numbers = [number for number in counts if isinstance(number, int)]

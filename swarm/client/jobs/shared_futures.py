@@ -23,6 +23,7 @@ from swarm.client.errors import CODE_NO_MESH, Refused
 from swarm.client.jobs.events import ItemFeed
 from swarm.client.jobs.future_source import FutureSource
 from swarm.client.jobs.futures import BaseFuture, Future
+from swarm.client.jobs.groups import slice_outcomes
 from swarm.client.jobs.job import ClientJob, Owner
 from swarm.client.jobs.task_errors import error_of, with_cause
 from swarm.client.specs.shared_future import SharedFuture
@@ -30,6 +31,7 @@ from swarm.core.errors import ConnectionLost, SerializationError, SwarmError, Ta
 from swarm.core.ids import JobId, short
 from swarm.serialization.serialize import dump_value, load_value
 from swarm.wire.facts import Output, completion_untrusted, digest_of
+from swarm.wire.messages import ENCODING_SLICE, ENCODING_SLICES
 
 ALONG_BYTES_MAX: Final = 4096
 """A result of this size travels in the shared future itself."""
@@ -135,6 +137,7 @@ class _Borrowed(FutureSource):
     def __init__(self, shared: SharedFuture, mesh: Owner, engine: Connection, loans: Loans) -> None:
         self.job, self.task = shared.job, shared.task
         self.loan: Final = shared
+        self.has_slices = isinstance(shared.known, tuple) and shared.known[2] == ENCODING_SLICE
         self._followed: ClientJob | None = None
         self._mesh, self._engine, self._loans = mesh, engine, loans
 
@@ -143,6 +146,9 @@ class _Borrowed(FutureSource):
 
     def call_back(self, function: Callable[[], object], is_later: bool = False) -> None:
         self._mesh.call_back(function, is_later)
+
+    def is_sliced(self, task: int) -> bool:
+        return self.has_slices
 
     def task_name(self, task: int) -> str:
         return self.loan.name
@@ -261,7 +267,10 @@ class Loans:
         if completion.failure is not None:
             return error_of(completion.failure, shared.name, self._mesh.node_name(completion.node))
         assert completion.outputs is not None, "a completion without a failure has outputs"
-        output, job.task = completion.outputs[shared.output], completion.task
+        outputs, job.task = completion.outputs, completion.task
+        job.has_slices = outputs[0].encoding == ENCODING_SLICES
+        outputs = slice_outcomes(outputs[0], 1) if job.has_slices else outputs
+        output = outputs[min(shared.output, len(outputs) - 1)]
         if failed is None:
             return output
         try:

@@ -8,7 +8,7 @@ from typing import Any, Final, final
 
 from swarm.client.specs.options import QUORUM_OPTIONS, of_process
 from swarm.client.specs.sendable import checked_text, packed
-from swarm.client.specs.tasks import split_options
+from swarm.client.specs.tasks import refuse_slices, split_options
 from swarm.core.errors import ConfigError
 from swarm.core.ids import JOB_ID_SIZE, parse_short
 from swarm.wire.processes import RESTARTS_MAX
@@ -69,6 +69,7 @@ class ProcessOptions:
         rest = {key: value for key, value in chosen.items() if key not in PROCESS_OPTIONS}
         cpus = split_options({"cpus": rest.get("cpus", 0 if is_actor else PROCESS_CPUS)})[2].cpus
         rest["cpus"] = max(math.floor(min(cpus, 2**30) * CPU_STEPS), 1) / CPU_STEPS if cpus else 0
+        refuse_slices(rest)
         _, self.name, task = split_options(rest)
         self.task: Final = of_process(task, 2**30 if self.max_restarts < 0 else self.max_restarts)
         if self.gets_existing and not self.name:

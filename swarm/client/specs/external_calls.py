@@ -6,7 +6,7 @@ from typing import Any, Final, final
 
 from swarm.client.specs.options import OPTION_NAMES, tags_of
 from swarm.client.specs.sendable import checked_text
-from swarm.client.specs.tasks import Program, split_options
+from swarm.client.specs.tasks import Program, refuse_slices, split_options
 from swarm.core.errors import ConfigError
 from swarm.serialization.serialize import Reference
 
@@ -37,6 +37,7 @@ class OwnExecutor:
         chosen = {**self._options, **options}
         if isinstance(self._which, str):
             chosen["tags"] = (*tags_of(chosen.get("tags", ())), f"executor={self._which}")
+        refuse_slices(chosen)
         outputs, name, checked = split_options(chosen)
         names = {label: label for label in outputs or ("0",)}
         words = [checked_text(method, "the method"), *args]

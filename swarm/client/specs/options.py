@@ -46,7 +46,7 @@ WISHES: Final = (
     *QUORUM_OPTIONS,
 )
 """What :func:`make_options` takes."""
-OPTION_NAMES: Final = frozenset({*WISHES, "name", "outputs"})
+OPTION_NAMES: Final = frozenset({*WISHES, "name", "outputs", "slices"})
 """What `mesh.options`, `remote` and `program` take."""
 KEYWORD_OPTIONS: Final = frozenset(
     "cpus memory disk retries timeout_s tags python replicas environment resources name outputs".split()  # noqa: SIM905 - one line

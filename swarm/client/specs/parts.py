@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from typing import Final, Protocol
+from typing import Any, Final, Protocol
 
+from swarm.client.specs.groups import Members
 from swarm.serialization.serialize import Reference
 from swarm.wire.facts import digest_of
 from swarm.wire.job_part import TaskOptions, TaskSpec
@@ -80,19 +81,40 @@ class Sources(Protocol):
     def source_of(self, reference: Reference) -> tuple[int, int] | Data:
         """Return (task, output) that a reference stands for, or its data."""
 
+    def slice_of(self, reference: Reference, number: int) -> tuple[int, int]:
+        """Return (task, output) of a slice of the task that a reference stands for."""
+
 
 class Inputs:
-    """Collects the inputs of one task while its arguments are pickled."""
+    """Collects the inputs of one task while its arguments are pickled.
 
-    __slots__ = ("_job", "_positions", "sources")
+    Attributes:
+        groups: what stands for each `swarm.group` in the pickle.
+    """
+
+    __slots__ = ("_job", "_positions", "groups", "sources")
 
     def __init__(self, job: Sources) -> None:
         self._job = job
         self._positions: dict[object, int] = {}
         self.sources: list[tuple[int, int] | Data] = []
+        self.groups: dict[Members, tuple[int, int, None]] = {}
 
-    def __call__(self, reference: Reference) -> int:
+    def __call__(self, reference: Reference) -> Any:
+        if type(reference) is Members:
+            return self._add_members(reference)
         return self.add(reference if type(reference) is Data else self._job.source_of(reference))
+
+    def _add_members(self, members: Members) -> tuple[int, int, None]:
+        if members not in self.groups:
+            job, number = self._job, members.number
+            found = [
+                job.source_of(one) if number is None else job.slice_of(one, number)
+                for one in members.references
+            ]
+            self.groups[members] = (len(self.sources), len(found), None)
+            self.sources += found
+        return self.groups[members]
 
     def add(self, source: tuple[int, int] | Data) -> int:
         """Return the position of a source among the inputs, a new one when it was not there."""

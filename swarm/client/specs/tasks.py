@@ -12,7 +12,7 @@ from collections import Counter
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final, TypeAlias, TypeVar, final
 
-from swarm.client.specs.options import KEYWORD_OPTIONS, OPTION_NAMES, make_options, tags_of
+from swarm.client.specs.options import KEYWORD_OPTIONS, OPTION_NAMES, QUORUM_OPTIONS, make_options, tags_of
 from swarm.client.specs.parts import Data
 from swarm.client.specs.sendable import checked_text
 from swarm.client.specs.signatures import open_parameters
@@ -230,8 +230,8 @@ def with_options(work: Call | Program, changes: Mapping[str, Any]) -> Call | Pro
     Raises:
         ConfigError: names the faulty option.
     """
-    if "outputs" in changes:
-        raise ConfigError(f"{work!r} has its outputs already; give outputs= to whatever made it")
+    for key in changes.keys() & {"outputs", "slices"}:
+        raise ConfigError(f"{work!r} has its outputs already; give {key}= to whatever made it")
     chosen = {**work.chosen, **changes}
     if isinstance(work, Program) and isinstance(work.executor, str):
         chosen["tags"] = (*tags_of(chosen["tags"]), f"executor={work.executor}")
@@ -266,10 +266,10 @@ def position_of(names: tuple[str, ...], which: str | int, task: str) -> int:
     Raises:
         KeyError: there is no such output; the message lists those there are.
     """
-    if which in names:
-        return names.index(str(which))
     if isinstance(which, int) and 0 <= which < len(names):
         return which
+    if which in names:
+        return names.index(str(which))
     raise KeyError(f"task {task!r} has no output {which!r}; it has {', '.join(names) or 'only its result'}")
 
 
@@ -322,11 +322,34 @@ def split_options(chosen: Mapping[str, Any]) -> tuple[tuple[str, ...], str, Task
         ConfigError: an unknown name or a faulty value.
     """
     rest = dict(chosen)
-    outputs, name = rest.pop("outputs", 1), rest.pop("name", "")
+    outputs, name, slices = rest.pop("outputs", 1), rest.pop("name", ""), rest.pop("slices", None)
     unknown = [key for key in rest if key not in OPTION_NAMES]
     if unknown:
         raise ConfigError(f"unknown option {unknown[0]!r}; known are {', '.join(sorted(OPTION_NAMES))}")
-    return _output_names(outputs), checked_text(str(name or ""), "the name"), make_options(**rest)
+    names = _output_names(outputs) if slices is None else _slice_names(slices, chosen)
+    return names, checked_text(str(name or ""), "the name"), make_options(**rest)
+
+
+@final
+class SliceNames(tuple[str, ...]):
+    """The names of outputs that were asked for with ``slices=``."""
+
+    __slots__ = ()
+
+
+def _slice_names(slices: object, chosen: Mapping[str, Any]) -> SliceNames:
+    if type(slices) is not int or not 1 <= slices <= OUTPUTS_MAX:
+        raise ConfigError(f"slices is a whole number from 1 to {OUTPUTS_MAX}, not {slices!r}")
+    for other in ("outputs", *QUORUM_OPTIONS):
+        if chosen.get(other) is not None:
+            raise ConfigError(f"slices={slices} does not go with {other}=; use outputs={slices} instead")
+    return SliceNames(numbered(slices))
+
+
+def refuse_slices(chosen: Mapping[str, Any]) -> None:
+    """Raise ConfigError if work that is no call of a function asks for slices."""
+    if chosen.get("slices") is not None:
+        raise ConfigError(f"slices={chosen['slices']!r} is for calls of Python functions only; leave it out")
 
 
 def _output_names(outputs: object) -> tuple[str, ...]:
@@ -405,6 +428,7 @@ def program(
     twice = [path for path, count in Counter(named.values()).items() if count > 1]
     if twice:
         raise ConfigError(f"two outputs have the path {twice[0]!r}; name it once, and use its future twice")
+    refuse_slices(options)
     _, name, checked = split_options(options)
     _check_writable(write, content)
     if checkpoint is not None:

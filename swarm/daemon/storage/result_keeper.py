@@ -24,7 +24,7 @@ from typing import Final, Protocol, TypeAlias, final
 import trio
 
 from swarm.core.effects import ExecutorTask
-from swarm.core.ids import JobId, NodeId, ObjectName, object_path, parse_object_path
+from swarm.core.ids import GATHERED, JobId, NodeId, ObjectName, object_path, parse_object_path
 from swarm.daemon.storage.kept_objects import KeptObjects
 from swarm.daemon.storage.store_quota import StoreRoom
 from swarm.home.logs import Log
@@ -183,7 +183,8 @@ class ResultKeeper:
                     about = entry.stat(follow_symlinks=False)
                     is_large = about.st_size > INLINE_SIZE_MAX and stat.S_ISREG(about.st_mode)
                     if is_large and not self._kept.is_noted(entry.name, about.st_mtime_ns):
-                        found.append((about.st_mtime_ns, parse_object_path(entry.name), about.st_size))
+                        if (name := parse_object_path(entry.name))[2] < GATHERED:
+                            found.append((about.st_mtime_ns, name, about.st_size))
         groups: list[list[ObjectName]] = []
         room = 0
         for _, name, size in sorted(found):

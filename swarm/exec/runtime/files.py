@@ -191,7 +191,8 @@ def _write_input(index: int, given: TaskInput, place: Path, is_writable: bool) -
             return
         shutil.copyfile(given.path, place)
     else:
-        place.write_bytes(given.read())
+        with given.open() as source, place.open("wb") as target:
+            shutil.copyfileobj(source, target)
     if is_runnable:
         place.chmod(0o755)  # objects carry no mode: a program that was linked or fetched shall run
 

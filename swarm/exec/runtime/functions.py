@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import contextlib
+import functools
+import itertools
 import math
 import operator
 import os
@@ -11,7 +13,7 @@ import signal
 import sys
 import tempfile
 import traceback
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final, NoReturn
 
@@ -22,10 +24,13 @@ from swarm.exec.runtime.calls.log_levels import set_levels
 from swarm.exec.runtime.calls.work_folder import WorkFolder, WorkingCopy
 from swarm.exec.runtime.failures import MESSAGE_SIZE_MAX, AttemptFailed, failure_of, sendable
 from swarm.exec.runtime.files import InputFiles, is_plain_bytes
+from swarm.exec.runtime.group_inputs import GroupValues, Records
+from swarm.exec.runtime.indexed_output import Encoded, encode_path, encode_records, write_indexed
 from swarm.exec.runtime.progress_reporting import Teller
 from swarm.exec.runtime.resolve_result import FOLDED, TellItem, unfold
 from swarm.exec.runtime.staging import Staged
 from swarm.exec.runtime.task_data import OutputWriter, TaskInput
+from swarm.serialization.buffers import Piece
 from swarm.serialization.labels import Labelled, in_order
 from swarm.serialization.namespaces import Namespaces
 from swarm.serialization.serialize import PROTOCOL, InputId, dump_pieces, function_name, load_call
@@ -34,13 +39,16 @@ from swarm.wire.facts import Failure, Output, digest_of
 from swarm.wire.live import WARNING
 from swarm.wire.messages import (
     ENCODING_PICKLE,
+    ENCODING_RECORDS,
     ERROR_FUNCTION,
     ERROR_RESULT,
     ERROR_TASK,
     INLINE_SIZE_MAX,
 )
+from swarm.wire.slices import slices_asked
 
 _KEYS_SHOWN_MAX: Final = 8
+_SURPLUS_MAX: Final = 10_000
 _GLOBAL_OPCODE: Final = pickle.STACK_GLOBAL[0]
 _NUMBERS: Final = frozenset([int, float, bool, type(None)])
 
@@ -101,10 +109,16 @@ class PythonRunner:
             given = None if is_plain else _Arguments(inputs, loaded)
             child_processes.enter_call(loaded.namespaces if given is None else given.namespaces)
             try:
-                result = self._call(loaded.call, payload, given, name, output_count)
+                sliced = (
+                    _Sliced(name, payload, OutputWriter(self._store, stem)) if payload[-1:] < b"\2" else None
+                )
+                result = self._call(loaded.call, payload, given, name, output_count, sliced)
                 if settle is not None:
                     settle(None)
-                outputs, has_staged = self._outputs_of(result, loaded.call, name, output_count, stem)
+                if sliced is None:
+                    outputs, has_staged = self._outputs_of(result, loaded.call, name, output_count, stem)
+                else:
+                    outputs, has_staged = [result.to_wire()], sliced.has_staged
             finally:
                 if given is not None:
                     given.close()
@@ -138,7 +152,13 @@ class PythonRunner:
         return loaded
 
     def _call(
-        self, call: Callable[..., Any], payload: bytes, given: _Arguments | None, name: str, output_count: int
+        self,
+        call: Callable[..., Any],
+        payload: bytes,
+        given: _Arguments | None,
+        name: str,
+        output_count: int,
+        sliced: _Sliced | None,
     ) -> Any:
         try:
             args, kwargs = pickle.loads(payload) if given is None else given.load_all(payload)
@@ -150,9 +170,12 @@ class PythonRunner:
         try:
             result = call(*args, **kwargs)
             if type(result) in FOLDED:
-                result = unfold(result, name, self.tell_item if output_count == 1 else None)
+                result = unfold(result, name, self.tell_item if output_count == 1 and not sliced else None)
             # What is made one by one may still need the files among the arguments.
-            result = list(result) if output_count > 1 and isinstance(result, Iterator) else result
+            if sliced is not None and not self._is_forked:
+                result = sliced.write(result)
+            elif output_count > 1 and isinstance(result, Iterator):
+                result = list(result)
         except AttemptFailed:  # of a function of swarm itself, which knows whose fault it is
             raise
         except BaseException as error:  # SystemExit and KeyboardInterrupt of a task end the task only
@@ -256,6 +279,8 @@ class _Arguments:
             given = self._inputs[which]
             small = given.encoding == ENCODING_PICKLE and given.data  # a task may have thousands of these
             return pickle.loads(small) if small else given.load()
+        if len(which) == 3:
+            return GroupValues(self._inputs[which[0] : which[0] + which[1]], self._load_member)
         index, is_writable = which
         if is_writable is None and is_plain_bytes(self._inputs[index]):
             return self._inputs[index].data
@@ -266,12 +291,54 @@ class _Arguments:
             self._folder.callback(self.files.close)
         return self.files.put(index, f"{'copy' if is_writable else 'input'}-{index}", bool(is_writable))
 
+    def _load_member(self, member: TaskInput) -> object:
+        with self.namespaces:
+            return member.load()
+
     def check_unchanged(self, name: str) -> None:
         """Raise AttemptFailed when the function wrote into a file that it may only read."""
         written = "" if self.files is None else self.files.written()
         if written:
             message = f"{name!r} wrote into {written!r}, which is read-only; ask for a copy with write=True"
             raise AttemptFailed(Failure(ERROR_TASK, "", sendable(message), "", b""))
+
+
+class _Sliced:
+    """Writes the outputs of a call into one indexed object, each as soon as the function has made it."""
+
+    def __init__(self, name: str, payload: bytes, writer: OutputWriter) -> None:
+        self._name, self._writer = name, writer
+        self._count, self._is_asked_for = slices_asked(payload), payload[-1:] == b"\1"
+        self.has_staged = False
+
+    def write(self, result: object) -> Output:
+        """Return the one output; raises AttemptFailed, and what a generator of the task raises."""
+        parts = result if isinstance(result, Iterator) else _parts_of(result)
+        if parts is None:
+            raise self._miscounted(_got(result, None, ()))
+        return write_indexed(self._encoded(iter(parts)), self._writer, self._is_asked_for)
+
+    def _encoded(self, parts: Iterator[object]) -> Iterator[Encoded]:
+        count = 0
+        for part in itertools.islice(parts, self._count):
+            dump = functools.partial(_dumped, self._name, f" {count}")
+            count += 1
+            if isinstance(part, Staged):
+                self.has_staged = True
+                yield encode_path(part.existing_path())
+            elif self._is_asked_for and isinstance(part, Iterator | Records):
+                yield ENCODING_RECORDS, encode_records(iter(part), dump)
+            else:
+                yield dump(part)
+        if count < self._count:
+            raise self._miscounted(str(count))
+        if surplus := sum([1 for _ in itertools.islice(parts, _SURPLUS_MAX)]):
+            raise self._miscounted(str(count + surplus) if surplus < _SURPLUS_MAX else "far more")
+
+    def _miscounted(self, got: str) -> AttemptFailed:
+        what = "slices" if self._is_asked_for else "outputs"
+        message = f"{self._name!r} should return {self._count} {what}, got {got}"
+        return AttemptFailed(Failure(ERROR_RESULT, "", sendable(message), "", b""))
 
 
 def _keep_all(
@@ -319,11 +386,16 @@ def _got(result: object, parts: list[Any] | None, labels: tuple[str, ...]) -> st
 
 
 def _keep(name: str, which: str, value: object, index: int, writer: OutputWriter) -> Output:
+    if not isinstance(value, Staged):
+        return writer.keep_pieces(index, *_dumped(name, which, value))
     try:
-        if isinstance(value, Staged):
-            if not value.path.exists():
-                raise ValueError(f"nothing is at {str(value.path)!r}, which was staged")
-            return writer.keep_path(index, value.path)
+        return writer.keep_path(index, value.existing_path())
+    except (ValueError, OSError) as error:
+        raise _cannot_travel(name, which, value, error) from None
+
+
+def _dumped(name: str, which: str, value: object) -> tuple[int, Sequence[Piece]]:
+    try:
         pieces, encoding, _ = dump_pieces(value, f"result{which} of {name!r}")
     except AttemptFailed:
         raise
@@ -331,6 +403,10 @@ def _keep(name: str, which: str, value: object, index: int, writer: OutputWriter
         message = sendable(str(error)[:MESSAGE_SIZE_MAX])
         raise AttemptFailed(Failure(ERROR_RESULT, "SerializationError", message, "", b"")) from None
     except BaseException as error:  # MemoryError, or the user's __reduce__ went further than it may
-        prefix = f"result{which} of {name!r}, a {type(value).__name__}, cannot travel: "
-        raise AttemptFailed(failure_of(error, ERROR_RESULT, prefix)) from None
-    return writer.keep_pieces(index, encoding, pieces)
+        raise _cannot_travel(name, which, value, error) from None
+    return encoding, pieces
+
+
+def _cannot_travel(name: str, which: str, value: object, error: BaseException) -> AttemptFailed:
+    prefix = f"result{which} of {name!r}, a {type(value).__name__}, cannot travel: "
+    return AttemptFailed(failure_of(error, ERROR_RESULT, prefix))

@@ -36,6 +36,7 @@ from swarm.exec.runtime.environments import ExecutorEnvironment
 from swarm.exec.runtime.external_executors import OwnExecutors
 from swarm.exec.runtime.failures import AttemptFailed, failure_of
 from swarm.exec.runtime.functions import PythonRunner
+from swarm.exec.runtime.group_inputs import expand_groups
 from swarm.exec.runtime.leak_check import Leftovers
 from swarm.exec.runtime.preload import note_preloaded
 from swarm.exec.runtime.programs import Settle, run_program, run_script
@@ -56,6 +57,8 @@ from swarm.wire.executor_frames import (
 )
 from swarm.wire.facts import Failure
 from swarm.wire.messages import (
+    ENCODING_GROUP,
+    ENCODING_SLICES,
     ERROR_EXECUTOR_DIED,
     ERROR_NODE,
     KIND_COMPARISON,
@@ -311,9 +314,14 @@ class Runner:
     def _verified_inputs(self, frame: list[Any]) -> list[TaskInput]:
         """Return the inputs of a task; AttemptFailed when this node lists keys, and none has signed it."""
         inputs = [TaskInput(fields, self._store) for fields in frame[6]]
+        flat, count = inputs, len(inputs)
+        for given in inputs:
+            if given.encoding in (ENCODING_GROUP, ENCODING_SLICES):
+                flat, count = expand_groups(inputs)
+                break
         if self._verify is not None:
-            self._verify(frame, inputs)
-        return inputs
+            self._verify(frame, inputs[:count])
+        return flat
 
     def _begin(self, frame: list[Any]) -> None:
         """Let what is taken from now on count as the task's own."""

@@ -16,6 +16,12 @@ class Staged:
     def __init__(self, path: Path) -> None:
         self.path: Final = path
 
+    def existing_path(self) -> Path:
+        """Return the path; raises ValueError when nothing is there."""
+        if not self.path.exists():
+            raise ValueError(f"nothing is at {str(self.path)!r}, which was staged")
+        return self.path
+
     def __reduce_ex__(self, protocol: object) -> Any:
         raise TypeError(
             "a staged file cannot be inside another value: return it by itself, or give the task outputs=[…] "

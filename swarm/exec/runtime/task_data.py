@@ -7,7 +7,7 @@ import errno
 import io
 import os
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import IO, Any, NoReturn
 
@@ -20,6 +20,8 @@ from swarm.serialization.directories import pack_directory
 from swarm.serialization.serialize import load_value, load_value_file
 from swarm.wire.facts import Output, digest_of
 from swarm.wire.messages import ENCODING_BUFFERS, ENCODING_DIRECTORY, ENCODING_RAW, INLINE_SIZE_MAX
+
+_WRITE_SIZE = 1024 * 1024
 
 
 class TaskInput:
@@ -85,13 +87,14 @@ class TaskInput:
 
 
 class OutputWriter:
-    """Makes outputs of one attempt: small ones inline, others as files in the node's store."""
+    """Makes outputs of one attempt: inline up to `INLINE_SIZE_MAX` in all, others as files in the store."""
 
-    __slots__ = ("_staying", "_stem", "_store")
+    __slots__ = ("_inline_room", "_staying", "_stem", "_store")
 
     def __init__(self, store: Path, stem: str) -> None:
         self._store = store
         self._stem = stem
+        self._inline_room = INLINE_SIZE_MAX
         self._staying: set[Path] = set()
 
     def expect(self, places: Sequence[Path]) -> None:
@@ -110,7 +113,8 @@ class OutputWriter:
     def keep_pieces(self, index: int, encoding: int, pieces: Sequence[Piece]) -> Output:
         """Do what :meth:`keep` does, with bytes that lie in several places."""
         size = sum(map(len, pieces))
-        if size <= INLINE_SIZE_MAX:
+        if size <= self._inline_room:
+            self._inline_room -= size
             data = b"".join(pieces)
             return Output(digest_of(data), size, encoding, data)
         temporary = self.temporary_path(index)
@@ -121,6 +125,39 @@ class OutputWriter:
         except OSError as error:
             self._give_up(temporary, error)
         return Output(digest, size, encoding, None)
+
+    def keep_stream(self, index: int, encoding: int, pieces: Iterable[Piece], is_stored: bool) -> Output:
+        """Do what :meth:`keep` does, with bytes that are still being made; `is_stored`: never inline."""
+        from hashlib import blake2b
+
+        temporary, digest = self.temporary_path(index), blake2b(digest_size=DIGEST_SIZE)
+        gathered, size = bytearray(), 0
+
+        def write(piece: Piece | bytearray, is_last: bool = False) -> None:
+            digest.update(piece)
+            try:
+                check_room(self._store, len(piece))
+                with temporary.open("ab" if size else "wb") as file:
+                    file.write(piece)
+                if is_last:
+                    self._publish(temporary, index, digest.digest())
+            except OSError as error:  # errors of the task's own code, which makes the pieces, pass by
+                self._give_up(temporary, error)
+
+        try:
+            for piece in pieces:
+                for start in range(0, len(piece), _WRITE_SIZE):
+                    gathered += piece[start : start + _WRITE_SIZE]
+                    if len(gathered) >= _WRITE_SIZE:
+                        write(gathered)
+                        size += len(gathered)
+                        gathered.clear()
+            if not size and not is_stored:
+                return self.keep(index, encoding, bytes(gathered))
+            write(gathered, True)
+        finally:
+            temporary.unlink(missing_ok=True)
+        return Output(digest.digest(), size + len(gathered), encoding, None)
 
     def keep_path(self, index: int, path: Path) -> Output:
         """Return output number `index` made of a file, which is moved, or of a directory, which is packed.
@@ -141,7 +178,7 @@ class OutputWriter:
             check_room(self._store, folder_bytes(path))
             pack_directory(path, packed)
             size = packed.stat().st_size
-            if size <= INLINE_SIZE_MAX:
+            if size <= self._inline_room:
                 return self.keep(index, ENCODING_DIRECTORY, packed.read_bytes())
             digest = _move_with_digest(packed, packed)
             self._publish(packed, index, digest)
@@ -154,7 +191,7 @@ class OutputWriter:
     def keep_file(self, index: int, encoding: int, path: Path) -> Output:
         """Return output number `index` made of a file, which is moved."""
         size = path.stat().st_size
-        if size <= INLINE_SIZE_MAX:
+        if size <= self._inline_room:
             return self.keep(index, encoding, path.read_bytes())
         temporary = self.temporary_path(index)
         try:

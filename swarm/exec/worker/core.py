@@ -44,6 +44,7 @@ from swarm.core.timers import Timers
 from swarm.exec.worker.blocked_tasks import Beside
 from swarm.exec.worker.config import ExecConfig
 from swarm.exec.worker.dispatch import TIMER_IDLE, TIMER_STALL, TIMER_TIMEOUT, Dispatcher, reference_of
+from swarm.exec.worker.groups import Groups
 from swarm.exec.worker.invariants import check_executors, check_runs
 from swarm.exec.worker.output_buffer import PrintedRows
 from swarm.exec.worker.pause import TIMER_FROZEN, Holding
@@ -100,6 +101,7 @@ class ExecCore:
         self.spare_copies: Final = self._table.spare_copies  # for the node's store: to be called
         self.find_entry: Final = self._table.find  # likewise; what it returns is only to be read
         self.told: Final = self._table.told  # what became of `fetch_object`, for the node to take and clear
+        self.groups: Final = Groups()
         self._dispatcher: Final = Dispatcher(
             config, self._slots, self._runs, self._table, self._timers, self._effects
         )
@@ -152,6 +154,7 @@ class ExecCore:
         self._advance_clock(now)
         for name in names:
             self._table.release(name)
+            self.groups.release(name[0], name[1])
 
     def forget_job(self, job: JobId, now: float, staying: list[InputRef] | None = None) -> None:
         """Drop everything of a job: attempts, completions remembered, and objects but those `staying`."""
@@ -166,6 +169,7 @@ class ExecCore:
                 if entry.name not in digests or (entry.is_present and entry.digest != digests[entry.name]):
                     self._table.release(entry.name)
         self._ended.forget_job(job)
+        self.groups.forget_job(job)
 
     def hold_back(self, reason: str, frozen_s: float, now: float) -> None:
         """Start nothing more, or go on when the reason is ""; see `Holding.take`."""
@@ -194,8 +198,15 @@ class ExecCore:
         if self.holding.is_on() or is_full or not self._slots.could_run(width, assignment.resources):
             self._give_back(key)
             return
+        input_count = len(assignment.inputs)
+        unknown = self.groups.resolve(assignment)
+        if unknown >= 0:
+            self._table.report_lost((job, unknown, 0), self.node_id)
+            self._give_back(key)
+            return
         self._order += 1
         run = Run(self._order, assignment, width)
+        run.input_count = input_count
         self._runs.add(run)
         for index in range(len(run.names)):
             if not self._want(run, index):
@@ -388,6 +399,12 @@ class ExecCore:
                 self._drop_run(run, "its inputs may not be copied")
             else:
                 self._end(run, 0.0, None, failure_of_store(name))
+        self._settle()
+
+    def on_slices_missing(self, name: ObjectName, missing: list[ObjectName], now: float) -> None:
+        """A GatherSlices failed, because no holder gave a slice of these members."""
+        self._advance_clock(now)
+        self._table.on_slices_missing(name, missing)
         self._settle()
 
     def put_object(self, name: ObjectName, output: Output, now: float) -> None:

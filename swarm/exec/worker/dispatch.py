@@ -508,7 +508,8 @@ class Dispatcher:
         for index in range(first, len(run.names)):
             value = self._input_value(run, index)
             inputs.append(value)
-            digests.append(value.digest)
+            if len(digests) < run.input_count:
+                digests.append(value.digest)
         run.digests = digests
         saved = run.checkpoint
         if not executor.outbox:

@@ -66,6 +66,7 @@ class Run:
     Attributes:
         order: number by arrival, >= 1; unique while the node lives, and the run's name in the object table.
         names: the objects it needs: the function first when there is one, then the inputs.
+        input_count: of the inputs, those that the leader named; members of groups follow.
         width: slots it occupies, 0 for a task that asks for no cpu.
         environment: which executors can run it: those with the environment of its assignment; for a task that
             asks for resources, or is a process, a fresh one, which nobody else uses.
@@ -93,6 +94,7 @@ class Run:
         "fetch_began",
         "fetch_ended",
         "handle",
+        "input_count",
         "is_alone",
         "is_process",
         "missing_count",
@@ -121,6 +123,7 @@ class Run:
         for ref in assignment.inputs:
             names.append((job, ref.task, ref.output))
         self.names: Final = names
+        self.input_count = len(assignment.inputs)
         self.state = RunState.WAITING
         self.missing_count = 0
         self.handle = 0

@@ -7,7 +7,7 @@ import json
 import os
 import socket
 import time
-from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping, Sequence
 from contextlib import asynccontextmanager
 from hashlib import blake2b
 from pathlib import Path
@@ -397,6 +397,29 @@ class ObjectClient:
         }
         self._counts["fetched"] += len(found)
         return found
+
+    async def get_chunks(
+        self,
+        node: NodeId,
+        addresses: Sequence[Address],
+        target: str,
+        headers: Headers,
+        take: Callable[[bytes], Awaitable[None]],
+    ) -> None:
+        """Hand `take` the body of an answer in pieces of about `WRITE_SIZE`; raises as :meth:`get_json`."""
+        async with self._request(node, addresses, b"GET", target, headers) as http:
+            if (await self._response(http)).status_code != 200:
+                raise ConnectionLost(f"the node answers: {message_in_untrusted(await self._body(http))}")
+            gathered, pace = bytearray(), Pace(limit_on(http.stream, self.rates.down))
+            while isinstance(event := await self._event(http), h11.Data):
+                gathered += event.data
+                note_bytes(self._counts, "bytes_in", len(event.data), http.stream)
+                pace.note(len(event.data))
+                await pace.wait(0)
+                if len(gathered) >= WRITE_SIZE:
+                    await take(bytes(gathered))
+                    gathered.clear()
+        await take(bytes(gathered))
 
     async def get_json(
         self, node: NodeId, addresses: Sequence[Address], target: str, size_max: int, wait_s: float = 0.0

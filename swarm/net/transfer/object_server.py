@@ -4,7 +4,8 @@
 several blocks (`swarm.net.transfer.block_sender`); ``PUT`` of the same with a length and ``X-Swarm-Encoding:
 0|1|2|3``; ``GET /health``; and ``GET`` of what the daemon answers, such as ``/services/<name>``. Answers that
 are no object are JSON, refusals with a "message". Files are read and written in worker threads, a piece at a
-time. Objects of medium size also travel together (`swarm.net.transfer.batches`).
+time. Objects of medium size also travel together (`swarm.net.transfer.batches`), and so do slices of
+indexed objects (`swarm.net.transfer.slices`).
 """
 
 from __future__ import annotations
@@ -35,7 +36,7 @@ from swarm.net.streams.bulk import FilePiece
 from swarm.net.streams.http_stream import HttpStream, is_same_host, limit_on, note_bytes
 from swarm.net.streams.rates import Pace, RateLimit, Rates
 from swarm.net.streams.tls import TlsStream
-from swarm.net.transfer import batches, local_batches
+from swarm.net.transfer import batches, local_batches, slices
 from swarm.net.transfer.block_fetch import (
     HEADER_OTHERS,
     HEADER_RATE,
@@ -203,6 +204,9 @@ class ObjectServer:
         if path == batches.BATCH_PATH and request.method in batched:
             await batched[request.method](http, dict(request.headers))
             return
+        if path.startswith(slices.SLICES_PATH) and request.method == b"GET":
+            await self._get_slices(http, rest, dict(request.headers))
+            return
         if not path.startswith(_PREFIX):
             raise _Refused(404, f"there is nothing at {path[:100]}", "not_found")
         try:
@@ -250,6 +254,25 @@ class ObjectServer:
         told = [(batches.HEADER_SIZES, sizes), (b"content-length", b"%d" % size)]
         piece = FilePiece(body, 0, size, STALL_TIMEOUT_S, limit_on(http.stream, self._rates.up))
         await self._send_range(http, h11.Response(status_code=200, headers=told), piece)
+
+    async def _get_slices(self, http: HttpStream, number: str, headers: dict[bytes, bytes]) -> None:
+        self._counts["gets"] += 1
+        self._check_open(http)
+        try:
+            position, wanted = slices.request_untrusted(number, headers.get(batches.HEADER_OBJECTS, b""))
+        except ValueError as error:
+            raise _Refused(400, str(error)[:200], "bad_requests") from None
+        pace = Pace(limit_on(http.stream, self._rates.up))
+
+        async def send(chunk: bytes) -> None:
+            await http.send_body(chunk, pace, STALL_TIMEOUT_S)
+            note_bytes(self._counts, "bytes_out", len(chunk), http.stream)
+
+        with trio.fail_after(STALL_TIMEOUT_S):
+            await http.send(h11.Response(status_code=200, headers=[]))
+        await slices.read_slices(self._store, wanted, position, send)
+        with trio.fail_after(STALL_TIMEOUT_S):
+            await http.send(h11.EndOfMessage())
 
     async def _put_batch(self, http: HttpStream, headers: dict[bytes, bytes]) -> None:
         self._counts["puts"] += 1

@@ -22,7 +22,7 @@ from swarm.scheduler.jobs.task_pages import KEPT, selector
 from swarm.scheduler.jobs.task_states import DONE, FAILED, Task
 from swarm.wire.checkpoint import NO_PART, Checkpoint, Scope, Settled
 from swarm.wire.facts import Completion
-from swarm.wire.messages import KIND_DATA
+from swarm.wire.messages import KIND_DATA, KIND_GROUP
 
 TASK_BYTES: Final = 2000
 """What a task takes in the memory of a leader besides its payload and its outputs, about."""
@@ -74,7 +74,7 @@ class _Plan:
                 continue
             self.open[task.index] = True
             stack.extend([self._tasks[index] for index in producers_of(task) if index not in self.needed])
-            if task.spec.kind != KIND_DATA:
+            if task.spec.kind not in (KIND_DATA, KIND_GROUP):
                 self._taint(task, stack)
 
     def _taint(self, task: Task, again: list[Task]) -> None:
@@ -91,6 +91,8 @@ class _Plan:
     def _can_settle(self, task: Task) -> bool:
         if task.is_settled:
             return True
+        if task.spec.kind == KIND_GROUP:
+            return False
         if task.state == FAILED or task.has_data():
             return self._level >= _SMALL
         return self._level == _ALL and _is_result(task) and not task.is_released and is_available(task)
@@ -196,7 +198,7 @@ def _checkpoint_of(job: Job, plan: _Plan) -> Checkpoint:
 
 
 def _is_result(task: Task) -> bool:
-    return task.state == DONE and task.spec.kind != KIND_DATA
+    return task.state == DONE and task.spec.kind not in (KIND_DATA, KIND_GROUP)
 
 
 def _outcome_of(task: Task) -> Completion:

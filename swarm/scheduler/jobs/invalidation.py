@@ -19,7 +19,8 @@ def outdate_descendants(job: Job, task: Task) -> None:
     """Stop what runs downstream of a task whose outputs were replaced, and lose what is done there."""
     if job.verdict:
         return
-    descendants = descendants_of(job.tasks, task)
+    # A group that is in use follows its members by itself.
+    descendants = [other for other in descendants_of(job.tasks, task) if other.index not in job.groups]
     for other in descendants:
         job.take_back(other)
         other.is_outdated = True

@@ -5,7 +5,7 @@ states and their changes are drawn in `task_states`. Invariants, checked by `inv
 
 J1 A task's `waiting_count` is the number of its producers that are not DONE, or are still in `backlog`.
 J2 READY means `waiting_count` is 0; a READY task is in its heap, unless it is suspended, delayed or planned.
-J3 `consumers_left` is the number of a task's dependents that are not final.
+J3 `consumers_left` is the number of a task's dependents that are not final, or are groups that hold it.
 J4 A DONE task has outputs, unless released; a success counts only while its inputs' digests equal the
    winners' (promise P3; `outdated` sees to that when a winner is replaced).
 J5 The counters of the job equal a recount.
@@ -33,6 +33,7 @@ from swarm.scheduler.jobs.ranking import (
 from swarm.scheduler.jobs.task_graph import (
     dependency_failure,
     expected_inputs_digest,
+    forget_bytes,
     is_available,
     missing_output,
     producers_of,
@@ -45,7 +46,7 @@ from swarm.scheduler.records.job_facts import Holding
 from swarm.wire.checkpoint import Checkpoint, Scope
 from swarm.wire.facts import Completion, Failure, Output
 from swarm.wire.job_part import JobPart, TaskOptions, TaskSpec, data_output_untrusted
-from swarm.wire.messages import ERROR_CANCELLED, KIND_DATA
+from swarm.wire.messages import ENCODING_GROUP, ERROR_CANCELLED, KIND_DATA, KIND_GROUP
 
 VERDICT_DONE: Final = "done"
 VERDICT_FAILED: Final = "failed"
@@ -83,6 +84,7 @@ class Job:
         sweep_from: where the search for outputs that nobody needs any more goes on, -1 when it is over.
         slots: of the mesh, as of the last pass in which the job had ready tasks to spare.
         retry_plan: see `resubmit`.
+        groups: the tasks that are groups (see `groups`) -> bytes that a reader lacks, by node, once asked.
         task_count, work_count: how many it has had, and how many of those are not data.
         meta: that of its first part.
         scope, checkpoint_part: of the checkpoint that was applied last, and the number of its part.
@@ -145,6 +147,9 @@ class Job:
         self.slice_tasks, self.sweep_from, self.slots = slice_tasks, -1, 1.0
         self.backlog: list[Fanout] = []
         self.retry_plan: object = None
+        self.groups: dict[int, dict[NodeId, int]] = {}
+        self._ready_groups: list[Task] = []
+        self._is_linking = False
         self.task_count, self.work_count, self.depth = 0, 0, 0
         self.meta: dict[str, object] = {}
         self.scope: Scope | None = None
@@ -245,8 +250,10 @@ class Job:
                 self.tasks.pack(task)
 
     def _is_crowded(self) -> bool:
-        unfinished = len(self.tasks) - self.done - self.failed - self.cancelled
-        return unfinished - self.tasks.packed_unfinished > self.unpacked_max
+        return self._unfinished() - self.tasks.packed_unfinished > self.unpacked_max
+
+    def _unfinished(self) -> int:
+        return len(self.tasks) - len(self.groups) - self.done - self.failed - self.cancelled
 
     def pack_finished(self) -> None:
         """Pack the tasks that ended a while ago; to be called between steps."""
@@ -265,13 +272,18 @@ class Job:
             self._link(task)
         if not self.is_in_order:
             rank_new_tasks(self.tasks, tasks, estimates)
+        self._is_linking = True
         for task in tasks:
             self._activate(task)
+        self._is_linking = False
+        self._finish_groups()
 
     def _link(self, task: Task) -> None:
         self.tasks.put(task)
         task.klass = self._class_of(task.spec.options)
-        consumes = 0 if task.is_final() else 1
+        if task.spec.kind == KIND_GROUP:
+            self.groups[task.index] = {}
+        consumes = 1 if task.is_consuming() else 0
         for producer in producers_of(task):
             source = self.tasks.get(producer) or self._stand_in(producer)
             source.dependents.append(task.index)
@@ -290,12 +302,14 @@ class Job:
         """Compute edges, counters and heaps anew, after a checkpoint has removed and settled tasks."""
         tasks = self.tasks.values()
         self._rebuild_table(tasks)
-        self.classes, self.ready, self.checkpointed = {}, [], []
+        self.classes, self.ready, self.checkpointed, self.groups = {}, [], [], {}
         self.backlog = [fanout for fanout in self.backlog if fanout.failure is not None]
         self.done, self.failed, self.cancelled, self.data, self.ready_count = 0, 0, 0, 0, 0
         self.attempts, self.has_brought, self.details = self.forgotten[2], False, FailureDetails()
         for task in tasks:
             task.dependents, task.consumers_left = array("I"), 0
+            if task.spec.kind == KIND_GROUP and task.is_consuming():  # the checkpoint may have other winners
+                task.state, task.outputs, task.copies = WAITING, None, {}
             self._link(task)
             task.waiting_count = len([one for one in producers_of(task) if self.tasks[one].state != DONE])
             self._count(task)
@@ -308,10 +322,13 @@ class Job:
         self.lacking = {index: data for index, data in self.lacking.items() if self.may_run(index)}
         self.suspended_tasks = {index: True for index in self.suspended_tasks if self.may_run(index)}
         self.gathered = {options: True for options in self.gathered if options in self.classes}
+        self._finish_groups()
         for task in tasks:
             self.release_if_idle(task)
 
     def _count(self, task: Task) -> None:
+        if task.spec.kind == KIND_GROUP:
+            return
         self.attempts += task.attempts
         self.done += 1 if task.state == DONE else 0
         self.failed += 1 if task.state == FAILED else 0
@@ -378,8 +395,8 @@ class Job:
             source = self.tasks[producer]
             if source.state != DONE:
                 task.waiting_count += 1
-            if source.state in (FAILED, CANCELLED):
-                broken = source
+            if source.state in (FAILED, CANCELLED) or (task.is_data and producer in self.groups):
+                broken = source  # groups do not nest
         is_over = self.verdict != "" and not self.is_reloaded
         if self.is_cancelled or is_over or (self.fails_whole and self.failed > 0):
             self._end(task, CANCELLED, None)
@@ -467,6 +484,26 @@ class Job:
         self.tasks.finished.append(task.index)
         if task.is_kept:
             self.updates.append(completion)
+        self._tell_dependents(task)
+        for producer in producers_of(task):
+            self._consume(self.tasks[producer])
+        self.release_if_idle(task)
+        self._finish_groups()
+
+    def _finish_groups(self) -> None:
+        """Let the READY groups be DONE. That waits while tasks are added, whose counts are not made yet."""
+        while self._ready_groups and not self._is_linking:
+            group = self._ready_groups.pop()
+            digest = expected_inputs_digest(self.tasks, group) if group.state == READY else None
+            if digest is not None:
+                group.state, group.is_released, group.lost = DONE, False, None
+                group.outputs = [Output(digest, 0, ENCODING_GROUP, b"")] * group.spec.output_count
+                self.groups[group.index] = {}
+                self.ready_count -= 1
+                self._tell_dependents(group)
+                self.release_if_idle(group)
+
+    def _tell_dependents(self, task: Task) -> None:
         if len(task.dependents) > self.slice_tasks:
             self.backlog.append(Fanout(task, None))
         else:
@@ -474,9 +511,6 @@ class Job:
                 self._unblock(index)
         if self.backlog and self.early:  # counts of inputs are behind
             self._hopeful.extend([index for index in task.dependents if index in self.early])
-        for producer in producers_of(task):
-            self._consume(self.tasks[producer])
-        self.release_if_idle(task)
 
     def _leave_heap(self, task: Task) -> None:
         """Count a task that was READY no more. Stale entries go early, lest one pop skip a million."""
@@ -526,6 +560,7 @@ class Job:
                 elif not self.is_final_task(index):
                     self._end(self.tasks[index], FAILED, fanout.failure)
                     self.backlog.append(Fanout(self.tasks[index], fanout.failure))
+        self._finish_groups()
 
     def cancel(self, reason: str) -> None:
         """Cancel every task that is not final yet."""
@@ -537,6 +572,10 @@ class Job:
     def _cancel_rest(self) -> None:
         """Cancel all that is not final, without unpacking: a million tasks would take longer than a lease."""
         self.tasks.cancel_packed()
+        for index in self.groups:
+            if self.tasks[index].state == DONE:
+                self.tasks[index].is_released = True
+                forget_bytes(self.tasks[index])
         for task in self.tasks.unpacked():
             if not task.is_final():
                 self._stop_all(task)
@@ -545,7 +584,7 @@ class Job:
             if task.consumers_left:
                 task.consumers_left = 0
                 self.release_if_idle(task)
-        self.cancelled, self.ready_count = len(self.tasks) - self.done - self.failed, 0
+        self.cancelled, self.ready_count = self.cancelled + self._unfinished(), 0
         self.ready, self.sweep_from = [[] for _ in self.ready], 0
 
     def _end(self, task: Task, state: int, failure: Failure | None) -> None:
@@ -557,10 +596,10 @@ class Job:
         task.ahead = False
         task.failure = failure
         self.changed = True
-        if state == FAILED:
+        if state == FAILED and task.spec.kind != KIND_GROUP:
             self.failed += 1
             self.updates.append(told_failure(task))
-        else:
+        elif task.spec.kind != KIND_GROUP:
             self.cancelled += 1
         for producer in producers_of(task):
             self._consume(self.tasks[producer])
@@ -640,7 +679,10 @@ class Job:
     def _make_ready(self, task: Task) -> None:
         task.state = READY
         self.ready_count += 1
-        heapq.heappush(self.ready[task.klass], self._keys.of(task))
+        if task.spec.kind == KIND_GROUP:
+            self._ready_groups.append(task)
+        else:
+            heapq.heappush(self.ready[task.klass], self._keys.of(task))
 
     def push_back(self, task: Task) -> None:
         """Put a task that was popped but not placed into its heap again, if it is still READY."""
@@ -669,18 +711,18 @@ class Job:
             lost = stack.pop()
             if lost.state != DONE or lost.spec.kind == KIND_DATA:
                 continue
+            consumes = 0 if lost.is_consuming() else 1
             lost.state = WAITING
             lost.lose_outputs()
             lost.holders = {}
             lost.copies = {}
-            self.done -= 1
+            self.done -= 0 if lost.spec.kind == KIND_GROUP else 1
             self.changed = True
-            for index in lost.dependents:
-                self.ready_count -= 1 if self.tasks.block(index) else 0
+            self._block_dependents(lost, stack)
             broken: Task | None = None
             for producer in producers_of(lost):
                 source = self.tasks[producer]
-                source.consumers_left += 1
+                source.consumers_left += consumes
                 source.is_released = False  # what nobody has been told to drop yet is still there
                 if source.state == DONE and not is_available(source):
                     stack.append(source)
@@ -692,6 +734,14 @@ class Job:
                 self._make_ready(lost)
         for lost, needed in hopeless:
             self.fail(lost, dependency_failure(needed))
+        self._finish_groups()
+
+    def _block_dependents(self, task: Task, lost: list[Task]) -> None:
+        """Let the dependents of a task wait for it again, and add to `lost` the groups that hold it."""
+        for index in task.dependents:
+            self.ready_count -= 1 if self.tasks.block(index) else 0
+            if index in self.groups and self.tasks[index].is_consuming():
+                lost.append(self.tasks[index])
 
     def drop_holder(self, node: NodeId) -> None:
         """Take that a node has no objects of this job any more; revive what is needed and lost."""
@@ -729,7 +779,13 @@ class Job:
         if task.state == DONE and not (task.is_released or is_unique or self._is_needed(task)):
             task.is_released = True
             self.released.append(task.index)
-            if not task.has_data():  # it could not be packed before
+            if task.spec.kind == KIND_GROUP and task.is_consuming():
+                described = task.copies
+                forget_bytes(task)
+                task.copies = described
+                for producer in producers_of(task):
+                    self._consume(self.tasks[producer])
+            elif not task.has_data():  # it could not be packed before
                 self.tasks.finished.append(task.index)
 
     def _is_needed(self, task: Task) -> bool:
@@ -767,4 +823,4 @@ class Job:
     def is_complete(self) -> bool:
         """Return whether all parts are here and every task is final."""
         has_ended = self.has_all_parts() or self.is_cancelled or (self.fails_whole and self.failed > 0)
-        return has_ended and self.done + self.failed + self.cancelled == len(self.tasks)
+        return has_ended and not self._unfinished()

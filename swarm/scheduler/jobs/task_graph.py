@@ -9,7 +9,7 @@ from swarm.scheduler.jobs.task_states import CANCELLED, DONE, FAILED, Task
 from swarm.scheduler.jobs.task_table import TaskTable
 from swarm.wire.facts import Completion, Failure, Output, digest_of_inputs
 from swarm.wire.job_part import JobPart
-from swarm.wire.messages import ERROR_CANCELLED, ERROR_DEPENDENCY, ERROR_DEPENDENCY_CANCELLED
+from swarm.wire.messages import ERROR_CANCELLED, ERROR_DEPENDENCY, ERROR_DEPENDENCY_CANCELLED, KIND_GROUP
 
 PASSED_ON_BYTES_MAX: Final = 4096
 """An exception up to this size is also raised for every task that needed the failed one."""
@@ -64,6 +64,8 @@ def is_available(task: Task) -> bool:
 
 def dependency_failure(needed: Task) -> Failure:
     """Return the failure of a task that needs one which has failed or was cancelled."""
+    if needed.spec.kind == KIND_GROUP and needed.failure is not None:
+        return needed.failure  # it names the member
     cause = ERROR_DEPENDENCY if needed.failure is None else needed.failure.kind
     kind, fate = ERROR_DEPENDENCY, "failed"
     if needed.state == CANCELLED or cause in (ERROR_CANCELLED, ERROR_DEPENDENCY_CANCELLED):

@@ -16,7 +16,7 @@ from swarm.scheduler.jobs.task_states import CANCELLED, DONE, FAILED, READY, WAI
 from swarm.wire.codec import pack, unpack_untrusted
 from swarm.wire.facts import Failure, Output
 from swarm.wire.job_part import TaskSpec
-from swarm.wire.messages import KIND_PROGRAM, KIND_SCRIPT
+from swarm.wire.messages import KIND_GROUP, KIND_PROGRAM, KIND_SCRIPT
 
 PAGE_BITS: Final = 8
 PAGE_MASK: Final = 255
@@ -67,6 +67,8 @@ def inline_bytes(task: Task) -> int:
 def is_packable(task: Task) -> bool:
     """Return whether a page can hold all that is known of a task, and no store holds its outputs."""
     if len(task.dependents) > EDGES_MAX or len(task.spec.inputs) > 2 * EDGES_MAX or task.is_settled:
+        return False
+    if task.spec.kind == KIND_GROUP:
         return False
     if task.outputs is not None:
         is_stored = not task.has_data() and (len(task.holders) > 0 or not task.is_released)

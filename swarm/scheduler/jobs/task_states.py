@@ -20,7 +20,7 @@ from swarm.core.ids import NODE_ID_SIZE, NodeId
 from swarm.scheduler.jobs.tally import Tally
 from swarm.wire.facts import Completion, Failure, Output
 from swarm.wire.job_part import TaskSpec
-from swarm.wire.messages import KIND_DATA, KIND_SCRIPT
+from swarm.wire.messages import KIND_DATA, KIND_GROUP, KIND_SCRIPT
 
 WAITING: Final = 0
 READY: Final = 1
@@ -46,13 +46,13 @@ class Task:
         spec: what the client submitted.
         number: what people call it: counts the job's tasks that are not data, from 0.
         part: the number of the part that describes it, or with which its large outputs were brought.
-        is_data: whether the client submitted it as data, so that it is neither counted nor listed.
+        is_data: whether the client submitted it as data or as a group: it is neither counted nor listed.
         is_settled: whether a checkpoint holds its outcome; from then on its `spec` is that of data.
         klass: index of its options among the job's.
         state: one of the states above.
         waiting_count: inputs (with multiplicity one per producing task) that are not DONE.
         dependents: tasks that use an output of this one, in order of submission.
-        consumers_left: dependents that are not DONE, FAILED or CANCELLED.
+        consumers_left: dependents of which `is_consuming` holds.
         rank: upward rank in seconds: the longest estimated path from here to the job's end.
         urgency: what counts in place of the rank, if higher, because its chain was begun; see `ranking`.
         is_raised: whether `ranking` has it among those whose ranks it is about to raise.
@@ -96,7 +96,7 @@ class Task:
         self.index: Final = index
         self.spec: Final = spec
         self.number, self.part = -1, 0
-        self.is_data, self.is_settled = spec.kind == KIND_DATA, False
+        self.is_data, self.is_settled = spec.kind == KIND_DATA or spec.kind == KIND_GROUP, False
         self.klass = 0
         self.state = WAITING
         self.waiting_count = 0
@@ -140,6 +140,10 @@ class Task:
     def priority(self) -> float:
         """Return what orders ready tasks, the highest first."""
         return self.rank if self.rank >= self.urgency else self.urgency
+
+    def is_consuming(self) -> bool:
+        """Return whether it needs its inputs: it is not final, or is a group that holds its members."""
+        return self.state < DONE or (self.spec.kind == KIND_GROUP and self.has_data())
 
     def runs_max(self) -> int:
         """Return how many attempts may be under way at once. Two of a script would share its sessions."""

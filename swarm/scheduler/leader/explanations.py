@@ -76,6 +76,8 @@ class Explainer:
         """Return the first input of a task that is not done, and how many others are not."""
         for index in producers_of(task):
             source = self._job.tasks[index]
+            if source.state != DONE and index in self._job.groups:
+                return self._awaited(source)
             if source.state != DONE:
                 more = f" and {task.waiting_count - 1} more" if task.waiting_count > 1 else ""
                 return f"{self._label(source)}{more}"

@@ -47,7 +47,7 @@ def check_job(job: Job) -> None:
             untold[index] = untold.get(index, 0) + (1 if fanout.failure is None else 0)
     for task in job.tasks.scan():
         attempts += task.attempts
-        counts[task.state] += 1
+        counts[task.state] += 0 if task.index in job.groups else 1
         running += 1 if task.running else 0
         _check_task(job, task, untold.get(task.index, 0))
     assert counts[DONE] == job.done, f"J5: {counts[DONE]} done, counted {job.done}"
@@ -69,9 +69,17 @@ def _check_task(job: Job, task: Task, waiting: int) -> None:
         assert waiting == 0, f"J2: task {task.index} is ready and waits"
     if task.state == WAITING:
         assert waiting > 0, f"J2: task {task.index} waits for nothing"
+    if task.index in job.groups and task.state == DONE and task.is_consuming():
+        assert not any([job.tasks.state_of(one) != DONE for one in producers_of(task)]), (
+            f"J4: group {task.index} holds a member that is not done"
+        )
     left = 0
     for dependent in task.dependents:
-        if job.tasks.state_of(dependent) < DONE:
+        if (
+            job.tasks[dependent].is_consuming()
+            if dependent in job.groups
+            else job.tasks.state_of(dependent) < DONE
+        ):
             left += 1
     assert left == task.consumers_left, (
         f"J3: task {task.index} has {left} consumers, counted {task.consumers_left}"

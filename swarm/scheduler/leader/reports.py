@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from swarm.core.ids import JOB_ID_SIZE, NODE_ID_SIZE, AttemptKey, JobId, NodeId
+from swarm.scheduler.jobs.groups import readers_of
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_states import Task
 from swarm.scheduler.leader.subscriptions import Watches
@@ -165,6 +166,7 @@ def take_lost(
     """
     touched: list[tuple[Job, int]] = []
     waiting: dict[AttemptKey, bool] = {}
+    groups: dict[tuple[JobId, int], bool] = {}
     for row in rows:
         entry = Body([row]).take_body()
         job = jobs.get(entry.take_id(JOB_ID_SIZE))
@@ -183,7 +185,7 @@ def take_lost(
         is_remade = not job.verdict and not job.is_safekeeping and task.spec.kind != KIND_DATA
         if (is_remade or holder == sender) and task.drop_node(holder):
             job.revive_if_lost(task)
-        for number in task.dependents:
+        for number in _readers_once(job, task, groups):
             dependent = job.tasks[number]
             for attempt, node in dependent.running.items():
                 if node == sender:
@@ -193,13 +195,28 @@ def take_lost(
     return touched
 
 
+def _readers_once(job: Job, task: Task, groups: dict[tuple[JobId, int], bool]) -> list[int]:
+    """Return who reads a lost task, but not through `groups`; add its groups there, to be described anew."""
+    found: list[int] = []
+    for index in task.dependents:
+        if index not in job.groups:
+            found.append(index)
+        elif (job.job, index) not in groups:
+            groups[(job.job, index)] = True
+            job.tasks[index].copies = {}
+            found.extend(job.tasks[index].dependents)
+    return found
+
+
 def _is_only_ahead(
     job: Job, task: Task, output: int, dispatcher: Dispatcher, node: NodeId, now: float
 ) -> bool:
     """End a transfer that failed; return whether it was ordered ahead, and no attempt there waits for it."""
     transfers, name = dispatcher.planner.transfers, (job.job, task.index, output)
     is_ahead = transfers.end(node, name, False, now) is not None
-    return is_ahead and not any([node in job.tasks[index].running.values() for index in task.dependents])
+    return is_ahead and not any(
+        [node in job.tasks[index].running.values() for index in readers_of(job, task)]
+    )
 
 
 def take_output(jobs: dict[JobId, Job], watches: Watches, sender: NodeId, body: Body) -> None:

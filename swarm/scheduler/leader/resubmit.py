@@ -61,7 +61,7 @@ class _Plan:
             if task.state == DONE and not self._is_lost(job, task, records):
                 continue
             self.marks[task.index] |= _RUNS
-            self.runs += 1
+            self.runs += 0 if task.is_data else 1
             self.lost = spec.name if spec.kind == KIND_DATA else self.lost
             if spec.function >= 0:
                 self.marks[spec.function] |= _NEEDED
@@ -83,7 +83,7 @@ class _Plan:
         for number in range(task.spec.output_count):
             is_needed = self.is_needed(task.index, number)
             is_wanted = is_needed or (task.is_kept and task.spec.kind != KIND_DATA)
-            if is_wanted and _available(job, task, number, records) is None:
+            if is_wanted and (task.index in job.groups or _available(job, task, number, records) is None):
                 return True
             if is_needed and number and not self.may_split:
                 return True

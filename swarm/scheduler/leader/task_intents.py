@@ -17,6 +17,7 @@ from __future__ import annotations
 from typing import Final
 
 from swarm.core.ids import NODE_ID_SIZE, short
+from swarm.scheduler.jobs.groups import has_readers_left
 from swarm.scheduler.jobs.job import VERDICT_DONE, VERDICT_FAILED, VERDICTS, Job
 from swarm.scheduler.jobs.task_states import READY, STATE_NAMES, Task
 from swarm.scheduler.leader.suspension import GOES_ON, MODE_COUNT, STANDS_STILL, mode_asked, next_value
@@ -65,7 +66,7 @@ def intend_for_task(job: Job, task: Task, op: str, args: dict[str, object], reco
 
 def is_needed(job: Job, task: Task) -> bool:
     """Return whether a task must go on although its future was cancelled: the job would suffer else."""
-    return task.consumers_left > 0 or task.lost is not None or job.fails_whole or not job.is_session
+    return has_readers_left(job, task) or task.lost is not None or job.fails_whole or not job.is_session
 
 
 def cancellation_of(task: Task) -> Completion:

@@ -10,6 +10,7 @@ from __future__ import annotations
 from typing import Final
 
 from swarm.core.ids import NodeId
+from swarm.scheduler.jobs.groups import leaf_inputs
 from swarm.scheduler.jobs.history import RUN
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_table import ANY
@@ -66,7 +67,7 @@ def _tasks_from(job: Job, first: int) -> tuple[list[object], int]:
     for task in job.tasks.read(job.tasks.find(ANY, first, TASKS_PAGE + 1)):
         if room <= 0:
             return (rows, task.index)
-        producers = task.spec.inputs[::2]
+        producers = leaf_inputs(job, task)[::2]
         if not task.is_data:
             rows.append([task.index, task.spec.name, task.number, producers])
         room -= 1 + len(producers) // 16

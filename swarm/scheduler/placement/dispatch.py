@@ -20,6 +20,7 @@ from swarm.scheduler.jobs.tally import Vote
 from swarm.scheduler.jobs.task_graph import give_up_outputs
 from swarm.scheduler.jobs.task_states import ASSIGNED, READY, Task
 from swarm.scheduler.placement.decisions import WHY_EARLIEST, WHY_FOLLOWS, WHY_ONLY_FIT
+from swarm.scheduler.placement.group_orders import describe_groups
 from swarm.scheduler.placement.nesting import Nesting
 from swarm.scheduler.placement.node_choice import (
     choose_ahead,
@@ -366,6 +367,7 @@ class Dispatcher:
         # The runs of a quorum must be independent, or one faulty node would spoil them all.
         may_resume = job.job in self.checkpoints and spec.options.validation is None
         saved = self.checkpoints[job.job].get(task.index) if may_resume else None
+        self._describe_groups(job, task, worker.node)
         order = make_assignment(job, task, attempt, worker.node, is_lent, saved)
         row = order.to_wire()
         if _carries_data(order) and weight_of(row) > BYTES_MAX:
@@ -381,9 +383,15 @@ class Dispatcher:
         worker.give(
             (job.job, task.index, attempt), task.spec.options, self._config.overhead_s, True, self.now
         )
+        if task.spec.options.environment:  # it gets the inputs of the task too
+            self._describe_groups(job, task, worker.node)
         order = make_comparison(job, task, attempt, worker.node, votes)
         self._assign.setdefault(worker.node, []).append(order.to_wire())
         return attempt
+
+    def _describe_groups(self, job: Job, task: Task, node: NodeId) -> None:
+        if job.groups and (rows := describe_groups(job, task, node)):
+            self._bring.setdefault(node, []).extend(rows)
 
     def _run_ahead(self, job: Job, task: Task, worker: Worker) -> None:
         # What is made again may come out otherwise, and must not meet what was built on it before. Where

@@ -12,12 +12,14 @@ from swarm.core.ids import NodeId
 from swarm.core.resources import PROCESSES_MAX
 from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.jobs.estimates import Estimates
+from swarm.scheduler.jobs.groups import leaf_inputs
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_graph import is_available, producers_of
 from swarm.scheduler.jobs.task_states import ASSIGNED, DONE, READY, WAITING, Task
+from swarm.scheduler.placement.group_orders import missing_group_bytes
 from swarm.scheduler.placement.workers import Worker
 from swarm.wire.job_part import TaskOptions
-from swarm.wire.messages import KIND_DATA, KIND_PROCESS
+from swarm.wire.messages import KIND_DATA, KIND_GROUP, KIND_PROCESS
 from swarm.wire.orders import Assignment, InputRef
 from swarm.wire.task_checkpoints import TaskCheckpoint
 
@@ -249,7 +251,7 @@ def is_within_reach(job: Job, task: Task, worker: Worker, now: float) -> bool:
 def _out_of_reach(job: Job, task: Task, worker: Worker, now: float) -> list[Task]:
     """Return the inputs of a task that a node does not get, as far as is known."""
     found: list[Task] = []
-    inputs = task.spec.inputs
+    inputs = leaf_inputs(job, task)
     if task.spec.function >= 0:
         inputs = [*inputs, task.spec.function, 0]
     for position in range(0, len(inputs), 2):
@@ -278,6 +280,10 @@ def lacking_data(job: Job, task: Task) -> int:
         source = job.tasks[index]
         if source.spec.kind == KIND_DATA and not is_available(source):
             return index
+        if source.spec.kind == KIND_GROUP and not source.copies:  # a loss clears them
+            lacking = lacking_data(job, source)
+            if lacking >= 0:
+                return lacking
     return -1
 
 
@@ -298,7 +304,9 @@ def missing_bytes(job: Job, task: Task, node: NodeId) -> int:
     for position in range(0, len(inputs), 2):
         source = job.tasks[inputs[position]]
         output = inputs[position + 1]
-        if source.outputs is not None and not source.is_at(node, output):
+        if source.spec.kind == KIND_GROUP:
+            total += missing_group_bytes(job, source, node)
+        elif source.outputs is not None and not source.is_at(node, output):
             if output < len(source.outputs):
                 total += source.outputs[output].size
     return total
@@ -313,7 +321,7 @@ def choose_ahead(job: Job, task: Task, worker: Worker, config: SchedulerConfig) 
     best: Task | None = None
     for index in task.dependents:
         if job.tasks.state_of(index) == WAITING and (best is None or job.tasks.rank_of(index) > best.rank):
-            best = best if index in job.suspended_tasks else job.tasks[index]
+            best = best if index in job.suspended_tasks or index in job.groups else job.tasks[index]
     # What waits for more tasks than are running waits for one that is not being made anywhere; to look at all
     # inputs for that, each time that one of them is given out, would take minutes when there are 100,000.
     if best is None or best.waiting_count > job.running or worker.why_unfit(best.spec.options):
@@ -391,7 +399,7 @@ def _refer(source: Task, output: int, node: NodeId) -> InputRef:
     if source.state != DONE or source.outputs is None:
         return InputRef(source.index, output, None, 0, 0, None, [])
     made = source.outputs[output]
-    has_copy = source.is_at(node, output)
+    has_copy = source.spec.kind == KIND_GROUP or source.is_at(node, output)
     holders: list[NodeId] = []
     if made.data is None:
         holders = [node] if has_copy else list(source.holders)

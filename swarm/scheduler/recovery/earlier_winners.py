@@ -17,11 +17,11 @@ from itertools import islice, product
 from typing import Final
 
 from swarm.core.ids import NODE_ID_SIZE
-from swarm.scheduler.jobs.task_states import DONE
+from swarm.scheduler.jobs.task_states import DONE, Task
 from swarm.scheduler.jobs.task_table import TaskTable
 from swarm.scheduler.recovery.inventory import Found
 from swarm.wire.facts import Completion, Failure, digest_of_inputs
-from swarm.wire.messages import ERROR_NODE
+from swarm.wire.messages import ERROR_NODE, KIND_GROUP
 
 _CHOICES_MAX: Final = 256
 """Combinations of results of one task's inputs that are tried at the most, beginning with the newest of each:
@@ -59,7 +59,7 @@ def winners_first(
         held = {(row.task, row.digest): True for row in found}
         for index in disputed:
             task = tasks[index]
-            is_needed = task.is_kept or any([other not in successes for other in task.dependents])
+            is_needed = task.is_kept or any([other not in successes for other in _readers(tasks, task)])
             successes[index] = _latest_first(successes[index], held, is_needed and not has_ended)
     winners: dict[int, Completion] = {}
     for index in sorted(successes, reverse=True):  # a task's inputs come before it
@@ -124,7 +124,7 @@ def _choose_inputs(
 ) -> bool:
     """Let those results of its inputs win on which a success was built; return whether they can."""
     inputs = tasks[winner.task].spec.inputs
-    sources = list(dict.fromkeys([inputs[position] for position in range(0, len(inputs), 2)]))
+    sources = list(dict.fromkeys([leaf for source in inputs[::2] for leaf in _members(tasks, source)]))
     choices: list[list[Completion | None]] = []
     for source in sources:
         known: list[Completion | None] = [None]
@@ -143,17 +143,34 @@ def _choose_inputs(
     return False
 
 
-def _digest_with(tasks: TaskTable, inputs: list[int], chosen: dict[int, Completion | None]) -> bytes | None:
+def _digest_with(
+    tasks: TaskTable, inputs: list[int], chosen: dict[int, Completion | None], is_member: bool = False
+) -> bytes | None:
     """Return what a task has as digest of its inputs when these results win; None when one is missing."""
     digests: list[bytes] = []
     for position in range(0, len(inputs), 2):
         source, output = inputs[position], inputs[position + 1]
+        if tasks[source].spec.kind == KIND_GROUP and not is_member:
+            digests.append(_digest_with(tasks, tasks[source].spec.inputs, chosen, True) or b"")
+            continue
         success = chosen[source]
         outputs = tasks[source].outputs if success is None else success.outputs
         if outputs is None or output >= len(outputs):
             return None
         digests.append(outputs[output].digest)
     return digest_of_inputs(digests)
+
+
+def _members(tasks: TaskTable, index: int) -> list[int]:
+    """Return the members of a group; any other task stands for itself."""
+    return tasks[index].spec.inputs[::2] if tasks[index].spec.kind == KIND_GROUP else [index]
+
+
+def _readers(tasks: TaskTable, task: Task) -> list[int]:
+    found: list[int] = []
+    for index in task.dependents:
+        found.extend(list(tasks[index].dependents) if tasks[index].spec.kind == KIND_GROUP else [index])
+    return found
 
 
 def _attempt(completion: Completion) -> int:

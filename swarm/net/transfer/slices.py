@@ -1,0 +1,238 @@
+"""Slices of indexed objects (`swarm.wire.slices`) on their way from holders to a reader.
+
+``GET /slices/<number>`` lists ``name:digest`` of objects in ``X-Swarm-Objects``. The chunked answer has, for
+each of them, the entry of that slice followed by its bytes. An entry of zeroes stands for an object that the
+holder lacks, or has with another digest. The reader checks each slice against the digest in its entry.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import errno
+import functools
+import io
+import os
+from collections import deque
+from collections.abc import Awaitable, Callable, Generator, Iterable, Sequence
+from hashlib import blake2b
+from pathlib import Path
+from typing import TYPE_CHECKING, BinaryIO, Final, final
+
+import trio
+
+from swarm.core.effects import GatherSlices
+from swarm.core.errors import ConnectionLost, DecodeError, RemoteProtocolError, TransportError
+from swarm.core.ids import (
+    DIGEST_ATTRIBUTE,
+    DIGEST_SIZE,
+    GATHERED,
+    INDEX_MAX,
+    Address,
+    NodeId,
+    ObjectName,
+    object_path,
+    parse_object_path,
+)
+from swarm.net.object_files import digest_file, open_in_store, open_no_link
+from swarm.net.transfer.batches import BATCH_COUNT_MAX, HEADER_OBJECTS
+from swarm.wire.slices import (
+    ENTRY_SIZE,
+    SliceEntry,
+    entry_untrusted,
+    index_size,
+    pack_index,
+    slices_untrusted,
+)
+
+if TYPE_CHECKING:
+    from swarm.net.transfer.object_client import ObjectClient
+
+SLICES_PATH: Final = "/slices/"
+CHUNK_SIZE: Final = 512 * 1024
+_MISSING: Final = bytes(ENTRY_SIZE)
+
+Wanted = tuple[ObjectName, bytes]
+"""An object and its digest."""
+
+
+def request_untrusted(number: str, header: bytes) -> tuple[int, list[Wanted]]:
+    """Return the slice and the objects that a request names; raises ValueError."""
+    if not 0 <= int(number) < INDEX_MAX:
+        raise ValueError(f"{number} is no number of a slice")
+    pairs = [word.split(":") for word in header.decode("ascii").split(",")]
+    return int(number), [(parse_object_path(name), bytes.fromhex(digest)) for name, digest in pairs]
+
+
+async def read_slices(
+    store: Path, wanted: Sequence[Wanted], number: int, take: Callable[[bytes], Awaitable[None]]
+) -> None:
+    """Hand `take` one slice of each object of a store, in the form of an answer; raises OSError."""
+    with contextlib.closing(_chunks(store, wanted, number)) as chunks:
+        while True:
+            chunk = await trio.to_thread.run_sync(next, chunks)
+            await take(chunk)
+            if len(chunk) < CHUNK_SIZE:
+                return
+
+
+def _chunks(store: Path, wanted: Sequence[Wanted], number: int) -> Generator[bytes]:
+    """Yield an answer in chunks, of which only the last is smaller than `CHUNK_SIZE`."""
+    chunk = bytearray()
+    for name, digest in wanted:
+        with contextlib.ExitStack() as stack:
+            try:
+                path = f"{store}/{object_path(name)}"
+                stack.callback(os.close, file := open_no_link(path, os.O_RDONLY))
+                entry = _find_entry(path, file, digest, number)
+            except (OSError, DecodeError):
+                chunk += _MISSING
+                continue
+            chunk += entry.to_wire()
+            for start in range(0, entry.size, CHUNK_SIZE):
+                size = min(CHUNK_SIZE, entry.size - start)
+                chunk += os.pread(file, size, entry.offset + start).ljust(size, b"\0")
+                if len(chunk) >= CHUNK_SIZE:
+                    yield bytes(chunk)
+                    chunk.clear()
+    yield bytes(chunk)
+    yield b""
+
+
+def _find_entry(path: str, file: int, digest: bytes, number: int) -> SliceEntry:
+    """Return the entry of a slice, unless the file is damaged or the output of another attempt."""
+    about = os.fstat(file)
+    try:
+        found = os.getxattr(file, DIGEST_ATTRIBUTE)
+    except (OSError, AttributeError):  # it is a copy, or the file system has no attributes
+        found = _digest_of_file(path, (about.st_ino, about.st_size, about.st_mtime_ns))
+    entry = entry_untrusted(os.pread(file, ENTRY_SIZE, about.st_size - index_size(number + 1)))
+    if found != digest or entry.offset + entry.size > about.st_size:
+        raise DecodeError(f"{path} is not the object that was asked for")
+    return entry
+
+
+@functools.lru_cache(4096)
+def _digest_of_file(path: str, _version: tuple[int, int, int]) -> bytes:
+    return digest_file(Path(path))
+
+
+@final
+class SliceReceiver:
+    """Appends the slices in answers to a file.
+
+    Attributes:
+        entries: of the slices that came with the right digest, by object.
+    """
+
+    def __init__(self, file: BinaryIO) -> None:
+        self.entries: Final[dict[ObjectName, SliceEntry]] = {}
+        self._file = file
+        self._end = 0
+        self.expect([])
+
+    def expect(self, wanted: Iterable[Wanted]) -> None:
+        """Begin with the answer about these objects."""
+        self._names = deque([name for name, _ in wanted])
+        self._head = b""
+
+    def add(self, name: ObjectName, data: bytes, encoding: int) -> None:
+        """Append a slice that is at hand."""
+        self.entries[name] = SliceEntry(self._end, len(data), encoding, b"")
+        self._end += self._file.write(data)
+
+    def feed(self, chunk: bytes) -> None:
+        """Take the next bytes of the answer; RemoteProtocolError when there are too many."""
+        rest = memoryview(chunk)
+        while rest:
+            if not self._names:
+                raise RemoteProtocolError("the holder gave more slices than were asked for")
+            if lacking := ENTRY_SIZE - len(self._head):
+                self._head, rest = self._head + rest[:lacking], rest[lacking:]
+                if len(self._head) < ENTRY_SIZE:
+                    return
+                self._entry, self._start = entry_untrusted(self._head), self._end
+                self._hash = blake2b(digest_size=DIGEST_SIZE, salt=bytes([self._entry.encoding]))
+            entry = self._entry
+            piece = rest[: min(self._start + entry.size - self._end, len(rest))]
+            rest = rest[len(piece) :]
+            self._hash.update(piece)
+            self._end += self._file.write(piece)
+            if self._end == self._start + entry.size:
+                name, self._head = self._names.popleft(), b""
+                if self._hash.digest() == entry.digest:
+                    self.entries[name] = SliceEntry(self._start, entry.size, entry.encoding, entry.digest)
+
+    async def fetch(
+        self,
+        client: ObjectClient,
+        source: tuple[NodeId, Sequence[Address]],
+        wanted: Sequence[Wanted],
+        number: int,
+        take: Callable[[bytes], Awaitable[None]] | None = None,
+    ) -> None:
+        """Ask a holder for one slice of each object; `take` has to call :meth:`feed`. Failures leave gaps."""
+        take = take or functools.partial(trio.to_thread.run_sync, self.feed)
+        with contextlib.suppress(TransportError, RemoteProtocolError):
+            for start in range(0, len(wanted), BATCH_COUNT_MAX):
+                batch = wanted[start : start + BATCH_COUNT_MAX]
+                listed = ",".join([f"{object_path(name)}:{digest.hex()}" for name, digest in batch])
+                self.expect(batch)
+                await client.get_chunks(
+                    *source, f"{SLICES_PATH}{number}", [(HEADER_OBJECTS, listed.encode())], take
+                )
+
+
+async def fetch_slice(
+    client: ObjectClient, name: ObjectName, digest: bytes, sources: Sequence[tuple[NodeId, Sequence[Address]]]
+) -> bytes:
+    """Return a slice behind a byte with its encoding; ConnectionLost when no source gives it."""
+    whole = (name[0], name[1], 0)
+    for source in sources:
+        file = io.BytesIO(b"\0")
+        file.seek(1)
+        receiver = SliceReceiver(file)
+        await receiver.fetch(client, source, [(whole, digest)], name[2] - GATHERED)
+        if receiver.entries:
+            file.seek(0)
+            file.write(bytes([receiver.entries[whole].encoding]))
+            return file.getvalue()
+    raise ConnectionLost(f"no holder gave slice {name[2] - GATHERED} of {object_path(whole)}")
+
+
+async def gather_slices(
+    client: ObjectClient, effect: GatherSlices, store: Path, make_room: Callable[[int], Awaitable[bool]]
+) -> list[ObjectName]:
+    """Put one slice of each member of a group into one indexed object; return the members that nobody gave.
+
+    Raises:
+        OSError: the store cannot be written, or has no room.
+    """
+    path, number = store / object_path(effect.name), effect.name[2] - GATHERED
+    draft = path.with_name(f".{path.name}.{os.getpid()}")
+
+    async def take(chunk: bytes) -> None:
+        if not await make_room(len(chunk)):
+            raise OSError(errno.ENOSPC, "it has no room")
+        await trio.to_thread.run_sync(receiver.feed, chunk)
+
+    try:
+        with open_in_store(draft, "wb") as file:
+            receiver = SliceReceiver(file)
+            for name, data in effect.inline:
+                with contextlib.suppress(DecodeError, IndexError):
+                    receiver.add(name, *slices_untrusted(data)[number])
+            for node, addresses, held in effect.sources:
+                wanted = [one for one in held if one[0] not in receiver.entries]
+                if addresses:
+                    await receiver.fetch(client, (node, addresses), wanted, number, take)
+                else:
+                    receiver.expect(wanted)
+                    await read_slices(store, wanted, number, take)
+            missing = [name for name in effect.members if name not in receiver.entries]
+            if missing:
+                return missing
+            file.write(pack_index([receiver.entries[name] for name in effect.members]))
+        draft.replace(path)
+        return []
+    finally:
+        draft.unlink(missing_ok=True)

@@ -1,0 +1,47 @@
+"""Groups: tasks that never run and stand for their inputs, so M producers and R readers have M + R edges.
+
+A group is DONE as soon as all its *members* are. Each of its outputs then has the digest of all members and
+no bytes. A reader takes output r of a group for slice r of each member, or output 0 for the members whole.
+
+Unlike other tasks, a group goes on consuming its inputs when it is DONE: it *holds* them until it is released
+itself. When a member is lost meanwhile, the group and its readers wait again. A released group is revived
+like any lost result. Its `copies` are the nodes that have its description (`placement.group_orders`).
+Groups are never packed, and are in none of their job's counts.
+"""
+
+from __future__ import annotations
+
+from swarm.scheduler.jobs.job import Job
+from swarm.scheduler.jobs.task_states import Task
+
+
+def leaf_inputs(job: Job, task: Task) -> list[int]:
+    """Return the inputs of a task as its spec has them, but with the members in place of each group."""
+    inputs = task.spec.inputs
+    if not job.groups:
+        return inputs
+    flat: list[int] = []
+    for position in range(0, len(inputs), 2):
+        is_group = inputs[position] in job.groups
+        flat.extend(job.tasks[inputs[position]].spec.inputs if is_group else inputs[position : position + 2])
+    return flat
+
+
+def readers_of(job: Job, task: Task) -> list[int]:
+    """Return the dependents of a task, with those of each group in its place."""
+    found: list[int] = []
+    for index in task.dependents:
+        if index in job.groups:
+            found.extend(job.tasks[index].dependents)
+        else:
+            found.append(index)
+    return found
+
+
+def has_readers_left(job: Job, task: Task) -> bool:
+    """Return whether a task that is not final needs this one, directly or through a group."""
+    idle = 0
+    for index in task.dependents if job.groups else task.dependents[:0]:
+        if index in job.groups and job.tasks[index].is_consuming() and not job.tasks[index].consumers_left:
+            idle += 1
+    return task.consumers_left > idle
