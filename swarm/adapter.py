@@ -157,17 +157,14 @@ def is_self_contained(future: Future[Any]) -> bool:
 
 def on_first_item(future: Future[Any], callback: Callable[[], object]) -> None:
     """Call back once, where done callbacks run, when the first item of a running task's stream arrives."""
-    from swarm.client.jobs.events import ItemFeed
-
     waiting, source = [callback], future.job
 
     def on_item(_item: object) -> None:
         if waiting:
             source.call_back(waiting.pop())
-            source.close_feed(feed)
 
-    feed = ItemFeed(future.task, on_item)
-    source.open_feed(feed)
+    unsubscribe = future.subscribe(on_item)
+    future.add_waker(lambda _future: unsubscribe())
 
 
 def fetch_result(mesh: Mesh, job_id: str, task: int, output: int = 0) -> tuple[bytes, int]:

@@ -1,4 +1,4 @@
-"""The trio face: the names of `swarm` for programs that run under trio.
+"""swarm for programs that run under trio.
 
 ::
 
@@ -7,60 +7,60 @@
         async for done in mesh.as_completed(squares):
             print(await done.result())
 
-Adding work never waits, so `submit`, `map`, `put` and `run_graph` are plain functions here too; results
-are awaited. The session lives in the caller's trio loop and ends with the ``async with`` block.
+Each class here wraps the one of the same name in `swarm`, which documents it, and has that as its attribute
+`sync`. Methods that only add work, such as `submit`, stay plain functions and never wait; all that wait are
+awaited. The session lives in the caller's event loop and ends with the ``async with`` block.
 """
 
 from __future__ import annotations
 
 import contextlib
+import functools
 import math
-import sys
+import operator
 from collections.abc import (
     AsyncGenerator,
     AsyncIterable,
     AsyncIterator,
+    Awaitable,
     Callable,
     Generator,
     Hashable,
     Iterable,
+    Iterator,
     Mapping,
+    Sequence,
 )
 from pathlib import Path
-from typing import Any, Final, TypeVar, cast, final, overload
+from typing import TYPE_CHECKING, Any, Concatenate, Final, Generic, ParamSpec, Self, TypeVar, final, overload
 
 import trio
 
-from swarm.client.connection.idempotency import name_work
-from swarm.client.connection.locate import find_reach
-from swarm.client.connection.transport import NetTransport
-from swarm.client.errors import Refused
-from swarm.client.jobs.events import ItemFeed
-from swarm.client.jobs.future_source import FutureSource
-from swarm.client.jobs.futures import ALL_COMPLETED, FIRST_COMPLETED, FIRST_EXCEPTION, BaseFuture, items_of
-from swarm.client.jobs.graphs import add_graph, new_job
-from swarm.client.jobs.job import ClientJob
-from swarm.client.jobs.task_errors import fresh
-from swarm.client.mesh_base import MeshBase, in_flight_for, info_in, info_of_item, session_name, slots_in
+from swarm.client import graph_job, submitter
+from swarm.client import mesh as sync_mesh
+from swarm.client.jobs import futures, open_job
+from swarm.client.jobs.futures import ALL_COMPLETED, FIRST_COMPLETED, FIRST_EXCEPTION, loop_caller
+from swarm.client.local_mesh import LocalMesh
+from swarm.client.local_nodes import LocalNodes
+from swarm.client.processes import handles, process
 from swarm.client.remote import remote
-from swarm.client.specs.signing import chosen_key
-from swarm.client.submitter import Start
-from swarm.client.task_output import is_shown
 from swarm.client.tasks import as_file, program, result_of, task
 from swarm.client.waiting import checked_count, futures_in, split_ready
-from swarm.client.window import Window
-from swarm.core.errors import LocalProtocolError, SwarmError, TaskCancelled
-from swarm.core.ids import short
+from swarm.client.window import Window, in_flight_for
+from swarm.core.errors import SwarmError
 from swarm.exec.runtime.progress_reporting import step_aside
-from swarm.serialization.serialize import load_value
 
 __all__ = [
     "ALL_COMPLETED",
     "FIRST_COMPLETED",
     "FIRST_EXCEPTION",
+    "ActorHandle",
     "Future",
     "GraphJob",
     "Mesh",
+    "OpenJob",
+    "Process",
+    "Submitter",
     "as_completed",
     "as_file",
     "connect",
@@ -73,145 +73,318 @@ __all__ = [
     "wait",
 ]
 
+P = ParamSpec("P")
+S = TypeVar("S")
 T = TypeVar("T")
 
-CLOSE_TIMEOUT_S: Final = 5.0
-GIVE_UP_STEP_S: Final = 1.0
-"""Between two looks whether only cancelled tasks keep a mesh from closing."""
+
+class _Wrapper(Generic[S]):
+    """Has the attributes named in `same` as the wrapped object has them."""
+
+    def __init__(self, sync: S) -> None:
+        self.sync = sync
+
+    def __init_subclass__(cls, same: str = "") -> None:
+        super().__init_subclass__()
+        for name in same.split():
+            setattr(cls, name, property(operator.attrgetter(f"sync.{name}"), _setter(name), doc=""))
+
+    def __repr__(self) -> str:
+        return repr(self.sync)
+
+    if TYPE_CHECKING:
+
+        def __getattr__(self, name: str) -> Any: ...
 
 
-class Future(BaseFuture[T]):
-    """A future whose result is awaited."""
+def _setter(name: str) -> Callable[[Any, object], None]:
+    return lambda self, value: setattr(self.sync, name, value)
 
-    __slots__ = ()
+
+def _unwrapped(value: Any) -> Any:
+    return value.sync if isinstance(value, _Wrapper) else value
+
+
+def _call(
+    method: Callable[..., Any], self: _Wrapper[Any], args: Iterable[Any], kwargs: dict[str, Any]
+) -> Any:
+    return method(self.sync, *map(_unwrapped, args), **kwargs)
+
+
+def _plain(
+    method: Callable[Concatenate[Any, P], Any], wrap: Callable[[Any], T]
+) -> Callable[Concatenate[Any, P], T]:
+    """Return a method that calls one of the wrapped object, which does not wait, and wraps its result."""
+
+    @functools.wraps(method)
+    def call(self: Any, /, *args: P.args, **kwargs: P.kwargs) -> T:
+        return wrap(_call(method, self, args, kwargs))
+
+    return call
+
+
+def _awaited(
+    method: Callable[Concatenate[Any, P], Any], wrap: Callable[[Any], T] = _unwrapped
+) -> Callable[Concatenate[Any, P], Awaitable[T]]:
+    """Do the same for a method that waits: it runs in a thread, and goes on if its caller is cancelled."""
+
+    @functools.wraps(method)
+    async def call(self: Any, /, *args: P.args, **kwargs: P.kwargs) -> T:
+        return wrap(await _in_thread(lambda: _call(method, self, args, kwargs)))
+
+    return call
+
+
+async def _in_thread(function: Callable[[], T]) -> T:
+    own = trio.CapacityLimiter(1)  # these threads only wait, perhaps for each other
+    return await trio.to_thread.run_sync(function, abandon_on_cancel=True, limiter=own)
+
+
+@final
+class Future(
+    _Wrapper[futures.Future[T]],
+    futures.FutureProxy,
+    same="add_waker array cancel cancelled done failure index job notify outcome output own_task progress "
+    "ran remove_waker running_task supply task task_name unfetched unload wait_done",
+):
+    """A future whose result is awaited. It also has `done`, `cancel`, `progress` and the like."""
 
     async def result(self, timeout: float | None = None) -> T:
-        """Return the task's result, waiting for it.
-
-        Raises:
-            TimeoutError: not done in `timeout` seconds; the task goes on.
-            TaskFailed: the task's own error, with its traceback.
-            TaskCancelled: it was cancelled, or needed one that was.
-            ConnectionLost: no node of the mesh answers any more.
-        """
-        with _deadline(timeout, f"{self!r} is not done"):
-            await self.wait_done()
-            if not self._must_fetch():
-                return self._load()
-            return self._load(await self.job.fetch(self.task, self.output))
+        """Return the task's result, waiting for it; raises as :meth:`swarm.Future.result`."""
+        with _deadline(timeout, self):
+            return await self.sync.result_in_session()
 
     async def exception(self, timeout: float | None = None) -> BaseException | None:
         """Return the task's error, None when it succeeded, waiting until it has ended."""
-        with _deadline(timeout, f"{self!r} is not done"):
-            await self.wait_done()
-        return self.failure()
+        with _deadline(timeout, self):
+            await self.sync.wait_done()
+        return self.sync.exception()
+
+    running = _awaited(futures.Future.running)
 
     async def stream(self) -> AsyncGenerator[Any, None]:
         """Yield the items of a generator task, each soon after it was made; see `swarm.Future.stream`."""
+        send, receive = trio.open_memory_channel[tuple[bytes, int] | None](math.inf)
         count = 0
-        if self._outcome is None:
-            send, receive = trio.open_memory_channel[tuple[bytes, int] | None](math.inf)
-
-            def on_done(_future: object) -> None:
-                send.send_nowait(None)
-
-            feed = ItemFeed(self.own_task(), send.send_nowait)
-            self.job.open_feed(feed)
-            self.add_waker(on_done)
-            step_aside()
-            try:
-                while (item := await receive.receive()) is not None:
-                    count += 1
-                    yield load_value(*item)
-            finally:
-                self.remove_waker(on_done)
-                self.job.close_feed(feed)
-        for value in items_of(self, await self.result())[count:]:
+        with self.sync.items_until_done(functools.partial(loop_caller(), send.send_nowait)):
+            while (item := await receive.receive()) is not None:
+                count += 1
+                yield self.sync.load_item(*item)
+        for value in futures.items_of(self.sync, await self.result())[count:]:
             yield value
+
+    def add_done_callback(self, callback: Callable[[Any], object]) -> None:
+        """Call `callback(future)` in the event loop when the task has ended; at once when it already has."""
+        self.sync.add_done_callback(_Callback(self, callback))
+
+    def remove_done_callback(self, callback: Callable[[Any], object]) -> None:
+        """Forget a callback that has not run yet; one that is not there is no error."""
+        self.sync.remove_done_callback(_Callback(self, callback))
 
     def __getitem__(self, name: str | int) -> Future[Any]:
         """Return the future of another output of the task; KeyError when it has no such output."""
-        return cast("Future[Any]", super().__getitem__(name))
-
-    async def wait_done(self) -> None:
-        """Wait until the task has ended."""
-        if self._outcome is not None:
-            return
-        done = trio.Event()
-
-        def on_done(_future: object) -> None:
-            done.set()
-
-        self.add_waker(on_done)
-        step_aside()
-        try:
-            await done.wait()
-        finally:
-            self.remove_waker(on_done)
+        return Future(self.sync[name])
 
     def __await__(self) -> Generator[Any, None, T]:
         """Wait for the result: ``await future`` is ``await future.result()``."""
-        return self.result().__await__()
+        return self.sync.result_in_session().__await__()
+
+    def __iter__(self) -> Iterator[Any]:
+        return iter(self.sync)
+
+    def __eq__(self, other: object) -> bool:
+        return isinstance(other, Future) and other.sync is self.sync
+
+    def __hash__(self) -> int:
+        return id(self.sync)
+
+    def _repr_html_(self) -> str:
+        return self.sync._repr_html_()
 
 
-class Mesh(MeshBase[Future[Any]]):
-    """A connected mesh; made by :func:`connect`."""
+@final
+class _Callback:
+    """A done callback that runs in the event loop, also when another thread ends its future."""
 
-    def run_graph(
-        self,
-        graph: object,
-        *,
-        name: str = "",
-        keep: Iterable[Hashable] = (),
-        on_error: str = "fail",
-        priority: int = 0,
-        id: str | None = None,  # noqa: A002 - what the command line calls it
-        **defaults: Any,
-    ) -> GraphJob:
-        """Submit a graph as a job of its own; as `run_graph` of the sync face."""
-        job = new_job(self, name, is_session=False, on_error=on_error, priority=priority)
-        keep = list(keep)
-        kept = add_graph(job, graph, keep, defaults)
-        if id is not None:
-            name_work(job, id, keep)
-            if job.job not in self._once:
-                self._start_job(job)
-                self._once[job.job] = GraphJob(self, job, kept)
-            return cast(GraphJob, self._once[job.job])
-        self._start_job(job)
-        return GraphJob(self, job, kept)
+    def __init__(self, future: Future[Any], function: Callable[[Any], object]) -> None:
+        self._future, self.function, self._in_loop = future, function, loop_caller()
+
+    def __call__(self, _sync: object) -> None:
+        self._in_loop(futures.run_callbacks, self._future, [self.function])
+
+    def __eq__(self, other: object) -> bool:
+        return isinstance(other, _Callback) and other.function == self.function
+
+    def __hash__(self) -> int:
+        return hash(self.function)
+
+
+def _all_wrapped(given: list[futures.Future[Any]]) -> list[Future[Any]]:
+    return list(map(Future, given))
+
+
+@final
+class ActorHandle(handles.ActorHandle):
+    """The handle of an actor whose methods return this module's futures. It travels as an ordinary one."""
+
+    def __init__(self, sync: handles.ActorHandle) -> None:
+        vars(self).update(vars(sync))
+
+    def __getattr__(self, name: str) -> Callable[..., Any]:
+        method = super().__getattr__(name)
+        return lambda *args, **kwargs: Future(method(*args, **kwargs))
+
+
+@final
+class Process(_Wrapper[process.Process], same="on_output pid"):
+    """A long-lived process in the mesh."""
+
+    info = _awaited(process.Process.info)
+    wait_started = _awaited(process.Process.wait_started)
+    wait = _awaited(process.Process.wait)
+    kill = _awaited(process.Process.kill)
+
+
+@final
+class GraphJob(_Wrapper[graph_job.GraphJob], same="id job state"):
+    """A graph that was submitted.
+
+    Attributes:
+        futures: of the sinks and of the nodes that are kept, by node.
+    """
+
+    def __init__(self, sync: graph_job.GraphJob) -> None:
+        super().__init__(sync)
+        self.futures: Final = {key: Future(future) for key, future in sync.futures.items()}
+
+    async def wait(self, timeout: float | None = None) -> str:
+        """Wait until the job has ended and return its state; TimeoutError if it has not in time."""
+        step_aside()
+        with _deadline(timeout, f"job {self.id}"):
+            await self.sync.mesh.engine.wait_finished(self.job)
+        return self.sync.state
+
+    async def results(self, timeout: float | None = None) -> dict[Hashable, Any]:
+        """Return the results of the kept nodes, waiting for the job; raises the first failure."""
+        await self.wait(timeout)
+        self.sync.check()
+        return {key: await future for key, future in self.futures.items()}
+
+    async def result(self, timeout: float | None = None) -> Any:
+        """Return the result of the only kept node; of several, a mapping as :meth:`results`."""
+        found = await self.results(timeout)
+        return next(iter(found.values())) if len(found) == 1 else found
+
+    async def cancel(self) -> None:
+        """Cancel the job: running tasks are killed, no others start."""
+        await self.sync.mesh.engine.call("cancel", {"job": self.job.job})
+
+
+@final
+class OpenJob(_Wrapper[open_job.OpenJob], same="bunch id reason"):
+    """Tasks and values that are cancelled and freed together; use it with ``async with``."""
+
+    submit = _plain(open_job.OpenJob.submit, Future)
+    put = _plain(open_job.OpenJob.put, Future)
+    share = _plain(open_job.OpenJob.share, _unwrapped)
+    owns = _plain(open_job.OpenJob.owns, bool)
+    flush = _awaited(open_job.OpenJob.flush)
+    close = _awaited(open_job.OpenJob.close)
+
+    async def gather(self, given: Iterable[Future[T]]) -> list[T]:
+        """Return the results of futures in order; raises the error of the job's first task that failed."""
+        return await _in_thread(functools.partial(self.sync.gather, [future.sync for future in given]))
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, _kind: object, error: BaseException | None, _traceback: object) -> None:
+        with trio.CancelScope(shield=error is not None):
+            await self.close(cancel=error is not None)
+
+
+@final
+class Submitter(_Wrapper[submitter.Submitter]):
+    """Submits calls with the same options; made by :meth:`Mesh.options`."""
+
+    options = _plain(submitter.Submitter.options, lambda sync: Submitter(sync))  # noqa: PLW0108 - undefined yet
+    submit = _plain(submitter.Submitter.submit, Future)
+    call = _plain(submitter.Submitter.call, Future)
+    map = _plain(submitter.Submitter.map, _all_wrapped)
+    spawn = _awaited(submitter.Submitter.spawn, Process)
+    try_spawn = _awaited(submitter.Submitter.try_spawn, Process)
+    actor = _awaited(submitter.Submitter.actor, ActorHandle)
 
     def imap(
         self,
         function: Callable[..., Any],
         /,
-        *iterables: Iterable[Any] | AsyncIterable[Any],
+        *iterables: Any,
+        ordered: bool = True,
+        in_flight: int | None = None,
+        **kwargs: Any,
+    ) -> AsyncGenerator[Any, None]:
+        """Yield the result of a call for each item; see :meth:`Mesh.imap`."""
+        start = self.sync.imap_starter(function, iterables, in_flight, kwargs)
+        return Mesh(self.sync.target).results_of(start, iterables, ordered, in_flight)
+
+
+@final
+class Mesh(
+    _Wrapper[sync_mesh.Mesh],
+    same="call_back engine environment name nodes_started on_close shows_output signing_key spawner "
+    "use_environment",
+):
+    """A connected mesh; made by :func:`connect` and :func:`local`."""
+
+    submit = _plain(sync_mesh.Mesh.submit, Future)
+    submit_task = _plain(sync_mesh.Mesh.submit_task, Future)
+    put = _plain(sync_mesh.Mesh.put, Future)
+    share = _plain(sync_mesh.Mesh.share, _unwrapped)
+    borrow = _plain(sync_mesh.Mesh.borrow, Future)
+    map = _plain(sync_mesh.Mesh.map, _all_wrapped)
+    options = _plain(sync_mesh.Mesh.options, Submitter)
+    run_graph = _plain(sync_mesh.Mesh.run_graph, GraphJob)
+    open_job = _plain(sync_mesh.Mesh.open_job, OpenJob)
+    cancel = _awaited(sync_mesh.Mesh.cancel)
+    spawn = _awaited(sync_mesh.Mesh.spawn, Process)
+    try_spawn = _awaited(sync_mesh.Mesh.try_spawn, Process)
+    process = _awaited(sync_mesh.Mesh.process, Process)
+    processes = _awaited(sync_mesh.Mesh.processes)
+    actor = _awaited(sync_mesh.Mesh.actor, ActorHandle)
+    get_actor = _awaited(sync_mesh.Mesh.get_actor, ActorHandle)
+    kill = _awaited(sync_mesh.Mesh.kill)
+    get_executor = _awaited(sync_mesh.Mesh.get_executor)
+
+    def imap(
+        self,
+        function: Callable[..., Any],
+        /,
+        *iterables: Any,
         ordered: bool = True,
         in_flight: int | None = None,
         **options: Any,
     ) -> AsyncGenerator[Any, None]:
-        """Yield the result of a call for each item; as `imap` of the sync face, but the input may be async.
+        """Yield the result of a call for each item; as :meth:`swarm.Mesh.imap`, but the input may be async.
 
         Use `contextlib.aclosing` around a loop that may end early.
         """
-        submitter, kwargs = self._for_each(function, len(iterables), options)
-        results = submitter.imap(function, *iterables, ordered=ordered, in_flight=in_flight, **kwargs)
-        return cast("AsyncGenerator[Any, None]", results)
+        each, kwargs = self.sync.for_each(function, len(iterables), options)
+        return Submitter(each).imap(function, *iterables, ordered=ordered, in_flight=in_flight, **kwargs)
 
     async def results_of(
-        self, start: Start[Any], iterables: tuple[Any, ...], ordered: bool, in_flight: int | None
+        self, start: submitter.Start, iterables: tuple[Any, ...], ordered: bool, in_flight: int | None
     ) -> AsyncGenerator[Any, None]:
         """Return the iterator of :meth:`imap`."""
         sources: list[Any] = [
             aiter(items) if isinstance(items, AsyncIterable) else iter(items) for items in iterables
         ]
         changed = trio.lowlevel.ParkingLot()
-        size = in_flight or in_flight_for(slots_in(await self.nodes()))
-        window = Window[Future[Any]](size, ordered, changed.unpark)
+        window = Window(in_flight or in_flight_for(await self.slots()), ordered, changed.unpark)
         try:
             while not window.is_over():
                 if (future := window.take()) is not None:
-                    yield await future.result()
+                    yield await future.result_in_session()
                 if window.has_room():
                     try:
                         args = []
@@ -239,15 +412,17 @@ class Mesh(MeshBase[Future[Any]]):
         """Return one mapping for each member of the mesh."""
         return list(await self.call("nodes"))
 
+    async def slots(self) -> int:
+        """Return how many tasks of one core the living nodes can run at once."""
+        return sync_mesh.slots_in(await self.nodes())
+
     async def jobs(self) -> list[dict[str, Any]]:
         """Return one mapping for each job that the mesh knows."""
         return list(await self.call("jobs"))
 
     async def info(self, future: Future[Any]) -> dict[str, Any]:
-        """Return what the mesh knows about the run of a task; as `info` of the sync face."""
-        if (task := future.running_task()) < 0:
-            return info_of_item(future)
-        return info_in(await self.call("job", {"job": future.job.job, "task": task}))
+        """Return what the mesh knows about the run of a task; as :meth:`swarm.Mesh.info`."""
+        return await sync_mesh.task_info(self.engine, future.sync)
 
     def as_completed(self, given: Iterable[Future[T]]) -> AsyncGenerator[Future[T], None]:
         """Yield futures as they end."""
@@ -264,138 +439,29 @@ class Mesh(MeshBase[Future[Any]]):
     async def get(self, given: Iterable[Future[T]], timeout: float | None = None) -> list[T]: ...
 
     async def get(self, given: Future[Any] | Iterable[Future[Any]], timeout: float | None = None) -> Any:
-        """Return the value of a future, or the values of several; as `get` of the sync face."""
-        values = await gather(futures_in(given, "get"), timeout)
+        """Return the value of a future, or the values of several; as :meth:`swarm.Mesh.get`."""
+        values = await gather(futures_in(given, "get", Future), timeout)
         return values[0] if isinstance(given, Future) else values
 
     async def wait(
         self, given: Iterable[Future[T]], timeout: float | None = None, *, num_returns: int = 1
     ) -> tuple[list[Future[T]], list[Future[T]]]:
-        """Wait until so many futures are ready; return (ready, others) as lists, as `wait` of the sync face.
-
-        The function :func:`wait` returns sets.
-        """
-        everything = futures_in(given, "wait")
+        """Wait until so many futures are ready; return (ready, others) as lists, unlike :func:`wait`."""
+        everything = futures_in(given, "wait", Future)
         count = checked_count(everything, num_returns)
         with trio.move_on_after(math.inf if timeout is None else timeout):
             async with contextlib.aclosing(as_completed(everything)) as completed:
-                done = 0
-                while done < count:
+                for _ in range(count):
                     _ = await anext(completed)
-                    done += 1
         return split_ready(everything, count)
 
-    def make_future(self, job: ClientJob, task: int, output: int) -> BaseFuture[Any]:
-        """Return a future of this face."""
-        return Future(job, task, output)
-
-    def in_session(self, function: Callable[[], object]) -> None:
-        """Call a function: the session lives in this loop."""
-        function()
-
-    def fetch_blocking(self, job: FutureSource, task: int, output: int, timeout: float | None) -> bytes:
-        """Refuse: a trio program awaits its results.
-
-        Raises:
-            LocalProtocolError: always.
-        """
-        raise LocalProtocolError("await the future of a trio mesh; only swarm.connect() waits for results")
-
-    async def close(self, cancel: bool) -> None:
-        """Wait for everything submitted, or cancel it; for graphs only until the mesh has them.
-
-        Raises:
-            Refused: the mesh did not take a graph.
-            ConnectionLost: the mesh went away while it was waited for.
-        """
-        was_closing, self._is_closing = self._is_closing, True
-        if was_closing:
-            return
-        if self._session_job is not None:
-            await self._end_session_job(self._session_job, cancel)
-            if not cancel:
-                await self.keep_results(self._session_job)
-        if not cancel:
-            for job in self.engine.unaccepted_jobs():
-                await self.engine.wait_accepted(job)
-                if job.error is not None:
-                    raise job.error
-
-    async def _end_session_job(self, job: ClientJob, cancel: bool) -> None:
-        if cancel:
-            job.end(TaskCancelled("the session was ended by an error in the program"))
-            with (
-                trio.CancelScope(shield=True),
-                trio.move_on_after(CLOSE_TIMEOUT_S),
-                contextlib.suppress(SwarmError),
-            ):
-                await self.call("cancel", {"job": job.job})
-            return
-        while job.has_items_left():
-            step_aside()
-            await trio.sleep(0.01)
-        job.is_complete = True
-        while job.builder.has_pending() and not job.is_finished():
-            self.wake()
-            await trio.sleep(0.005)
-        if job.builder.parts_taken and not job.is_finished():
-            await self.call("close", {"job": job.job, "parts": job.builder.parts_taken})
-            step_aside()
-            while not job.is_finished() and not await self._give_up(job):
-                with trio.move_on_after(GIVE_UP_STEP_S):
-                    await self.engine.wait_finished(job)
-
-    async def _give_up(self, job: ClientJob) -> bool:
-        """Cancel a job of which nothing is left but cancelled tasks; return whether it is one."""
-        with contextlib.suppress(Refused):  # a new leader may not know the job yet
-            if job.may_be_given_up() and job.is_given_up(await self.call("job", {"job": job.job})):
-                await self.call("cancel", {"job": job.job})
-                return True
-        return False
-
-    def _add_job(self, job: ClientJob, with_output: bool) -> None:
-        self.engine.add_job(job, with_output)
+    async def close(self, cancel: bool = False) -> None:
+        """Wait for everything submitted, or cancel it; as :meth:`swarm.Mesh.close`."""
+        with trio.CancelScope(shield=cancel):
+            await self.sync.close_in_session(cancel, _in_thread)
 
 
-@final
-class GraphJob:
-    """A graph that was submitted.
-
-    Attributes:
-        id: the short form of the job's id.
-        futures: of the sinks and of the nodes that are kept, by node.
-    """
-
-    def __init__(self, mesh: Mesh, job: ClientJob, kept: Mapping[Hashable, BaseFuture[Any]]) -> None:
-        self.id: Final = short(job.job)
-        self.job: Final = job
-        self.futures: Final = dict(kept)
-        self._mesh = mesh
-
-    async def wait(self) -> str:
-        """Wait until the job has ended and return its state."""
-        step_aside()
-        await self._mesh.engine.wait_finished(self.job)
-        return self.job.state
-
-    async def results(self) -> dict[Hashable, Any]:
-        """Return the results of the kept nodes, waiting for the job; raises the first failure."""
-        await self.wait()
-        if self.job.failures and self.job.state != "done":
-            raise fresh(next(iter(self.job.failures.values())))
-        found: dict[Hashable, Any] = {}
-        for key, future in self.futures.items():
-            assert isinstance(future, Future), "a trio job has trio futures"
-            found[key] = await future.result()
-        return found
-
-    async def cancel(self) -> None:
-        """Cancel the job: running tasks are killed, no others start."""
-        await self._mesh.call("cancel", {"job": self.job.job})
-
-
-@contextlib.asynccontextmanager
-async def connect(
+def connect(
     address: str = "",
     *,
     mesh: str = "",
@@ -403,20 +469,9 @@ async def connect(
     name: str = "",
     environment: Mapping[str, Any] | None = None,
     output: bool | None = None,
-) -> AsyncIterator[Mesh]:
-    """Connect to a mesh, as :func:`swarm.connect`, for the time of the block.
-
-    Raises:
-        ConfigError: a faulty invitation, address or environment.
-        ConnectFailed: no mesh is known, or no node of it can be reached.
-    """
-    reach = find_reach(address, mesh, None if home is None else Path(home))
-    opened = Mesh(NetTransport(reach), reach.addresses, reach.mesh, session_name(name))
-    opened.signing_key = chosen_key(home)
-    opened.use_environment(environment)
-    opened.shows_output = is_shown(output)
-    async with _running(opened):
-        yield opened
+) -> contextlib.AbstractAsyncContextManager[Mesh]:
+    """Connect to a mesh, as :func:`swarm.connect`, for the time of an ``async with`` block."""
+    return _running(lambda: sync_mesh.unopened_mesh(address, mesh, home, name, environment, output))
 
 
 @contextlib.asynccontextmanager
@@ -424,22 +479,17 @@ async def local(
     nodes: int = 2,
     *,
     cores: float | None = None,
+    tags: Sequence[str] = (),
+    resources: Mapping[str, int] | None = None,
     environment: Mapping[str, Any] | None = None,
     output: bool | None = None,
 ) -> AsyncIterator[Mesh]:
     """Start a mesh of this host only, as :func:`swarm.local`, for the time of the block."""
-    from swarm.client.connection.locate import Reach
-    from swarm.client.local import LocalNodes
-
-    started = LocalNodes(nodes, cores)
-    await trio.to_thread.run_sync(started.start)
+    started = LocalNodes(nodes, cores, tags, resources or ())
     try:
-        reach = Reach(started.invitation, started.addresses(), "swarm.aio.local()")
-        opened = Mesh(NetTransport(reach), reach.addresses, reach.mesh, Path(sys.argv[0]).name or "local")
-        opened.use_environment(environment)
-        opened.shows_output = is_shown(output)
-        async with _running(opened):
-            yield opened
+        await trio.to_thread.run_sync(started.start)
+        async with _running(lambda: LocalMesh(started, environment, output)) as mesh:
+            yield mesh
     finally:
         with trio.CancelScope(shield=True):
             await trio.to_thread.run_sync(started.stop)
@@ -447,35 +497,27 @@ async def local(
 
 async def as_completed(given: Iterable[Future[T]]) -> AsyncGenerator[Future[T], None]:
     """Yield futures as their tasks end, those already done first; doubles once."""
-    pending = dict.fromkeys(given)
-    send, receive = trio.open_memory_channel[Future[T]](math.inf)
-    for future in pending:
-        future.add_waker(send.send_nowait)
+    pending = {future.sync: future for future in given}
+    del given  # it would hold the results that were yielded
+    send, receive = trio.open_memory_channel[futures.Future[T]](math.inf)
+    wake = functools.partial(loop_caller(), send.send_nowait)
+    futures.add_waker(pending, wake)
     try:
         while pending:
             if not receive.statistics().current_buffer_used:
                 step_aside()
-            future = await receive.receive()
-            del pending[future]
-            yield future
+            yield pending.pop(await receive.receive())
     finally:
         for future in pending:
-            future.remove_waker(send.send_nowait)
+            future.remove_waker(wake)
 
 
 async def wait(
     given: Iterable[Future[Any]], timeout: float | None = None, return_when: str = ALL_COMPLETED
 ) -> tuple[set[Future[Any]], set[Future[Any]]]:
-    """Wait for futures and return (done, not done).
-
-    Raises:
-        ValueError: `return_when` is not one of the three constants.
-    """
-    if return_when not in (FIRST_COMPLETED, FIRST_EXCEPTION, ALL_COMPLETED):
-        raise ValueError(
-            f"return_when {return_when!r} is not FIRST_COMPLETED, FIRST_EXCEPTION or ALL_COMPLETED"
-        )
-    everything = list(dict.fromkeys(given))
+    """Wait for futures and return (done, not done); as :func:`swarm.wait`."""
+    futures.check_return_when(return_when)
+    everything = set(given)
     with trio.move_on_after(math.inf if timeout is None else timeout):
         async with contextlib.aclosing(as_completed(everything)) as completed:
             async for future in completed:
@@ -483,50 +525,52 @@ async def wait(
                 if return_when == FIRST_COMPLETED or (return_when == FIRST_EXCEPTION and has_error):
                     break
     done = {future for future in everything if future.done()}
-    return done, set(everything) - done
+    return done, everything - done
 
 
 async def gather(given: Iterable[Future[T]], timeout: float | None = None) -> list[T]:
-    """Return the results of futures in order; raise the first error as soon as one fails.
-
-    Raises:
-        TimeoutError: not all are done in time.
-        TaskError: what failed first.
-    """
+    """Return the results of futures in order; raises as :func:`swarm.gather`, as soon as one fails."""
     everything = list(given)
-    with _deadline(timeout, f"not all of {len(everything)} futures are done"):
+    with _deadline(timeout, f"one of {len(everything)} futures"):
         async with contextlib.aclosing(as_completed(everything)) as completed:
             async for future in completed:
-                error = future.failure()
-                if error is not None:
+                if (error := future.failure()) is not None:
+                    futures.dismiss_errors([one.sync for one in everything])
                     raise error.with_traceback(None)
-        return [await future.result() for future in everything]
-    raise AssertionError("a scope that fails does not end here")
+        return [await future for future in everything]
 
 
 @contextlib.asynccontextmanager
-async def _running(mesh: Mesh) -> AsyncIterator[None]:
+async def _running(make: Callable[[], sync_mesh.Mesh]) -> AsyncIterator[Mesh]:
     """Keep a mesh connected for the time of a block, and close it at the end."""
+    mesh = Mesh(make())
     failure: BaseException | None = None
+    session = trio.CancelScope()
+
+    async def serve(task_status: trio.TaskStatus[None]) -> None:
+        with session:
+            await mesh.sync.serve(task_status)
+
     async with trio.open_nursery() as nursery:
         try:
-            await nursery.start(mesh.engine.run)
-            yield
+            await nursery.start(serve)
+            session.shield = True  # it has to tell the mesh that the block was cancelled
+            yield mesh
         except BaseException as error:  # noqa: BLE001 - raised again below, where no nursery wraps it
             failure = error
         try:
             await mesh.close(cancel=failure is not None)
         except SwarmError as error:
             failure = failure or error
-        nursery.cancel_scope.cancel()
+        finally:
+            session.cancel()
     if failure is not None:
         raise failure
 
 
 @contextlib.contextmanager
-def _deadline(timeout: float | None, message: str) -> Any:
-    try:
-        with trio.fail_after(math.inf if timeout is None else timeout):
-            yield
-    except trio.TooSlowError:
-        raise TimeoutError(f"{message} after {timeout} s") from None
+def _deadline(timeout: float | None, what: object) -> Iterator[None]:
+    with trio.move_on_after(math.inf if timeout is None else timeout) as scope:
+        yield
+    if scope.cancelled_caught:
+        raise TimeoutError(f"{what} is not done after {timeout} s")

@@ -1,35 +1,19 @@
-"""A graph that was submitted, in the sync face: waiting for it, its results."""
+"""A graph that was submitted: waiting for it, its results."""
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Hashable, Mapping
-from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar, final
+from collections.abc import Hashable, Mapping
+from typing import TYPE_CHECKING, Any, Final, final
 
-from swarm.client.jobs.futures import BaseFuture, Future
+from swarm.client.jobs.futures import Future
 from swarm.client.jobs.task_errors import fresh
 from swarm.client.progress import Progress
 from swarm.core.ids import short
 from swarm.exec.runtime.progress_reporting import step_aside
 
 if TYPE_CHECKING:
-    from swarm.client.connection.engine import Engine
     from swarm.client.jobs.job import ClientJob
-
-T = TypeVar("T")
-
-
-class Connected(Protocol):
-    """What a graph needs of the mesh that it was submitted to."""
-
-    @property
-    def engine(self) -> Engine:
-        """Keeps the session connected."""
-
-    def call(self, op: str, args: Mapping[str, object] | None = None, timeout: float | None = None) -> Any:
-        """Return the mesh's answer to a question."""
-
-    def run_trio(self, function: Callable[[], Awaitable[T]], timeout: float | None = None) -> T:
-        """Run an async function in the session's thread and return its result."""
+    from swarm.client.mesh import Mesh
 
 
 @final
@@ -41,11 +25,11 @@ class GraphJob:
         futures: of the sinks and of the nodes that are kept, by node.
     """
 
-    def __init__(self, mesh: Connected, job: ClientJob, kept: Mapping[Hashable, BaseFuture[Any]]) -> None:
+    def __init__(self, mesh: Mesh, job: ClientJob, kept: Mapping[Hashable, Future[Any]]) -> None:
         self.id: Final = short(job.job)
         self.job: Final = job
         self.futures: Final = dict(kept)
-        self._mesh = mesh
+        self.mesh = mesh
 
     @property
     def state(self) -> str:
@@ -61,7 +45,7 @@ class GraphJob:
         with Progress(list(self.futures.values()), self.job):
             try:
                 step_aside()
-                self._mesh.run_trio(lambda: self._mesh.engine.wait_finished(self.job), timeout)
+                self.mesh.run_trio(lambda: self.mesh.engine.wait_finished(self.job), timeout)
             except TimeoutError:
                 raise TimeoutError(f"not done after {timeout} s: {self.job.reason_text()}") from None
         return self.job.state
@@ -76,9 +60,13 @@ class GraphJob:
             TimeoutError: not done in time.
         """
         self.wait(timeout)
+        self.check()
+        return {key: self._value(future) for key, future in self.futures.items()}
+
+    def check(self) -> None:
+        """Raise the first failure of a job that has ended badly."""
         if self.job.failures and self.job.state != "done":
             raise fresh(next(iter(self.job.failures.values())))
-        return {key: self._value(future) for key, future in self.futures.items()}
 
     def result(self, timeout: float | None = None) -> Any:
         """Return the result of the only kept node; of several, a mapping as :meth:`results`."""
@@ -87,22 +75,17 @@ class GraphJob:
 
     def cancel(self) -> None:
         """Cancel the job: running tasks are killed, no others start."""
-        self._mesh.call("cancel", {"job": self.job.job})
+        self.mesh.call("cancel", {"job": self.job.job})
 
     def _repr_html_(self) -> str | None:
         from swarm.client.displays import job_html
 
-        return job_html(self.job.job, self._mesh.call)
+        return job_html(self.job.job, self.mesh.call)
 
-    def _value(self, future: BaseFuture[Any]) -> Any:
-        assert isinstance(future, Future), "a sync job has sync futures"
+    def _value(self, future: Future[Any]) -> Any:
         names = self.job.builder.output_names(future.task)
         if len(names) < 2:
             return future.result()
         if names[0] != "stdout":
-            return [self._output(future, name) for name in names]
-        return {name: self._output(future, name) for name in names}
-
-    @staticmethod
-    def _output(future: Future[Any], name: str) -> Any:
-        return future[name].result()
+            return [future[name].result() for name in names]
+        return {name: future[name].result() for name in names}

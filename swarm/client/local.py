@@ -6,9 +6,7 @@ The client is imported only after the nodes have been launched, while they impor
 from __future__ import annotations
 
 import importlib
-import sys
 from collections.abc import Mapping, Sequence
-from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from swarm.client.local_nodes import LocalNodes
@@ -49,15 +47,11 @@ def local(
     try:
         started.launch()
         from swarm.client.local_mesh import LocalMesh
-        from swarm.client.task_output import is_shown
         from swarm.serialization.serialize import prepare
 
         prepare()  # else the first call would wait for it
         started.start()
-        mesh = LocalMesh(started, Path(sys.argv[0]).name or "local")
-        mesh.use_environment(environment)
-        mesh.shows_output = is_shown(output)
-        mesh.open()
+        mesh = LocalMesh(started, environment, output).open()
     except BaseException:
         started.stop()
         raise

@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
-from typing import Final
+import sys
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any, Final
 
 from swarm.client.connection.locate import Reach
 from swarm.client.connection.transport import NetTransport
 from swarm.client.local_nodes import LocalNodes
 from swarm.client.mesh import Mesh
+from swarm.client.task_output import is_shown
 
 
 class LocalMesh(Mesh):
@@ -17,9 +21,11 @@ class LocalMesh(Mesh):
         nodes_started: the nodes.
     """
 
-    def __init__(self, nodes: LocalNodes, job_name: str) -> None:
+    def __init__(self, nodes: LocalNodes, environment: Mapping[str, Any] | None, output: bool | None) -> None:
         reach = Reach(nodes.invitation, nodes.addresses(), "swarm.local()")
-        super().__init__(NetTransport(reach), reach.addresses, reach.mesh, job_name)
+        super().__init__(NetTransport(reach), reach.addresses, reach.mesh, Path(sys.argv[0]).name or "local")
+        self.use_environment(environment)
+        self.shows_output = is_shown(output)
         self.nodes_started: Final = nodes
 
     def close(self, cancel: bool = False) -> None:

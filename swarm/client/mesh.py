@@ -1,6 +1,6 @@
-"""The sync face: a mesh that a program is connected to.
+"""A mesh that a program is connected to.
 
-The session runs in a thread of its own with a trio loop; methods that only add work never wait for it.
+The session runs in a trio loop (`SessionLoop`); methods that only add work never wait for it.
 """
 
 from __future__ import annotations
@@ -8,7 +8,9 @@ from __future__ import annotations
 import concurrent.futures
 import contextlib
 import functools
+import math
 import os
+import sys
 import threading
 import time
 import types
@@ -19,52 +21,49 @@ from typing import Any, Final, Self, TypeVar, cast, overload
 import trio
 
 from swarm.client.callback_thread import CallbackThread
-from swarm.client.connection.engine import single_error
+from swarm.client.connection.engine import Engine
 from swarm.client.connection.idempotency import name_work
 from swarm.client.connection.locate import find_reach
 from swarm.client.connection.script_restart import start_again, submitted_before
+from swarm.client.connection.session import Session
+from swarm.client.connection.session_loop import SessionLoop
 from swarm.client.connection.transport import NetTransport, Transport
-from swarm.client.errors import Refused
+from swarm.client.errors import Diverged, Refused
 from swarm.client.executor import Executor
 from swarm.client.graph_job import GraphJob
 from swarm.client.jobs import futures
+from swarm.client.jobs.builder import JobBuilder
+from swarm.client.jobs.closing import CANCEL_TIMEOUT_S, cancel_job, close_job, goes_on, keep_results
 from swarm.client.jobs.future_source import FutureSource
-from swarm.client.jobs.futures import BaseFuture, Future
+from swarm.client.jobs.futures import Future
 from swarm.client.jobs.graphs import add_graph, new_job
 from swarm.client.jobs.job import ClientJob
 from swarm.client.jobs.open_job import OpenJob
 from swarm.client.jobs.reruns import Rerun, caller, script_folder, script_job
 from swarm.client.jobs.shared_futures import Loans, is_task, share
-from swarm.client.mesh_base import (
-    CLOSED,
-    MeshBase,
-    in_flight_for,
-    info_in,
-    info_of_item,
-    session_name,
-    slots_in,
-)
 from swarm.client.processes.handles import ActorHandle
 from swarm.client.processes.mailbox import Site, open_sites, process_box
 from swarm.client.processes.process import Process, ask
 from swarm.client.processes.spawner import Spawner
 from swarm.client.progress import Progress
+from swarm.client.specs.sendable import checked_text, readable
 from swarm.client.specs.shared_future import SharedFuture
-from swarm.client.specs.signing import chosen_key
-from swarm.client.submitter import Start
+from swarm.client.specs.signatures import open_parameters
+from swarm.client.specs.signing import SigningKey, chosen_key
+from swarm.client.specs.tasks import Call, Preset, Program, take_options, why_no_more
+from swarm.client.submitter import Start, Submitter
 from swarm.client.task_output import is_shown, show_output
 from swarm.client.waiting import futures_in, wait_for_some
-from swarm.client.window import Window
-from swarm.core.errors import ConnectionLost, LocalProtocolError, SwarmError, TaskCancelled
-from swarm.core.ids import JOB_ID_SIZE, Address, parse_short
+from swarm.client.window import Window, in_flight_for
+from swarm.core.errors import ConnectionLost, LocalProtocolError, SwarmError, TaskFailed
+from swarm.core.ids import GATHERED, JOB_ID_SIZE, Address, JobId, parse_short
 from swarm.exec.runtime.progress_reporting import step_aside
-from swarm.exec.runtime.this_task import is_in_task
+from swarm.exec.runtime.this_task import is_in_task, this_task
 from swarm.serialization.serialize import leave_out_folder
 
 T = TypeVar("T")
 
-CLOSE_TIMEOUT_S: Final = 5.0
-_FOLLOW_STEP_S: Final = 1.0
+CLOSED: Final = "this mesh is closed; open another with swarm.connect(), as a forked child has to"
 _CANCEL_TRIES: Final = 200
 
 _opening: Final = threading.Lock()
@@ -72,31 +71,42 @@ open_meshes: Final[list[Mesh]] = []
 """The meshes that are open in this process, the newest last."""
 
 
-class Mesh(MeshBase[Future[Any]]):
+class Mesh:
     """A connected mesh; made by :func:`connect` and :func:`swarm.local`.
 
     As a context manager it is closed at the end: after a normal end it waits for everything that was
     submitted, after an exception it cancels what is left.
+
+    Attributes:
+        engine: keeps the session connected.
+        name: what the mesh is called.
+        environment: of tasks that name none; see `TaskOptions`.
+        shows_output: whether what tasks print appears on standard error; see `swarm.client.task_output`.
+        signing_key: signs what is submitted, None for unsigned work.
     """
 
     def __init__(self, transport: Transport, addresses: list[Address], name: str, job_name: str) -> None:
-        super().__init__(transport, addresses, name, job_name)
-        self._token: trio.lowlevel.TrioToken | None = None
-        self._scope = trio.CancelScope()
-        self._ready = threading.Event()
-        self._error: BaseException | None = None
-        self._rerun: Rerun | None = None
-        if script_job():  # before anything is pickled: a map pickles its function before it has a job
-            leave_out_folder(script_folder())
-        self._closer = 0
+        self.name: Final = name
+        self.environment = b""
+        self.shows_output = self.is_private = False
+        self.signing_key: SigningKey | None = None
+        self.engine: Final = Engine(Session(), transport, addresses, name)
+        self.on_close: list[Callable[[bool], object]] = []
+        self._job_name = readable(job_name)
+        self._session_job: ClientJob | None = None
         self._open_jobs: dict[ClientJob, bool] = {}
+        self._once: dict[JobId, GraphJob] = {}
+        self._script = ""  # the job of the script that this program is, if that may run again
+        self._rerun: Rerun | None = None
+        self._lock = threading.Lock()
+        self._naming = threading.Lock()  # one thread at a time asks whether a job of some name is there
+        self._is_closing, self._closer = False, 0
+        self._plain: Final = Submitter(self, {})
         self._loans = Loans(self, self.engine)
-        self.is_private = False
         self._site = Site(lambda: (cast(NetTransport, transport).reach, self.engine.addresses()))
         self._spawner = Spawner(self, self._site)
         self._callbacks = CallbackThread()
-        self.on_close: list[Callable[[bool], object]] = []
-        self._thread = threading.Thread(target=self._main, name="swarm session", daemon=True)
+        self._loop = SessionLoop(self.engine)
 
     def open(self) -> Self:
         """Connect.
@@ -104,15 +114,137 @@ class Mesh(MeshBase[Future[Any]]):
         Raises:
             ConnectFailed: no node can be reached.
         """
-        self._thread.start()
-        self._ready.wait()
-        if self._error is not None:
-            self._thread.join()
-            raise self._error
+        self._script = script_job()
+        if self._script:  # before anything is pickled: a map pickles its function before it has a job
+            leave_out_folder(script_folder())
+        self._loop.start()
         open_meshes.append(self)
         if not self.is_private:
             open_sites.append(self._site)
         return self
+
+    async def serve(self, task_status: trio.TaskStatus[None]) -> None:
+        """Connect, and run the session in the caller's event loop until cancelled; for `swarm.aio`."""
+        self.is_private = True
+        open_meshes.append(self)
+        try:
+            await self._loop.run(task_status=task_status)
+        finally:
+            open_meshes.remove(self)
+
+    def use_environment(self, environment: Mapping[str, Any] | None) -> None:
+        """Run what is submitted from now on in an environment, unless it names one.
+
+        A script inside the mesh goes on with the one that it was submitted with.
+
+        Args:
+            environment: see `swarm.client.specs.environments`; its folders are read now.
+
+        Raises:
+            ConfigError: names the faulty value.
+        """
+        if environment or "SWARM_ENVIRONMENT" in os.environ:
+            from swarm.client.specs import environments
+
+            environments.forget_environments()
+            self.environment = environments.packed_environment(environment)
+            self.environment = self.environment or environments.inherited_environment()
+
+    def submit(
+        self, function: Callable[..., Any] | Call | Program, /, *args: Any, **kwargs: Any
+    ) -> Future[Any]:
+        """Submit a call and return the future of its result.
+
+        The keywords `cpus`, `memory`, `disk`, `resources`, `retries`, `timeout_s`, `tags`, `python`,
+        `environment`, `name` and `outputs` are options (see :func:`swarm.task`); others go to the function.
+        So does one of these that the function declares by name, unless a positional argument has filled it;
+        :meth:`options` keeps the two apart.
+        Futures and tasks anywhere inside the arguments are dependencies: the function gets their results.
+
+        Args:
+            function: a callable; or a task or program, then without further arguments.
+            args: its positional arguments.
+            kwargs: its named arguments and options.
+
+        Returns:
+            A future; with ``outputs=N``, ``future[i]`` is the future of the i-th value returned, and with
+            ``outputs=["left", "right"]`` ``future["left"]`` that of the value with this name.
+
+        Raises:
+            TypeError: an argument is missing or too many; nothing was submitted.
+            SerializationError: the function or an argument cannot travel; nothing was submitted.
+            ConfigError: a faulty option, or a name that is no UTF-8 text.
+            LocalProtocolError: the mesh is closed.
+        """
+        if isinstance(function, (Call, Program)):
+            if args or kwargs:
+                raise LocalProtocolError(why_no_more(function, kwargs))
+            return self.submit_task(function)
+        chosen = kwargs and take_options(function, len(args), kwargs)
+        return (Submitter(self, chosen) if chosen else self._plain).call(function, args, kwargs)
+
+    def options(self, **options: Any) -> Submitter:
+        """Return an object whose `submit`, `map` and `imap` use these options and pass on all their keywords.
+
+        ::
+
+            mesh.options(retries=2, name="export").submit(export, rows, name="march")
+
+        Args:
+            options: see :func:`swarm.task`.
+
+        Raises:
+            ConfigError: an unknown option, or a faulty value.
+        """
+        return Submitter(self, options)
+
+    def submit_task(self, task: Call | Program) -> Future[Any]:
+        """Submit what :func:`swarm.task` or :func:`swarm.program` made; as :meth:`submit`."""
+        return self.add_work(JobBuilder.add_task, task)
+
+    def map(
+        self, function: Callable[..., Any], /, *iterables: Iterable[Any], **options: Any
+    ) -> list[Future[Any]]:
+        """Submit one call for each item and return the futures in order.
+
+        Work starts while a generator is still producing items. For endless input see :meth:`imap`.
+        Behind the first 1,000 items, short calls travel in ranges; each keeps its own future.
+
+        Args:
+            function: called with one item of each iterable; stops at the shortest.
+            iterables: the arguments.
+            options: as for :meth:`submit`; they hold for every call. A keyword that the function declares
+                goes to it.
+
+        Raises:
+            TypeError: the function takes another number of arguments.
+            SerializationError: the function or an item cannot travel; items before it were submitted.
+        """
+        submitter, kwargs = self.for_each(function, len(iterables), options)
+        return submitter.map(function, *iterables, **kwargs)
+
+    def for_each(
+        self, function: Callable[..., Any], given: int, keywords: dict[str, Any]
+    ) -> tuple[Submitter, dict[str, Any]]:
+        """Split the keywords of a map: what the function does not declare has to be an option."""
+        called = function.function if isinstance(function, Preset) else function
+        declared = open_parameters(called, given) if keywords else set()
+        kwargs = {key: keywords.pop(key) for key in list(keywords) if key in declared}
+        return Submitter(self, keywords), kwargs
+
+    def map_with(
+        self, function: Callable[..., Any], iterables: tuple[Iterable[Any], ...], options: Mapping[str, Any]
+    ) -> list[Future[Any]]:
+        """Do what :meth:`map` does, with a mapping of nothing but options."""
+        return Submitter(self, options).map(function, *iterables)
+
+    def put(self, value: object) -> Future[Any]:
+        """Bring a value into the mesh once, for many tasks to use, and return its future.
+
+        Raises:
+            SerializationError: it cannot travel.
+        """
+        return self.add_work(JobBuilder.add_value, value)
 
     def run_graph(
         self,
@@ -148,18 +280,19 @@ class Mesh(MeshBase[Future[Any]]):
         """
         job = new_job(self, name, is_session=False, on_error=on_error, priority=priority)
         keep = list(keep)
-        if id is None and not script_job():  # else its id follows from its content, on any mesh
+        if id is None and not self._script:  # else its id follows from its content, on any mesh
             self.allow_groups(job)
         kept = add_graph(job, graph, keep, defaults)
+        job.table.pin([future.index for future in kept.values()])  # the job outlives its handle
         if id is not None:
             name_work(job, id, keep)
             with self._naming:
                 if job.job not in self._once:
                     self.start_job(job)
                     self._once[job.job] = GraphJob(self, job, kept)
-            return cast(GraphJob, self._once[job.job])
-        if script_job():
-            start_again(self, job, script_job())
+            return self._once[job.job]
+        if self._script:
+            start_again(self, job, self._script)
         else:
             self.start_job(job)
         return GraphJob(self, job, kept)
@@ -197,7 +330,7 @@ class Mesh(MeshBase[Future[Any]]):
         job = new_job(self, name, is_session=not detached, on_error=on_error, more=more)
         self.start_job(job)
         self._open_jobs[job] = True
-        return OpenJob(job, self.engine.bunch, self._end_open_job, self.wait_accepted)
+        return OpenJob(job, self.engine.bunch, self._close_open_job, self.wait_accepted)
 
     def share(self, future: concurrent.futures.Future[Any]) -> SharedFuture:
         """Return a future in a form that can be pickled, without waiting for it; see :meth:`borrow`.
@@ -224,15 +357,13 @@ class Mesh(MeshBase[Future[Any]]):
             ConnectionLost: no node of the mesh answers any more.
         """
         job = future.job
-        is_unneeded = future.array is not None and future.index < 0  # a task that needs it makes it one
-        if future.done() or is_unneeded or not is_task(future):
+        if future.done() or future.index < 0 or not is_task(future):  # no task needs it
             future.cancel()
             return
-        parts = 0
+        parts, host = 0, future.running_task()
         if isinstance(job, ClientJob):  # else it is borrowed
             self.wait_accepted(job)
             parts = job.builder.parts_taken
-        tasks = dict.fromkeys([future.task, max(future.running_task(), 0) or future.task])
         future.cancel()
         for _ in range(_CANCEL_TRIES):
             with contextlib.suppress(
@@ -240,14 +371,18 @@ class Mesh(MeshBase[Future[Any]]):
             ):  # this cancels nothing, and is refused until the parts are there
                 self.call("cancel", {"job": job.job, "task": [], "parts": parts})
                 break
-            time.sleep(CLOSE_TIMEOUT_S / _CANCEL_TRIES)
-        for task in tasks:
-            with contextlib.suppress(Refused):  # it has ended meanwhile
-                self.call("cancel", {"job": job.job, "task": task})
+            time.sleep(CANCEL_TIMEOUT_S / _CANCEL_TRIES)
+        with contextlib.suppress(Refused):  # it has ended meanwhile
+            self.call("cancel", {"job": job.job, "task": future.index})
+        if host not in (-1, future.index):  # its range, unless other items need that
+            with contextlib.suppress(Refused):
+                self.call("cancel", {"job": job.job, "task": [host], "parts": parts})
 
     @property
     def spawner(self) -> Spawner:
         """Starts processes and actors."""
+        if not self._loop.has_thread() and self._site not in open_sites and not self._is_closing:
+            open_sites.append(self._site)  # under `swarm.aio`, channels use this mesh from now on
         return self._spawner
 
     def spawn(self, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Process:
@@ -261,11 +396,11 @@ class Mesh(MeshBase[Future[Any]]):
             NameTaken: a living process has its name.
             SerializationError: the function or an argument cannot travel.
         """
-        return self._spawner.spawn({}, function, args, kwargs)
+        return self.spawner.spawn({}, function, args, kwargs)
 
     def try_spawn(self, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Process:
         """Do what :meth:`spawn` does, but raise `NoCapacity` when no node has room for it now."""
-        return self._spawner.spawn({}, function, args, kwargs, must_fit_now=True)
+        return self.spawner.spawn({}, function, args, kwargs, must_fit_now=True)
 
     def actor(self, kind: type, /, *args: Any, **kwargs: Any) -> ActorHandle:
         """Start a process that holds `kind(*args, **kwargs)`, and return a handle to call its methods.
@@ -273,15 +408,15 @@ class Mesh(MeshBase[Future[Any]]):
         It reserves no core, does not restart, and ends when this mesh is closed. Choose otherwise with
         :meth:`options`. Raises as :meth:`spawn`; an error of the constructor is raised by the calls.
         """
-        return self._spawner.actor({}, kind, args, kwargs)
+        return self.spawner.actor({}, kind, args, kwargs)
 
     def get_actor(self, name: str, namespace: str = "") -> ActorHandle:
         """Return a handle of the living actor with this name; `UnknownActor` when there is none."""
-        return self._spawner.get_actor(name, namespace)
+        return self.spawner.get_actor(name, namespace)
 
     def process(self, which: object, namespace: str = "") -> Process:
         """Return any process or actor of the mesh by its pid, handle or name; else raise `UnknownActor`."""
-        return self._spawner.process(which, namespace)
+        return self.spawner.process(which, namespace)
 
     def processes(self) -> list[dict[str, Any]]:
         """Return one mapping for each process and actor, as `swarm actors --all --json` shows them."""
@@ -292,7 +427,7 @@ class Mesh(MeshBase[Future[Any]]):
 
         With `restart` it crashes instead, and starts again if `max_restarts` allows that.
         """
-        self._spawner.kill(which, namespace, restart)
+        self.spawner.kill(which, namespace, restart)
 
     def get_executor(self, max_workers: int | None = None) -> Executor:
         """Return a `concurrent.futures.Executor` that runs calls on this mesh and reserves no keywords.
@@ -332,16 +467,16 @@ class Mesh(MeshBase[Future[Any]]):
         Raises:
             TaskError: a task has failed; raised in the place of its result, and ends the iteration.
         """
-        submitter, kwargs = self._for_each(function, len(iterables), options)
+        submitter, kwargs = self.for_each(function, len(iterables), options)
         results = submitter.imap(function, *iterables, ordered=ordered, in_flight=in_flight, **kwargs)
         return cast("Generator[Any, None, None]", results)
 
     def results_of(
-        self, start: Start[Any], iterables: tuple[Any, ...], ordered: bool, in_flight: int | None
+        self, start: Start, iterables: tuple[Any, ...], ordered: bool, in_flight: int | None
     ) -> Generator[Any, None, None]:
         """Return the iterator of :meth:`imap`."""
         rows, changed = zip(*iterables, strict=False), threading.Event()
-        window = Window[Future[Any]](in_flight or in_flight_for(self.slots()), ordered, changed.set)
+        window = Window(in_flight or in_flight_for(self.slots()), ordered, changed.set)
         try:
             while not window.is_over():
                 if (future := window.take()) is not None:
@@ -391,9 +526,9 @@ class Mesh(MeshBase[Future[Any]]):
         Raises:
             Refused: the mesh does not know the job yet, or has forgotten it.
         """
-        if (task := future.running_task()) < 0:
-            return info_of_item(future)
-        return info_in(self.call("job", {"job": future.job.job, "task": task}))
+        if future.running_task() < 0:
+            return _info_of_item(future)
+        return self.run_trio(lambda: task_info(self.engine, future))
 
     def call(self, op: str, args: Mapping[str, object] | None = None, timeout: float | None = None) -> Any:
         """Return the mesh's answer to a question of the session protocol.
@@ -408,9 +543,11 @@ class Mesh(MeshBase[Future[Any]]):
     def as_completed(self, given: Iterable[Future[T]], timeout: float | None = None) -> Iterator[Future[T]]:
         """Yield futures as they end; see :func:`swarm.client.jobs.futures.as_completed`."""
         everything = list(dict.fromkeys(given))
-        with Progress(everything) as progress:
-            for future in futures.as_completed(everything, timeout):
-                progress.pause()
+        progress, completed = Progress(everything), futures.as_completed(everything, timeout)
+        del given, everything  # they would hold the results that were yielded
+        with progress:
+            for future in completed:
+                progress.pause(future)
                 yield future
 
     @overload
@@ -491,30 +628,62 @@ class Mesh(MeshBase[Future[Any]]):
             self._closer = self._closer or threading.get_ident()
         if was_closing and not cancel and self._closer != threading.get_ident():
             if not self._callbacks.is_current():  # else the two would wait for each other
-                self._thread.join()
+                self._loop.join()
             return
         try:
-            for opened in list(self._open_jobs):
-                self._end_open_job(opened, cancel and not _goes_on(opened))
-            older = [] if self._rerun is None else self._rerun.older
-            for job in [*older, self._session_job]:
-                if not was_closing and job is not None and self._thread.is_alive():
-                    self._end_session_job(job, cancel)
-                    self._callbacks.drain()
-                    if not cancel:
-                        self.run_trio(functools.partial(self.keep_results, job))
-            if not was_closing and not cancel and self._thread.is_alive():
-                self._wait_all_accepted()
+            if not was_closing and self._loop.is_running():
+                self._loop.wait_for(lambda: self._end_jobs(cancel))
+                self._callbacks.drain()
+            if not was_closing and not cancel and self._loop.is_running():
+                self._loop.wait_for(self._secure_results)
                 self._spawner.close(cancel=False)
         finally:
             self._spawner.close(cancel=True)
             if self in open_meshes:
                 open_meshes.remove(self)
-            if self._token is not None and self._thread.is_alive():
-                with contextlib.suppress(trio.RunFinishedError):
-                    self._token.run_sync_soon(self._scope.cancel)
-                self._thread.join()
+            self._loop.stop()
             self._callbacks.drain()
+
+    async def close_in_session(
+        self, cancel: bool, in_thread: Callable[[Callable[[], object]], Awaitable[object]]
+    ) -> None:
+        """Do what :meth:`close` does, in the event loop of :meth:`serve`, which goes on."""
+        for finish in list(self.on_close):
+            await in_thread(functools.partial(finish, cancel))
+        was_closing, self._is_closing = self._is_closing, True
+        if was_closing or not self._loop.is_running():
+            return
+        is_patient = False
+        try:
+            await self._end_jobs(cancel)
+            if not cancel:
+                await self._secure_results()
+                is_patient = True
+        finally:
+            if self._site in open_sites:
+                try:
+                    await in_thread(functools.partial(self._spawner.close, cancel=not is_patient))
+                finally:
+                    self._site.close(is_patient=False)
+
+    def _session_jobs(self) -> list[ClientJob]:
+        older = [] if self._rerun is None else self._rerun.older
+        return [job for job in [*older, self._session_job] if job is not None]
+
+    async def _end_jobs(self, cancel: bool) -> None:
+        for job in list(self._open_jobs):
+            await self._end_open_job(job, cancel and not goes_on(job))
+        for job in self._session_jobs():
+            await (cancel_job if cancel else close_job)(self.engine, job)
+
+    async def _secure_results(self) -> None:
+        """Fetch the results that are held, and wait until the mesh has the graphs, which go on alone."""
+        for job in self._session_jobs():
+            await keep_results(job)
+        for job in self.engine.unaccepted_jobs():
+            await self.engine.wait_accepted(job)
+            if job.error is not None:
+                raise job.error
 
     def _repr_html_(self) -> str:
         from swarm.client.displays import mesh_html
@@ -536,20 +705,61 @@ class Mesh(MeshBase[Future[Any]]):
             if error is None:
                 raise
 
-    def make_future(self, job: ClientJob, task: int, output: int) -> BaseFuture[Any]:
-        """Return a future of this face."""
-        return Future(job, task, output)
-
     def in_session(self, function: Callable[[], object]) -> None:
-        """Have a function called in the session's thread."""
-        assert self._token is not None, "an open mesh has a trio loop"
-        with contextlib.suppress(trio.RunFinishedError):
-            self._token.run_sync_soon(function)
+        """Have a function called in the session's thread, soon; of one that has ended, never."""
+        self._loop.call_soon(function)
+
+    def wake(self) -> None:
+        """Have what was added sent soon; the jobs call this themselves."""
+        self.engine.wake()
+
+    def want_output(self, job: ClientJob) -> None:
+        """Have what a job's tasks say sent here from now on."""
+        self.engine.want_output(job)
+
+    def node_name(self, node: bytes) -> str:
+        """Return the name of a node of the mesh."""
+        return self.engine.session.name_of(node)
+
+    async def fetch(self, job: FutureSource, task: int, output: int) -> bytes:
+        """Return the bytes of a large result."""
+        output += GATHERED if job.is_sliced(task) else 0
+        nearby = job.siblings_of(task) if isinstance(job, ClientJob) else []
+        data, _ = await self.engine.results.fetch(job.job, task, output, nearby)
+        return data
+
+    def add_work(self, add: Callable[..., Any], *arguments: Any) -> Future[Any]:
+        """Add something to the session's job, or to the next one where a script does not repeat itself.
+
+        `add` is called with the job's builder and the arguments, and returns the future.
+        """
+        while True:
+            job = self._interactive_job()
+            try:
+                future: Future[Any] = add(job.builder, *arguments)
+            except Diverged:
+                with self._lock:
+                    if self._session_job is job:
+                        self._session_job = self._next_session_job(job)
+            else:
+                return future
+
+    def _interactive_job(self) -> ClientJob:
+        job = self._session_job
+        if job is not None and not self._is_closing:
+            return job
+        with self._lock:
+            if self._is_closing:
+                raise LocalProtocolError(CLOSED)
+            job = self._session_job
+            if job is None:
+                job = self._session_job = self._next_session_job(None)
+        return job
 
     def fetch_blocking(self, job: FutureSource, task: int, output: int, timeout: float | None) -> bytes:
         """Return the bytes of a large result."""
         try:
-            return self.run_trio(lambda: self.fetch(job, task, output), timeout)
+            return self.run_trio(lambda: job.fetch(task, output), timeout)
         except ConnectionLost as error:
             if not self._is_closing:
                 raise
@@ -559,8 +769,8 @@ class Mesh(MeshBase[Future[Any]]):
             ) from error
 
     def call_back(self, function: Callable[[], object], is_later: bool = False) -> None:
-        """Call a function of the user's, but never in the session's thread."""
-        if is_later or threading.current_thread() is self._thread:
+        """Call a function of the user's, but never in a thread that exists for the session."""
+        if is_later or self._loop.is_own_thread():
             self._callbacks.put(function)
         else:
             function()
@@ -568,37 +778,19 @@ class Mesh(MeshBase[Future[Any]]):
     def is_running(self, job: FutureSource, task: int) -> bool:
         """Ask the mesh whether a node has a task."""
         try:
-            return bool(info_in(self.call("job", {"job": job.job, "task": task}))["state"] == "running")
+            return bool(
+                self.call("job", {"job": job.job, "task": task})["tasks_detail"][0]["state"] == "running"
+            )
         except SwarmError:  # it has not arrived there, or the session is over
             return False
 
     def run_trio(self, function: Callable[[], Awaitable[T]], timeout: float | None = None) -> T:
-        """Run an async function in the session's thread and return its result.
-
-        Raises:
-            TimeoutError: not done in `timeout` seconds.
-            ConnectionLost: the session has ended.
-        """
-
-        async def run() -> T:
-            with trio.fail_after(float("inf") if timeout is None else timeout):
-                return await function()
-            raise AssertionError("a scope that fails does not end here")
-
-        assert self._token is not None, "an open mesh has a trio loop"
-        try:
-            if not self._thread.is_alive():
-                raise trio.RunFinishedError
-            return trio.from_thread.run(run, trio_token=self._token)
-        except trio.TooSlowError:
-            raise TimeoutError(f"the mesh did not answer in {timeout} s") from None
-        except (trio.RunFinishedError, trio.Cancelled):
-            raise ConnectionLost("this session is closed; open another with swarm.connect()") from None
+        """Run an async function in the session's thread; see `SessionLoop.call`."""
+        return self._loop.call(function, timeout)
 
     def follow_job(self, job: ClientJob) -> None:
         """Follow a job that somebody else submitted, with its output."""
-        assert self._token is not None, "an open mesh has a trio loop"
-        self._token.run_sync_soon(self.engine.follow_job, job)
+        self.in_session(lambda: self.engine.follow_job(job))
 
     def fetch_output(self, job: bytes, task: int, output: int) -> tuple[bytes, int]:
         """Return (bytes, encoding) of a result of any job.
@@ -615,45 +807,26 @@ class Mesh(MeshBase[Future[Any]]):
             Refused: the mesh did not take it.
             ConnectionLost: no node of the mesh answers any more.
         """
-        while True:
-            with contextlib.suppress(TimeoutError):  # in steps that an interrupt can end
-                self.run_trio(lambda: self.engine.wait_accepted(job), _FOLLOW_STEP_S)
-                break
+        self._loop.wait_for(lambda: self.engine.wait_accepted(job))
         if job.error is not None:
             raise job.error
 
-    def follow(self, job: ClientJob, give_up: Callable[[ClientJob], bool] | None = None) -> None:
-        """Wait until a job has ended, in steps that an interrupt can end.
-
-        Args:
-            job: which.
-            give_up: asked in each step; True ends the waiting.
-
-        Raises:
-            Refused: the mesh did not take it.
-            ConnectionLost: no node of the mesh answers any more.
-        """
-        ended = threading.Event()
-
-        def on_change(changed: ClientJob) -> None:
-            if changed.is_finished():
-                ended.set()
-
-        job.on_change.append(on_change)
+    def follow(self, job: ClientJob) -> None:
+        """Wait until a job has ended; raises as :meth:`wait_accepted`."""
         step_aside()
-        while not job.is_finished() and not (give_up is not None and give_up(job)):
-            ended.wait(_FOLLOW_STEP_S)
-        job.on_change.remove(on_change)
+        if not job.is_finished():
+            self._loop.wait_for(lambda: self.engine.wait_finished(job))
         if job.error is not None:
             raise job.error
 
     def _next_session_job(self, before: ClientJob | None) -> ClientJob:
         """Start a job of the session; a script that runs again finds those that it had before."""
-        parent = script_job()
-        if not parent:
-            return super()._next_session_job(before)
+        if not self._script:
+            job = new_job(self, self._job_name, is_session=True, more=caller())
+            self._start_job(job)
+            return job
         if self._rerun is None:
-            self._rerun = Rerun(parent)
+            self._rerun = Rerun(self._script)
             self._rerun.take_answer(submitted_before(self, self._rerun.question()))
         rerun = self._rerun
         if before is not None:
@@ -672,86 +845,75 @@ class Mesh(MeshBase[Future[Any]]):
             self._start_job(job)
         return job
 
-    def _end_open_job(self, job: ClientJob, cancel: bool) -> None:
-        may_be_running = cancel and _goes_on(job)
-        if not (self._open_jobs.pop(job, False) or may_be_running) or not self._thread.is_alive():
+    def _close_open_job(self, job: ClientJob, cancel: bool) -> None:
+        if self._loop.is_running():
+            self._loop.wait_for(lambda: self._end_open_job(job, cancel))
+
+    async def _end_open_job(self, job: ClientJob, cancel: bool) -> None:
+        if not (self._open_jobs.pop(job, False) or (cancel and goes_on(job))):
             return
         closed = LocalProtocolError("this job is closed; open another with open_job()")
         job.builder.end(closed)
         if cancel:  # a cancel that overtakes the first part of its job is refused
-            with contextlib.suppress(SwarmError, TimeoutError):
-                self.run_trio(lambda: self.engine.wait_accepted(job), CLOSE_TIMEOUT_S)
-        self._end_session_job(job, cancel)
-        goes_on = _goes_on(job) and job.builder.parts_taken
-        if not job.is_finished() and not goes_on:  # the mesh has never heard of a job without tasks
-            job.end(closed)
+            with trio.move_on_after(CANCEL_TIMEOUT_S):
+                await self.engine.wait_accepted(job)
+        await (cancel_job if cancel else close_job)(self.engine, job)
+        if not job.is_finished() and not (goes_on(job) and job.builder.parts_taken):
+            job.end(closed)  # the mesh has never heard of a job without tasks
 
-    def _end_session_job(self, job: ClientJob, cancel: bool) -> None:
-        if cancel:
-            job.end(TaskCancelled("the session was ended by an error in the program"))
-            if job.builder.parts_taken:
-                try:
-                    self.call("cancel", {"job": job.job}, CLOSE_TIMEOUT_S)
-                except (SwarmError, TimeoutError):
-                    return  # the mesh cancels the job of a session that does not come back
-            return
-        while job.has_items_left() and self._thread.is_alive():
-            step_aside()
-            self._thread.join(0.01)
-        job.is_complete = True
-        while job.builder.has_pending() and not job.is_finished() and self._thread.is_alive():
-            self.wake()
-            self._thread.join(0.005)
-        if job.builder.parts_taken and not job.is_finished():
-            self.call("close", {"job": job.job, "parts": job.builder.parts_taken})
-            if _goes_on(job):
-                self.wait_accepted(job)
-            else:
-                self.follow(job, self._give_up)
+    def allow_groups(self, job: ClientJob) -> None:
+        """Let a job use groups and slices unasked, while the whole mesh knows them."""
+        job.builder.mesh_level = lambda: self.engine.session.mesh_level
 
-    def _wait_all_accepted(self) -> None:
-        """Wait until the mesh has all of the graphs, which go on without this client."""
-
-        async def unaccepted() -> list[ClientJob]:
-            return self.engine.unaccepted_jobs()
-
-        for job in self.run_trio(unaccepted):
-            self.wait_accepted(job)
-
-    def _give_up(self, job: ClientJob) -> bool:
-        """Cancel a job of which nothing is left but cancelled tasks; return whether it is one."""
-        with contextlib.suppress(Refused):  # a new leader may not know the job yet
-            if job.may_be_given_up() and job.is_given_up(self.call("job", {"job": job.job})):
-                self.call("cancel", {"job": job.job})
-                return True
-        return False
-
-    def _add_job(self, job: ClientJob, with_output: bool) -> None:
-        assert self._token is not None, "an open mesh has a trio loop"
-        try:
-            self._token.run_sync_soon(self.engine.add_job, job, with_output)
-        except trio.RunFinishedError:
-            raise ConnectionLost("this session is closed; open another with swarm.connect()") from None
-
-    def _main(self) -> None:
-        try:
-            trio.run(self._run)
-        except BaseException as error:
-            self._error = single_error(error)
-        finally:
-            self._ready.set()
-
-    async def _run(self) -> None:
-        self._token = trio.lowlevel.current_trio_token()
-        with self._scope:
-            async with trio.open_nursery() as nursery:
-                await nursery.start(self.engine.run)
-                self._ready.set()
+    def _start_job(self, job: ClientJob, with_output: bool = False) -> None:
+        """Let the engine follow a new job; with output when somebody else shows it, or this mesh does."""
+        self.allow_groups(job)
+        if self.shows_output and not with_output:
+            show_output(job)
+        if not self._loop.call_soon(lambda: self.engine.add_job(job, with_output or self.shows_output)):
+            raise ConnectionLost("this session is closed; open another with swarm.connect()")
 
 
-def _goes_on(job: ClientJob) -> bool:
-    """Return whether a job does without this client once the mesh has its tasks."""
-    return job.meta.get("session") is False or "owner" in job.meta
+async def task_info(engine: Engine, future: Future[Any]) -> dict[str, Any]:
+    """Return the row of :meth:`Mesh.info`."""
+    if (task := future.running_task()) < 0:
+        return _info_of_item(future)
+    return dict((await engine.call("job", {"job": future.job.job, "task": task}))["tasks_detail"][0])
+
+
+def _info_of_item(future: Future[Any]) -> dict[str, Any]:
+    """Return the row about an item of a map that is no task."""
+    node, duration_s = future.ran or ("", 0.0)
+    state = "cancelled" if future.cancelled() else "done" if future.ran else "ready"
+    row: dict[str, Any] = {
+        "task": None,
+        "number": None,
+        "name": future.task_name(),
+        "state": state,
+        "attempts": int(state == "done"),
+        "node": node,
+        "duration_s": round(duration_s, 6),
+        "error": str(future.failure() or "").partition("\n")[0],
+        "why": "it runs together with other items of its map",
+        "notes": "",
+    }
+    if isinstance(error := future.failure(), TaskFailed):
+        row.update(state="failed", attempts=1, node=error.node, traceback=error.remote_traceback)
+    return row
+
+
+def slots_in(nodes: Iterable[Mapping[str, Any]]) -> int:
+    """Return the slots of the living nodes in the mesh's answer to "nodes"."""
+    return sum([math.ceil(node["slots"] or 0) for node in nodes if node["state"] == "alive"])
+
+
+def session_name(name: str) -> str:
+    """Return what people call a session: its own name, else that of the task or program that opens it.
+
+    Raises:
+        ConfigError: the name cannot be sent.
+    """
+    return checked_text(name, "the name") or this_task().name or Path(sys.argv[0]).name or "session"
 
 
 def connect(
@@ -783,10 +945,10 @@ def connect(
         ConfigError: a faulty invitation, address, name or environment.
         ConnectFailed: no mesh is known, or no node of it can be reached.
     """
-    return _unopened(address, mesh, home, name, environment, output).open()
+    return unopened_mesh(address, mesh, home, name, environment, output).open()
 
 
-def _unopened(
+def unopened_mesh(
     address: str = "",
     mesh: str = "",
     home: str | Path | None = None,
@@ -794,6 +956,7 @@ def _unopened(
     environment: Mapping[str, Any] | None = None,
     output: bool | None = None,
 ) -> Mesh:
+    """Return the mesh of :func:`connect` before it is connected."""
     reach = find_reach(address, mesh, None if home is None else Path(home))
     opened = Mesh(NetTransport(reach), reach.addresses, reach.mesh, session_name(name))
     opened.signing_key = chosen_key(home)
@@ -842,7 +1005,7 @@ def default_mesh() -> Iterator[Mesh]:
     if mesh is not None:
         yield mesh
         return
-    mesh = _unopened()
+    mesh = unopened_mesh()
     mesh.is_private = True
     with mesh.open():
         yield mesh
@@ -853,7 +1016,7 @@ def _innermost() -> Mesh | None:
 
 
 def submit(function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Future[Any]:
-    """Submit to the mesh that is open; see :meth:`swarm.client.mesh_base.MeshBase.submit`."""
+    """Submit to the mesh that is open; see :meth:`swarm.Mesh.submit`."""
     return current_mesh().submit(function, *args, **kwargs)
 
 

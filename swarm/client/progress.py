@@ -13,7 +13,7 @@ import threading
 import time
 import types
 from collections.abc import Sequence
-from typing import Any, Final, Protocol, Self, final
+from typing import Any, Final, Protocol, Self, cast, final
 
 APPEAR_S: Final = 0.7
 REFRESH_S: Final = 0.2
@@ -78,6 +78,7 @@ class Progress:
 
     def __init__(self, futures: Sequence[Awaited], job: Counted | None = None) -> None:
         self._futures = futures
+        self._positions: dict[int, int] = {}
         self._job = job
         self._ended = threading.Event()
         self._thread: threading.Thread | None = None
@@ -102,10 +103,20 @@ class Progress:
     ) -> None:
         self._stop()
 
-    def pause(self) -> None:
-        """Stop drawing on a terminal: the program may print now."""
+    def pause(self, delivered: Awaited) -> None:
+        """Let go of a future that the program has got. Stop drawing on a terminal: it may print now."""
         if not self._is_in_notebook:
             self._stop()
+            self._futures = ()
+            return
+        if not self._positions:
+            self._futures = list(self._futures)
+            self._positions = {id(future): position for position, future in enumerate(self._futures)}
+        failure = delivered.failure()
+        ended = types.SimpleNamespace(
+            job=getattr(delivered, "job", None), done=lambda: True, failure=lambda: failure
+        )
+        cast(list[Any], self._futures)[self._positions[id(delivered)]] = ended
 
     def _stop(self) -> None:
         self._ended.set()

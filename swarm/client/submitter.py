@@ -6,13 +6,12 @@ import contextlib
 import itertools
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from types import FunctionType
-from typing import TYPE_CHECKING, Any, Final, Generic, Protocol, TypeVar, cast, final
+from typing import TYPE_CHECKING, Any, Final, cast, final
 
-from swarm.client.connection.engine import Engine
-from swarm.client.jobs.array_task import HEAD_COUNT, ArrayTask, fits_ranges
 from swarm.client.jobs.builder import JobBuilder
-from swarm.client.jobs.futures import BaseFuture
-from swarm.client.jobs.job import ClientJob, Owner
+from swarm.client.jobs.futures import Future
+from swarm.client.jobs.job import ClientJob
+from swarm.client.jobs.ranges import HEAD_COUNT, ArrayTask, fits_ranges
 from swarm.client.processes.options import PROCESS_OPTIONS
 from swarm.client.specs.options import OPTION_NAMES, pinned_to_python
 from swarm.client.specs.shared_objects import may_share
@@ -23,14 +22,11 @@ from swarm.serialization.serialize import PYTHON_VERSION, dump_plain_call, funct
 from swarm.wire.job_part import TaskOptions
 
 if TYPE_CHECKING:
+    from swarm.client.mesh import Mesh
     from swarm.client.processes.handles import ActorHandle
     from swarm.client.processes.process import Process
-    from swarm.client.processes.spawner import Spawner
 
-F = TypeVar("F", bound=BaseFuture[Any])
-F_co = TypeVar("F_co", bound=BaseFuture[Any], covariant=True)
-
-Start = Callable[[tuple[Any, ...]], F]
+Start = Callable[[tuple[Any, ...]], Future[Any]]
 """Submits one call with these positional arguments."""
 
 _VIEWS: Final[tuple[type, ...]] = (type({}.keys()), type({}.values()), type({}.items()))
@@ -38,40 +34,16 @@ _AT_HAND: Final = (list, tuple, range, set, frozenset, dict, str, bytes, *_VIEWS
 """Iterables whose items take no time to come."""
 
 
-class Target(Protocol[F_co]):
-    """What calls are submitted to."""
-
-    @property
-    def engine(self) -> Engine:
-        """Sends them."""
-
-    @property
-    def shows_output(self) -> bool:
-        """Whether what tasks print and log appears here."""
-
-    @property
-    def spawner(self) -> Spawner:
-        """Starts processes and actors."""
-
-    def add_work(self, add: Callable[..., BaseFuture[Any]], *arguments: Any) -> F_co:
-        """Add something to the job and return its future."""
-
-    def results_of(
-        self, start: Start[Any], iterables: tuple[Any, ...], ordered: bool, in_flight: int | None
-    ) -> Any:
-        """Return the iterator of `imap` of this face."""
-
-
 @final
-class Submitter(Generic[F]):
+class Submitter:
     """Submits calls with the same options. Every keyword of its methods goes to the function.
 
     Raises:
         ConfigError: an unknown option, or a faulty value.
     """
 
-    def __init__(self, target: Target[F], chosen: Mapping[str, Any]) -> None:
-        self._target: Final = target
+    def __init__(self, target: Mesh, chosen: Mapping[str, Any]) -> None:
+        self.target: Final = target
         self._chosen: Final = dict(chosen)
         for key in chosen.keys() - OPTION_NAMES - PROCESS_OPTIONS:
             known = f"{', '.join(sorted(OPTION_NAMES))}; for spawn() and actor() also "
@@ -81,15 +53,17 @@ class Submitter(Generic[F]):
         self._not_for_tasks: Final = sorted(PROCESS_OPTIONS & chosen.keys())
         self._split: Final = split_options({key: chosen[key] for key in chosen if key not in PROCESS_OPTIONS})
 
-    def options(self, **options: Any) -> Submitter[F]:
+    def options(self, **options: Any) -> Submitter:
         """Return a submitter with some options changed."""
-        return Submitter(self._target, {**self._chosen, **options})
+        return Submitter(self.target, {**self._chosen, **options})
 
-    def submit(self, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> F:
+    def submit(self, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Future[Any]:
         """Submit a call, task or program and return its future; see :meth:`swarm.Mesh.submit`."""
         return self.call(function, args, kwargs)
 
-    def call(self, function: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]) -> F:
+    def call(
+        self, function: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]
+    ) -> Future[Any]:
         """Do what :meth:`submit` does."""
         if type(function) is FunctionType and not self._not_for_tasks:
             outputs, name, options = self._split
@@ -98,16 +72,18 @@ class Submitter(Generic[F]):
         else:
             outputs, name, options = self._split_for(function)
         name = name or function_name(function)
-        return self._target.add_work(JobBuilder.add_call, function, args, kwargs, options, name, outputs)
+        return self.target.add_work(JobBuilder.add_call, function, args, kwargs, options, name, outputs)
 
-    def map(self, function: Callable[..., Any], /, *iterables: Iterable[Any], **kwargs: Any) -> list[F]:
+    def map(
+        self, function: Callable[..., Any], /, *iterables: Iterable[Any], **kwargs: Any
+    ) -> list[Future[Any]]:
         """Submit one call for each item and return the futures in order; see :meth:`swarm.Mesh.map`."""
         if not iterables:
             raise LocalProtocolError("map() takes a function and at least one iterable")
         is_at_hand = all([type(items) in _AT_HAND for items in iterables])
         batch: Batch = {} if is_at_hand else LazyBatch()
         start, rows = self._starter(function, kwargs, batch), zip(*iterables, strict=False)
-        with self._target.engine.bunch() if is_at_hand else contextlib.nullcontext():
+        with self.target.engine.bunch() if is_at_hand else contextlib.nullcontext():
             futures = [start(args) for args in itertools.islice(rows, HEAD_COUNT)]
             add_rest = self._ranger(function, kwargs, batch, futures) if len(futures) == HEAD_COUNT else None
             if add_rest is None:
@@ -128,19 +104,31 @@ class Submitter(Generic[F]):
 
         It keeps `ordered` and `in_flight` for itself.
         """
+        start = self.imap_starter(function, iterables, in_flight, kwargs)
+        return self.target.results_of(start, iterables, ordered, in_flight)
+
+    def imap_starter(
+        self,
+        function: Callable[..., Any],
+        iterables: tuple[Any, ...],
+        in_flight: object,
+        kwargs: dict[str, Any],
+    ) -> Start:
+        """Check the arguments of :meth:`imap`, and return what submits one of its calls."""
         if not iterables:
             raise LocalProtocolError("imap() takes a function and at least one iterable")
         if in_flight is not None and (type(in_flight) is not int or in_flight < 1):
             raise ConfigError(f"in_flight is a whole number, at least 1, not {in_flight!r}")
-        start = self._starter(function, kwargs, LazyBatch())
-        return self._target.results_of(start, iterables, ordered, in_flight)
+        return self._starter(function, kwargs, LazyBatch())
 
-    def _submit_built(self, work: Call | Program, args: tuple[Any, ...], kwargs: dict[str, Any]) -> F:
+    def _submit_built(
+        self, work: Call | Program, args: tuple[Any, ...], kwargs: dict[str, Any]
+    ) -> Future[Any]:
         """Submit a new run of a task or program; as an argument it stands for that run from now on."""
         if args or kwargs:
             raise LocalProtocolError(why_no_more(work, kwargs))
         self._check_for_tasks()
-        future = self._target.add_work(JobBuilder.add_task, with_options(work, self._chosen))
+        future = self.target.add_work(JobBuilder.add_task, with_options(work, self._chosen))
         work.future = future
         return future
 
@@ -158,19 +146,19 @@ class Submitter(Generic[F]):
 
     def spawn(self, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Process:
         """Start a long-lived process; see :meth:`swarm.Mesh.spawn`."""
-        return self._target.spawner.spawn(self._chosen, function, args, kwargs)
+        return self.target.spawner.spawn(self._chosen, function, args, kwargs)
 
     def try_spawn(self, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Process:
         """Do what :meth:`spawn` does, but raise `NoCapacity` when no node has room for it now."""
-        return self._target.spawner.spawn(self._chosen, function, args, kwargs, must_fit_now=True)
+        return self.target.spawner.spawn(self._chosen, function, args, kwargs, must_fit_now=True)
 
     def actor(self, kind: type, /, *args: Any, **kwargs: Any) -> ActorHandle:
         """Start an actor; see :meth:`swarm.Mesh.actor`."""
-        return self._target.spawner.actor(self._chosen, kind, args, kwargs)
+        return self.target.spawner.actor(self._chosen, kind, args, kwargs)
 
     def _ranger(
-        self, function: Callable[..., Any], kwargs: dict[str, Any], batch: Batch, head: list[F]
-    ) -> Callable[[Iterator[tuple[Any, ...]], Start[F]], None] | None:
+        self, function: Callable[..., Any], kwargs: dict[str, Any], batch: Batch, head: list[Future[Any]]
+    ) -> Callable[[Iterator[tuple[Any, ...]], Start], None] | None:
         """Return what appends the rest of a map to its head as an array task, None where that cannot be."""
         outputs, _, options = self._split_for(function)
         function = function.function if isinstance(function, Preset) else function
@@ -180,7 +168,7 @@ class Submitter(Generic[F]):
         if data is None or outputs or not fits_ranges(options) or not job.builder.is_plain():
             return None
         options = pinned_to_python(options, PYTHON_VERSION) if sourceless else options
-        array = ArrayTask(job, cast(Owner, self._target), data, head[-1].task_name(), options)
+        array = ArrayTask(job, self.target, data, head[-1].task_name(), options)
 
         def dump(args: tuple[Any, ...]) -> bytes | None:
             if is_constant or not may_share(args, kwargs):
@@ -188,16 +176,16 @@ class Submitter(Generic[F]):
             is_shared = snapshots.sharing(function, outputs, batch, (args, kwargs)) is not None
             return None if is_shared else dump_plain_call(args, kwargs)
 
-        return lambda rows, start: array.add_all(head, rows, dump, start, self._target.engine.call)
+        return lambda rows, start: array.add_all(head, rows, dump, start, self.target.engine.call)
 
-    def _starter(self, function: Callable[..., Any], kwargs: dict[str, Any], batch: Batch) -> Start[F]:
+    def _starter(self, function: Callable[..., Any], kwargs: dict[str, Any], batch: Batch) -> Start:
         outputs, name, options = self._split_for(function)
         name = name or function_name(function)
         # Now: producing the items may change the function.
-        Snapshots(self._target.shows_output).take(function, outputs, batch)
-        add_work, add_call = self._target.add_work, JobBuilder.add_call
+        Snapshots(self.target.shows_output).take(function, outputs, batch)
+        add_work, add_call = self.target.add_work, JobBuilder.add_call
 
-        def start(args: tuple[Any, ...]) -> F:
+        def start(args: tuple[Any, ...]) -> Future[Any]:
             return add_work(add_call, function, args, kwargs, options, name, outputs, (), batch)
 
         return start

@@ -1,4 +1,4 @@
-"""Waiting for some of several futures: what the sync and the trio face share.
+"""Waiting for some of several futures.
 
 The rules are those that users of object stores know: futures are given in a list, each once; what is ready
 comes back in the order in which it was given, never more of it than was asked for, and the rest beside it.
@@ -11,14 +11,14 @@ import contextlib
 from collections.abc import Iterable
 from typing import Any, TypeVar, cast
 
-from swarm.client.jobs.futures import BaseFuture, Future, as_completed
+from swarm.client.jobs.futures import Future, as_completed
 from swarm.client.progress import Progress
 from swarm.core.errors import LocalProtocolError
 
-F = TypeVar("F", bound=BaseFuture[Any])
+F = TypeVar("F", bound=Any)
 
 
-def futures_in(given: F | Iterable[F], what: str, kind: type = BaseFuture) -> list[F]:
+def futures_in(given: F | Iterable[F], what: str, kind: type = Future) -> list[F]:
     """Return futures as a list.
 
     Args:

@@ -1,18 +1,24 @@
-"""The calls that `imap` has in flight: what the sync and the trio face share."""
+"""The calls that `imap` has in flight."""
 
 from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable
-from typing import Any, Generic, TypeVar, final
+from typing import Any, Final, final
 
-from swarm.client.jobs.futures import BaseFuture
+from swarm.client.jobs.futures import Future, dismiss_errors
 
-F = TypeVar("F", bound=BaseFuture[Any])
+IN_FLIGHT_MIN: Final = 32
+IN_FLIGHT_PER_SLOT: Final = 4
+
+
+def in_flight_for(slots: int) -> int:
+    """Return how many calls `imap` keeps in flight by default on a mesh with so many slots."""
+    return max(IN_FLIGHT_MIN, IN_FLIGHT_PER_SLOT * slots)
 
 
 @final
-class Window(Generic[F]):
+class Window:
     """Futures between their submission and the delivery of their results.
 
     Args:
@@ -29,10 +35,10 @@ class Window(Generic[F]):
         self._size = size
         self._ordered = ordered
         self._wake = wake
-        self._futures: set[F] = set()
-        self._line: deque[F] = deque()
+        self._futures: set[Future[Any]] = set()
+        self._line: deque[Future[Any]] = deque()
 
-    def add(self, future: F) -> None:
+    def add(self, future: Future[Any]) -> None:
         """Take a future that was submitted."""
         self._futures.add(future)
         if self._ordered:
@@ -43,7 +49,7 @@ class Window(Generic[F]):
         """Return whether another call may be submitted."""
         return self.end is None and len(self._futures) < self._size
 
-    def take(self) -> F | None:
+    def take(self) -> Future[Any] | None:
         """Return the next future to deliver, None while it is not done."""
         if not self._line or not self._line[0].done():
             return None
@@ -60,10 +66,11 @@ class Window(Generic[F]):
 
     def cancel(self) -> None:
         """Cancel what was not delivered."""
+        dismiss_errors(self._futures)
         for future in self._futures:
             future.cancel()
 
-    def _on_done(self, future: F) -> None:
+    def _on_done(self, future: Future[Any]) -> None:
         if not self._ordered:
             self._line.append(future)
         self._wake()

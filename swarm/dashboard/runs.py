@@ -20,7 +20,7 @@ from pathlib import Path
 from typing import Any, Final, final
 
 from swarm.cli.run import how_ended
-from swarm.client.jobs.futures import BaseFuture
+from swarm.client.jobs.futures import Future
 from swarm.client.jobs.graphs import new_job
 from swarm.client.jobs.job import ClientJob
 from swarm.client.monitor import PRESENT, Row
@@ -209,7 +209,7 @@ class Run:
             waiting.append((one, job.builder.add_task(built)))
         self._follow(job, waiting, "done")
 
-    def _follow(self, job: ClientJob, waiting: list[tuple[Target, BaseFuture[Any]]], then: str) -> None:
+    def _follow(self, job: ClientJob, waiting: list[tuple[Target, Future[Any]]], then: str) -> None:
         """Run a job of one task for each target and wait for it; `then` is the state after a success."""
         if not waiting:
             return
@@ -237,7 +237,7 @@ class Run:
             if row["state"] == "running" and target.state == "queued":
                 target.state = "running"
 
-    def _has_ended(self, job: ClientJob, target: Target, future: BaseFuture[Any], then: str) -> bool:
+    def _has_ended(self, job: ClientJob, target: Target, future: Future[Any], then: str) -> bool:
         if target.state in ENDED:
             return True
         if future.done():

@@ -7,7 +7,7 @@ import random
 from collections.abc import Callable
 from typing import Any, Final
 
-from swarm.client.jobs.futures import BaseFuture
+from swarm.client.jobs.futures import Future
 from swarm.client.jobs.graphs import new_job
 from swarm.client.jobs.job import ClientJob
 from swarm.client.mesh import Mesh
@@ -55,7 +55,7 @@ class Work:
         self.value: Final = "" if self.shape == "failing" else digest(self._answer())
         self.task_count: Final = {"bag": self._count + 1, "chain": self._count, "given": 1}.get(self.shape, 2)
 
-    def build(self, mesh: Mesh) -> tuple[ClientJob, BaseFuture[Any]]:
+    def build(self, mesh: Mesh) -> tuple[ClientJob, Future[Any]]:
         """Return the job for a session and the future of its answer; the same bytes every time."""
         meta = new_job(mesh, f"{self.shape} {self._base}", is_session=False).meta
         job = ClientJob(self.job, meta, mesh)
@@ -63,7 +63,7 @@ class Work:
         job.is_complete = True
         return job, future
 
-    def _add(self, job: ClientJob) -> BaseFuture[Any]:
+    def _add(self, job: ClientJob) -> Future[Any]:
         if self.shape == "bag":
             parts = [self._call(job, number, add, self._base, number) for number in range(self._count)]
             return self._call(job, self._count, add, *parts)
@@ -81,9 +81,7 @@ class Work:
             return self._call(job, 1, add, self._call(job, 0, broken, self._base), 1)
         return self._call(job, 1, add, self._call(job, 0, add, self._base, 1), 2)
 
-    def _call(
-        self, job: ClientJob, task: int, function: Callable[..., Any], *args: object
-    ) -> BaseFuture[Any]:
+    def _call(self, job: ClientJob, task: int, function: Callable[..., Any], *args: object) -> Future[Any]:
         given = (function, self._begins, self.job.hex(), task, self._nap_s, *args)
         return job.builder.add_call(noted, given, {}, OPTIONS, function.__name__)
 

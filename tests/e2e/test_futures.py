@@ -24,7 +24,7 @@ import trio
 
 import swarm
 from swarm import aio
-from swarm.client import mesh_base
+from swarm.client.jobs import closing
 from swarm.core.errors import ConfigError, ConnectionLost
 
 WAIT_S = 60
@@ -170,7 +170,7 @@ def test_a_large_result_that_is_done_needs_no_timeout(mesh):
 
 
 def test_results_outlive_their_session_up_to_a_bound(mesh, monkeypatch):
-    monkeypatch.setattr(mesh_base, "KEPT_BYTES_MAX", 3_000_000)
+    monkeypatch.setattr(closing, "KEPT_BYTES_MAX", 3_000_000)
     with swarm.connect(**reach(mesh)) as session:
         huge, *others = session.map(bytes, [4_000_000, *SIZES, 2_000_000])
     assert [len(future.result()) for future in others] == [*SIZES, 2_000_000]

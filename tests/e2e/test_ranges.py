@@ -16,7 +16,7 @@ import trio
 
 import swarm
 from swarm import aio
-from swarm.client.jobs import array_task
+from swarm.client.jobs import ranges
 from swarm.core.errors import AttemptsExhausted, GraphError
 from tests.mesh_processes import wait_for
 
@@ -97,7 +97,7 @@ def test_short_calls_run_once_each_in_few_tasks(mesh, tmp_path):
 
 
 def test_a_short_map_is_a_task_for_each_item(mesh, monkeypatch):
-    monkeypatch.setattr("swarm.client.submitter.HEAD_COUNT", array_task.HEAD_COUNT)
+    monkeypatch.setattr("swarm.client.submitter.HEAD_COUNT", ranges.HEAD_COUNT)
     futures = mesh.map(abs, range(1000))
     mesh.gather(futures, WAIT_S)
     assert len({mesh.info(future)["task"] for future in futures[::50]} - {None}) == 20
@@ -252,14 +252,14 @@ def test_a_slow_item_holds_up_no_other_and_can_be_killed(mesh, tmp_path, is_need
 
 
 def test_cancelled_items_behind_slow_ones_do_not_run(mesh, tmp_path, monkeypatch):
-    slow, lease_ends, pack = (ODD, ODD + 1), [0.0], array_task.pack
+    slow, lease_ends, pack = (ODD, ODD + 1), [0.0], ranges.pack
 
     def note_lease(fields):
         if len(fields) == 3:
             lease_ends.append(fields[1] + fields[2])
         return pack(fields)
 
-    monkeypatch.setattr(array_task, "pack", note_lease)
+    monkeypatch.setattr(ranges, "pack", note_lease)
     futures = mesh.map(logged(tmp_path, until_there(tmp_path / "go"), slow), range(8000))
     until(lambda: all([(tmp_path / f"go-{number}").exists() for number in slow]))
     before = calls(tmp_path)
@@ -284,7 +284,7 @@ def test_equal_results_are_separate_arguments(mesh):
 
 
 def test_a_queued_range_keeps_back_no_later_task(mesh, tmp_path, monkeypatch):
-    monkeypatch.setattr(array_task, "RESERVED_S", 0.0)
+    monkeypatch.setattr(ranges, "REPORT_WAIT_S", 0.0)
 
     def rows():
         yield from range(1000)
@@ -341,5 +341,5 @@ def test_a_killed_leader_loses_no_item(tmp_path):
 
 def test_a_mesh_with_an_older_node_gets_no_ranges():
     new, old = {"state": "alive", "slots": 2.0, "version": "0.2.0"}, {"state": "alive", "slots": 1.0}
-    assert array_task.slots_for_ranges([new, new, {**old, "state": "dead"}]) == 4
-    assert array_task.slots_for_ranges([new, old]) == 0
+    assert ranges.slots_for_ranges([new, new, {**old, "state": "dead"}]) == 4
+    assert ranges.slots_for_ranges([new, old]) == 0

@@ -55,14 +55,11 @@ def dry_run(fill: Callable[[ClientJob], object], home: Path | None, mesh: str, a
 
 def _tasks_of(fill: Callable[[ClientJob], object]) -> list[TaskSpec]:
     """Return the tasks of a job as the mesh would get them, without the data."""
-    from swarm.client.jobs.futures import Future
     from swarm.client.jobs.graphs import new_job
     from swarm.wire.job_part import job_part_untrusted
     from swarm.wire.messages import KIND_DATA
 
-    nobody = SimpleNamespace(
-        environment=b"", shows_output=False, signing_key=None, wake=lambda: None, make_future=Future
-    )
+    nobody = SimpleNamespace(environment=b"", shows_output=False, signing_key=None, wake=lambda: None)
     job = new_job(cast("Owner", nobody), "", is_session=False)
     fill(job)
     tasks: list[TaskSpec] = []

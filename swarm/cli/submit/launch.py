@@ -17,11 +17,11 @@ from swarm.cli.submit.dry_run import dry_run
 from swarm.cli.text import printable
 
 if TYPE_CHECKING:
-    from swarm.client.jobs.futures import BaseFuture
+    from swarm.client.jobs.futures import Future
     from swarm.client.jobs.job import ClientJob
     from swarm.client.mesh import Mesh
 
-Kept: TypeAlias = "dict[Hashable, BaseFuture[Any]]"
+Kept: TypeAlias = "dict[Hashable, Future[Any]]"
 """The futures of the tasks whose results are wanted, by name."""
 
 CANCEL_TIMEOUT_S: Final = 5.0

@@ -17,7 +17,7 @@ import trio
 from swarm.client.connection.session import Session
 from swarm.client.connection.transport import Sources, Transport
 from swarm.client.errors import CODE_NO_MESH, Refused
-from swarm.client.jobs.futures import BaseFuture
+from swarm.client.jobs.futures import Future
 from swarm.core.errors import ConnectionLost, TransportError
 from swarm.core.ids import DIGEST_SIZE, GATHERED, Address, JobId, NodeId, ObjectName
 from swarm.net.transfer.batches import BATCH_BYTES_MAX, BATCH_COUNT_MAX, MEDIUM_BYTES_MAX
@@ -75,7 +75,7 @@ class LargeResults:
         self._apart_until_s = -math.inf
 
     async def fetch(
-        self, job: JobId, task: int, output: int, nearby: Sequence[BaseFuture[Any]] = ()
+        self, job: JobId, task: int, output: int, nearby: Sequence[Future[Any]] = ()
     ) -> tuple[bytes, int]:
         """Return (bytes, encoding) of a large result, and supply those of some `nearby` futures of the job.
 
@@ -100,7 +100,7 @@ class LargeResults:
             await trio.sleep(PAUSE_S)
 
     async def _fetch_direct(
-        self, name: ObjectName, nearby: Sequence[BaseFuture[Any]]
+        self, name: ObjectName, nearby: Sequence[Future[Any]]
     ) -> tuple[bytes, int] | None:
         """Return a result from the nodes that have it, None when none of them gives it to this client."""
         if trio.current_time() < self._apart_until_s:
@@ -125,7 +125,7 @@ class LargeResults:
         return data, found.encoding
 
     async def _fetch_from(
-        self, sources: Sources, name: ObjectName, found: _Found, nearby: Sequence[BaseFuture[Any]]
+        self, sources: Sources, name: ObjectName, found: _Found, nearby: Sequence[Future[Any]]
     ) -> bytes:
         """Return a result from its holders; TransportError when none gives it."""
         if name[2] >= GATHERED:
@@ -148,8 +148,8 @@ class LargeResults:
         return await self._transport.fetch(name, found.digest, found.size, sources)
 
     def _chosen(
-        self, name: ObjectName, nearby: Sequence[BaseFuture[Any]]
-    ) -> list[tuple[ObjectName, BaseFuture[Any], Output]]:
+        self, name: ObjectName, nearby: Sequence[Future[Any]]
+    ) -> list[tuple[ObjectName, Future[Any], Output]]:
         """Return the medium results to ask for with one: a batch for each node, since each has a share."""
         chosen = []
         room = BATCH_BYTES_MAX * max(len(self._session.peers), 1)

@@ -21,7 +21,7 @@ from typing import TYPE_CHECKING, Any, Final, cast
 
 from swarm.client.errors import Diverged
 from swarm.client.jobs.data_cache import DataCache
-from swarm.client.jobs.futures import BaseFuture
+from swarm.client.jobs.futures import Future, FutureProxy
 from swarm.client.jobs.groups import MEMBERS_MIN, SLICES_MIN, JobGroups
 from swarm.client.jobs.nested_tasks import inner_tasks
 from swarm.client.specs.large_calls import dump_large_call
@@ -122,7 +122,6 @@ class JobBuilder:
         owner: ClientJob,
         meta: dict[str, object],
         table: FutureTable,
-        make_future: Callable[[Any, int, int], BaseFuture[Any]],
         wake: Callable[[], None],
     ) -> None:
         self.parts_taken = 0
@@ -140,13 +139,11 @@ class JobBuilder:
         self._owner = owner
         self._meta: Final = meta
         self._table = table
-        self._make_future = make_future
         self._wake = wake
         self._lock = threading.Lock()
         self._names: dict[int, str] = {}
         self._pending: list[PendingTask] = []
         self._first_pending, self._pending_bytes = 0, 0
-        self._reserved: set[int] = set()
         self._uploads: list[Upload] = []
         self._data: dict[bytes, int] = {}
         self._uploaded: Final = DataCache(1)
@@ -205,7 +202,7 @@ class JobBuilder:
         outputs: tuple[str, ...] = (),
         needs: tuple[tuple[int, int], ...] = (),
         batch: Batch | None = None,
-    ) -> BaseFuture[Any]:
+    ) -> Future[Any]:
         """Add a call and return its future.
 
         Args:
@@ -268,21 +265,21 @@ class JobBuilder:
 
     def add_task(
         self, task: Call | Program, needs: tuple[tuple[int, int], ...] = (), batch: Batch | None = None
-    ) -> BaseFuture[Any]:
+    ) -> Future[Any]:
         """Add a task that was built before, the tasks among its arguments first, each once."""
         for inner in inner_tasks(task, [self._owner, *self._older]):
             batch = {} if batch is None else batch
             self._add_built(inner, (), batch)
         return self._add_built(task, needs, batch)
 
-    def add_script(self, name: str, payload: Mapping[str, object], options: TaskOptions) -> BaseFuture[Any]:
+    def add_script(self, name: str, payload: Mapping[str, object], options: TaskOptions) -> Future[Any]:
         """Add a script that runs inside the mesh and return its future."""
         content = packed(dict(payload), f"the script {name!r}")
         return self._add(
             KIND_SCRIPT, checked_text(name, "the name"), None, content, Inputs(self), options, ()
         )
 
-    def add_value(self, value: object, name: str = "data") -> BaseFuture[Any]:
+    def add_value(self, value: object, name: str = "data") -> Future[Any]:
         """Add a value for many tasks to use and return its future, which is done.
 
         Raises:
@@ -292,7 +289,7 @@ class JobBuilder:
         data = Data(content, encoding, name)
         with self._lock:
             index = self._append_data(data, None)
-            future = self._make_future(self._owner, index, 0)
+            future: Future[Any] = Future(self._owner, index)
             self._table.register(future)
         future.settle(Output(data.key[:-1], len(data.data), data.encoding, data.data))
         self._wake()
@@ -327,32 +324,25 @@ class JobBuilder:
                     self._uploads.append(Upload(index, *brought[index]))
         self._wake()
 
-    def reserve(
+    def add_pickled(
         self,
-        future: BaseFuture[Any],
+        future: Future[Any],
         name: str,
         function: Data,
+        payload: bytes,
         options: TaskOptions,
+        needs: Iterable[tuple[int, int]] = (),
         outputs: tuple[str, ...] = (),
     ) -> None:
-        """Add a call for a future that has no task; neither it nor a later task is taken before :meth:`fill`.
+        """Add a call that is pickled already, as the task of a future that has none; never waits.
 
         Raises:
             GraphError: the job is full.
         """
-        self._add(KIND_PYTHON, name, function, b"", None, options, outputs, future)
-
-    def fill(self, task: int, payload: bytes, inputs: Iterable[int]) -> None:
-        """Give a reserved task its payload, and its inputs as numbers of task and output in turn."""
-        with self._lock:
-            pending = self._pending[task - self._first_pending]
-            pending.payload, pending.size = payload, len(payload)
-            pending.inputs[:0] = inputs
-            if payload.startswith(MARK) or has_release_check(payload):
-                pending.options = for_release_0_2(pending.options)
-            self._pending_bytes += len(payload)
-            self._reserved.remove(task)
-        self._wake()
+        inputs = Inputs(self)
+        for need in needs:
+            inputs.add(need)
+        self._add(KIND_PYTHON, name, function, payload, inputs, options, outputs, future)
 
     def source_of(self, reference: Reference) -> tuple[int, int] | Data:
         """Return (task, output) that a reference stands for, adding tasks not submitted yet; or its data.
@@ -360,10 +350,11 @@ class JobBuilder:
         Raises:
             GraphError: a future of another job, or a `result_of` outside its graph.
         """
-        if isinstance(reference, BaseFuture):
+        if isinstance(reference, FutureProxy):
+            reference = reference.sync
+        if isinstance(reference, Future):
             if reference.job is self._owner:
-                if reference.array is None:
-                    return reference.index, reference.output
+                reference.dismiss()  # its error becomes that of the task that needs it
                 known = reference.outcome() if reference.index < 0 else None
                 if isinstance(known, Output) and known.data is not None:
                     return Data(known.data, known.encoding, origin=reference)
@@ -384,6 +375,7 @@ class JobBuilder:
                 return Data(*(future[output] if output else future).fetched())
             if future is None or future.job is not self._owner:
                 future = self.add_task(work)
+            future.dismiss()
             return future.task, output
         if isinstance(reference, ResultOf):
             if reference.node in self.nodes:
@@ -411,17 +403,17 @@ class JobBuilder:
             )
         return source[0], number
 
-    def _add_waiter(self, name: str, function: Callable[..., Any], *args: object) -> BaseFuture[Any]:
+    def _add_waiter(self, name: str, function: Callable[..., Any], *args: object) -> Future[Any]:
         return self.add_call(function, args, {}, make_options(cpus=0), name)
 
-    def output_future(self, future: BaseFuture[Any], which: str | int) -> BaseFuture[Any]:
+    def output_future(self, future: Future[Any], which: str | int) -> Future[Any]:
         """Return the future of another output of the same task.
 
         Raises:
             KeyError: there is no such output; the message lists those there are.
         """
         position = position_of(self.output_names(future.index), which, future.task_name())
-        other = self._make_future(self._owner, future.task, position)
+        other: Future[Any] = Future(self._owner, future.task, position)
         self._table.register_other(other)
         return other
 
@@ -488,8 +480,7 @@ class JobBuilder:
             room: the weight that the part may have; it has one task that runs in any case.
         """
         with self._lock:
-            filled = min(self._reserved) - self._first_pending if self._reserved else None
-            count = bounded_count(self._pending if filled is None else self._pending[:filled], room)
+            count = bounded_count(self._pending, room)
             if not count:
                 return None
             taken, self._pending = self._pending[:count], self._pending[count:]
@@ -566,9 +557,11 @@ class JobBuilder:
         inputs: Inputs | None,
         options: TaskOptions,
         names: tuple[str, ...],
-        reserved: BaseFuture[Any] | None = None,
-    ) -> BaseFuture[Any]:
-        is_new = function is not None and (has_release_check(function.data) or has_release_check(payload))
+        adopted: Future[Any] | None = None,
+    ) -> Future[Any]:
+        is_new = function is not None and (
+            has_release_check(function.data) or has_release_check(payload) or payload.startswith(MARK)
+        )
         given, was_new, completed = self._last_completed
         if options is not given or is_new is not was_new:  # the caches below hash all options
             completed = options
@@ -589,11 +582,8 @@ class JobBuilder:
             if options.environment:
                 flat += self._environment_inputs(options.environment)
             index = self._append(pending)
-            if reserved is None:
-                future = self._make_future(self._owner, index, 0)
-            else:
-                future, future.index = reserved, index
-                self._reserved.add(index)
+            future: Future[Any] = Future(self._owner, index) if adopted is None else adopted
+            future.index = index
             self._table.register(future)
             if names:
                 self._output_names[index] = names
@@ -601,10 +591,9 @@ class JobBuilder:
                 self.groups.sliced[index] = slices
             if self.is_checkpointed:
                 self._evicted += self._function_data.evict() + self._uploaded.evict()
-        if reserved is None:
-            self._wake()
-            if self.is_full():
-                self._wait_for_room()
+        self._wake()
+        if adopted is None and self.is_full():
+            self._wait_for_room()
         return future
 
     def _number(self, inputs: Inputs, task: PendingTask) -> bool:
@@ -694,7 +683,7 @@ class JobBuilder:
 
     def _add_built(
         self, task: Call | Program, needs: tuple[tuple[int, int], ...], batch: Batch | None
-    ) -> BaseFuture[Any]:
+    ) -> Future[Any]:
         future = task.future
         if future is not None and (future.job is self._owner or future.job in self._older):
             return future
@@ -707,7 +696,7 @@ class JobBuilder:
         task.future = future
         return future
 
-    def _add_program(self, program: Program, needs: tuple[tuple[int, int], ...]) -> BaseFuture[Any]:
+    def _add_program(self, program: Program, needs: tuple[tuple[int, int], ...]) -> Future[Any]:
         inputs = Inputs(self)
         kind, content, names = order_of(program, inputs)
         for need in needs:

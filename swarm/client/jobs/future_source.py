@@ -10,7 +10,7 @@ from swarm.client.callback_thread import CallbackThread
 
 if TYPE_CHECKING:
     from swarm.client.jobs.events import ItemFeed
-    from swarm.client.jobs.futures import BaseFuture
+    from swarm.client.jobs.futures import Future
 
 _callbacks: Final = [CallbackThread()]
 if hasattr(os, "register_at_fork"):
@@ -30,8 +30,11 @@ class FutureSource:
     counts = (0, 0, 0, 0)
     can_fetch = False
 
-    def drop(self, task: int) -> None:
-        """Handle the loss of a future of the task; called by the garbage collector, in any thread."""
+    def drop(self, future: Future[Any]) -> None:
+        """Handle the loss of a future; called by the garbage collector, in any thread."""
+
+    def dismiss(self, task: int) -> None:
+        """Do not print the error of a task as one that was never retrieved."""
 
     def cancel_task(self, task: int) -> None:
         """Handle the cancellation of a future of the task."""
@@ -56,7 +59,7 @@ class FutureSource:
         """Return how far a running task said that it is."""
         return None
 
-    def output_future(self, future: BaseFuture[Any], which: str | int) -> BaseFuture[Any]:
+    def output_future(self, future: Future[Any], which: str | int) -> Future[Any]:
         """Return the future of another output of the same task; KeyError when there is none."""
         raise KeyError(f"{future!r} has one result, and no output {which!r}")
 

@@ -11,11 +11,14 @@ import threading
 import weakref
 from collections import deque
 from collections.abc import Iterable, Sequence
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
-from swarm.client.jobs.futures import Array, BaseFuture, replaces
+from swarm.client.jobs.futures import Future, replaces
 from swarm.core.errors import SwarmError
 from swarm.wire.facts import Output
+
+if TYPE_CHECKING:
+    from swarm.client.jobs.ranges import ArrayTask
 
 
 class FutureTable:
@@ -36,13 +39,14 @@ class FutureTable:
         self.cancelled: Final[dict[int, None]] = {}
         self.unsent: Final[deque[int]] = deque()
         self._lock = threading.Lock()
-        self._first: dict[int, weakref.ref[BaseFuture[Any]]] = {}
-        self._others: dict[int, list[weakref.ref[BaseFuture[Any]]]] = {}
+        self._first: dict[int, weakref.ref[Future[Any]]] = {}
+        self._others: dict[int, list[weakref.ref[Future[Any]]]] = {}
         self._outcomes: dict[int, Sequence[Output | SwarmError]] = {}
         self._kept: dict[int, None] = {}
+        self._pinned: set[int] = set()
         self._error: SwarmError | None = None
         self.remembers = False
-        self.arrays: Final[list[Array]] = []
+        self.arrays: Final[list[ArrayTask]] = []
         self.surplus_done = 0
         self.spare_numbers: Final = itertools.count()
 
@@ -50,7 +54,7 @@ class FutureTable:
         """Keep all outcomes from now on: futures may be made after their tasks have ended."""
         self.remembers = True
 
-    def register(self, future: BaseFuture[Any]) -> None:
+    def register(self, future: Future[Any]) -> None:
         """Take up the future of a task's first output."""
         if not self.remembers:
             self._first[future.index] = weakref.ref(future)
@@ -63,7 +67,7 @@ class FutureTable:
         elif error is not None:
             future.settle(error)
 
-    def register_other(self, future: BaseFuture[Any]) -> None:
+    def register_other(self, future: Future[Any]) -> None:
         """Take up the future of another output, settling it when its task has ended already."""
         with self._lock:
             outcomes = self._outcomes.get(future.index)
@@ -81,7 +85,7 @@ class FutureTable:
         One that was cancelled counts, for it may still become an argument.
         """
         reference = self._first.get(task)
-        if self.remembers or (reference is not None and reference() is not None):
+        if self.remembers or (reference is not None and reference() is not None) or task in self._pinned:
             return True
         return task in self._others and bool(self.held_of([task]))
 
@@ -96,7 +100,12 @@ class FutureTable:
 
     def mark_kept(self, task: int) -> None:
         """Remember that the mesh was told to keep the task's result for us."""
-        self._kept[task] = None
+        if task not in self._pinned:
+            self._kept[task] = None
+
+    def pin(self, tasks: Iterable[int]) -> None:
+        """Have the results of tasks kept as long as their job, whether or not their futures are held."""
+        self._pinned.update(tasks)
 
     def has_kept(self) -> bool:
         """Return whether the mesh keeps results for us."""
@@ -109,14 +118,14 @@ class FutureTable:
         has_others: bool,
         ran: tuple[str, float] | None = None,
     ) -> None:
-        """Give the futures of a task their outcomes; see `BaseFuture.settle` for later ones.
+        """Give the futures of a task their outcomes; see `Future.settle` for later ones.
 
         Args:
             outcomes: one for each output, or a single error.
             has_others: the task has several outputs, so that futures of them may still be asked for.
-            ran: see `BaseFuture.ran`.
+            ran: see `Future.ran`.
         """
-        others: Sequence[weakref.ref[BaseFuture[Any]]] = ()
+        others: Sequence[weakref.ref[Future[Any]]] = ()
         if has_others or self.remembers:
             with self._lock:
                 known = self._outcomes.setdefault(task, outcomes)
@@ -156,12 +165,12 @@ class FutureTable:
                 released.append(task)
         return released
 
-    def held(self) -> list[BaseFuture[Any]]:
+    def held(self) -> list[Future[Any]]:
         """Return the futures that somebody holds."""
         references = [*self._first.values(), *[other for row in list(self._others.values()) for other in row]]
         return [future for reference in references if (future := reference()) is not None]
 
-    def held_of(self, tasks: Iterable[int]) -> list[BaseFuture[Any]]:
+    def held_of(self, tasks: Iterable[int]) -> list[Future[Any]]:
         """Return the futures of these tasks that somebody holds, in their order."""
         references = [
             one for task in tasks for one in (self._first.get(task), *self._others.get(task, ())) if one

@@ -6,7 +6,7 @@ future that nobody holds any more tells the mesh that its result is not wanted.
 
 The state of a future changes exactly once, in the thread of its session; `_lock` guards only the race
 between that change and a waiter that registers itself. *Wakers* are the client's own and run in that thread.
-*Callbacks* are the user's and run wherever the face of the mesh lets them block.
+*Callbacks* are the user's and run where they may block.
 """
 
 from __future__ import annotations
@@ -21,9 +21,9 @@ import time
 import traceback
 from collections.abc import Callable, Generator, Iterable, Iterator
 from queue import Empty, SimpleQueue
-from typing import Any, Final, Generic, NoReturn, Protocol, TypeVar, cast
+from typing import Any, Final, NoReturn, TypeVar, cast
 
-from swarm.client.jobs.events import ItemFeed
+from swarm.client.jobs.events import ItemFeed, OnItem
 from swarm.client.jobs.future_source import FutureSource
 from swarm.client.jobs.standard_state import StandardState
 from swarm.client.jobs.task_errors import fresh
@@ -33,6 +33,7 @@ from swarm.core.errors import (
     LocalProtocolError,
     SwarmError,
     TaskCancelled,
+    TaskError,
 )
 from swarm.exec.runtime.progress_reporting import step_aside
 from swarm.serialization.serialize import Reference, load_value
@@ -54,74 +55,39 @@ _AHEAD_BYTES_MIN: Final = 1024
 """A smaller result is loaded in no time."""
 
 _lock = threading.Lock()
-_held: Final[set[BaseFuture[Any]]] = set()
+_held: Final[set[Future[Any]]] = set()
 """Futures with callbacks that have not run: their results are wanted, whoever else holds them."""
 _NOT_LOADED: Final = object()
 _NO_BAR: Final = contextlib.nullcontext()
 
 
-class Array(Protocol):
-    """What futures and their job need of a `swarm.client.jobs.array_task.ArrayTask`, which documents it."""
+class FutureProxy(Reference):
+    """Stands for the future `sync` among arguments; see `swarm.aio`."""
 
-    @property
-    def name(self) -> str:
-        """Of every call."""
-
-    def task_of(self, future: BaseFuture[Any]) -> int:
-        """Give an item a task of its own, and return its number."""
-
-    def number_of(self, future: BaseFuture[Any]) -> int:
-        """Do the same, also when the job has ended."""
-
-    def running_task(self, future: BaseFuture[Any]) -> int:
-        """Return the task that makes the call of an item."""
-
-    def on_cancel(self, future: BaseFuture[Any]) -> None:
-        """Take that an item was cancelled."""
-
-    def unsettled(self) -> list[BaseFuture[Any]]:
-        """Return the items that have neither an outcome nor a task."""
-
-    def surplus(self) -> int:
-        """Return how many more unfinished calls there are than tasks."""
-
-    def close(self) -> None:
-        """Take no more items."""
-
-    def end(self, error: SwarmError) -> None:
-        """Settle every item that is left with an error."""
+    sync: Future[Any]
 
 
-class BaseFuture(Reference, Generic[T]):
-    """One output of a submitted task; the part that the sync and the trio face share.
+class Future(Reference, concurrent.futures.Future[T]):
+    """One output of a submitted task: a `concurrent.futures.Future` that asyncio and trio can also await.
 
     Attributes:
         job: where it comes from; usually the job that the task belongs to.
         index: of the task in its job; -1 for an item of a long map that is none, see :meth:`own_task`.
-        array: of such an item, None for any other future.
+        array: the map of such an item, None for any other future.
         output: which output of the task.
         ran: the name of the node that ran the task and how many seconds it took; None until it has succeeded,
             and in the futures of further outputs.
     """
 
-    __slots__ = (
-        "__weakref__",
-        "_callbacks",
-        "_is_read",
-        "_outcome",
-        "_value",
-        "_wakers",
-        "array",
-        "index",
-        "job",
-        "output",
-        "ran",
-    )
+    __slots__ = ("_callbacks", "_is_read", "_outcome", "_value", "_wakers", "index", "job", "output", "ran")
+    array: object = None
+    # Most futures never meet the standard library, so what it needs of one is made when it first asks.
+    _standard: StandardState | None = None
+    _load_error: Exception | None = None
 
     def __init__(self, job: FutureSource, task: int, output: int = 0) -> None:
         self.job: Final = job
         self.index = task
-        self.array: Array | None = None
         self.output: Final = output
         self.ran: tuple[str, float] | None = None
         self._outcome: Output | SwarmError | None = None
@@ -133,26 +99,30 @@ class BaseFuture(Reference, Generic[T]):
     def __del__(self) -> None:
         try:
             if self.index >= 0:
-                self.job.drop(self.index)
+                self.job.drop(self)
         except AttributeError:
             return
 
     @property
     def task(self) -> int:
         """The number of the task in its job. An item of a long map becomes a task when this is read."""
-        return self.index if self.index >= 0 or self.array is None else self.array.number_of(self)
+        return self.index
 
     def own_task(self) -> int:
         """Return the index of the task; an item of a map that was none becomes one."""
-        return self.index if self.array is None else self.array.task_of(self)
+        return self.index
 
     def running_task(self) -> int:
         """Return the index of the task that the mesh knows this call's run by, -1 for none."""
-        return self.index if self.array is None else self.array.running_task(self)
+        return self.index
 
     def task_name(self) -> str:
         """Return the name of the task."""
-        return self.job.task_name(self.index) if self.array is None else self.array.name
+        return self.job.task_name(self.index)
+
+    def dismiss(self) -> None:
+        """Do not print the task's error as one that was never retrieved."""
+        self.job.dismiss(self.index)
 
     def done(self) -> bool:
         """Return whether the task has ended: with a result, an error, or cancelled."""
@@ -178,8 +148,6 @@ class BaseFuture(Reference, Generic[T]):
         """
         if self._outcome is None:
             self.settle(TaskCancelled(f"{self.task_name()} was cancelled by its submitter"))
-            if self.cancelled() and self.array is not None:
-                self.array.on_cancel(self)
             if self.cancelled() and self.index >= 0:
                 self.job.cancel_task(self.index)
         return self.cancelled()
@@ -189,14 +157,19 @@ class BaseFuture(Reference, Generic[T]):
 
         It is called whether or not the caller keeps the future. The callbacks of a mesh run one after the
         other in a thread of their own, and may wait for results; those of `swarm.aio` run in its event loop.
-        An error that one raises is printed, and changes nothing else.
+        An error that one raises is printed, and changes nothing else. One that is added under asyncio finds
+        the result loaded, so that it holds up no event loop.
         """
+        callbacks = [Future._preload, callback] if is_under_asyncio() else [callback]
         with _lock:
             if self._outcome is None:
-                self._callbacks = [*(self._callbacks or ()), callback]
+                self._callbacks = [*(self._callbacks or ()), *callbacks]
                 _held.add(self)
                 return
-        self._call([callback])
+        if len(callbacks) > 1 and self.unfetched() is not None:
+            self.job.call_back(functools.partial(run_callbacks, self, callbacks), is_later=True)
+        else:
+            run_callbacks(self, callbacks)
 
     def remove_done_callback(self, callback: Callable[[Any], object]) -> None:
         """Forget a callback that has not run yet; one that is not there is no error."""
@@ -208,7 +181,7 @@ class BaseFuture(Reference, Generic[T]):
 
     def add_waker(self, waker: Callable[[Any], object]) -> None:
         """Call `waker(future)` in the thread that ends the task, or at once; it must not block or fail."""
-        _add_waker([self], waker)
+        add_waker([self], waker)
 
     def remove_waker(self, waker: Callable[[Any], object]) -> None:
         """Forget a waker, if it has not run yet."""
@@ -219,7 +192,7 @@ class BaseFuture(Reference, Generic[T]):
                 else:
                     self._wakers = ()
 
-    def __getitem__(self, name: str | int) -> BaseFuture[Any]:
+    def __getitem__(self, name: str | int) -> Future[Any]:
         """Return the future of another output: a program's file by name, or an output by number.
 
         Raises:
@@ -269,16 +242,7 @@ class BaseFuture(Reference, Generic[T]):
             waker(self)
         if callbacks:
             _held.discard(self)
-            self.job.call_back(functools.partial(self._call, callbacks))
-
-    def _call(self, callbacks: list[Callable[[Any], object]]) -> None:
-        for callback in callbacks:
-            try:
-                callback(self)
-            except KeyboardInterrupt:
-                raise
-            except BaseException:  # others come after it; also `sys.exit()` would end their thread
-                say(f"swarm: a done callback of {self!r} has failed:\n{traceback.format_exc()}")
+            self.job.call_back(functools.partial(run_callbacks, self, callbacks))
 
     def leave_behind(self, error: SwarmError) -> None:
         """Be done with an error, if not yet with anything, without callbacks: this is a forked child."""
@@ -331,15 +295,7 @@ class BaseFuture(Reference, Generic[T]):
         self._is_read = True
         return self.unfetched() is not None
 
-    def fetched(self) -> tuple[bytes, int]:
-        """Return the bytes and the encoding of the result, waiting for them; only the sync face can.
-
-        Raises:
-            TaskError: the task has failed.
-        """
-        raise LocalProtocolError("a future of another session cannot be an argument here: await its result")
-
-    def as_input(self, job: FutureSource, submit: Callable[..., BaseFuture[Any]]) -> BaseFuture[Any] | None:
+    def as_input(self, job: FutureSource, submit: Callable[..., Future[Any]]) -> Future[Any] | None:
         """Return what stands for this future in another job, None when nothing can.
 
         Args:
@@ -353,6 +309,7 @@ class BaseFuture(Reference, Generic[T]):
         outcome = self._outcome
         assert outcome is not None, "a future is loaded only when it is done"
         if isinstance(outcome, SwarmError):
+            self.dismiss()
             raise outcome.with_traceback(None)
         if self._value is _NOT_LOADED:
             given = data if data is not None else outcome.data
@@ -362,14 +319,6 @@ class BaseFuture(Reference, Generic[T]):
                 self.unload()
         value: T = self._value
         return value
-
-
-class Future(BaseFuture[T], concurrent.futures.Future[T]):
-    """A future of the sync face: a `concurrent.futures.Future` that asyncio and trio can also await."""
-
-    # Most futures never meet the standard library, so what it needs of one is made when it first asks.
-    _standard: StandardState | None = None
-    _load_error: Exception | None = None
 
     def result(self, timeout: float | None = None) -> T:
         """Return the task's result, waiting for it.
@@ -418,31 +367,46 @@ class Future(BaseFuture[T], concurrent.futures.Future[T]):
 
     def heard_items(self, timeout: float | None = None) -> Iterator[Any]:
         """Yield those first items of :meth:`stream` that come before the task has ended."""
-        if self._outcome is not None:
-            return
         arrived: SimpleQueue[tuple[bytes, int] | None] = SimpleQueue()
+        with self.items_until_done(arrived.put):
+            while True:
+                try:
+                    item = arrived.get(timeout=timeout)
+                except Empty:
+                    reason = self.job.reason_text()
+                    raise TimeoutError(f"{self!r} made no item in {timeout} s ({reason})") from None
+                if item is None:
+                    return
+                yield self.load_item(*item)
+
+    def subscribe(self, on_item: OnItem) -> Callable[[], object]:
+        """Send the items of a running generator to a function that does not block; return what ends that."""
+        if self._outcome is not None:
+            return lambda: None
+        feed = ItemFeed(self.own_task(), on_item)
+        self.job.open_feed(feed)
+        return functools.partial(self.job.close_feed, feed)
+
+    @contextlib.contextmanager
+    def items_until_done(self, put: Callable[[tuple[bytes, int] | None], object]) -> Iterator[None]:
+        """Subscribe to the items for the time of a block that waits for them; None follows the last."""
 
         def on_done(_future: object) -> None:
-            arrived.put(None)
+            put(None)
 
-        feed = ItemFeed(self.own_task(), arrived.put)
-        self.job.open_feed(feed)
+        unsubscribe = self.subscribe(put)
         self.add_waker(on_done)
+        if self._outcome is None:
+            step_aside()
         try:
-            while (item := self._next_item(arrived, timeout)) is not None:
-                yield load_value(*item)
+            yield
         finally:
             self.remove_waker(on_done)
-            self.job.close_feed(feed)
+            unsubscribe()
 
-    def _next_item(
-        self, arrived: SimpleQueue[tuple[bytes, int] | None], timeout: float | None
-    ) -> tuple[bytes, int] | None:
-        step_aside()
-        try:
-            return arrived.get(timeout=timeout)
-        except Empty:
-            raise TimeoutError(f"{self!r} made no item in {timeout} s ({self.job.reason_text()})") from None
+    def load_item(self, data: bytes, encoding: int) -> Any:
+        """Return the value of an item of the stream."""
+        return load_value(data, encoding)
 
     def fetched(self) -> tuple[bytes, int]:
         """Return the bytes and the encoding of the result, waiting for them.
@@ -455,6 +419,7 @@ class Future(BaseFuture[T], concurrent.futures.Future[T]):
         outcome = self._outcome
         assert outcome is not None, "who has waited has an outcome"
         if isinstance(outcome, SwarmError):
+            self.dismiss()
             raise outcome.with_traceback(None)  # else it grows each time
         data = outcome.data
         if data is None:
@@ -471,25 +436,14 @@ class Future(BaseFuture[T], concurrent.futures.Future[T]):
         """
         if not self._wait(timeout):
             raise TimeoutError(f"{self!r} is not done after {timeout} s ({self.job.reason_text()})")
+        if self.failure() is not None:
+            self.dismiss()
         return self.failure() or self._load_error
 
     def running(self) -> bool:
         """Return whether the task was given to a node and has not ended; this asks the mesh."""
         task = self.running_task()
         return self._outcome is None and task >= 0 and self.job.is_running(task)
-
-    def add_done_callback(self, callback: Callable[[Any], object]) -> None:
-        """Call `callback(future)` when the task has ended; see :meth:`BaseFuture.add_done_callback`.
-
-        One that is added under asyncio finds the result loaded, so that it holds up no event loop.
-        """
-        if not is_under_asyncio():
-            super().add_done_callback(callback)
-        elif self.unfetched() is not None:
-            self.job.call_back(functools.partial(self._call, [Future._preload, callback]), is_later=True)
-        else:
-            super().add_done_callback(Future._preload)
-            super().add_done_callback(callback)
 
     def _preload(self) -> None:
         try:
@@ -510,11 +464,19 @@ class Future(BaseFuture[T], concurrent.futures.Future[T]):
     async def _under_trio(self) -> T:
         import trio  # executors load this module, and most of them no trio
 
-        done, token = trio.Event(), trio.lowlevel.current_trio_token()
+        await self.wait_done()
+        if self.unfetched() is None:
+            return self.result()
+        return await trio.to_thread.run_sync(self.result, abandon_on_cancel=True)
+
+    async def wait_done(self) -> None:
+        """Wait under trio until the task has ended."""
+        if self._outcome is not None:
+            return
+        done, in_loop = sys.modules["trio"].Event(), loop_caller()
 
         def wake(_future: object) -> None:
-            with contextlib.suppress(trio.RunFinishedError):
-                token.run_sync_soon(done.set)
+            in_loop(done.set)
 
         self.add_waker(wake)
         step_aside()
@@ -522,9 +484,11 @@ class Future(BaseFuture[T], concurrent.futures.Future[T]):
             await done.wait()
         finally:
             self.remove_waker(wake)
-        if self.unfetched() is None:
-            return self.result()
-        return await trio.to_thread.run_sync(self.result, abandon_on_cancel=True)
+
+    async def result_in_session(self) -> T:
+        """Do what :meth:`result` does, in the event loop of the session."""
+        await self.wait_done()
+        return self._load(await self.job.fetch(self.index, self.output) if self._must_fetch() else None)
 
     def _refuse(self, *_args: Any, **_kwargs: Any) -> NoReturn:
         """Raise InvalidStateError: only the mesh settles its futures."""
@@ -555,10 +519,6 @@ class Future(BaseFuture[T], concurrent.futures.Future[T]):
                 self.add_waker(made.finish)
         return self._standard
 
-    def __getitem__(self, name: str | int) -> Future[Any]:
-        """Return the future of another output of the task; KeyError when it has no such output."""
-        return cast("Future[Any]", super().__getitem__(name))
-
     def _wait(self, timeout: float | None) -> bool:
         if self._outcome is not None:
             return True
@@ -576,7 +536,7 @@ class Future(BaseFuture[T], concurrent.futures.Future[T]):
         return self._outcome is not None
 
 
-def _add_waker(futures: Iterable[BaseFuture[Any]], waker: Callable[[Any], object]) -> None:
+def add_waker(futures: Iterable[Future[Any]], waker: Callable[[Any], object]) -> None:
     """Do `add_waker` for each future.
 
     Those with no other waker share one tuple, or the collector would have a million more objects. The others
@@ -598,8 +558,8 @@ def _add_waker(futures: Iterable[BaseFuture[Any]], waker: Callable[[Any], object
 
 
 def settle_quietly(
-    futures: list[BaseFuture[Any]], outputs: list[Output], ran: tuple[str, float]
-) -> list[BaseFuture[Any]]:
+    futures: Iterable[Future[Any]], outputs: list[Output], ran: tuple[str, float]
+) -> list[Future[Any]]:
     """Give many futures their results at once; return those that the caller has to `notify`."""
     watched = []
     with _lock:
@@ -609,6 +569,53 @@ def settle_quietly(
                 if future._wakers or future._callbacks is not None:
                     watched.append(future)
     return watched
+
+
+def run_callbacks(future: object, callbacks: list[Callable[[Any], object]]) -> None:
+    """Call the done callbacks of a future, and print their errors."""
+    for callback in callbacks:
+        try:
+            callback(future)
+        except KeyboardInterrupt:
+            raise
+        except BaseException:  # others come after it; also `sys.exit()` would end their thread
+            say(f"swarm: a done callback of {future!r} has failed:\n{traceback.format_exc()}")
+
+
+def dismiss_errors(futures: Iterable[Future[Any]]) -> None:
+    """Print no error of these futures: one error was raised for all of them."""
+    for future in futures:
+        if not isinstance(future._outcome, Output):
+            future.dismiss()
+
+
+def loop_caller() -> Callable[..., None]:
+    """Return `call(function, *args)`, by which any thread runs a function in this thread's trio loop.
+
+    The function runs at once in this thread, and where there is no loop.
+    """
+    trio, own = sys.modules["trio"], threading.get_ident()
+    try:
+        token = trio.lowlevel.current_trio_token()
+    except RuntimeError:
+        token = None
+
+    def call(function: Callable[..., object], *args: object) -> None:
+        if token is None or threading.get_ident() == own:
+            function(*args)
+        else:
+            with contextlib.suppress(trio.RunFinishedError):
+                token.run_sync_soon(function, *args)
+
+    return call
+
+
+def check_return_when(return_when: str) -> None:
+    """Raise ValueError unless this is one of the three constants of this module."""
+    if return_when not in (FIRST_COMPLETED, FIRST_EXCEPTION, ALL_COMPLETED):
+        raise ValueError(
+            f"return_when {return_when!r} is not FIRST_COMPLETED, FIRST_EXCEPTION or ALL_COMPLETED"
+        )
 
 
 def is_under_asyncio() -> bool:
@@ -621,7 +628,7 @@ def replaces(later: Output | SwarmError, earlier: Output | SwarmError) -> bool:
     return isinstance(later, Output) and isinstance(earlier, Output) and later.digest != earlier.digest
 
 
-def items_of(future: BaseFuture[Any], result: object) -> list[Any]:
+def items_of(future: Future[Any], result: object) -> list[Any]:
     """Return the items of a generator's result.
 
     Raises:
@@ -640,7 +647,7 @@ def _has_foreign(futures: Iterable[object]) -> bool:
     Raises:
         LocalProtocolError: something is no future at all.
     """
-    foreign = [kind for kind in set(map(type, futures)) if not issubclass(kind, BaseFuture)]
+    foreign = [kind for kind in set(map(type, futures)) if not issubclass(kind, Future)]
     for kind in foreign:
         if not issubclass(kind, concurrent.futures.Future):
             raise LocalProtocolError(f"a {kind.__name__} is no future to wait for; submit() returns one")
@@ -648,8 +655,13 @@ def _has_foreign(futures: Iterable[object]) -> bool:
     return bool(foreign)
 
 
+def _drained(futures: dict[T, None]) -> Iterator[T]:
+    while futures:
+        yield futures.popitem()[0]
+
+
 def as_completed(futures: Iterable[Future[T]], timeout: float | None = None) -> Iterator[Future[T]]:
-    """Yield futures as their tasks end, those already done first.
+    """Yield futures as their tasks end, those already done first, and let go of them.
 
     Args:
         futures: any, doubles are yielded once.
@@ -659,12 +671,14 @@ def as_completed(futures: Iterable[Future[T]], timeout: float | None = None) -> 
         TimeoutError: some are not done in time.
     """
     pending = dict.fromkeys(futures)
+    del futures  # it would hold the results that were yielded
     if _has_foreign(pending):
-        yield from cast("Iterator[Future[T]]", concurrent.futures.as_completed(cast(Any, pending), timeout))
+        standard = concurrent.futures.as_completed(_drained(pending), timeout)
+        yield from cast("Iterator[Future[T]]", standard)
         return
     finished: SimpleQueue[Future[T]] = SimpleQueue()
     deadline = None if timeout is None else time.monotonic() + timeout
-    _add_waker(pending, finished.put)
+    add_waker(pending, finished.put)
     count = len(pending)
     try:
         while pending:
@@ -694,10 +708,7 @@ def wait(
     Raises:
         ValueError: `return_when` is not one of the three constants of this module.
     """
-    if return_when not in (FIRST_COMPLETED, FIRST_EXCEPTION, ALL_COMPLETED):
-        raise ValueError(
-            f"return_when {return_when!r} is not FIRST_COMPLETED, FIRST_EXCEPTION or ALL_COMPLETED"
-        )
+    check_return_when(return_when)
     everything = list(dict.fromkeys(futures))
     if _has_foreign(everything):
         sets = concurrent.futures.wait(everything, timeout, return_when)
@@ -724,12 +735,12 @@ def _wait_for_all(futures: list[Future[T]], timeout: float | None) -> None:
     This thread is woken only once for that. Without a timeout it is also woken whenever a batch of medium
     results is ready, and fetches and unpickles it while the other tasks run.
     """
-    ended: SimpleQueue[SwarmError | list[BaseFuture[T]] | None] = SimpleQueue()
+    ended: SimpleQueue[SwarmError | list[Future[T]] | None] = SimpleQueue()
     left = itertools.count(len(futures) - 1, -1)
-    ready: list[BaseFuture[T]] = []
+    ready: list[Future[T]] = []
     ready_bytes, is_over = 0, False
 
-    def count(future: BaseFuture[T]) -> None:
+    def count(future: Future[T]) -> None:
         nonlocal ready, ready_bytes, is_over
         output = future._outcome
         if not isinstance(output, Output) or not next(left):
@@ -743,7 +754,7 @@ def _wait_for_all(futures: list[Future[T]], timeout: float | None) -> None:
                 ready, ready_bytes = [], 0
 
     try:
-        _add_waker(futures, count)
+        add_waker(futures, count)
         if not is_over:
             step_aside()
         wait_s = None if timeout is None else min(max(0.0, timeout), threading.TIMEOUT_MAX)
@@ -754,13 +765,13 @@ def _wait_for_all(futures: list[Future[T]], timeout: float | None) -> None:
         pending = sum([not future.done() for future in distinct])
         raise TimeoutError(f"{pending} of {len(distinct)} futures are not done after {timeout} s") from None
     finally:
-        for future in itertools.filterfalse(BaseFuture.done, futures):
+        for future in itertools.filterfalse(Future.done, futures):
             future.remove_waker(count)
     if error is not None:
         raise error.with_traceback(None)
 
 
-def _fetch_ahead(futures: Iterable[BaseFuture[Any]]) -> None:
+def _fetch_ahead(futures: Iterable[Future[Any]]) -> None:
     with contextlib.suppress(Exception):  # unpickling runs the user's code; whoever reads the result is told
         for future in futures:
             if output := future.unfetched():
@@ -777,11 +788,15 @@ def gather(futures: Iterable[Future[T]], timeout: float | None = None) -> list[T
     """
     everything = list(futures)
     deadline = None if timeout is None else time.monotonic() + timeout
-    if _has_foreign(everything):
-        for future in as_completed(everything, timeout):
-            future.result()
-    elif not all(map(BaseFuture.done, everything)):
-        _wait_for_all([future for future in everything if not future._has_bytes()] or everything, timeout)
-    if deadline is None:
-        return [future.result() for future in everything]
-    return [future.result(max(0.0, deadline - time.monotonic())) for future in everything]
+    try:
+        if _has_foreign(everything):
+            for future in as_completed(everything, timeout):
+                future.result()
+        elif not all(map(Future.done, everything)):
+            _wait_for_all([future for future in everything if not future._has_bytes()] or everything, timeout)
+        if deadline is None:
+            return [future.result() for future in everything]
+        return [future.result(max(0.0, deadline - time.monotonic())) for future in everything]
+    except TaskError:
+        dismiss_errors([future for future in everything if isinstance(future, Future)])
+        raise

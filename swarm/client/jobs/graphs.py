@@ -44,7 +44,7 @@ from swarm.wire.job_part import TASKS_MAX
 if TYPE_CHECKING:
     import networkx
 
-    from swarm.client.jobs.futures import BaseFuture
+    from swarm.client.jobs.futures import Future
     from swarm.client.jobs.graph_import import GraphTask
 
 INPUT_FILE_SIZE_MAX: Final = 4 * 1024 * 1024 * 1024
@@ -125,7 +125,7 @@ def read_graph(source: object) -> tuple[list[GraphTask], Path, networkx.DiGraph[
 
 def add_graph(
     job: ClientJob, source: object, keep: Iterable[Hashable], defaults: Mapping[str, Any]
-) -> dict[Hashable, BaseFuture[Any]]:
+) -> dict[Hashable, Future[Any]]:
     """Add every node of a graph to an empty job and return the futures of its sinks and of `keep`.
 
     Args:
@@ -144,8 +144,8 @@ def add_graph(
     if graph.graph.get("environment"):
         defaults = {"environment": _anchored(graph.graph["environment"], folder), **defaults}
     wanted = dict.fromkeys(keep)
-    futures: dict[Hashable, BaseFuture[Any]] = {}
-    held: list[BaseFuture[Any]] = []
+    futures: dict[Hashable, Future[Any]] = {}
+    held: list[Future[Any]] = []
     builder = job.builder
     batch: Batch = {}
     with _works_of(graph) as works:

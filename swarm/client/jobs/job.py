@@ -13,10 +13,11 @@ from swarm.client.jobs.builder import JobBuilder
 from swarm.client.jobs.events import ItemFeed, TaskNews
 from swarm.client.jobs.future_source import FutureSource
 from swarm.client.jobs.future_table import FutureTable
-from swarm.client.jobs.futures import BaseFuture
+from swarm.client.jobs.futures import Future
 from swarm.client.jobs.groups import slice_outcomes
 from swarm.client.jobs.stall_notice import Standstill
 from swarm.client.jobs.task_errors import error_of
+from swarm.client.jobs.unretrieved import UnretrievedErrors
 from swarm.client.specs.parts import Part, Upload
 from swarm.client.specs.signing import SigningKey
 from swarm.core.errors import DecodeError, SwarmError, TaskCancelled
@@ -50,14 +51,11 @@ class Owner(Protocol):
     def wake(self) -> None:
         """Have parts and releases taken soon; called from any thread."""
 
-    def make_future(self, job: ClientJob, task: int, output: int) -> BaseFuture[Any]:
-        """Return a future of the face that the user works with."""
-
     def node_name(self, node: bytes) -> str:
         """Return the name of a node, its short id when unknown."""
 
     def fetch_blocking(self, job: FutureSource, task: int, output: int, timeout: float | None) -> bytes:
-        """Return the bytes of a large result, waiting for them (sync face only)."""
+        """Return the bytes of a large result, waiting for them."""
 
     async def fetch(self, job: FutureSource, task: int, output: int) -> bytes:
         """Return the bytes of a large result."""
@@ -70,7 +68,7 @@ class Owner(Protocol):
         """Have a function of the user's called where it may block; with `is_later`, not in this thread."""
 
     def is_running(self, job: FutureSource, task: int) -> bool:
-        """Ask the mesh whether a node has a task (sync face only)."""
+        """Ask the mesh whether a node has a task."""
 
     def want_output(self, job: ClientJob) -> None:
         """Have what the job's tasks say sent here from now on (thread of the session)."""
@@ -120,6 +118,7 @@ class ClientJob(FutureSource):
         failures: task index and error of the first failed tasks.
         on_change: called after each update, in the session's thread.
         on_output: called with task, attempt, stream and bytes of new printed output.
+        unretrieved: errors to be printed. A graph or a job that fails fast has none: it tells its own.
         news: what tasks told besides text.
         standstill: says on stderr why it stands still.
         checkpoint_part: the number of the part with its last checkpoint, -1 for none.
@@ -132,11 +131,11 @@ class ClientJob(FutureSource):
         self.job = job
         self.meta: Final = dict(meta)
         self.table: Final = FutureTable()
-        self.builder: Final = JobBuilder(self, self.meta, self.table, owner.make_future, owner.wake)
+        self.builder: Final = JobBuilder(self, self.meta, self.table, owner.wake)
         self.builder.environment = owner.environment
         self.builder.signer = owner.signing_key and owner.signing_key.job_signer()
         self.builder.snapshots.with_log_levels = owner.shows_output
-        self.shared: Final[dict[tuple[int, int], BaseFuture[Any]]] = {}
+        self.shared: Final[dict[tuple[int, int], Future[Any]]] = {}
         self.state = "waiting"
         self.counts = (0, 0, 0, 0)
         self.reason = ""
@@ -145,6 +144,7 @@ class ClientJob(FutureSource):
         self.failures: dict[int, SwarmError] = {}
         self.on_change: list[Callable[[ClientJob], object]] = []
         self.on_output: list[Callable[[int, int, int, bytes], object]] = []
+        self.unretrieved: Final = UnretrievedErrors()
         self.news: Final = TaskNews()
         self.standstill: Final = Standstill()
         self.error: SwarmError | None = None
@@ -157,9 +157,17 @@ class ClientJob(FutureSource):
         self._printed: dict[tuple[int, int, int, bytes], Printed] = {}
         self._is_asking = False
 
-    def drop(self, task: int) -> None:
-        """Take that a future of the task is gone; any thread, no lock."""
-        self.table.dropped.append(task)
+    def drop(self, future: Future[Any]) -> None:
+        """Handle the loss of a future; any thread, no lock."""
+        self.table.dropped.append(future.index)
+        if future.failure() is not None and all(
+            [one is future for one in self.table.held_of([future.index])]
+        ):
+            self.unretrieved.report(future.index)
+
+    def dismiss(self, task: int) -> None:
+        """Do not print the error of a task as one that was never retrieved."""
+        self.unretrieved.dismiss(task)
 
     def cancel_task(self, task: int) -> None:
         """Take that a future of the task was cancelled."""
@@ -178,7 +186,7 @@ class ClientJob(FutureSource):
         """Return the name of a task."""
         return self.builder.task_name(task)
 
-    def output_future(self, future: BaseFuture[Any], which: str | int) -> BaseFuture[Any]:
+    def output_future(self, future: Future[Any], which: str | int) -> Future[Any]:
         """Return the future of another output of the same task; KeyError when there is none."""
         return self.builder.output_future(future, which)
 
@@ -187,14 +195,14 @@ class ClientJob(FutureSource):
         return self._owner.fetch_blocking(self, task, output, timeout)
 
     async def fetch(self, task: int, output: int) -> bytes:
-        """Return the bytes of a large result, for the trio face."""
+        """Return the bytes of a large result, in the session's thread."""
         return await self._owner.fetch(self, task, output)
 
     def is_sliced(self, task: int) -> bool:
         """Return whether the outputs of a task are the slices of one object."""
         return task in self.builder.groups.sliced
 
-    def siblings_of(self, task: int) -> list[BaseFuture[Any]]:
+    def siblings_of(self, task: int) -> list[Future[Any]]:
         """Return the futures that are likely to be read next: the task's neighbours of the same name."""
         around = [*range(task, task + SIBLINGS_REACH), *range(task - 1, max(task - SIBLINGS_REACH, -1), -1)]
         name = self.task_name(task)
@@ -274,6 +282,7 @@ class ClientJob(FutureSource):
         part = self.builder.take_checkpoint(packed, scope, uploads)
         self.checkpoint_part, self._forgotten_count = part.number, sum(checkpoint.forgotten[:2])
         self._printed = {key: one for key, one in self._printed.items() if scope.needs_task(key[0])}
+        self.unretrieved.keep_only(scope.needs_task)
         for by_task in (self.news.progress, self.table.cancelled):
             for task in [task for task in list(by_task) if not scope.needs_task(task)]:
                 del by_task[task]
@@ -381,4 +390,8 @@ class ClientJob(FutureSource):
         error = error_of(failure, self.task_name(task), self._owner.node_name(completion.node))
         if len(self.failures) < FAILURES_MAX:
             self.failures.setdefault(task, error)
+        if self.meta.get("session") is True and self.meta.get("on_error") != "fail":
+            self.unretrieved.add(task, error)
         self.table.settle(task, [error], bool(self.builder.output_names(task)))
+        if not self.table.held_of([task]):
+            self.unretrieved.report(task)

@@ -6,7 +6,7 @@ import concurrent.futures
 import types
 from collections.abc import Callable, Iterable
 from contextlib import AbstractContextManager
-from typing import Any, Self, TypeVar, cast, final
+from typing import Any, Self, TypeVar, final
 
 from swarm.client.jobs.futures import Future, gather
 from swarm.client.jobs.job import ClientJob
@@ -53,11 +53,11 @@ class OpenJob:
 
     def submit(self, task: Call | Program) -> Future[Any]:
         """Submit what :func:`swarm.task` or :func:`swarm.program` made; as :meth:`swarm.Mesh.submit`."""
-        return cast("Future[Any]", self._job.builder.add_task(task))
+        return self._job.builder.add_task(task)
 
     def put(self, value: object) -> Future[Any]:
         """Store a value once, for many tasks to use; as :meth:`swarm.Mesh.put`."""
-        return cast("Future[Any]", self._job.builder.add_value(value))
+        return self._job.builder.add_value(value)
 
     def share(self, future: concurrent.futures.Future[Any]) -> SharedFuture:
         """As :meth:`swarm.Mesh.share`; this job stores the outcome of a future that is no task."""
@@ -88,6 +88,7 @@ class OpenJob:
                 return gather(everything)
         except TaskFailed as error:
             first = next(iter(self._job.failures.copy().values()), error)
+        self._job.unretrieved.dismiss_all()
         raise fresh(first)
 
     def close(self, cancel: bool = False) -> None:

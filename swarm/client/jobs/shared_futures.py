@@ -22,7 +22,7 @@ import trio
 from swarm.client.errors import CODE_NO_MESH, Refused
 from swarm.client.jobs.events import ItemFeed
 from swarm.client.jobs.future_source import FutureSource
-from swarm.client.jobs.futures import BaseFuture, Future
+from swarm.client.jobs.futures import Future
 from swarm.client.jobs.groups import slice_outcomes
 from swarm.client.jobs.job import ClientJob, Owner
 from swarm.client.jobs.task_errors import error_of, with_cause
@@ -66,6 +66,8 @@ def share(future: concurrent.futures.Future[Any], job: ClientJob) -> SharedFutur
         if future.job.is_finished():
             return _share_by_key(future, job)
         future.job.shared[future.own_task(), future.output] = future
+    if not isinstance(known, Output):
+        future.dismiss()
     shared = SharedFuture(future.job.job, future.index, future.output, future.task_name())
     if isinstance(known, Output):
         return shared._replace(
@@ -170,14 +172,17 @@ class _Borrowed(FutureSource):
         self._mesh.in_session(lambda: self._followed.news.close(feed) if self._followed else None)
 
     def fetch_blocking(self, task: int, output: int, timeout: float | None) -> bytes:
+        return self._mesh.fetch_blocking(self, task, output, timeout)
+
+    async def fetch(self, task: int, output: int) -> bytes:
         try:
-            return self._mesh.fetch_blocking(self, self.task, output, timeout)
+            return await self._mesh.fetch(self, self.task, output)
         except Refused:
             if self.loan.known is None:
                 raise
         # A value from `put` is done, and can be shared, before the leader has heard of its job.
-        self._loans.borrow(self.loan._replace(known=None)).exception(timeout)
-        return self._mesh.fetch_blocking(self, self.task, output, timeout)
+        await self._loans.borrow(self.loan._replace(known=None)).wait_done()
+        return await self._mesh.fetch(self, self.task, output)
 
 
 @final
@@ -186,7 +191,7 @@ class Loans:
 
     def __init__(self, mesh: Owner, engine: Connection) -> None:
         self._mesh, self._engine = mesh, engine
-        self._pending: dict[JobId, weakref.WeakKeyDictionary[BaseFuture[Any], _Borrowed]] = {}
+        self._pending: dict[JobId, weakref.WeakKeyDictionary[Future[Any], _Borrowed]] = {}
         self._pauses: dict[JobId, trio.CancelScope] = {}
 
     def borrow(self, shared: SharedFuture) -> Future[Any]:
@@ -274,7 +279,7 @@ class Loans:
         if failed is None:
             return output
         try:
-            data = output.data or await self._mesh.fetch(job, job.task, 0)
+            data = output.data or await job.fetch(job.task, 0)
             return load_value(data, output.encoding)  # type: ignore[no-any-return]
         except Exception as error:  # unpickling runs the user's code
             return TaskFailed(f"{shared.name!r} has failed, and its error cannot be loaded here: {error}")

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import threading
-from concurrent.futures import Future
 from concurrent.futures._base import CANCELLED_AND_NOTIFIED, FINISHED, PENDING
-from typing import Any, Final, final
+from typing import TYPE_CHECKING, Any, Final, final
 
 from swarm.exec.runtime.progress_reporting import step_aside
+
+if TYPE_CHECKING:
+    from swarm.client.jobs.futures import Future
 
 
 @final
@@ -29,7 +31,7 @@ class StandardState:
             for waiter in self.waiters:
                 if future.cancelled():
                     waiter.add_cancelled(future)
-                elif future.exception() is not None:
+                elif future.failure() is not None:
                     waiter.add_exception(future)
                 else:
                     waiter.add_result(future)

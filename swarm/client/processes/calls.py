@@ -6,27 +6,27 @@ names the call, and its tag is one of the kinds below plus, for a value, its enc
 
 from __future__ import annotations
 
-import functools
 import itertools
 import os
 import time
 from collections import deque
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any, Final, final
 from weakref import WeakValueDictionary
 
 from swarm.channels.endpoint import ENDED, RESTARTED, Event
 from swarm.client.callback_thread import CallbackThread
+from swarm.client.jobs.events import OnItem
 from swarm.client.jobs.future_source import FutureSource
-from swarm.client.jobs.futures import BaseFuture, Future
+from swarm.client.jobs.futures import Future
 from swarm.client.jobs.task_errors import error_of
+from swarm.client.jobs.unretrieved import UnretrievedErrors
 from swarm.client.processes.errors import ActorDied
 from swarm.client.processes.post import Post
 from swarm.client.processes.values import Input, load_parts, own_globals, with_inputs
 from swarm.core.errors import SwarmError, TaskFailed
 from swarm.core.ids import short
 from swarm.exec.runtime.failures import failure_of
-from swarm.exec.runtime.progress_reporting import step_aside
 from swarm.exec.runtime.this_task import this_task
 from swarm.serialization.serialize import dump_value, load_exception
 from swarm.wire import processes as words
@@ -53,6 +53,8 @@ CRASH: Final = 56
 WANT: Final = 64
 """to a caller, from a task that has a call's future as an argument: the number under which it is offered"""
 
+_INTENDED: Final = (words.EXITED, words.KILLED)
+"""Calls that these fates leave without a result are no errors to print."""
 _FATES: Final = {
     words.EXITED: "has exited",
     words.KILLED: "was killed",
@@ -71,11 +73,13 @@ class CallFuture(Future[Any]):
         retries: how often it may yet be sent again, -1 for always.
         items: of a generator, as (bytes, encoding); None for any other method.
         waiter: the task that brings its result to other tasks, if there is one.
+        readers: get the items.
         heard_count: items from the present run of the actor.
     """
 
     items: list[tuple[bytes, int]] | None = None
-    waiter: BaseFuture[Any] | None = None
+    waiter: Future[Any] | None = None
+    readers: Sequence[OnItem] = ()
     heard_count = 0
     offset = -1
 
@@ -84,39 +88,39 @@ class CallFuture(Future[Any]):
         self.calls, self.name, self.retries = calls, name, retries
         self.message: tuple[int, list[Bytes]] | None = None
 
-    def __repr__(self) -> str:
-        state = "cancelled" if self.cancelled() else "failed" if self.failure() else "done"
-        return f"<Future {self.name!r} {state if self.done() else 'pending'}>"
+    def task_name(self) -> str:
+        """Return the name of the method."""
+        return self.name
 
-    def stream(self, timeout: float | None = None) -> Iterator[Any]:
-        """Yield the items of a generator method as they are made; see :meth:`swarm.Future.stream`."""
-        changed = self.calls.post.changed
-        step_aside()
-        for index in itertools.count():
-            with changed:
-                if not changed.wait_for(functools.partial(self._has_news, index), timeout):
-                    raise TimeoutError(f"{self!r} made no item in {timeout} s ({self.calls.reason_text()})")
-            if self.items is None or index >= len(self.items):
-                break
-            yield load_parts([self.items[index][0]], self.items[index][1])
-        if self.items is None or self.failure() is not None:
-            yield from super().stream()
+    def subscribe(self, on_item: OnItem) -> Callable[[], object]:
+        """Send the items of a generator method to a function, also those of one that has ended."""
+        with self.calls.post.lock:
+            for item in self.items or ():
+                on_item(item)
+            self.readers = [*self.readers, on_item]
+
+        def unsubscribe() -> None:
+            with self.calls.post.lock:
+                self.readers = [reader for reader in self.readers if reader is not on_item]
+
+        return unsubscribe
+
+    def load_item(self, data: bytes, encoding: int) -> Any:
+        """Return the value of an item of the stream."""
+        return load_parts([data], encoding)
 
     def fetched(self) -> tuple[bytes, int]:
         """Return the bytes and the encoding of the result, waiting for them."""
         found = super().fetched()
         return found if self.items is None else dump_value(self.result())[:2]
 
-    def as_input(self, job: FutureSource, submit: Callable[..., BaseFuture[Any]]) -> BaseFuture[Any]:
+    def as_input(self, job: FutureSource, submit: Callable[..., Future[Any]]) -> Future[Any]:
         """Return what stands for it among the inputs of a task: itself, or a task that waits for it."""
         if self.done() and self.failure() is None:
             return self
         if self.waiter is None or self.waiter.job is not job:
             self.waiter = self.calls.offer(self, submit)
         return self.waiter
-
-    def _has_news(self, index: int) -> bool:
-        return self.done() or index < len(self.items or ())
 
     def _load(self, data: bytes | None = None) -> Any:
         if self.items is not None and self.failure() is None:
@@ -142,12 +146,13 @@ class ActorCalls(FutureSource):
         self.offer: Final = caller.offer
         self.open: Final[dict[int, CallFuture]] = {}
         self._caller, self._label, self._concurrency = caller, label, concurrency
+        self._unretrieved = UnretrievedErrors()
         self._held: deque[tuple[CallFuture, bytes, list[Input]]] = deque()
 
     def start(self, name: str, tag: int, payload: bytes, inputs: list[Input], retries: int) -> CallFuture:
         """Send a call behind all earlier ones, once its inputs are done; see `dump_arguments`."""
         future = CallFuture(self, next(self._caller.numbers), name, retries)
-        futures = [given for given in inputs if isinstance(given, BaseFuture)]
+        futures = [given for given in inputs if isinstance(given, Future)]
         with self.post.lock:
             is_alone = not self.open
             self.open[future.task] = future
@@ -178,7 +183,9 @@ class ActorCalls(FutureSource):
             self._end(future, Output(b"", len(data), encoding, data))
         elif kind == ERROR:
             body = Body([unpack_untrusted(data)]).take_body()
-            self._end(future, error_of(failure_untrusted(body.take_list()), future.name, body.take_text()))
+            error = error_of(failure_untrusted(body.take_list()), future.name, body.take_text())
+            self._unretrieved.add(future.index, error)
+            self._end(future, error)
         elif kind == LAST_ITEM_SENT:
             future.items = future.items or []
             self._end(future, Output(b"", 0, ENCODING_PICKLE, b""))
@@ -187,6 +194,8 @@ class ActorCalls(FutureSource):
             future.heard_count += 1
             if future.heard_count > len(future.items):  # after a restart the first ones come again
                 future.items.append((data, encoding))
+                for reader in future.readers:
+                    reader((data, encoding))
 
     def on_restart(self, event: Event) -> None:
         """Send again what has no answer, or fail it if it may have run and has no retries left.
@@ -212,6 +221,14 @@ class ActorCalls(FutureSource):
 
     # The source of futures
 
+    def drop(self, future: Future[Any]) -> None:
+        """Print the error of a call if nobody has retrieved it."""
+        self._unretrieved.forget(future.index)
+
+    def dismiss(self, task: int) -> None:
+        """Do not print the error of a call."""
+        self._unretrieved.dismiss(task)
+
     def cancel_task(self, task: int) -> None:
         """Tell the actor not to begin a call, or to stop it if it is a generator or a coroutine."""
         with self.post.lock:
@@ -231,11 +248,6 @@ class ActorCalls(FutureSource):
     def call_back(self, function: Callable[[], object], is_later: bool = False) -> None:
         """Have a function of the user's called where it may block."""
         self._caller.callbacks.put(function)
-
-    def task_name(self, task: int) -> str:
-        """Return the name of a call."""
-        future = self.open.get(task)
-        return f"a call of {self._label}" if future is None else future.name
 
     def reason_text(self) -> str:
         """Return one line about the actor."""
@@ -286,6 +298,8 @@ class ActorCalls(FutureSource):
 
     def _end(self, future: CallFuture, outcome: Output | SwarmError) -> None:
         self._forget(future)
+        if isinstance(outcome, TaskFailed) and self.post.peer(self.job).fate not in _INTENDED:
+            self._unretrieved.add(future.index, outcome)
         future.settle(outcome)
 
     def _forget(self, future: CallFuture) -> None:
@@ -299,6 +313,7 @@ class ActorCalls(FutureSource):
         fate, row = self.post.peer(self.job).fate, self.post.rows.get(self.job, {})
         if fate != words.FAILED or not row.get("failure"):
             return self._death(future, _FATES.get(fate, "has failed"))
+        self._caller.known_failures.add(self.job)
         failure = failure_untrusted(row["failure"])
         what = f"{failure.type_name}: {failure.message}" if failure.type_name else failure.message
         where = f" on {row['node']}" if row["node"] else ""
@@ -328,6 +343,7 @@ class Caller:
         self.callbacks: Final = CallbackThread()
         self.resolver: Final = CallbackThread()
         self.busy: Final[dict[bytes, ActorCalls]] = {}
+        self.known_failures: Final[set[bytes]] = set()  # actors whose failure is the error of a call
         self._waiter = waiter
         self._actors: WeakValueDictionary[bytes, ActorCalls] = WeakValueDictionary()
         self._offered: dict[int, CallFuture] = {}
@@ -342,7 +358,7 @@ class Caller:
             del self.busy[calls.job]
         self.post.core.watch(self.post.peer(calls.job), CALLS, is_busy, time.monotonic())
 
-    def offer(self, future: CallFuture, submit: Callable[..., BaseFuture[Any]]) -> BaseFuture[Any]:
+    def offer(self, future: CallFuture, submit: Callable[..., Future[Any]]) -> Future[Any]:
         """Return the future of a task that fetches a call's result from here once it has one."""
         self.post.announce()
         number = next(self.numbers)

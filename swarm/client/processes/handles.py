@@ -5,7 +5,7 @@ from __future__ import annotations
 import functools
 import inspect
 from collections.abc import Callable, Mapping, Sequence
-from typing import Any, Final, NamedTuple, final
+from typing import Any, Final, NamedTuple
 
 from swarm.client.jobs.futures import Future
 from swarm.client.processes.calls import CALL, ActorCalls
@@ -39,7 +39,6 @@ def methods_of(kind: type) -> list[str]:
     ]
 
 
-@final
 class ActorHandle:
     """Calls the methods of an actor: ``handle.method(*args)`` returns a future at once.
 

@@ -13,6 +13,7 @@ from swarm.client.errors import Refused
 from swarm.client.jobs.graphs import new_job
 from swarm.client.jobs.job import ClientJob
 from swarm.client.jobs.reruns import caller
+from swarm.client.jobs.unretrieved import UnretrievedErrors
 from swarm.client.processes.calls import CRASH
 from swarm.client.processes.errors import NameTaken, NoCapacity, UnknownActor
 from swarm.client.processes.handles import ActorHandle, Interface, methods_of
@@ -45,6 +46,7 @@ class Spawner:
         self._mesh, self._site = mesh, site
         self._followed: dict[bytes, Process] = {}
         self._jobs: dict[bytes, ClientJob] = {}  # started here, and not ended
+        self._unasked: dict[bytes, ClientJob] = {}  # actors whose failure would go unnoticed
 
     def spawn(
         self,
@@ -88,7 +90,10 @@ class Spawner:
         job = self._new_job(options, {"kind": "actor", "class": kind.__name__, "calls": list(interface)})
         handle = ActorHandle(Pid(job.job), interface, self._site.mailbox())
         holder = self._start(job, options, serve_actor, (handle, concurrency, kind, *args), kwargs)
-        return handle if holder.pid.bytes == job.job else self.get_actor(options.name, options.namespace)
+        if holder.pid.bytes != job.job:
+            return self.get_actor(options.name, options.namespace)
+        self._unasked[job.job] = job
+        return handle
 
     def get_actor(self, name: str, namespace: str) -> ActorHandle:
         """Return the handle of the living actor with a name."""
@@ -102,6 +107,7 @@ class Spawner:
     def process(self, which: object, namespace: str) -> Process:
         """Return the process with a pid or a name."""
         pid = self._find(which, namespace)["id"] if isinstance(which, str) else pid_bytes(which)
+        self._unasked.pop(pid, None)
         if pid not in self._followed:
             self._find(Pid(pid), "")
         return self._follow(pid)
@@ -133,6 +139,12 @@ class Spawner:
                 mailbox.post.changed.wait_for(lambda: not owned.keys() & mailbox.caller.busy.keys())
         self.wait_for_output()
         self._jobs.clear()
+        unretrieved = UnretrievedErrors()
+        while self._unasked:
+            pid, job = self._unasked.popitem()
+            if job.failures and not cancel and pid not in self._site.mailbox().caller.known_failures:
+                unretrieved.add(0, next(iter(job.failures.values())))
+                unretrieved.forget(0)
         with contextlib.suppress(ConnectionLost, TimeoutError):  # the mesh ends them soon without a client
             for job in owned.values():
                 self._cancel(job)
@@ -219,6 +231,8 @@ class Spawner:
         if job.is_finished():
             self._followed.pop(job.job, None)
             self._jobs.pop(job.job, None)
+            if not job.failures:
+                self._unasked.pop(job.job, None)
 
     def _find(self, which: object, namespace: str, may_be_pid: bool = True) -> dict[str, Any]:
         """Return the row of a process by its name, its pid, or the beginning of that.

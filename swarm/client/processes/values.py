@@ -9,7 +9,7 @@ from contextlib import AbstractContextManager
 from typing import Any, TypeAlias, cast, final
 
 from swarm.channels.streams import Bytes
-from swarm.client.jobs.futures import BaseFuture
+from swarm.client.jobs.futures import Future, FutureProxy
 from swarm.core.errors import SerializationError
 from swarm.exec.runtime.calls.child_processes import call_namespaces
 from swarm.exec.runtime.this_task import is_in_task
@@ -62,7 +62,7 @@ class _Large(Reference):
         return self._dumped
 
 
-Input: TypeAlias = BaseFuture[Any] | _Large
+Input: TypeAlias = Future[Any] | _Large
 
 
 def dump_arguments(
@@ -82,7 +82,9 @@ def dump_arguments(
     positions: dict[Input, int] = {}
 
     def position_of(reference: Reference) -> int:
-        if not isinstance(reference, (BaseFuture, _Large)):
+        if isinstance(reference, FutureProxy):
+            reference = reference.sync
+        if not isinstance(reference, (Future, _Large)):
             raise SerializationError(f"{reference!r} cannot be an argument of an actor; pass its future")
         return positions.setdefault(reference, len(positions))
 

@@ -22,7 +22,7 @@ from swarm.exec.ipc.variables import CHECKPOINT_VARIABLE
 from swarm.serialization.serialize import FileOf, Reference, dump_value, function_name
 
 if TYPE_CHECKING:
-    from swarm.client.jobs.futures import BaseFuture
+    from swarm.client.jobs.futures import Future
     from swarm.wire.job_part import TaskOptions
 
 Content: TypeAlias = "bytes | str | Reference"
@@ -80,7 +80,7 @@ class Call(_Work):
         self.options: Final = options
         self.name: Final = name
         self.outputs: Final = outputs
-        self.future: BaseFuture[Any] | None = None
+        self.future: Future[Any] | None = None
 
     def output_names(self) -> tuple[str, ...]:
         """Return the names of the values that the function returns, () for one result."""
@@ -170,7 +170,7 @@ class Program(_Work):
         self.shell: Final = shell
         self.options: Final = options
         self.name: Final = name
-        self.future: BaseFuture[Any] | None = None
+        self.future: Future[Any] | None = None
 
     def __call__(self, /, **inputs: Content | Mapping[str, Any]) -> Program:
         """Return the same program with other inputs, given by the paths that it has them at.

@@ -9,7 +9,7 @@ from typing import Any
 import trio
 import trio.testing
 
-from swarm import aio
+from swarm import Mesh, aio
 from swarm.client.connection.transport import Link, Sources
 from swarm.core.errors import (
     ConnectFailed,
@@ -273,9 +273,9 @@ def run(
     transport = transport or FakeTransport(fake, found)
 
     async def main() -> None:
-        opened = aio.Mesh(transport, [fake.address(name) for name in first], "testing", "test")
+        addresses = [fake.address(name) for name in first]
         with trio.fail_after(1000):
-            async with aio._running(opened):
+            async with aio._running(lambda: Mesh(transport, addresses, "testing", "test")) as opened:
                 await body(opened, fake)
 
     trio.run(main, clock=trio.testing.MockClock(autojump_threshold=0.001))

@@ -414,7 +414,7 @@ def test_as_completed_and_first_completed() -> None:
         fake.is_working = False
         later = mesh.submit(max, 1, 2)
         assert await mesh.wait([later, *futures]) == ([futures[0]], [later, *futures[1:]])
-        assert not later._wakers, "who has waited leaves nothing behind"
+        assert not later.sync._wakers, "who has waited leaves nothing behind"
         fake.is_working = True
         with pytest.raises(ValueError, match=r"return_when"):
             await aio.wait(futures, return_when="x")

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import cast
-
 import pytest
 import trio
 
@@ -19,7 +17,7 @@ from tests.integration.client.client_fakes import FakeMesh, FakeTransport, run
 
 def test_a_part_that_cannot_be_written_ends_only_its_job(monkeypatch: pytest.MonkeyPatch) -> None:
     async def body(mesh: aio.Mesh, fake: FakeMesh) -> None:
-        bad = new_job(mesh, "bad", is_session=False)
+        bad = new_job(mesh.sync, "bad", is_session=False)
 
         def refuse(_is_last: bool, _room: int) -> Part | None:
             raise UnicodeEncodeError("utf-8", "\udcff", 0, 1, "surrogates not allowed")
@@ -28,7 +26,7 @@ def test_a_part_that_cannot_be_written_ends_only_its_job(monkeypatch: pytest.Mon
         future = bad.builder.add_call(max, (1, 2), {}, make_options(), "max")
         mesh.engine.add_job(bad)
         with pytest.raises(ConfigError, match="surrogates"):
-            await mesh.gather([cast("aio.Future[int]", future)])
+            await mesh.gather([aio.Future(future)])
         assert await mesh.submit(max, 1, 2).result() == 1
 
     run(body)

@@ -6,7 +6,7 @@ import contextlib
 import os
 import sys
 import threading
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
@@ -266,13 +266,13 @@ def test_closing_in_two_threads(monkeypatch: pytest.MonkeyPatch) -> None:
     fake.is_working = False
     mesh = opened(fake)
     future = mesh.submit(max, 1, 2)
-    follow, is_waiting = mesh.follow, threading.Event()
+    wait, is_waiting = mesh.engine.wait_finished, threading.Event()
 
-    def note(job: ClientJob, give_up: Callable[[ClientJob], bool]) -> None:
+    async def note(job: ClientJob) -> None:
         is_waiting.set()
-        follow(job, give_up)
+        await wait(job)
 
-    monkeypatch.setattr(mesh, "follow", note)
+    monkeypatch.setattr(mesh.engine, "wait_finished", note)
     with ThreadPoolExecutor(2) as threads:
         first = threads.submit(mesh.close)
         assert is_waiting.wait(10)

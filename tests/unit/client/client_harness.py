@@ -7,7 +7,7 @@ import pickle
 from collections.abc import Callable
 from typing import Any
 
-from swarm.client.jobs.futures import BaseFuture, Future
+from swarm.client.jobs.futures import Future
 from swarm.client.jobs.job import ClientJob
 from swarm.client.specs.options import make_options
 from swarm.wire.facts import Completion, Failure, Output, digest_of
@@ -28,9 +28,6 @@ class FakeOwner:
 
     def wake(self) -> None:
         self.wakes += 1
-
-    def make_future(self, job: ClientJob, task: int, output: int) -> BaseFuture[Any]:
-        return Future(job, task, output)
 
     def node_name(self, node: bytes) -> str:
         return "pi" if node == NODE else ""

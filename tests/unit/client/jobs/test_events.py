@@ -12,9 +12,8 @@ import trio
 import swarm
 import swarm.aio
 from swarm.client.jobs.events import EARLY_BYTES_MAX
-from swarm.client.jobs.futures import BaseFuture
+from swarm.client.jobs.futures import Future
 from swarm.client.jobs.job import ClientJob
-from swarm.client.specs.options import make_options
 from swarm.core.errors import TaskFailed
 from swarm.wire.live import STREAM_ITEMS, STREAM_PROGRESS, pack_item, pack_progress
 from swarm.wire.messages import ENCODING_PICKLE
@@ -31,7 +30,7 @@ def job(owner: FakeOwner) -> ClientJob:
     return ClientJob(b"j" * 10, {"name": "test", "session": True}, owner)
 
 
-def made(job: ClientJob, future: BaseFuture[Any], number: int, value: object, attempt: int = 1) -> None:
+def made(job: ClientJob, future: Future[Any], number: int, value: object, attempt: int = 1) -> None:
     """Tell that an attempt made an item."""
     for data in pack_item(number, ENCODING_PICKLE, pickle.dumps(value)):
         job.on_output_rows([[future.task, attempt, STREAM_ITEMS, 0, data]])
@@ -58,13 +57,8 @@ def test_items_come_while_the_task_runs(job: ClientJob, owner: FakeOwner) -> Non
 
 
 def test_items_under_trio() -> None:
-    class TrioOwner(FakeOwner):
-        def make_future(self, job: ClientJob, task: int, output: int) -> BaseFuture[Any]:
-            return swarm.aio.Future(job, task, output)
-
-    job = ClientJob(b"j" * 10, {"name": "test", "session": True}, TrioOwner())
-    future = job.builder.add_call(range, (3,), {}, make_options(), "range")
-    assert isinstance(future, swarm.aio.Future)
+    job = ClientJob(b"j" * 10, {"name": "test", "session": True}, FakeOwner())
+    future = swarm.aio.Future(call(job, range, 3))
     take(job)
 
     async def main() -> None:

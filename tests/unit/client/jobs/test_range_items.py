@@ -3,25 +3,24 @@
 from __future__ import annotations
 
 import contextlib
-import signal
 import sys
 import threading
 from unittest.mock import Mock
 
 import pytest
 
-from swarm.client.jobs.array_task import ArrayTask
-from swarm.client.jobs.futures import Future
 from swarm.client.jobs.job import ClientJob
+from swarm.client.jobs.ranges import ArrayTask
 from swarm.client.specs.options import make_options
 from swarm.client.specs.parts import Data
 from swarm.wire.facts import Failure
+from swarm.wire.job_part import job_part_untrusted
 from swarm.wire.messages import ENCODING_RAW, ERROR_TASK
 from swarm.wire.ranges import STOP_APART, STOP_END, STOP_STALLED, RangeReport
 
 
 def new_array():
-    mesh = Mock(environment=b"", signing_key=None, make_future=Future, wake=lambda: None)
+    mesh = Mock(environment=b"", signing_key=None, wake=lambda: None)
     mesh.in_session = lambda _function: None
     job = ClientJob(bytes(10), {"session": True}, mesh)
     return job, ArrayTask(job, mesh, Data(b"function", ENCODING_RAW), "item", make_options())
@@ -64,17 +63,13 @@ def test_items_leave_while_another_thread_adds_more():
     assert job.builder.run_count == 15_000
 
 
-def test_ctrl_c_leaves_no_task_reserved(monkeypatch):
+def test_an_item_in_a_range_becomes_an_argument_without_keeping_back_a_task():
     job, array = new_array()
-    futures, fill = add(array, 3), job.builder.fill
-    monkeypatch.setattr(
-        job.builder, "fill", lambda *given: signal.raise_signal(signal.SIGINT) or fill(*given)
-    )
-    before = signal.signal(signal.SIGINT, signal.default_int_handler)
-    try:
-        with pytest.raises(KeyboardInterrupt):
-            futures[0].own_task()
-    finally:
-        assert signal.signal(signal.SIGINT, before) is signal.default_int_handler
-    assert job.builder.take_part().run_count == 1
-    assert array.unsettled() == futures[1:]
+    futures = add(array, 10)
+    one = array._send_range(10)
+    job.builder.add_call(abs, (futures[7],), {}, make_options(), "abs")
+    tasks = job_part_untrusted(job.builder.take_part().blob).tasks
+    assert tasks[futures[7].index].inputs == [one.future.index, 0, one.future.index, 1]
+    assert not job.builder.has_pending()
+    array._take(one, report(5, STOP_END))
+    assert array._send_range(10).items == [*futures[5:7], *futures[8:]], "its sequel makes the call"

@@ -1,0 +1,151 @@
+"""The trio loop in which a session runs: in a thread of its own, or the caller's under `swarm.aio`."""
+
+from __future__ import annotations
+
+import math
+import threading
+from collections.abc import Awaitable, Callable
+from typing import Final, TypeVar, final
+
+import trio
+
+from swarm.client.connection.engine import Engine, single_error
+from swarm.core.errors import ConnectionLost, LocalProtocolError
+
+T = TypeVar("T")
+
+_STEP_S: Final = 1.0
+_CLOSED: Final = "this session is closed; open another with swarm.connect()"
+
+
+@final
+class SessionLoop:
+    """Runs an engine, and lets other threads call into its loop."""
+
+    def __init__(self, engine: Engine) -> None:
+        self._engine = engine
+        self._token: trio.lowlevel.TrioToken | None = None
+        self._scope = trio.CancelScope()
+        self._thread: threading.Thread | None = None
+        self._has_thread = self._has_ended = False
+
+    def start(self) -> None:
+        """Connect in a new thread; ConnectFailed if no node can be reached."""
+        ready, errors = threading.Event(), []
+
+        async def run() -> None:
+            with self._scope:
+                async with trio.open_nursery() as nursery:
+                    await nursery.start(self.run)
+                    ready.set()
+
+        def main() -> None:
+            try:
+                trio.run(run)
+            except BaseException as error:
+                errors.append(single_error(error))
+            finally:
+                ready.set()
+
+        self._has_thread = True
+        self._thread = threading.Thread(target=main, name="swarm session", daemon=True)
+        self._thread.start()
+        ready.wait()
+        if errors:
+            self.join()
+            raise errors[0]
+
+    async def run(self, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
+        """Connect in this loop, and stay connected until cancelled or no node is found any more."""
+        self._token, self._thread = trio.lowlevel.current_trio_token(), threading.current_thread()
+        try:
+            await self._engine.run(task_status=task_status)
+        finally:
+            self._has_ended = True
+
+    def stop(self) -> None:
+        """End the thread of :meth:`start`, and wait for that."""
+        self.call_soon(self._scope.cancel)
+        self.join()
+
+    def join(self) -> None:
+        """Wait for the end of the thread of :meth:`start`."""
+        if self._has_thread and self._thread is not None and self._thread.is_alive():
+            self._thread.join()
+
+    def is_running(self) -> bool:
+        """Return whether the session goes on; in a forked child it does not."""
+        return self._thread is not None and self._thread.is_alive() and not self._has_ended
+
+    def has_thread(self) -> bool:
+        """Return whether it was begun by :meth:`start`."""
+        return self._has_thread
+
+    def is_own_thread(self) -> bool:
+        """Return whether the caller runs in the thread of :meth:`start`."""
+        return self._has_thread and threading.current_thread() is self._thread
+
+    def call_soon(self, function: Callable[[], object]) -> bool:
+        """Have a function called in the loop, at once under `swarm.aio`; return False if the loop is gone."""
+        if self._token is None or self._thread is None or not self._thread.is_alive():
+            return False
+        if not self._has_thread and threading.current_thread() is self._thread and not self._has_ended:
+            function()
+            return True
+        try:
+            self._token.run_sync_soon(function)
+        except trio.RunFinishedError:
+            return False
+        return True
+
+    def call(self, function: Callable[[], Awaitable[T]], timeout: float | None = None) -> T:
+        """Run an async function in the loop and return its result.
+
+        Raises:
+            TimeoutError: not done in `timeout` seconds.
+            ConnectionLost: the session has ended.
+            LocalProtocolError: the caller runs in the loop.
+        """
+
+        async def run() -> T:
+            with trio.fail_after(math.inf if timeout is None else timeout):
+                return await function()
+            raise AssertionError("a scope that fails does not end here")
+
+        if threading.current_thread() is self._thread:
+            raise LocalProtocolError(
+                "this call would block the event loop of its mesh; await the result first"
+            )
+        try:
+            if not self.is_running():
+                raise trio.RunFinishedError
+            return trio.from_thread.run(run, trio_token=self._token)
+        except trio.TooSlowError:
+            raise TimeoutError(f"the mesh did not answer in {timeout} s") from None
+        except (trio.RunFinishedError, trio.Cancelled):
+            raise ConnectionLost(_CLOSED) from None
+
+    def wait_for(self, function: Callable[[], Awaitable[object]]) -> None:
+        """Do what :meth:`call` does, without a timeout, in steps that Ctrl-C can end also on Windows."""
+        done = threading.Event()
+        errors: list[Exception] = []
+
+        async def run() -> None:
+            try:
+                await function()
+            except Exception as error:
+                errors.append(error)
+            except trio.Cancelled:
+                errors.append(self._engine._error or ConnectionLost(_CLOSED))
+                raise
+            finally:
+                done.set()
+
+        async def start() -> None:
+            trio.lowlevel.spawn_system_task(run)
+
+        self.call(start)
+        while not done.wait(_STEP_S):
+            continue
+        if errors:
+            raise errors[0]

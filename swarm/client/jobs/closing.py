@@ -1,0 +1,93 @@
+"""Ending a job of this session; runs in the session's event loop."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+from typing import TYPE_CHECKING, Final
+
+import trio
+
+from swarm.client.errors import Refused
+from swarm.core.errors import SwarmError, TaskCancelled
+from swarm.exec.runtime.progress_reporting import step_aside
+
+if TYPE_CHECKING:
+    from swarm.client.connection.engine import Engine
+    from swarm.client.jobs.job import ClientJob
+
+CANCEL_TIMEOUT_S: Final = 5.0
+GIVE_UP_STEP_S: Final = 1.0
+"""Between two checks whether only cancelled tasks keep a job from ending."""
+KEPT_BYTES_MAX: Final = 256 * 1024 * 1024
+KEEP_S: Final = 30.0
+
+
+def goes_on(job: ClientJob) -> bool:
+    """Return whether a job does without this client once the mesh has its tasks."""
+    return job.meta.get("session") is False or "owner" in job.meta
+
+
+async def cancel_job(engine: Engine, job: ClientJob) -> None:
+    """Cancel a job. If the mesh does not answer, it cancels the job when the session does not come back."""
+    job.unretrieved.dismiss_all()
+    job.end(TaskCancelled("the session was ended by an error in the program"))
+    if job.builder.parts_taken:
+        with trio.move_on_after(CANCEL_TIMEOUT_S), contextlib.suppress(SwarmError):
+            await engine.call("cancel", {"job": job.job})
+
+
+async def close_job(engine: Engine, job: ClientJob) -> None:
+    """Send the rest of a job and wait for its end, or only until the mesh has it if it `goes_on`.
+
+    Raises:
+        Refused: the mesh did not take it.
+        ConnectionLost: no node of the mesh answers any more.
+    """
+    while job.has_items_left():
+        step_aside()
+        await trio.sleep(0.01)
+    job.is_complete = True
+    while job.builder.has_pending() and not job.is_finished():
+        engine.wake()
+        await trio.sleep(0.005)
+    if not job.builder.parts_taken or job.is_finished():
+        return
+    await engine.call("close", {"job": job.job, "parts": job.builder.parts_taken})
+    if goes_on(job):
+        await engine.wait_accepted(job)
+    else:
+        step_aside()
+        while not job.is_finished() and not await _give_up(engine, job):
+            with trio.move_on_after(GIVE_UP_STEP_S):
+                await engine.wait_finished(job)
+    if job.error is not None:
+        raise job.error
+
+
+async def _give_up(engine: Engine, job: ClientJob) -> bool:
+    """Cancel a job of which nothing is left but cancelled tasks; return whether it is one."""
+    with contextlib.suppress(Refused):  # a new leader may not know the job yet
+        if job.may_be_given_up() and job.is_given_up(await engine.call("job", {"job": job.job})):
+            await engine.call("cancel", {"job": job.job})
+            return True
+    return False
+
+
+async def keep_results(job: ClientJob) -> None:
+    """Fetch the large results that are held and were not read, so that they outlive the session.
+
+    The smallest come first, for `KEEP_S` and up to `KEPT_BYTES_MAX` or an eighth of the memory: a program
+    may hold the futures of intermediate values that this host has no room for.
+    """
+    unread = [(output, future) for future in job.table.held() if (output := future.unfetched())]
+    unread.sort(key=lambda pair: (pair[0].size.bit_length(), pair[1].task))
+    room = KEPT_BYTES_MAX
+    if hasattr(os, "sysconf"):  # not on Windows
+        room = min(room, os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") // 8)
+    with trio.move_on_after(KEEP_S):
+        for output, future in unread:
+            room -= output.size
+            if room >= 0 and future.unfetched() is output:
+                with contextlib.suppress(SwarmError):  # whoever reads it later is told
+                    future.supply(output, await job.fetch(future.task, future.output))

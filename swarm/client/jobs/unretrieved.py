@@ -1,0 +1,70 @@
+"""Errors that nobody retrieves are printed, as asyncio and Ray print them."""
+
+from __future__ import annotations
+
+import weakref
+from collections.abc import Callable
+from typing import Final, final
+
+from swarm.client.stderr import say
+from swarm.core.errors import SwarmError, TaskFailed
+
+PRINTED_MAX: Final = 20
+"""Different errors of one job or actor."""
+
+
+@final
+class UnretrievedErrors:
+    """The errors of one job or actor, from their arrival until they are retrieved or printed.
+
+    Those whose futures are held to the end are printed when this is collected, or the program exits.
+    """
+
+    def __init__(self) -> None:
+        self._texts: dict[int, str] = {}  # by task; "" when its error is not to be printed
+        self._printed: set[str] = set()
+        self._finalizer: object = None
+
+    def add(self, task: int, error: SwarmError) -> None:
+        """Record the error of a task, unless that was dismissed; a cancellation is none."""
+        if isinstance(error, TaskFailed):
+            self._texts.setdefault(task, str(error))
+            if self._finalizer is None:
+                self._finalizer = weakref.finalize(self, _print_all, self._texts, self._printed)
+
+    def dismiss(self, task: int) -> None:
+        """Never print the error of a task, present or future: somebody takes care of it."""
+        self._texts[task] = ""
+
+    def dismiss_all(self) -> None:
+        """Print none of the errors so far."""
+        self._texts.update(dict.fromkeys(self._texts.copy(), ""))
+
+    def report(self, task: int) -> None:
+        """Print the error of a task whose last future is gone."""
+        if text := self._texts.get(task):
+            self.dismiss(task)
+            _print(text, self._printed)
+
+    def forget(self, task: int) -> None:
+        """Report a task of which no more news will come."""
+        _print(self._texts.pop(task, ""), self._printed)
+
+    def keep_only(self, is_needed: Callable[[int], bool]) -> None:
+        """Forget all other tasks."""
+        for task in [task for task in self._texts.copy() if not is_needed(task)]:
+            self.forget(task)
+
+
+def _print_all(texts: dict[int, str], printed: set[str]) -> None:
+    for text in texts.copy().values():
+        _print(text, printed)
+
+
+def _print(text: str, printed: set[str]) -> None:
+    # A failed task and those that needed it have one traceback, and so have all calls of a failed actor.
+    key = text.partition("\n\n")[2] or text
+    if text and key not in printed and len(printed) < PRINTED_MAX:
+        printed.add(key)
+        last = "swarm: further such errors are not printed\n" * (len(printed) == PRINTED_MAX)
+        say(f"swarm: an error was never retrieved: {text}\n{last}")
