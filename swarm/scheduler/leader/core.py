@@ -72,7 +72,6 @@ from swarm.scheduler.leader.task_intents import (
 )
 from swarm.scheduler.leader.timeline import running_of
 from swarm.scheduler.placement.dispatch import Dispatcher
-from swarm.scheduler.placement.node_deaths import note_death
 from swarm.scheduler.placement.quarantine import Quarantine
 from swarm.scheduler.placement.stragglers import Stragglers
 from swarm.scheduler.placement.workers import lowest_level
@@ -87,6 +86,7 @@ from swarm.scheduler.records.job_facts import (
     JobRecord,
     News,
 )
+from swarm.scheduler.recovery.death_counts import COUNT_BASE, NodeDeaths
 from swarm.scheduler.recovery.earlier_winners import CHOOSER, choice_of, winners_first
 from swarm.scheduler.recovery.early_reports import Pending
 from swarm.scheduler.recovery.inventory import Found, adopt_found, attempts_untrusted, copies_untrusted
@@ -202,6 +202,7 @@ class Scheduler:
         self.quarantine: Final = Quarantine(term)
         self.archivist: Final = Archivist(term, self.watches, self.background)
         self.lost_clients: Final = LostClients(term)
+        self._deaths: Final = NodeDeaths(term)
         self._stragglers: Final = Stragglers(term, self.dispatcher)
         self._trimming: Final = Trimming(term)
         self._surplus: Final = SurplusCopies(term)
@@ -212,6 +213,7 @@ class Scheduler:
             self.background,
             self.custody,
             self.quarantine,
+            self._deaths,
             self._stragglers,
             self._validator,
             self._reputation,
@@ -315,7 +317,7 @@ class Scheduler:
         for part in self._parts:
             part.distrust(node, now)
             part.lose_node(node, now)
-        note_death(self.jobs, worker, self._me, now)
+        self._deaths.note_death(worker, now)
         self._touch(give_back_lost(self.jobs, worker))
         self._note_members(now)
         self._check_collected(now)
@@ -415,7 +417,9 @@ class Scheduler:
             self.pending.hold(job_id, completion)
             return
         task = job.tasks.get(completion.task)
-        if task is not None and completion.node == CHOOSER and task.spec.options.validation is not None:
+        if task is not None and completion.node == CHOOSER and completion.attempt > COUNT_BASE:
+            self._deaths.take_fact(job, task, completion, now)
+        elif task is not None and completion.node == CHOOSER and task.spec.options.validation is not None:
             self._validator.take(job, task, completion, False, now)
         if task is None or completion.node == CHOOSER:
             return  # a faulty checkpoint calls it open, and has dropped its part; or it tells of no run
@@ -796,6 +800,7 @@ class Scheduler:
     def _end_load(self, job: Job, now: float) -> None:
         del self._loads[job.job]
         job.is_loading, job.stall = False, ""
+        self._deaths.note_inherited(job)
         self._touched[job.job] = True
         self._take_orders(job, now)  # before questions are answered, and losses: what ended stays so
         self.watches.owe(job.job, self.watches.watchers(job.job))
@@ -865,7 +870,7 @@ class Scheduler:
             elif kind == TIMER_REPORT and subject in self.dispatcher.workers:
                 worker = self.dispatcher.workers[subject]
                 if now - worker.silent_since >= SILENT_MAX_S:
-                    note_death(self.jobs, worker, self._me, now)
+                    self._deaths.note_death(worker, now)
                     self._touch(give_back_all(self.jobs, worker, is_member=True))
                 self._ask_report(subject, now)
             elif kind == TIMER_EXPIRE and subject in self.jobs:
@@ -943,6 +948,8 @@ class Scheduler:
         self._validator.begin_pass(self.jobs, now)
         self.dispatcher.place(jobs, now)
         self._stragglers.look(now)
+        if self._deaths.record_suspects(now):
+            self.custody.spread(self.jobs, self.dispatcher.workers, now)
         self.dispatcher.experience.look(now)
         for job in jobs:
             self._end_uncalled(job, now)

@@ -3,19 +3,17 @@
 Losing nodes never makes a task fail (promise P4), and which of the tasks on a node took it down cannot be
 known. But one that takes its whole node down each time would go through the mesh like that. So a task
 that had three nodes lost under it waits before it is given out again: a second after the next one, then
-twice as long each time, up to ten minutes. Nodes on which it has not been are tried first, and the
-leader, who knows all that, last. A node that said goodbye was stopped by somebody, and does not count.
-
-A new leader counts anew.
+twice as long each time, up to ten minutes. Nodes on which it has not been are tried first, and the leader
+last. A node that said goodbye was stopped by somebody, and does not count.
 """
 
 from __future__ import annotations
 
 from typing import Final
 
-from swarm.core.ids import AttemptKey, JobId, NodeId
+from swarm.core.ids import AttemptKey, JobId
 from swarm.core.resources import whole_cores
-from swarm.scheduler.jobs.job import Job
+from swarm.core.rounding import to_ms
 from swarm.scheduler.jobs.task_states import Task
 from swarm.scheduler.placement.workers import Worker
 
@@ -25,23 +23,11 @@ PAUSE_FIRST_S: Final = 1.0
 PAUSE_MAX_S: Final = 600.0
 
 
-def note_death(jobs: dict[JobId, Job], worker: Worker, leader: NodeId, now: float) -> None:
-    """Take that a node was lost with all that it was given, which is still counted as given to it."""
-    if worker.has_left:
-        return
-    for job_id, index, attempt in begun_on(worker):
-        job = jobs.get(job_id)
-        if job is None or job.tasks[index].running.get(attempt) != worker.node:
-            continue
-        task = job.tasks[index]
-        job.history.note_lost(task, attempt, worker.node, worker.given[(job_id, index, attempt)].since, now)
-        task.node_deaths += 1
-        if task.node_deaths > 1:
-            task.note_failed_on(worker.node)
-            task.note_failed_on(leader)
-        if task.node_deaths > FREE_DEATHS:
-            pause_s = PAUSE_FIRST_S * 2.0 ** min(task.node_deaths - FREE_DEATHS - 1, 16)
-            task.not_before = max(task.not_before, now + min(pause_s, PAUSE_MAX_S))
+def pause_after(count: int, job: JobId, task: int) -> float:
+    """Return the seconds that a task waits after so many lost nodes, more than `FREE_DEATHS`."""
+    # Tasks that merely ran beside the culprit have its count; they must not meet it again each time.
+    spread = 1.0 + (job[0] + 37 * task) % 64 / 256
+    return to_ms(min(PAUSE_FIRST_S * 2.0 ** min(count - FREE_DEATHS - 1, 16) * spread, PAUSE_MAX_S))
 
 
 def why_spared(task: Task) -> str:

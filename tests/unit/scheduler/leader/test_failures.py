@@ -4,17 +4,22 @@ from __future__ import annotations
 
 import pytest
 
+from swarm.core.effects import Persist
 from swarm.core.ids import NodeId
 from swarm.gossip.table.rumours import LEFT, make_verdict
 from swarm.node.members import tell_scheduler
+from swarm.scheduler.leader.core import Scheduler
 from swarm.scheduler.leader.outcomes import BACKOFF_MAX_S
 from swarm.scheduler.placement.node_deaths import PAUSE_MAX_S
+from swarm.scheduler.records.core import JobRecords
 from swarm.scheduler.records.failure_details import DETAILS_BYTES_MAX, LEFT_OUT, LINE_SIZE_MAX
+from swarm.scheduler.recovery.death_counts import SUSPECTS_MAX
 from swarm.wire.facts import Failure
 from swarm.wire.job_part import TaskOptions
+from swarm.wire.levels import LEVEL
 from swarm.wire.messages import ASSIGN, ERROR_EXECUTOR_DIED, ERROR_NODE, ERROR_TASK, RUMOURS
 from tests.unit.gossip import gossip_builder
-from tests.unit.scheduler.scheduler_builder import JOB, ME, ONE, bag, failure_of
+from tests.unit.scheduler.scheduler_builder import JOB, ME, ONE, OTHER_JOB, bag, failure_of
 from tests.unit.scheduler.scheduler_env import CONFIG, NODES, SchedulerEnv
 
 
@@ -131,13 +136,70 @@ def test_a_task_that_takes_its_nodes_down_does_so_ever_more_rarely() -> None:
         if len(pauses_s) == 5:
             assert env.job().told_reason().startswith("waiting: 5 nodes were lost while they ran 't'")
         env.join(given.node)
-    assert pauses_s[:7] == [0, 0, 0, 0, 1.0, 2.0, 4.0]
+    assert pauses_s[:4] == [0, 0, 0, 0]
+    assert [int(pause_s).bit_length() for pause_s in pauses_s[4:9]] == [1, 2, 3, 4, 5]
     assert pauses_s[-1] == PAUSE_MAX_S
     assert len(set(lost[1:4])) == 3, "on others first"
     env.wait(PAUSE_MAX_S)
     env.done(*env.take_given(1))
     assert env.job().verdict == "done"
     assert env.job().told_reason() == ""
+
+
+def restart(env: SchedulerEnv) -> None:
+    """Cut the power of a lone leader: of its rows, those up to the last durable one are left."""
+    durable = [at for at, row in enumerate(env.rows) if isinstance(row, Persist) and row.durable]
+    env.rows = env.rows[: durable[-1] + 1]
+    table = {(row.table, row.key): row.value for row in env.rows if isinstance(row, Persist)}
+    env.records = JobRecords(CONFIG, ME)
+    env.records.restore([(*key, value) for key, value in table.items()])
+    env.core, env.outbox = Scheduler(CONFIG, ME, env.records), []
+    env.lead()
+    env.join(ME, level=LEVEL)
+
+
+def test_a_task_that_takes_its_leaders_down_backs_off_too() -> None:
+    env = SchedulerEnv(0)
+    env.join(ME, level=LEVEL)
+    env.submit(bag(1))
+    for _ in range(8):
+        while not any([message.kind == ASSIGN for message in env.outbox]):
+            env.wait(0.5)
+        restart(env)
+    assert env.job().told_reason().startswith("waiting: 7 nodes were lost while they ran 't'")
+    env.wait(7.5)
+    env.take_given(0)
+    env.submit(bag(1), OTHER_JOB)
+    env.done(*env.take_given(1))
+    env.wait(3.0)
+    env.done(*env.take_given(1))
+    assert env.job().verdict == "done"
+
+
+def test_a_new_leader_goes_on_counting() -> None:
+    env = SchedulerEnv(0)
+    env.join(ME, level=LEVEL, held="at home")
+    env.submit(bag(1))
+    for _ in range(3):
+        env.join(ONE, level=LEVEL)
+        env.lose(env.take_given(1)[0].node)
+    env.lead()
+    env.join(ME, level=LEVEL, held="at home")
+    assert env.task(0).node_deaths == 3
+
+
+def test_only_the_first_tasks_after_a_takeover_cost_a_sync() -> None:
+    env = SchedulerEnv(0)
+    env.join(ME, level=LEVEL)
+    env.submit(bag(3 * SUSPECTS_MAX))
+    env.done(*env.take_given())
+    assert not [row for row in env.rows if row.table == "node_deaths"]
+    restart(env)
+    while given := env.take_given():
+        env.done(*given)
+    assert env.job().verdict == "done"
+    assert 0 < len([row for row in env.rows if row.table == "node_deaths"]) <= SUSPECTS_MAX
+    assert len(env.records.facts_of(JOB)) == 4 * SUSPECTS_MAX
 
 
 def test_nodes_that_are_stopped_are_not_held_against_their_tasks() -> None:

@@ -1,0 +1,104 @@
+"""Counting the nodes that were lost under a task, for the backoff of `swarm.scheduler.placement.node_deaths`.
+
+The count is a fact of the job, so it outlives leaders. A leader cannot record its own death, so it records
+the next count in advance, on its disk, before it runs a task that may be to blame: one that has a count, or
+one of the first `SUSPECTS_MAX` of a job that it took over. No other task costs a write.
+"""
+
+from __future__ import annotations
+
+from typing import Final, final
+
+from swarm.core.effects import Persist
+from swarm.core.ids import AttemptKey, JobId, NodeId
+from swarm.scheduler.jobs.job import Job
+from swarm.scheduler.jobs.task_states import Task
+from swarm.scheduler.placement.node_deaths import FREE_DEATHS, begun_on, pause_after
+from swarm.scheduler.placement.workers import Worker, lowest_level
+from swarm.scheduler.recovery.earlier_winners import CHOOSER
+from swarm.scheduler.term import Part, Term
+from swarm.wire.facts import Completion, Failure
+from swarm.wire.levels import LEVEL_0_3
+from swarm.wire.messages import ERROR_NODE
+
+SUSPECTS_MAX: Final = 32
+COUNT_BASE: Final = 2**30
+"""A count is a completion of `CHOOSER` with this plus the count for its attempt. Release 0.2.0 ignores it."""
+TABLE: Final = "node_deaths"
+
+
+@final
+class NodeDeaths(Part):
+    """Counts the nodes that were lost under each task; see the module's text."""
+
+    def __init__(self, term: Term) -> None:
+        super().__init__(term)
+        self._watched: Final[dict[JobId, int]] = {}  # -> how many more tasks without a count are suspects
+
+    def note_death(self, worker: Worker, now: float) -> None:
+        """Handle the loss of a node with all that it was given, which is still counted as given to it."""
+        for key in [] if worker.has_left else begun_on(worker):
+            job = self.term.jobs.get(key[0])
+            if job is None or job.tasks[key[1]].running.get(key[2]) != worker.node:
+                continue
+            task = job.tasks[key[1]]
+            job.history.note_lost(task, key[2], worker.node, worker.given[key].since, now)
+            self._record(job, task, task.node_deaths + 1, worker.node)
+            self._count(job, task, task.node_deaths + 1, worker.node, now)
+
+    def take_fact(self, job: Job, task: Task, fact: Completion, now: float) -> None:
+        """Take a count that another leader has recorded."""
+        if not task.is_final():
+            self._count(job, task, fact.attempt - COUNT_BASE, fact.inputs_digest, now)
+
+    def note_inherited(self, job: Job) -> None:
+        """Note that an earlier leader has had a job, and may have died of it."""
+        self._watched[job.job] = SUSPECTS_MAX
+
+    def forget_job(self, job: JobId) -> None:
+        """Forget a job."""
+        self._watched.pop(job, None)
+
+    def record_suspects(self, now: float) -> bool:
+        """After a pass, count in advance for the suspects that it gave this node; return if there are any."""
+        own = self.term.workers.get(self.term.me) if self._watched else None
+        if own is None:
+            return False
+        last = b""
+        for key in _given_since(own, now):
+            left = self._watched.get(key[0])
+            if left is not None:
+                job = self.term.jobs[key[0]]
+                task = job.tasks[key[1]]
+                if (left or task.node_deaths) and self._record(job, task, task.node_deaths + 1, own.node):
+                    self._watched[job.job], last = max(left - 1, 0), job.job
+        if last:  # a durable row holds the tasks back until the rows before it are on the disk
+            self.term.effects.append(Persist(TABLE, b"", last, True))
+        return last != b""
+
+    def _record(self, job: Job, task: Task, count: int, node: NodeId) -> bool:
+        """Add a count to the facts of a job; return whether it is new."""
+        if lowest_level(self.term.workers) < LEVEL_0_3:
+            return False  # to a leader of 0.1.0 it would be a failed attempt
+        failure = Failure(ERROR_NODE, "", "its node may have been lost", "", b"")
+        fact = Completion(task.index, COUNT_BASE + count, CHOOSER, node, 0.0, None, failure)
+        return self.term.records.add_completion(job.job, fact)
+
+    def _count(self, job: Job, task: Task, count: int, node: NodeId, now: float) -> None:
+        self._watched.setdefault(job.job, 0)
+        if count > 1:
+            task.note_failed_on(node)
+            task.note_failed_on(self.term.me)
+        if count > max(task.node_deaths, FREE_DEATHS):
+            task.not_before = max(task.not_before, now + pause_after(count, job.job, task.index))
+        task.node_deaths = max(task.node_deaths, count)
+
+
+def _given_since(worker: Worker, when: float) -> list[AttemptKey]:
+    """Return the latest attempts of a node, oldest first, without looking at the others."""
+    keys: list[AttemptKey] = []
+    for key in reversed(worker.given):
+        if worker.given[key].since < when:
+            break
+        keys.append(key)
+    return keys[::-1]
