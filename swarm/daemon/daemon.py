@@ -68,8 +68,6 @@ if TYPE_CHECKING:
 
 CODE_INTERRUPTED: Final = 130
 GOODBYE_TIMEOUT_S: Final = 7.0
-ABRUPT_GOODBYE_S: Final = 0.002
-"""Enough for the driver to send the first datagrams."""
 PRELOAD_TIMEOUT_S: Final = 10.0
 NEARBY_LISTEN_S: Final = 1.0
 """How long a first start listens for other meshes before it founds one."""
@@ -426,7 +424,8 @@ class Daemon:
                 if number == signal.SIGTERM and self._is_abrupt:
                     if self._is_ready and not self._is_aside:
                         self._assembly.driver.leave()
-                        await trio.sleep(ABRUPT_GOODBYE_S)
+                        for _ in range(2):  # the driver's turn is in the next round, before or after ours
+                            await trio.lowlevel.checkpoint()
                     os.closerange(3, 4096)  # the kernel would free the ports only after the memory
                     os._exit(0)
                 if self._stop_wanted.is_set() and self._drain_s is None:
