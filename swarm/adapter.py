@@ -34,10 +34,12 @@ if TYPE_CHECKING:
     from swarm.client.specs.shared_future import SharedFuture
     from swarm.client.specs.signatures import check_call
     from swarm.client.tasks import task_of
+    from swarm.exec.runtime.external_process import ExternalProcess
     from swarm.home.rain_registry import find_node
 
 _HOMES: Final = {
     "Executor": "swarm.client.executor",
+    "ExternalProcess": "swarm.exec.runtime.external_process",
     "OpenJob": "swarm.client.jobs.open_job",
     "SettableFuture": "swarm.client.jobs.settable_future",
     "SharedFuture": "swarm.client.specs.shared_future",
@@ -59,6 +61,7 @@ __all__ = [  # noqa: RUF022 - by subject, as the manual shows them
     "is_mesh_known",
     "find_node",
     "make_private",
+    "wait_for_output",
     # Submitting
     "OpenJob",
     "Executor",
@@ -81,6 +84,7 @@ __all__ = [  # noqa: RUF022 - by subject, as the manual shows them
     # Inside a task
     "release_slot",
     "emit_item",
+    "ExternalProcess",
     # Serialization
     "Reference",
     "dump_function",
@@ -140,6 +144,11 @@ def make_private(mesh: Mesh) -> Mesh:
     """Return an open mesh, which :func:`current_mesh` and :func:`swarm.submit` no longer find."""
     mesh.is_private = True
     return mesh
+
+
+def wait_for_output(mesh: Mesh) -> None:
+    """Wait until what actors printed before their last answers is shown, as before ending their owner."""
+    mesh.spawner.wait_for_output()
 
 
 def result_size(future: Future[Any]) -> int:

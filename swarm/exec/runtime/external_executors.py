@@ -11,25 +11,18 @@ from __future__ import annotations
 import json
 import os
 import resource
-import selectors
-import signal
-import subprocess
-import time
-from collections import deque
 from collections.abc import Callable
 from contextlib import ExitStack, suppress
 from pathlib import Path
 from typing import Any, Final
 
-from swarm.core.errors import DecodeError
 from swarm.exec.ipc import external_frames
 from swarm.exec.ipc.external_frames import OwnFrameReader, pack_own_frame
 from swarm.exec.ipc.variables import COMMANDS_VARIABLE
-from swarm.exec.isolation.killing import kill_children, kill_marked
-from swarm.exec.isolation.usage import children_of, started_with
+from swarm.exec.runtime.external_process import ExternalProcess
 from swarm.exec.runtime.failures import AttemptFailed
 from swarm.exec.runtime.files import InputFiles, inside, keep_place, wrong
-from swarm.exec.runtime.programs import READS_MAX, TAIL_SIZE_MAX, Stream, map_of, verdict
+from swarm.exec.runtime.programs import Stream, map_of
 from swarm.exec.runtime.start_errors import is_shortage, why_not_started
 from swarm.exec.runtime.task_data import OutputWriter, TaskInput
 from swarm.wire.facts import Failure, Output
@@ -37,18 +30,12 @@ from swarm.wire.messages import ENCODING_RAW, ERROR_RESULT, ERROR_TASK
 
 READ_VARIABLE: Final = "SWARM_TASK_READ"
 WRITE_VARIABLE: Final = "SWARM_TASK_WRITE"
-MARK_VARIABLE: Final = "SWARM_TASK_MARK"
-"""Differs for each own executor: by it, what one has started is found after its death."""
 
 HELLO_PATIENCE_S: Final = 120.0
 """How long a command may take to say hello: a virtual machine on a busy Pi needs its time."""
 
 CHILDREN_MAX: Final = 4
 """Own executors that one executor keeps warm; the one that was used least lately ends first."""
-
-_PIECE_SIZE: Final = 65536
-_POLL_S: Final = 0.5
-_FAREWELL_S: Final = 2.0
 
 _commands: Final[dict[str, list[str]]] = {}
 
@@ -121,7 +108,7 @@ class OwnExecutors:
 
     def pids(self) -> list[int]:
         """Return the process ids of those that are kept warm."""
-        return [child.pid() for child in self._children.values()]
+        return [child.process.pid for child in self._children.values()]
 
     def _child(self, executor: Any, inputs: list[TaskInput], stream: Stream) -> _Child:
         """Return the warm child for an executor, started if there is none."""
@@ -195,211 +182,60 @@ def _output(item: bytes, index: int, label: str, folder: Path, writer: OutputWri
     return keep_place(inside(folder, relative), index, label, relative, writer)
 
 
-class _Child:
-    """One own executor: a process with a pipe to it, a pipe from it, and what it prints."""
+class _Child(ExternalProcess):
+    """One own executor, which speaks `swarm.exec.ipc.external_frames` over two pipes."""
 
     def __init__(self, label: str, command: list[str], folder: Path) -> None:
-        self.label: Final = label
-        self._tail = {1: b"", 2: b""}
         self._reader = OwnFrameReader()
-        self._frames: deque[tuple[int, list[bytes]]] = deque()
-        self._selector = selectors.DefaultSelector()
-        self._is_over = False
-        self._mark = f"{os.getpid()}.{time.monotonic_ns()}"
-        with ExitStack() as theirs:
-            requests, self._requests = os.pipe()
-            theirs.callback(os.close, requests)
-            self._answers, answers = os.pipe()
-            theirs.callback(os.close, answers)
-            environment = {**os.environ, READ_VARIABLE: str(requests), WRITE_VARIABLE: str(answers)}
-            environment[MARK_VARIABLE] = self._mark
+        with ExitStack() as theirs, ExitStack() as ours:
+            reads, requests = os.pipe()
+            theirs.callback(os.close, reads)
+            ours.callback(os.close, requests)
+            answers, writes = os.pipe()
+            theirs.callback(os.close, writes)
+            ours.callback(os.close, answers)
+            variables = {READ_VARIABLE: str(reads), WRITE_VARIABLE: str(writes)}
             try:
-                self._process = subprocess.Popen(
-                    command,
-                    cwd=folder,
-                    env=environment,
-                    stdin=subprocess.DEVNULL,
-                    stdout=subprocess.PIPE,
-                    stderr=subprocess.PIPE,
-                    pass_fds=(requests, answers),
-                )
+                super().__init__(label, command, folder, variables, (reads, writes))
             except (OSError, ValueError) as error:
-                self._selector.close()
-                os.close(self._requests)
-                os.close(self._answers)
                 if is_shortage(error):
                     raise
                 why = why_not_started(error, command[0], folder)
                 raise wrong(f"{label} cannot be started: {why}") from None
-        assert self._process.stdout is not None, "it was asked for"
-        assert self._process.stderr is not None, "it was asked for"
-        self._printed = {self._process.stdout.fileno(): 1, self._process.stderr.fileno(): 2}
-        for descriptor in (self._requests, self._answers, *self._printed):
-            os.set_blocking(descriptor, False)
-        for descriptor in (self._answers, *self._printed):
-            self._selector.register(descriptor, selectors.EVENT_READ)
+            ours.pop_all()
+        self.connect(answers, requests)
 
-    def is_over(self) -> bool:
-        """Return whether it takes no more calls."""
-        return self._is_over or self._process.poll() is not None
+    def decode(self, data: bytes) -> list[Any]:
+        return self._reader.feed(data)
 
-    def pid(self) -> int:
-        """Return its process id."""
-        return self._process.pid
+    def is_answer(self, frame: Any) -> bool:
+        return frame[0] in (external_frames.RESULT, external_frames.FAILED)
+
+    def failure(self, message: str, details: str = "") -> AttemptFailed:
+        last_words = (self.tails[2] or self.tails[1]).decode(errors="replace")
+        return AttemptFailed(Failure(ERROR_TASK, "", message, details or last_words, b""))
 
     def wait_for_hello(self, stream: Stream) -> None:
-        """Wait until it is registered.
-
-        Raises:
-            AttemptFailed: it ended before, or took too long; with what it printed.
-        """
-        kind, fields = self._next_frame(b"", stream, "before it said hello", HELLO_PATIENCE_S)
+        """Wait until it is registered; AttemptFailed, with what it printed, if it ends or takes too long."""
+        kind, fields = self.exchange(b"", stream, "before it said hello", HELLO_PATIENCE_S)
         if kind != external_frames.HELLO or fields[:1] != [external_frames.VERSION]:
-            raise self._failed(f"{self.label} began with a frame of kind {kind}, not with hello of version 1")
+            raise self.failure(f"{self.label} began with a frame of kind {kind}, not with hello of version 1")
 
     def call(self, method: str, request: bytes, stream: Stream, tell_progress: TellProgress) -> list[bytes]:
-        """Send a call and return the outputs in its answer.
-
-        Raises:
-            AttemptFailed: the method failed, or the own executor ended.
-        """
-        self._tail = {1: b"", 2: b""}
-        self._take_answers()
-        self._frames.clear()  # what came behind the last answer is none to this call
+        """Send a call and return the outputs in its answer; AttemptFailed if the method fails, or it ends."""
         if hasattr(resource, "prlimit"):  # what this task may write, not the one that it was started for
             with suppress(OSError):
                 resource.prlimit(
-                    self._process.pid, resource.RLIMIT_FSIZE, resource.getrlimit(resource.RLIMIT_FSIZE)
+                    self.process.pid, resource.RLIMIT_FSIZE, resource.getrlimit(resource.RLIMIT_FSIZE)
                 )
-        when = f"while it ran {method!r}"
         while True:
-            kind, fields = self._next_frame(request, stream, when)
+            kind, fields = self.exchange(request, stream, f"while it ran {method!r}")
             request = b""
             if kind == external_frames.RESULT:
-                return fields
+                return list(fields)
             if kind == external_frames.FAILED:
                 message, details = [field.decode(errors="replace") for field in [*fields, b"", b""][:2]]
-                text = f"{method!r} of {self.label} failed: {message}"
-                raise AttemptFailed(Failure(ERROR_TASK, "", text, details or self._last_words(), b""))
+                raise self.failure(f"{method!r} of {self.label} failed: {message}", details)
             if kind == external_frames.PROGRESS and len(fields) > 1:
                 with suppress(ValueError):
                     tell_progress(float(fields[0]), fields[1].decode(errors="replace"))
-
-    def end(self) -> None:
-        """Kill it with all that it started, and close everything."""
-        self._is_over = True
-        self._selector.close()
-        for descriptor in (self._requests, self._answers):
-            if descriptor >= 0:
-                os.close(descriptor)
-        self._requests = self._answers = -1
-        mark = f"{MARK_VARIABLE}={self._mark}"
-        marked = started_with(mark)
-        others = [pid for pid in children_of(os.getpid()) if pid not in marked]
-        kill_marked(mark)
-        with suppress(OSError):
-            self._process.send_signal(signal.SIGKILL)
-        self._process.wait()
-        kill_children(others)  # its orphans are children of this process, and have to be reaped
-        for pipe in (self._process.stdout, self._process.stderr):
-            if pipe is not None:
-                pipe.close()
-
-    def _next_frame(
-        self, request: bytes, stream: Stream, when: str, patience_s: float = float("inf")
-    ) -> tuple[int, list[bytes]]:
-        """Send a request, then pass on what is printed until there is a frame, or patience is at its end.
-
-        Time for which both stood still, because the owner of the machine said so, needs no patience.
-        """
-        left = memoryview(request)
-        if left:
-            self._selector.register(self._requests, selectors.EVENT_WRITE)
-        while not self._has_answer(left):
-            began = time.monotonic()
-            for key, _ in self._selector.select(_POLL_S):
-                if key.fd == self._requests:
-                    left = self._write(left)
-                elif key.fd == self._answers:
-                    self._take_answers()
-                else:
-                    self._take_printed(key.fd, stream)
-            patience_s -= min(time.monotonic() - began, 2 * _POLL_S)
-            if not self._frames and self._process.poll() is not None:  # its children may hold the pipes
-                self._take_answers()
-                self._is_over = True
-            if self._is_over and not self._frames:
-                raise self._death(when, stream)
-            if patience_s < 0 and not self._frames:
-                self._is_over = True
-                raise self._failed(f"{self.label} did not say hello in {HELLO_PATIENCE_S:g} s")
-        for descriptor in list(self._printed):  # what was printed before the answer belongs to its task
-            self._take_printed(descriptor, stream)
-        if left:
-            self._is_over = True  # it answered before it had read the call
-        return self._frames.popleft()
-
-    def _has_answer(self, left: memoryview) -> bool:
-        """Return whether there is a frame. While a call is being sent, only answers count."""
-        while (
-            left
-            and self._frames
-            and self._frames[0][0] not in (external_frames.RESULT, external_frames.FAILED)
-        ):
-            self._frames.popleft()
-        return len(self._frames) > 0
-
-    def _write(self, left: memoryview) -> memoryview:
-        try:
-            left = left[os.write(self._requests, left[: 1 << 20]) :]
-        except BlockingIOError:
-            return left
-        except OSError:
-            left = left[:0]
-            self._is_over = True
-        if not left:
-            self._selector.unregister(self._requests)
-        return left
-
-    def _take_answers(self) -> None:
-        try:
-            data = os.read(self._answers, 1 << 20)
-            self._frames.extend(self._reader.feed(data))
-        except BlockingIOError:
-            return
-        except DecodeError as error:
-            self._is_over = True
-            raise self._failed(f"{self.label} sent something that is no frame: {error}") from None
-        if not data:
-            self._is_over = True
-
-    def _take_printed(self, descriptor: int, stream: Stream) -> None:
-        number = self._printed[descriptor]
-        for _ in range(READS_MAX):
-            try:
-                data = os.read(descriptor, _PIECE_SIZE)
-            except BlockingIOError:
-                return
-            if not data:
-                self._selector.unregister(descriptor)
-                del self._printed[descriptor]
-                return
-            self._tail[number] = (self._tail[number] + data)[-TAIL_SIZE_MAX:]
-            stream(number, data)
-
-    def _death(self, when: str, stream: Stream) -> AttemptFailed:
-        try:
-            status = self._process.wait(_FAREWELL_S)
-        except subprocess.TimeoutExpired:
-            message = f"{self.label} closed its pipe {when}"
-        else:
-            message = f"{verdict(self.label, status)} {when}"
-        for descriptor in list(self._printed):
-            self._take_printed(descriptor, stream)
-        return self._failed(message)
-
-    def _failed(self, message: str) -> AttemptFailed:
-        return AttemptFailed(Failure(ERROR_TASK, "", message, self._last_words(), b""))
-
-    def _last_words(self) -> str:
-        return (self._tail[2] or self._tail[1]).decode(errors="replace")

@@ -280,7 +280,7 @@ def test_waiting_for_hello_does_not_count_while_all_stand_still(
     (tmp_path / "own.py").write_text(SCRIPT)
     monkeypatch.setattr(external_executors, "_commands", {"own": [sys.executable, str(tmp_path / "own.py")]})
     minutes = itertools.count()
-    monkeypatch.setattr("swarm.exec.runtime.external_executors.time.monotonic", lambda: 300.0 * next(minutes))
+    monkeypatch.setattr("swarm.exec.runtime.external_process.time.monotonic", lambda: 300.0 * next(minutes))
     own = external_executors.OwnExecutors(tmp_path, lambda _fraction, _text: None)
 
     def run(method: str) -> bytes | None:
@@ -300,7 +300,7 @@ def test_one_that_never_says_hello(tmp_path: Path, monkeypatch: pytest.MonkeyPat
     printed: list[bytes] = []
     minutes = itertools.count()
     monkeypatch.setattr(  # time passes when it has printed
-        "swarm.exec.runtime.external_executors.time.monotonic",
+        "swarm.exec.runtime.external_process.time.monotonic",
         lambda: 60.0 * next(minutes) if printed else 0.0,
     )
     own = external_executors.OwnExecutors(tmp_path, lambda _fraction, _text: None)

@@ -10,16 +10,15 @@ from __future__ import annotations
 import contextlib
 import json
 import os
-import select
 import shutil
 import socket
-import subprocess
+import sys
 import tempfile
-import time
 from pathlib import Path
 from typing import Any, Final, final
 
-from swarm.compat.rain.executor.builtin import instance_at, tail_of
+from swarm.adapter import ExternalProcess
+from swarm.compat.rain.executor.builtin import instance_at
 from swarm.compat.rain.executor.context import Context
 from swarm.compat.rain.model.attributes import ObjectInfo, ObjectSpec, TaskInfo
 from swarm.compat.rain.model.content_type import library
@@ -36,9 +35,7 @@ REGISTER_TIMEOUT_S: Final = 120.0
 MEMORY_SIZE_MAX: Final = 128 * 1024
 """Larger inputs are passed by path."""
 CACHED_MAX: Final = 32
-_LOG_TAIL_SIZE: Final = 4096
 _SOCKET_PATH_MAX: Final = 100
-_POLL_S: Final = 0.05
 
 _children: Final[dict[str, _Child]] = {}
 
@@ -54,21 +51,20 @@ def run_external(ctx: Context, inputs: list[DataInstance]) -> list[DataInstance]
     if name not in commands:
         raise TaskFailure(f"Executor '{name}' is not registered; name it in the governor's --config")
     child = _children.pop(name, None)
-    if child is not None and child.has_ended():
-        child.stop()
+    if child is not None and child.is_over():
+        child.end()
         child = None
-    child = child or _Child()
+    child = child or _start(name, commands[name])
     try:
-        child.start(name, commands[name])
         result = child.call(ctx, inputs)
         ctx.info = TaskInfo._from_json(result["info"])
         made = zip(result.get("outputs", []) if result["success"] else [], ctx.output_specs, strict=False)
         outputs = [child.take_output(output, spec, ctx, inputs) for output, spec in made]
     except (KeyError, TypeError, ValueError, AttributeError) as error:
-        child.stop()
+        child.end()
         raise TaskFailure(f"Executor '{name}' sent an invalid message: {error!r}") from None
     except BaseException:
-        child.stop()
+        child.end()
         raise
     _children[name] = child
     if not result["success"]:
@@ -76,75 +72,84 @@ def run_external(ctx: Context, inputs: list[DataInstance]) -> list[DataInstance]
     return outputs
 
 
+def _start(name: str, command: list[str]) -> _Child:
+    """Return a new process of an executor, once it has registered."""
+    cbor, folder = library("cbor2"), Path(tempfile.mkdtemp(prefix="rain-")).resolve()
+    with socket.socket(socket.AF_UNIX) as listener, contextlib.ExitStack() as undo:
+        undo.callback(shutil.rmtree, folder, ignore_errors=True)
+        with contextlib.chdir(folder):
+            listener.bind("socket")
+        listener.listen()
+        try:
+            child = _Child(name, command, folder, cbor)
+        except OSError as error:
+            raise TaskFailure(f"Executor command '{command[0]}' failed: {error.strerror}") from None
+        undo.callback(child.end)
+        child.accept(listener)
+        child.register(name)
+        undo.pop_all()
+    return child
+
+
 @final
-class _Child:
+class _Child(ExternalProcess):
     """One process, with a working directory of its own."""
 
-    def __init__(self) -> None:
-        self._cbor = library("cbor2")
-        self._folder = Path(tempfile.mkdtemp(prefix="rain-")).resolve()
-        self._process: subprocess.Popen[bytes] | None = None
-        self._socket: socket.socket | None = None
-        self._cached: list[ID] = []
-
-    def has_ended(self) -> bool:
-        return self._process is None or self._process.poll() is not None
-
-    def start(self, name: str, command: list[str]) -> None:
-        """Start the process, unless that was done, and wait until it has registered."""
-        if self._process is not None:
-            return
-        path = str(self._folder / "socket")
-        environment = {
-            **os.environ,
+    def __init__(self, name: str, command: list[str], folder: Path, cbor: Any) -> None:
+        path = str(folder / "socket")
+        variables = {
             "RAIN_EXECUTOR_SOCKET": path if len(os.fsencode(path)) <= _SOCKET_PATH_MAX else "./socket",
             "RAIN_EXECUTOR_ID": str(os.getpid()),
         }
-        with socket.socket(socket.AF_UNIX) as listener, contextlib.chdir(self._folder):
-            listener.bind("socket")
-            listener.listen()
-            with Path("+out").open("wb") as out, Path("+err").open("wb") as err:
-                try:
-                    self._process = subprocess.Popen(
-                        command, env=environment, stdin=subprocess.DEVNULL, stdout=out, stderr=err
-                    )
-                except OSError as error:
-                    raise TaskFailure(f"Executor command '{command[0]}' failed: {error.strerror}") from None
-            deadline = time.monotonic() + REGISTER_TIMEOUT_S
-            while not select.select([listener], [], [], _POLL_S)[0]:
-                if self.has_ended():
-                    code = self._process.returncode
-                    raise self._failure(f"Executor unexpectedly terminated with exit code: {code}")
-                if time.monotonic() > deadline:
-                    raise self._failure(f"Executor did not connect within {REGISTER_TIMEOUT_S:g} s")
-            self._socket = listener.accept()[0]
-        self._socket.settimeout(REGISTER_TIMEOUT_S)
-        self._check_registration(name)
-        self._socket.settimeout(None)
+        super().__init__(f"executor '{name}'", command, folder, variables)
+        self._cbor, self._folder = cbor, folder
+        self._received = bytearray()
+        self._cached: list[ID] = []
+        self._stale: list[ID] = []
 
-    def stop(self) -> None:
-        if self._socket is not None:
-            self._socket.close()
-        if self._process is not None:
-            self._process.kill()
-            self._process.wait()
+    def decode(self, data: bytes) -> list[Any]:
+        self._received += data
+        messages = []
+        while len(self._received) >= (end := 4 + int.from_bytes(self._received[:4], "little")):
+            try:
+                messages.append(self._cbor.loads(bytes(self._received[4:end])))
+            except self._cbor.CBORDecodeError as error:
+                raise ValueError(f"its message is not CBOR: {error}") from None
+            del self._received[:end]
+        return messages
+
+    def is_answer(self, frame: Any) -> bool:
+        return True
+
+    def failure(self, message: str) -> TaskFailure:
+        if (code := self.process.returncode) is not None:
+            message = f"Lost connection to executor, which unexpectedly terminated with exit code: {code}"
+        for stream, name in ((1, "stdout"), (2, "stderr")):
+            message += f"\nContent of {name} (the end):\n{self.tails[stream].decode(errors='replace')}\n"
+        return TaskFailure(message)
+
+    def end(self) -> None:
+        super().end()
         shutil.rmtree(self._folder, ignore_errors=True)
 
     def call(self, ctx: Context, inputs: list[DataInstance]) -> dict[str, Any]:
         """Run a task and return the body of its result."""
         recent = [key for key in self._cached if key.session_id == ctx.spec.id.session_id][-CACHED_MAX:]
-        self._drop([key for key in self._cached if key not in recent])
+        stale = [*self._stale, *[key for key in self._cached if key not in recent]]
+        self._cached = recent
         spec = {**ctx.spec._to_json(), "resources": {"cpus": ctx.spec.resources.get("cpus", 1)}}
         described = [self._describe(given, ctx) for given in inputs]
         outputs = [{"spec": output._to_json()} for output in ctx.output_specs]
-        self._send("call", {"spec": spec, "inputs": described, "outputs": outputs})
-        kind, result = self._receive()
+        request = self._encode("drop_cached", {"objects": stale}) if stale else b""
+        request += self._encode("call", {"spec": spec, "inputs": described, "outputs": outputs})
+        kind, result = _variant(self.exchange(request, _print, f"while it ran task {ctx.spec.id}"))
         if kind != "result" or ID(*result["task"]) != ctx.spec.id:
-            raise self._failure(f"Executor error: expected the result of task {ctx.spec.id}, got {kind!r}")
+            raise self.failure(f"Executor error: expected the result of task {ctx.spec.id}, got {kind!r}")
         cached = [ID(*key) for key in result.get("cached_objects", [])]
         self._cached = list(dict.fromkeys([*self._cached, *cached]))
         by_path = [item["spec"]["id"] for item in described if not item["cache_hint"]]
-        self._drop([key for key in self._cached if key in by_path])  # their files end with the task
+        self._stale = [key for key in self._cached if key in by_path]  # their files end with the task
+        self._cached = [key for key in self._cached if key not in by_path]
         return dict(result)
 
     def take_output(
@@ -166,15 +171,20 @@ class _Child:
         made.info = ObjectInfo._from_json(output["info"])
         return made
 
-    def _check_registration(self, name: str) -> None:
-        kind, body = self._receive()
+    def register(self, name: str) -> None:
+        """Wait for its first message, and check it."""
+        message = self.exchange(b"", _print, "before it registered", REGISTER_TIMEOUT_S)
+        try:
+            kind, body = _variant(message)
+            protocol, found = body.get("protocol"), body.get("executor_type")
+        except (TypeError, ValueError, AttributeError, StopIteration):
+            kind = ""
         if kind != "register":
-            raise self._failure("Executor error: Not registered by first message")
-        if body["protocol"] != PROTOCOL:
-            raise self._failure(f"Executor error: registered with invalid protocol; expected = {PROTOCOL}")
-        if body["executor_type"] != name:
-            found = body["executor_type"]
-            raise self._failure(f"Executor error: registered with invalid type {found!r}; expected = {name}")
+            raise self.failure("Executor error: Not registered by first message")
+        if protocol != PROTOCOL:
+            raise self.failure(f"Executor error: registered with invalid protocol; expected = {PROTOCOL}")
+        if found != name:
+            raise self.failure(f"Executor error: registered with invalid type {found!r}; expected = {name}")
         # The id is not compared: the socket is this child's alone, and the C++ tasklib sends a wrong one.
 
     def _describe(self, given: DataInstance, ctx: Context) -> dict[str, Any]:
@@ -190,44 +200,13 @@ class _Child:
         info = {**given.info._to_json(), "size": given.info.size}
         return {"spec": given.spec._to_json(), "info": info, "location": location, "cache_hint": is_small}
 
-    def _drop(self, keys: list[ID]) -> None:
-        if keys:
-            self._cached = [key for key in self._cached if key not in keys]
-            self._send("drop_cached", {"objects": keys})
+    def _encode(self, kind: str, body: object) -> bytes:
+        data: bytes = self._cbor.dumps([kind, body])
+        return len(data).to_bytes(4, "little") + data
 
-    def _send(self, kind: str, body: object) -> None:
-        assert self._socket is not None, "it has connected"
-        data = self._cbor.dumps([kind, body])
-        try:
-            self._socket.sendall(len(data).to_bytes(4, "little") + data)
-        except OSError:
-            raise self._failure("Lost connection to executor") from None
 
-    def _receive(self) -> tuple[str, Any]:
-        data = self._read(int.from_bytes(self._read(4), "little"))
-        try:
-            return _variant(self._cbor.loads(data))
-        except self._cbor.CBORDecodeError as error:
-            raise self._failure(f"Executor error: its message is not CBOR: {error}") from None
-
-    def _read(self, size: int) -> bytes:
-        assert self._socket is not None, "it has connected"
-        data = bytearray()
-        with contextlib.suppress(OSError):
-            while len(data) < size and (piece := self._socket.recv(min(size - len(data), 1 << 20))):
-                data += piece
-        if len(data) < size:
-            assert self._process is not None, "it was started"
-            with contextlib.suppress(subprocess.TimeoutExpired):
-                self._process.wait(1.0)  # for its last words
-            raise self._failure("Lost connection to executor")
-        return bytes(data)
-
-    def _failure(self, message: str) -> TaskFailure:
-        for stream, file in (("stdout", "+out"), ("stderr", "+err")):
-            tail = tail_of(self._folder / file, _LOG_TAIL_SIZE)
-            message += f"\nContent of {stream} (last {_LOG_TAIL_SIZE} bytes):\n{tail}\n"
-        return TaskFailure(message)
+def _print(stream: int, data: bytes) -> None:
+    (sys.stdout if stream == 1 else sys.stderr).buffer.write(data)
 
 
 def _variant(value: Any) -> tuple[str, Any]:
