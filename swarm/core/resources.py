@@ -1,7 +1,8 @@
 """Counted resources: what a machine has one or a few of, and what one task at a time may hold.
 
 A GPU, a pin, a camera, a licence. Each has a name and so many *units*, and is written ``gpu=2``: by owners,
-by those who ask, in what nodes tell, and in orders. Units are whole.
+by those who ask, in what nodes tell, and in orders. A node has whole units. A task may ask for a fraction,
+``gpu=0.5``, and then shares one unit with others.
 """
 
 from __future__ import annotations
@@ -11,8 +12,8 @@ from typing import Final
 
 from swarm.core.errors import ConfigError, DecodeError
 
-Resources = tuple[tuple[str, int], ...]
-"""Names with their units, >= 1, in the order of names."""
+Resources = tuple[tuple[str, float], ...]
+"""Names with their units, > 0, in the order of names. Fractions are multiples of 2 ** -16: sums are exact."""
 
 HeldUnits = tuple[tuple[str, tuple[int, ...]], ...]
 """Names with the numbers of the units that a run holds, from 0."""
@@ -33,6 +34,7 @@ PROCESSES_MAX: Final = 250
 UNITS_MAX: Final = 1000
 COUNT_MAX: Final = 16
 NAME_SIZE_MAX: Final = 32
+_STEPS: Final = 65_536
 _MARKS: Final = "._:/-"
 
 
@@ -44,18 +46,35 @@ def whole_cores(cpus: float) -> float:
     return cpus if whole == cpus else float(whole + 1)
 
 
-def resource_words(resources: Sequence[tuple[str, int]]) -> list[str]:
+def plain_count(count: float) -> object:
+    """Return units as people and JSON show them: a whole number, or one with four decimals."""
+    if count == int(count):
+        return int(count)
+    return round(count, 4)
+
+
+def plain_counts(counts: Mapping[str, float]) -> dict[str, object]:
+    """Return `plain_count` of each."""
+    return {name: plain_count(count) for name, count in counts.items()}
+
+
+def resource_words(resources: Sequence[tuple[str, float]]) -> list[str]:
     """Return resources as words ``gpu=2``."""
-    return [f"{name}={count}" for name, count in resources]
+    return [f"{name}={plain_count(count)}" for name, count in resources]
 
 
-def counts_in(words: object) -> dict[str, int]:
+def whole_units(resources: Resources) -> Resources:
+    """Return resources with fractions rounded up, as releases before 0.3 take them."""
+    return tuple([(name, whole_cores(count)) for name, count in resources])
+
+
+def counts_in(words: object) -> dict[str, float]:
     """Return the units by name that a node tells; what is no such word is left out."""
-    counts: dict[str, int] = {}
+    counts: dict[str, float] = {}
     for word in words if isinstance(words, list) else []:
         name, _, count = str(word).partition("=")
-        if _is_name(name) and count.isascii() and count.isdecimal() and len(count) <= 4:
-            counts[name] = int(count)
+        if _is_name(name) and _is_number(count) and float(count) < 10_000:
+            counts[name] = int(float(count) * _STEPS) / _STEPS
     return counts
 
 
@@ -71,12 +90,13 @@ def resources_untrusted(words: list[object]) -> Resources:
     return tuple(sorted(counts.items()))
 
 
-def resources_of(value: object, where: str) -> Resources:
+def resources_of(value: object, where: str, may_share: bool = False) -> Resources:
     """Return the resources that people write: names with units, or words; ``gpu`` is ``gpu=1``.
 
     Args:
         value: what they wrote; no units of something mean nothing.
         where: what it is called in messages.
+        may_share: whether fractions are allowed; they are rounded down to four decimals.
 
     Raises:
         ConfigError: names the faulty value.
@@ -88,14 +108,13 @@ def resources_of(value: object, where: str) -> Resources:
         words: Sequence[object] = [value] if isinstance(value, str) else value
         for word in words:
             name, equals, count = str(word).partition("=")
-            is_whole = count.isascii() and count.isdecimal() and len(count) < 10
-            written: object = int(count) if is_whole else count
+            written = plain_count(float(count)) if _is_number(count) else count
             pairs.append((name, written if equals else 1))
     else:
         raise ConfigError(f"{where} is {value!r}; write names with units, such as gpu=1")
-    found: dict[str, int] = {}
+    found: dict[str, float] = {}
     for key, asked in pairs:
-        known, checked = _checked(key, asked, where)
+        known, checked = _checked(key, asked, where, may_share)
         if known in found:
             raise ConfigError(f"{where} names {known} twice; write one number")
         found[known] = checked
@@ -104,18 +123,23 @@ def resources_of(value: object, where: str) -> Resources:
     return tuple(sorted([(name, units) for name, units in found.items() if units]))
 
 
-def _checked(name: object, count: object, where: str) -> tuple[str, int]:
+def _checked(name: object, count: object, where: str, may_share: bool) -> tuple[str, float]:
     if not isinstance(name, str) or not _is_name(name):
         raise ConfigError(
             f"{where} has the name {name!r}; a name has letters, digits and any of {_MARKS}, "
             f"at most {NAME_SIZE_MAX}"
         )
-    units = int(count) if isinstance(count, float) and count.is_integer() else count
-    if isinstance(units, bool) or not isinstance(units, int) or not 0 <= units <= UNITS_MAX:
-        raise ConfigError(
-            f"{where} has {count!r} of {name}; a task holds whole units: write a number up to {UNITS_MAX}"
-        )
-    return GPU if name.lower() == GPU else name, units
+    units = -1.0
+    if isinstance(count, (int, float)) and not isinstance(count, bool) and 0 <= count <= UNITS_MAX:
+        units = float(count)
+    if units < 0 or 0 < units < 0.0001 or (units != int(units) and not may_share):
+        cure = "a number from 0.0001" if may_share else "a whole number"
+        raise ConfigError(f"{where} has {count!r} of {name}; write {cure} up to {UNITS_MAX}")
+    return GPU if name.lower() == GPU else name, int(int(units * 10_000 + 1e-6) / 10_000 * _STEPS) / _STEPS
+
+
+def _is_number(text: str) -> bool:
+    return text.isascii() and text.replace(".", "", 1).isdecimal() and len(text) < 20
 
 
 def _is_name(name: str) -> bool:

@@ -10,7 +10,7 @@ from __future__ import annotations
 import math
 from typing import Final
 
-from swarm.core.resources import RESOURCES, RESOURCES_FREE, counts_in
+from swarm.core.resources import RESOURCES, RESOURCES_FREE, counts_in, plain_counts
 from swarm.exec.worker.pause import DRAINING
 
 SLOTS_FREE: Final = "slots_free"
@@ -83,7 +83,7 @@ def capacity_row(facts: dict[str, object], is_there: bool) -> dict[str, object]:
         return row
     row[SLOTS_FREE] = _whole(facts.get(SLOTS_FREE))
     if RESOURCES_FREE in facts or RESOURCES not in facts:
-        row[RESOURCES_FREE] = counts_in(facts.get(RESOURCES_FREE))
+        row[RESOURCES_FREE] = plain_counts(counts_in(facts.get(RESOURCES_FREE)))
     row[LOAD] = _number(facts.get(LOAD))
     row[MEMORY_FREE] = _whole(facts.get(MEMORY_FREE))
     battery = _whole(facts.get(BATTERY))

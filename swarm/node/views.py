@@ -6,7 +6,7 @@ from swarm.core.hosts import address_for_others, address_text
 from swarm.core.ids import Ballot, NodeId, short
 from swarm.core.machines import TRUSTS, cpu_features, trusted_ids
 from swarm.core.quorums import STRICT
-from swarm.core.resources import RESOURCES, RESOURCES_FREE, counts_in, resource_words
+from swarm.core.resources import RESOURCES, RESOURCES_FREE, counts_in, plain_counts, resource_words
 from swarm.election.base import ElectionBase
 from swarm.exec.worker.core import ExecCore
 from swarm.gossip.table.members import Member
@@ -90,8 +90,8 @@ def own_capacity(facts: dict[str, object], core: ExecCore) -> dict[str, object]:
     slots = core.statistics()
     row["slots"] = facts.get("cores")
     row[SLOTS_FREE] = slots["slots"] - slots["slots_used_now"]
-    row[RESOURCES] = counts_in(facts.get(RESOURCES))
-    row[RESOURCES_FREE] = dict(core.units.free())
+    row[RESOURCES] = plain_counts(counts_in(facts.get(RESOURCES)))
+    row[RESOURCES_FREE] = plain_counts(dict(core.units.free()))
     row[REASON] = own_reason(is_draining, core.holding.reason, len(core.attempts), core.quarantine[1])
     return row
 
@@ -121,7 +121,7 @@ def node_row(
         "cpu_features": cpu_features(facts),
         "memory": facts.get("memory"),
         "tags": facts.get("tags"),
-        RESOURCES: counts_in(facts.get(RESOURCES)),
+        RESOURCES: plain_counts(counts_in(facts.get(RESOURCES))),
         TRUSTS: trusted_ids(facts),
         "services": facts.get("services", []),
         "services_more": facts.get("services_more", 0),

@@ -9,8 +9,9 @@ is one part; a session that submits task by task adds one part for each bunch.
   on_error ("fail" or "continue"), priority (int, higher first); a later part of a session may have
   checkpoint (bytes, see `swarm.wire.checkpoint`) and no tasks;
 * ``options``: list of ``[cpus, memory_bytes, retries, timeout_s, tags, python, disk_bytes, replicas,
-  environment, resources, is_speculative, crashes_max, validation, signer, is_above_level_1]``; those from
-  disk_bytes on may be missing; resources are words such as ``gpu=1``; for validation see
+  environment, resources, is_speculative, crashes_max, validation, signer, is_above_level_1, shares]``;
+  those from disk_bytes on may be missing; resources are words such as ``gpu=1``, rounded up, and shares the
+  exact ones if there is a fraction; for validation see
   `swarm.wire.validation`, and for higher levels `swarm.wire.levels`;
 * ``names``: list of text;
 * ``tasks``: list of ``[kind, name, function, payload, inputs, output_count, option, is_kept]`` where name
@@ -32,7 +33,7 @@ from typing import Final, cast, final
 from swarm.core.errors import DecodeError
 from swarm.core.ids import DIGEST_SIZE, INDEX_MAX
 from swarm.core.records import Record
-from swarm.core.resources import PROCESS_TAG, Resources, resource_words, resources_untrusted
+from swarm.core.resources import PROCESS_TAG, Resources, resource_words, resources_untrusted, whole_units
 from swarm.wire.checkpoint import Checkpoint, checkpoint_untrusted
 from swarm.wire.codec import Body, pack, split_rows, unpack_untrusted
 from swarm.wire.facts import Output, digest_of
@@ -181,7 +182,9 @@ class TaskOptions(Record):
     def to_wire(self) -> list[object]:
         """Return the layout described at the top of this module."""
         fields = list(self.fields()[:-1])
-        fields[9] = resource_words(self.resources)
+        whole = whole_units(self.resources)
+        fields[9] = resource_words(whole)
+        fields.append([] if whole == self.resources else resource_words(self.resources))
         fields[14] = self.level > LEVEL_0_1
         tags = [*self.tags, f"{LEVEL_TAG}{self.level}"] if self.level > LEVEL_0_2 else list(self.tags)
         if self.validation is not None:
@@ -367,7 +370,7 @@ def digest_of_task(spec: TaskSpec) -> bytes:
         options.environment,
     ]
     if options.resources:
-        wishes.append(resource_words(options.resources))
+        wishes.append(resource_words(whole_units(options.resources)))
     if options.validation is not None:
         wishes.append(list(options.validation.fields()))
     what: list[object] = [spec.kind, spec.name, spec.function, spec.payload, spec.inputs, spec.output_count]
@@ -467,6 +470,8 @@ def options_untrusted(item: object) -> TaskOptions:
     validation = None if rules is None else validation_untrusted(Body([rules]).take_body())
     signer = body.take_text() if body.has_more() else ""
     level = LEVEL_0_2 if body.has_more() and body.take_bool() else LEVEL_0_1
+    if body.has_more():
+        resources = resources_untrusted(body.take_list()) or resources
     for word in [word for word in tags if word.startswith(LEVEL_TAG)]:
         digits = word[len(LEVEL_TAG) :]
         if digits.isdecimal() and len(digits) < 5:

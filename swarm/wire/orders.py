@@ -1,9 +1,10 @@
 """Assignments: the leader's order to a node to run a task, and its layout on the wire.
 
 ``[job, task, attempt, kind, name, function | nil, payload, inputs, output_count, cpus, memory_bytes,
-timeout_s, disk_bytes, environment, resources, checkpoint | nil, signature]``, those after the timeout only as
-far as one of them is set, with function and each input ``[task, output, digest | nil, size, encoding, data |
-nil, holders]``; objects belong to the job of the task that uses them.
+timeout_s, disk_bytes, environment, resources, checkpoint | nil, signature, shares]``, those after the timeout
+only as far as one of them is set, with function and each input ``[task, output, digest | nil, size, encoding,
+data | nil, holders]``; objects belong to the job of the task that uses them. Resources are rounded up, and
+shares are the exact ones if there is a fraction.
 
 An input with ENCODING_GROUP names a group, whose description went ahead as an object of that encoding:
 ``[digest, is_sliced, members]``, each member as an input.
@@ -16,7 +17,7 @@ from typing import Final, final
 from swarm.core.errors import DecodeError
 from swarm.core.ids import DIGEST_SIZE, JOB_ID_SIZE, NODE_ID_SIZE, AttemptKey, JobId, NodeId, ObjectName
 from swarm.core.records import Record
-from swarm.core.resources import Resources, resource_words, resources_untrusted
+from swarm.core.resources import Resources, resource_words, resources_untrusted, whole_units
 from swarm.wire.codec import Body, unpack_untrusted
 from swarm.wire.facts import Output, digest_of
 from swarm.wire.task_checkpoints import TaskCheckpoint, task_checkpoint_untrusted
@@ -206,15 +207,19 @@ class Assignment(Record):
             self.timeout_s,
         ]
         saved = self.checkpoint
-        has_more = saved is not None or len(self.signature) > 0
+        whole = whole_units(self.resources) if self.resources else self.resources
+        has_shares = whole != self.resources
+        has_more = saved is not None or len(self.signature) > 0 or has_shares
         if self.disk_bytes or self.environment or self.resources or has_more:
             fields += [self.disk_bytes, self.environment]
         if self.resources or has_more:
-            fields.append(resource_words(self.resources))
+            fields.append(resource_words(whole))
         if has_more:
             fields.append(None if saved is None else saved.to_wire())
-        if self.signature:
+        if self.signature or has_shares:
             fields.append(self.signature)
+        if has_shares:
+            fields.append(resource_words(self.resources))
         return fields
 
 
@@ -241,6 +246,8 @@ def assignment_untrusted(fields: list[object]) -> Assignment:
     resources = resources_untrusted(body.take_list()) if body.has_more() else ()
     checkpoint = task_checkpoint_untrusted(body.take_any()) if body.has_more() else None
     signature = body.take_bytes() if body.has_more() else b""
+    if body.has_more():
+        resources = resources_untrusted(body.take_list()) or resources
     if attempt < 1 or output_count < 1 or cpus < 0 or timeout_s < 0:
         raise DecodeError("an assignment has attempt and outputs >= 1, cpus and timeout >= 0")
     return Assignment(

@@ -135,7 +135,7 @@ def make_options(
         disk: what it may write, read as `memory`; 0 for the limit of its node.
         replicas: nodes that are to have each large output while the job runs, 1 to 16.
         environment: what it needs besides the node's Python; see `swarm.client.specs.environments`.
-        resources: units that it holds alone while it runs: ``{"gpu": 1}`` or ``["gpu=1"]``.
+        resources: units that it holds while it runs: ``{"gpu": 1}`` or ``["gpu=1"]``; fractions share a unit.
         speculative: whether an idle node may run a second copy of it when it is slow; the first result wins.
         crash_retries: further attempts after it has crashed its executor, 0 to 1000; None for two.
         expected_s: how long it will run on a node of speed 1, read as `timeout_s`; a hint for placement.
@@ -148,7 +148,7 @@ def make_options(
     hints = None if expected_s is None and expected_bytes is None else _hints(expected_s, expected_bytes)
     words = () if tags == () else tags_of(tags)
     packed = environment_bytes(environment)
-    held = () if resources == () else resources_of(resources, "resources")
+    held = () if resources == () else resources_of(resources, "resources", True)
     if not isinstance(speculative, bool):
         raise ConfigError(f"speculative is True or False, not {shown(speculative)}")
     is_count = type(crash_retries) is int and 0 <= crash_retries <= RETRIES_MAX

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from swarm.core.resources import HeldUnits, Resources
+from swarm.core.resources import HeldUnits, Resources, whole_units
 from swarm.core.timers import Timers
 from swarm.exec.worker.config import ExecConfig
 from swarm.exec.worker.dispatch import TIMER_TIMEOUT, Dispatcher
@@ -96,7 +96,7 @@ def _check_executor(executor: Executor, dispatcher: Dispatcher, timers: Timers, 
         run = dispatcher.sent.get(handle)
         is_fit = run is None or run.environment == executor.environment
         assert is_fit, f"I11: executor {number} holds a task of another environment"
-        has_all = run is None or _asked(executor.units) == run.assignment.resources
+        has_all = run is None or _asked(executor.units) == whole_units(run.assignment.resources)
         assert has_all, f"I12: executor {number} holds {executor.units} for another task"
     assert not (executor.is_fresh and queue), f"I11: executor {number} is busy and fresh"
     if is_busy:
@@ -113,7 +113,7 @@ def _check_executor(executor: Executor, dispatcher: Dispatcher, timers: Timers, 
 
 
 def _asked(units: HeldUnits) -> Resources:
-    return tuple([(name, len(numbers)) for name, numbers in units])
+    return tuple([(name, float(len(numbers))) for name, numbers in units])
 
 
 def _check_pass(slots: Slots, runs: Runs) -> None:

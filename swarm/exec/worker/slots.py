@@ -219,7 +219,7 @@ class Slots:
         self.slots_used += executor.width
         self.memory_used_bytes += executor.memory_bytes
         if run.assignment.resources:
-            executor.units = self.units.take(run.assignment.resources)
+            executor.units = self.units.take(executor.number, run.assignment.resources)
 
     def step_aside(self, executor: Executor) -> bool:
         """Free the slots of a busy executor whose task waits for others; False where no place is left for it.
@@ -314,7 +314,7 @@ class Slots:
         executor.cpus = 0.0
         self.memory_used_bytes -= executor.memory_bytes
         if executor.units:
-            self.units.give_back(executor.units)
+            self.units.give_back(executor.number)
             executor.units = ()
         executor.width = 0
         executor.memory_bytes = 0

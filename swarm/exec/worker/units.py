@@ -1,4 +1,4 @@
-"""Which units of a node's resources are free, and taking some of them for one run alone."""
+"""Which units of a node's resources are free, and taking them, or shares of them, for one run."""
 
 from __future__ import annotations
 
@@ -17,7 +17,8 @@ class Units:
 
     def __init__(self, resources: Resources) -> None:
         self.resources: Final = resources
-        self._free: Final[dict[str, list[int]]] = {name: list(range(count)) for name, count in resources}
+        self._free: Final[dict[str, list[float]]] = {name: [1.0] * int(count) for name, count in resources}
+        self._held: Final[dict[int, list[tuple[str, int, float]]]] = {}  # by executor: name, unit, share
 
     def has(self, wanted: Resources) -> bool:
         """Return whether there are so many, free or not."""
@@ -26,34 +27,50 @@ class Units:
 
     def has_free(self, wanted: Resources) -> bool:
         """Return whether so many are free."""
-        return all([len(self._free.get(name, [])) >= count for name, count in wanted])
+        return all([len(self._choose(name, count)) >= count for name, count in wanted])
 
     def free(self) -> Resources:
         """Return how many of each are free; 0 is among them."""
-        return tuple([(name, len(numbers)) for name, numbers in self._free.items()])
+        return tuple([(name, float(sum(shares))) for name, shares in self._free.items()])
 
-    def take(self, wanted: Resources) -> HeldUnits:
-        """Return the lowest free units, which are taken from now on."""
+    def take(self, executor: int, wanted: Resources) -> HeldUnits:
+        """Return free units, which an executor holds from now on."""
         assert self.has_free(wanted), f"{wanted} of {self._free} are taken"
         held: list[tuple[str, tuple[int, ...]]] = []
         for name, count in wanted:
-            free = self._free[name]
-            held.append((name, tuple(free[:count])))
-            del free[:count]
+            numbers = self._choose(name, count)
+            for position, number in enumerate(numbers):
+                share = min(1.0, count - position)
+                self._free[name][number] -= share
+                self._held.setdefault(executor, []).append((name, number, share))
+            held.append((name, tuple(numbers)))
         return tuple(held)
 
-    def give_back(self, held: HeldUnits) -> None:
-        """Let units be free again."""
-        for name, numbers in held:
-            self._free[name] = sorted([*self._free[name], *numbers])
+    def give_back(self, executor: int) -> None:
+        """Let the units of an executor be free again."""
+        for name, number, share in self._held.pop(executor):
+            self._free[name][number] += share
 
     def check_invariants(self, held: list[HeldUnits]) -> None:
         """Audit I12, given what all executors hold."""
-        found = {name: list(numbers) for name, numbers in self._free.items()}
-        for units in held:
-            for name, numbers in units:
-                found[name].extend(numbers)
+        found = {name: list(shares) for name, shares in self._free.items()}
+        booked: list[tuple[str, int]] = []
+        for rows in self._held.values():
+            for name, number, share in rows:
+                assert self._free[name][number] >= 0, f"I12: unit {number} of {name} is overbooked"
+                found[name][number] += share
+                booked.append((name, number))
+        told = [(name, number) for units in held for name, numbers in units for number in numbers]
+        assert sorted(told) == sorted(booked), f"I12: executors hold {told}, and {booked} are booked"
         for name, count in self.resources:
-            assert sorted(found[name]) == list(range(count)), (
-                f"I12: {name} has {found[name]} of {count} units"
-            )
+            assert found[name] == [1.0] * int(count), f"I12: {name} has {found[name]} of {count} units"
+
+    def _choose(self, name: str, count: float) -> list[int]:
+        """Return the lowest free units, and the fullest that a fraction fits; too few without room."""
+        free = self._free.get(name, [])
+        numbers = [number for number, share in enumerate(free) if share == 1.0][: int(count)]
+        if count > len(numbers) == int(count):
+            fitting = [(share, n) for n, share in enumerate(free) if share >= count % 1 and n not in numbers]
+            if fitting:
+                numbers.append(min(fitting)[1])
+        return numbers

@@ -20,7 +20,7 @@ def check_scheduler(scheduler: Scheduler) -> None:
     scheduler.custody.check_invariants(scheduler.jobs)
     for node, worker in workers.items():
         assert worker.loose_count == len(worker.loose()), "K2: loose attempts are miscounted"
-        taken = dict.fromkeys(worker.taken, 0)
+        taken = dict.fromkeys(worker.taken, 0.0)
         for given in worker.given.values():
             for name, count in given.options.resources:
                 taken[name] += count

@@ -131,7 +131,7 @@ class Worker:
         self.tags: list[str] = []
         self.machine_tags: list[str] = []
         self.trusts: list[str] = []
-        self.resources: dict[str, int] = {}
+        self.resources: dict[str, float] = {}
         self.speed, self._told_speed, self._pace, self._heat = 1.0, 1.0, 1.0, 1.0
         self.reluctance = 0.0
         self.slow_cores = 0
@@ -143,7 +143,7 @@ class Worker:
         self.scripts = 0
         self.beside: dict[AttemptKey, bool] = {}
         self.memory = 0
-        self.taken: dict[str, int] = {}
+        self.taken: dict[str, float] = {}
         self.has_reported = False
         self.silent_since = 0.0
         self.reports_from = 0
@@ -276,7 +276,7 @@ class Worker:
                 return why
         for name, count in options.resources:
             if self.resources.get(name, 0) < count:
-                return f"it has {self.resources.get(name, 0)} {name} of the {count} asked for"
+                return f"it has {self.resources.get(name, 0):g} {name} of the {count:.4g} asked for"
         if self.level < max(options.level, LEVEL_0_2) and (
             why := why_too_old(self.level, _level_needed(options))
         ):
@@ -296,7 +296,7 @@ class Worker:
         return "" if is_met else f"it has no tag {tag}"
 
     def _why_no_variant(self, tag: str) -> str:
-        amounts = {name: float(count) for name, count in self.resources.items()}
+        amounts = dict(self.resources)
         amounts["cores"], amounts["memory"] = self.cores, float(self.memory_bytes)
         return why_no_variant(conditions_in(tag), self.tags + self.machine_tags, amounts)
 
@@ -402,7 +402,7 @@ class Worker:
 
         The node may run tasks of which the leader did not know when it gave it these.
         """
-        if self.memory <= self.memory_bytes and self.has_free(tuple([(name, 0) for name in self.taken])):
+        if self.memory <= self.memory_bytes and self.has_free(tuple([(name, 0.0) for name in self.taken])):
             return []
         return [key for key, one in self.given.items() if one.options.memory_bytes or one.options.resources]
 

@@ -5,7 +5,10 @@ from __future__ import annotations
 import pytest
 
 from swarm.core.errors import ConfigError, DecodeError
+from swarm.core.ids import JOB_ID_SIZE
 from swarm.core.resources import counts_in, resource_words, resources_of, resources_untrusted
+from swarm.wire.job_part import TaskOptions, options_untrusted
+from swarm.wire.orders import Assignment, assignment_untrusted
 
 
 @pytest.mark.parametrize(
@@ -25,8 +28,8 @@ def test_what_people_write(written: object, read: object) -> None:
 @pytest.mark.parametrize(
     ("written", "complaint"),
     [
-        ({"gpu": 0.5}, "resources has 0.5 of gpu; a task holds whole units"),
-        (["gpu=0.5"], "resources has '0.5' of gpu"),
+        ({"gpu": 0.5}, "resources has 0.5 of gpu; write a whole number"),
+        (["gpu=0.5"], "resources has 0.5 of gpu"),
         (["gpu="], "resources has '' of gpu"),
         ({"gpu": -1}, "-1 of gpu"),
         ({"gpu": True}, "True of gpu"),
@@ -57,3 +60,14 @@ def test_words_are_read_back() -> None:
 def test_others_cannot_ask_for_nonsense(words: list[object]) -> None:
     with pytest.raises(DecodeError):
         resources_untrusted(words)
+
+
+@pytest.mark.parametrize("count", [3, 7, 10, 10_000])
+def test_fractions_add_up_to_a_unit_and_older_releases_read_whole_ones(count: int) -> None:
+    wanted = resources_of({"gpu": 1 / count}, "resources", may_share=True)
+    assert 0.9 < sum([wanted[0][1]] * count) <= 1
+    options = TaskOptions(resources=wanted)
+    order = Assignment(bytes(JOB_ID_SIZE), 0, 1, 0, "", None, b"", [], 1, 1.0, 0, 0.0, resources=wanted)
+    for sent, read in ((options, options_untrusted), (order, assignment_untrusted)):
+        assert read(sent.to_wire()) == sent
+        assert read(sent.to_wire()[:-1]).resources == (("gpu", 1),)

@@ -60,7 +60,7 @@ def test_equal_options_are_one_object() -> None:
         ({"outputs": "a"}, "outputs"),
         ({"colour": 1}, "colour"),
         ({"cpus": [1]}, "plain values"),
-        ({"resources": {"gpu": 0.5}}, "0.5 of gpu; a task holds whole units"),
+        ({"resources": {"gpu": 1e-5}}, "1e-05 of gpu; write a number from 0.0001"),
     ],
 )
 def test_faulty_options_are_named(chosen: dict[str, object], word: str) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from swarm.exec.worker.runs import Runs
 from swarm.exec.worker.slots import Lane
 from swarm.exec.worker.states import Run, RunState
+from swarm.exec.worker.units import Units
 from swarm.wire.orders import Assignment
 from tests.unit.exec.exec_harness import JOB, FakeNode, assignment
 
@@ -113,3 +114,14 @@ def test_who_is_passed_by_and_was_ready_twice_counts_once() -> None:
     assert lane.ready_count == 1
     lane.bring_back()
     assert lane.ready_count == 2
+
+
+def test_fractions_share_a_unit_and_never_span_two() -> None:
+    units = Units((("gpu", 2),))
+    held = [units.take(number, (("gpu", share),)) for number, share in enumerate((0.5, 0.75, 0.25))]
+    assert held == [(("gpu", (0,)),), (("gpu", (1,)),), (("gpu", (1,)),)]
+    units.check_invariants(held)
+    units.give_back(2)
+    assert (units.free(), units.has_free((("gpu", 0.75),))) == ((("gpu", 0.75),), False)
+    units.give_back(0)
+    assert units.take(0, (("gpu", 1.25),)) == (("gpu", (0, 1)),)
