@@ -11,6 +11,7 @@ from typing import Any
 
 import cloudpickle as cloudpickle
 
+from swarm.compat.ray import _raylet as _raylet
 from swarm.compat.ray import actor, exceptions, runtime_context, runtime_env, util
 from swarm.compat.ray.actor import ActorClass, get_actor, kill, method
 from swarm.compat.ray.alias import install

@@ -97,6 +97,8 @@ class ActorClass(Generic[T]):
             ActorUnschedulableError: no node could ever run it.
             TypeError: the arguments do not fit the constructor, or cannot be pickled.
         """
+        from swarm.processes import pid_of  # executors do without the client if they can
+
         kind, own, scope = self.__ray_actor_class__, self._options, session.scope()
         check_call(kind.__init__, (None, *args), kwargs)
         if own.get("name") == "":
@@ -110,7 +112,10 @@ class ActorClass(Generic[T]):
         host = type(kind.__name__, (AsyncHost if is_async else Host,), {"__module__": "__main__"})
         namespace = own.get("namespace", scope.context.namespace)
         context = request.context._replace(actor=(own.get("name"), methods))
+        claim, actor = request.claim, None
         try:
+            if claim is not None:
+                request.answer = claim.ask("choose", claim.demand, claim.bundles)
             chosen = request.options() | _lifetime(scope, own)
             chosen["meta"] = {"ray": methods, "ray_group": request.group and request.group.id.hex()}
             actor = (
@@ -133,6 +138,9 @@ class ActorClass(Generic[T]):
             raise ActorUnschedulableError(str(error)) from None
         except SerializationError as error:
             raise TypeError(f"Could not serialize the actor {kind.__name__}: {error}") from error
+        finally:
+            if claim is not None:
+                claim.settle(None if actor is None else {"job": str(pid_of(actor))})
         is_counted = not own.get("get_if_exists") and own.get("lifetime") != "detached"
         return ActorHandle(actor, methods, kind, _Lease(session.mesh(), actor) if is_counted else None)
 

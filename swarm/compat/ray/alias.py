@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import importlib
 import sys
+from pathlib import Path
 from typing import Any, Final
 
 PACKAGE: Final = "swarm.compat.ray"
 MODULES: Final = (
     "",
+    "._raylet",
     ".actor",
     ".exceptions",
     ".remote_function",
@@ -21,6 +23,7 @@ MODULES: Final = (
     ".util.scheduling_strategies",
 )
 """The modules that Ray has under the same names."""
+TOPLEVEL: Final = str(Path(__file__).with_name("toplevel"))
 
 
 class _Refuser:
@@ -49,7 +52,9 @@ def install() -> None:
         del sys.modules[name]
     sys.modules.update({f"ray{name}": importlib.import_module(PACKAGE + name) for name in MODULES})
     sys.modules["ray.cloudpickle"] = importlib.import_module("cloudpickle")
+    sys.modules["ray.types"] = sys.modules["ray._raylet"]
     sys.meta_path.insert(0, _Refuser())
+    sys.path.insert(1, TOPLEVEL)  # multiprocessing passes this list on to the interpreters that it starts
 
 
 def is_installed() -> bool:

@@ -12,6 +12,7 @@ from swarm.adapter import blank_error
 from swarm.errors import ActorDied, AttemptsExhausted, Refused, SwarmError, TaskCancelled, TaskFailed
 
 _OWN_FRAMES: Final = re.compile(r'  File ".*compat.ray.\w+\.py", line .*\n(    .*\n)*')
+_DEAD_ACTOR: Final = re.compile(r"has no result: actor .+? (\w+) (?:has|is|was) ")
 
 
 class RayError(Exception):
@@ -56,13 +57,29 @@ class RayTaskError(RayError):
 class TaskCancelledError(RayError):
     """The task was cancelled, or needed one that was."""
 
+    task_id = error_message = None
+
 
 class WorkerCrashedError(RayError):
     """The process that ran the task died more often than `max_retries` allows."""
 
 
 class RayActorError(RayError):
-    """An actor cannot answer a call."""
+    """An actor cannot answer a call.
+
+    Attributes:
+        actor_id: as ``get_actor_id()`` returns it in the actor.
+        actor_init_failed: whether its constructor has raised.
+        preempted: always False.
+    """
+
+    actor_id: str | None = None
+    actor_init_failed = preempted = False
+
+    @property
+    def error_msg(self) -> str:
+        """The message."""
+        return str(self)
 
 
 class ActorDiedError(RayActorError):
@@ -130,14 +147,25 @@ def unsupported(what: str, cure: str = "") -> UnsupportedError:
     return UnsupportedError(f"swarm.compat.ray does not support {what}{'; ' if cure else ''}{cure}")
 
 
-def translated(error: BaseException) -> BaseException:
-    """Return the error that Ray would raise in place of a future's error."""
+def translated(error: BaseException, was_running: bool = False) -> BaseException:
+    """Return the error that Ray would raise in place of a future's error.
+
+    Args:
+        error: of the future.
+        was_running: its task was cancelled while it ran, which Ray reports as an error in the task.
+    """
     if isinstance(error, ActorDied):
-        return ActorDiedError(str(error))
+        died, named = ActorDiedError(str(error)), _DEAD_ACTOR.search(str(error))
+        died.actor_id, died.actor_init_failed = (
+            named[1] if named else None,
+            "in __init__" in error.remote_traceback,
+        )
+        return died
     if isinstance(error, TaskFailed):
         return _of_failure(error)
     if isinstance(error, (TaskCancelled, concurrent.futures.CancelledError)):
-        return TaskCancelledError(str(error))
+        cancelled = TaskCancelledError(str(error))
+        return _task_error("task", f"TaskCancelledError: {error}", cancelled) if was_running else cancelled
     if isinstance(error, Refused):
         return (OwnerDiedError if "has ended" in str(error) else ObjectLostError)(str(error))
     return RaySystemError(str(error)) if isinstance(error, SwarmError) else error

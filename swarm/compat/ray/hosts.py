@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import inspect
+import os
 from collections.abc import Callable
 from typing import Any, Final, NoReturn
 
-from swarm.compat.ray import session
+from swarm import this_task
+from swarm.compat.ray import cluster, session
 from swarm.compat.ray.calls import Manner, call, resolved, shaped, stream
 from swarm.compat.ray.options import retried_errors, returns_of
 
@@ -24,6 +26,8 @@ class Host:
         self, context: session.Context, retries: int, kind: type, /, *args: Any, **kwargs: Any
     ) -> None:
         session.enter(context, "actor")
+        if context.resources and len(context.group or ()) > 2:  # 0.2.0 makes no claims
+            _wait_for_room(context)
         self._retries = retries
         args, kwargs = resolved(args, kwargs)
         self._instance = kind(*args, **kwargs)
@@ -65,6 +69,17 @@ class AsyncHost(Host):
 
 
 SPECIAL_METHODS: Final = ("__ray_ready__", "__ray_call__", "__ray_terminate__")
+
+
+def _wait_for_room(context: session.Context) -> None:
+    """Wait until this actor has its part of a bundle on its node."""
+    assert context.group is not None, "it runs in a group"
+    claim = context.group[0].claim_of(context)
+    answer = claim.ask("acquire", claim.demand, claim.bundles, cluster.own_node()["id"])
+    error = answer.exception()
+    if error is None or not isinstance(error.__cause__, AttributeError):  # a group on 0.2.0 has no ledger
+        os.environ.update(answer.result()[1])
+        claim.tell("bind", {"job": this_task().job})
 
 
 async def _call_async(

@@ -11,7 +11,7 @@ from collections.abc import Generator, Iterator
 from typing import TYPE_CHECKING, Any, Final, Generic, Self, TypeVar, cast, final
 
 from swarm import Future
-from swarm.adapter import SettableFuture, load_result, release_slot
+from swarm.adapter import SettableFuture, load_result
 from swarm.compat.ray import session
 from swarm.compat.ray.exceptions import RayTaskError, translated
 from swarm.compat.ray.local_futures import Deferred
@@ -55,13 +55,14 @@ def unless_failed(value: object) -> object:
 class ObjectRef(Generic[T]):
     """A reference to a value that is in the mesh, or will be. It can be pickled, hashed and awaited."""
 
-    __slots__ = ("__weakref__", "_data", "_future", "_id", "_shared", "is_call")
+    __slots__ = ("__weakref__", "_data", "_future", "_id", "_shared", "_was_running", "is_call")
 
     def __init__(self, future: Future[Any] | None, is_call: bool = False) -> None:
         self.is_call = is_call  # of an actor's method
         self._future = future
         self._id = _prefix[0] + next(_numbers).to_bytes(8)
         self._shared: SharedFuture | None = None
+        self._was_running = False
         self._data: tuple[bytes, int] | None = None
 
     def source(self) -> Future[Any]:
@@ -79,15 +80,18 @@ class ObjectRef(Generic[T]):
         data = self._data or (self._shared.content() if self._shared else None)  # this needs no connection
         if data is None:
             try:
+                if not self.source().done():
+                    session.release_cpus()
                 data = self.source().fetched()
             except SwarmError as error:
-                raise translated(error) from None
+                raise translated(error, self._was_running) from None
             self._data = data if len(data[0]) <= KEPT_BYTES_MAX else None
         return cast(T, unless_failed(load_result(*data)))
 
     def cancel(self) -> None:
         """Cancel its task, and those that need it."""
         if not isinstance(self.source(), Deferred) or not self.source().cancel():
+            self._was_running = self._was_running or self.source().running()
             session.mesh().cancel(self.source())
 
     def binary(self) -> bytes:
@@ -161,7 +165,7 @@ def _under_asyncio(future: concurrent.futures.Future[T]) -> asyncio.Future[T]:
     import asyncio  # it is loaded already
 
     if not future.done():
-        release_slot()
+        session.release_cpus()
     return asyncio.wrap_future(future)
 
 
@@ -198,6 +202,8 @@ class ObjectRefGenerator:
         return self
 
     def __next__(self) -> ObjectRef[Any]:
+        if not self.source().done():
+            session.release_cpus()
         self.source().exception()
         if self.is_finished():
             raise StopIteration

@@ -8,7 +8,7 @@ import itertools
 from collections.abc import Sequence
 from typing import Any, TypeVar
 
-from swarm.adapter import release_slot, result_size
+from swarm.adapter import result_size
 from swarm.compat.ray import session
 from swarm.compat.ray.exceptions import GetTimeoutError, unsupported
 from swarm.compat.ray.object_ref import KEPT_BYTES_MAX, ObjectRef, ObjectRefGenerator
@@ -71,7 +71,7 @@ def get(object_refs: Any, *, timeout: float | None = None) -> Any:
     ]
     if pending:
         if timeout != 0:
-            release_slot()
+            session.release_cpus()
         _, left = concurrent.futures.wait(pending, timeout, concurrent.futures.FIRST_EXCEPTION)
         if left:
             for ref in refs:
@@ -119,7 +119,7 @@ def wait(
         )
     futures = [ref.source() for ref in ray_waitables]
     if timeout != 0 and sum([future.done() for future in futures]) < num_returns:
-        release_slot()
+        session.release_cpus()
         with contextlib.suppress(TimeoutError):
             list(itertools.islice(concurrent.futures.as_completed(futures, timeout), num_returns))
     ready: list[W] = []

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import inspect
-import math
 from collections.abc import Mapping
 from typing import Any, Final
 
@@ -97,9 +96,9 @@ def demand_of(options: Mapping[str, Any], cpus: float) -> dict[str, float]:
 
 
 def reservation_of(demand: Mapping[str, float]) -> dict[str, Any]:
-    """Return swarm's options for a demand. Its resources have whole units, so fractions round up."""
+    """Return swarm's options for a demand."""
     units = {
-        "gpu" if name == "GPU" else name: math.ceil(amount)
+        "gpu" if name == "GPU" else name: amount
         for name, amount in demand.items()
         if name not in ("CPU", "memory") and not name.startswith(NODE_PREFIX)
     }

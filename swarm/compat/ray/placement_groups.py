@@ -1,20 +1,22 @@
 """Placement groups: bundles of resources that are reserved together.
 
 A group is an actor. It chooses a node for each bundle and starts an idle process there that holds the
-bundle's resources. Tasks and actors of the group are pinned to that node and reserve nothing themselves.
+bundle's resources. Tasks and actors of the group are pinned to that node and reserve nothing themselves;
+they share the bundle as `swarm.compat.ray.bundles` describes.
 """
 
 from __future__ import annotations
 
 import contextlib
-import itertools
 import os
 import threading
 import time
+import uuid
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, Final, final
 
 from swarm.compat.ray import cluster, session
+from swarm.compat.ray.bundles import Bundle, Claim, Ledger, Place, fits
 from swarm.compat.ray.exceptions import RayActorError, TaskPlacementGroupRemoved, unsupported
 from swarm.compat.ray.object_ref import ObjectRef
 from swarm.compat.ray.objects import wait
@@ -24,16 +26,13 @@ from swarm.errors import ChannelError, NameTaken, NoCapacity, UnknownActor
 if TYPE_CHECKING:
     from swarm import processes
 
-Bundle = dict[str, float]
-Place = tuple[str, dict[str, str]]
-"""The id of a bundle's node, and the environment variables that name its GPUs."""
-
 STRATEGIES: Final = ("PACK", "SPREAD", "STRICT_PACK", "STRICT_SPREAD")
 LOOK_S: Final = 0.5
 PATIENCE_S: Final = 30.0
 """How long some bundles are held while others wait for tasks to end; another group may be doing the same."""
+WAITING_MAX: Final = 10_000
+"""Actors, and submitters of tasks, that may wait for room in one group."""
 _NAMESPACE: Final = "placement groups of "
-_turns: Final = itertools.count()
 
 
 @final
@@ -82,8 +81,8 @@ class PlacementGroup:
         ready, _ = wait([self.ready()], timeout=timeout_seconds)
         return bool(ready) and self.ready().source().exception() is None
 
-    def choose_bundle(self, index: int, demand: Bundle) -> int:
-        """Return the bundle for a task or actor; for index -1 those that are large enough take turns.
+    def claim(self, index: int, demand: Bundle) -> Claim:
+        """Return the claim of a task or actor to a bundle; for index -1, to any that is large enough.
 
         Raises:
             ValueError: there is no such bundle.
@@ -93,13 +92,18 @@ class PlacementGroup:
                 f"placement group bundle index {index} is invalid. Valid are -1 to {self.bundle_count - 1}."
             )
         allowed = range(self.bundle_count) if index < 0 else [index]
-        fitting = [number for number in allowed if _fits(demand, self.bundle_specs[number])]
+        fitting = [number for number in allowed if fits(demand, self.bundle_specs[number])]
         if not fitting:
             raise ValueError(
                 f"Cannot schedule with the placement group because the resource request {demand} "
                 f"cannot fit into any of the bundles {[self.bundle_specs[number] for number in allowed]}."
             )
-        return fitting[next(_turns) % len(fitting)]
+        return Claim(self._actor, uuid.uuid4().hex, demand, tuple(fitting))
+
+    def claim_of(self, context: session.Context) -> Claim:
+        """Return the claim of a task or actor that runs in this group."""
+        assert context.group is not None, "it runs in one"
+        return Claim(self._actor, context.group[2], dict(context.resources or {}), context.group[3])
 
     def place_of(self, index: int) -> Place:
         """Return where a bundle is, waiting until the group is ready."""
@@ -158,6 +162,7 @@ def placement_group(
     chosen: dict[str, Any] = {"detached": True} if lifetime else {"owner": scope.owner()}
     chosen.update(
         name=name,
+        max_concurrency=WAITING_MAX,
         namespace=_NAMESPACE + scope.context.namespace,
         meta={"bundles": bundles, "strategy": strategy},
     )
@@ -228,16 +233,14 @@ def plan(bundles: list[Bundle], strategy: str, free: Mapping[str, Bundle]) -> li
     if strategy in ("PACK", "STRICT_PACK"):
         whole = {name: sum([bundle.get(name, 0) for bundle in bundles]) for one in bundles for name in one}
         for node in free:
-            if _fits(whole, free[node]):
+            if fits(whole, free[node]):
                 return [node] * len(bundles)
         if strategy == "STRICT_PACK":
             return None
     left, chosen = {node: dict(amounts) for node, amounts in free.items()}, [""] * len(bundles)
-    choice = [
-        (sum([_fits(one, amounts) for amounts in left.values()]), -one.get("CPU", 0)) for one in bundles
-    ]
+    choice = [(sum([fits(one, amounts) for amounts in left.values()]), -one.get("CPU", 0)) for one in bundles]
     for index in sorted(range(len(bundles)), key=choice.__getitem__):
-        nodes = [node for node in left if _fits(bundles[index], left[node])]
+        nodes = [node for node in left if fits(bundles[index], left[node])]
         nodes = [node for node in nodes if strategy != "STRICT_SPREAD" or node not in chosen]
         if not nodes:
             return None
@@ -266,6 +269,11 @@ class Reservation:
                     f"{bundles} do not fit as {strategy} on {len(free)} nodes\n"
                 )
             time.sleep(LOOK_S)
+        self._ledger = Ledger(bundles, self._places)
+
+    def in_ledger(self, method: str, *args: Any) -> Any:
+        """Call a method of the ledger."""
+        return getattr(self._ledger, method)(*args)
 
     def reserved(self) -> PlacementGroup:
         """Return the group, with its places."""
@@ -295,10 +303,6 @@ def bundle_of_placement_group() -> None:
 
     Sender(parent_pid()).send({session.CUDA_VARIABLE: os.environ.get(session.CUDA_VARIABLE, "")})
     threading.Event().wait()
-
-
-def _fits(demand: Bundle, amounts: Bundle) -> bool:
-    return all([amount <= amounts.get(name, 0) + 1e-9 for name, amount in demand.items()])
 
 
 def _is_bundle(bundle: object) -> bool:

@@ -14,7 +14,7 @@ from swarm import Future
 from swarm.adapter import RETRIES_MAX, check_call, task_of
 from swarm.compat.ray import session
 from swarm.compat.ray.calls import Argument, Manner, run_generator_task, run_task
-from swarm.compat.ray.exceptions import TaskPlacementGroupRemoved, TaskUnschedulableError, unsupported
+from swarm.compat.ray.exceptions import TaskUnschedulableError, unsupported
 from swarm.compat.ray.local_futures import Deferred
 from swarm.compat.ray.object_ref import ObjectRef, ObjectRefGenerator
 from swarm.compat.ray.objects import put
@@ -71,16 +71,16 @@ class RemoteFunction:
         returns = returns_of(self._function, self._options)
         count = returns if isinstance(returns, int) and returns > 1 else 1
         refs = [value for value in (*args, *kwargs.values()) if isinstance(value, ObjectRef)]
-        refs += [] if request.group is None else [request.group.ready()]
-        awaited = [future for ref in refs if not _can_be_passed(scope, future := ref.source())]
         submit = functools.partial(self._submit, scope, request, returns, count)
         futures: list[Any]
-        if awaited:
+        if request.claim is not None:  # it may not hold room that its inputs need
+            futures = defer(submit, args, kwargs, [ref.source() for ref in refs], count, request)
+        elif awaited := [future for ref in refs if not _can_be_passed(scope, future := ref.source())]:
             futures = defer(submit, args, kwargs, awaited, count)
         else:
             try:
                 futures = submit(args, kwargs)
-            except (TaskUnschedulableError, TaskPlacementGroupRemoved) as error:  # Ray raises these in `get`
+            except TaskUnschedulableError as error:  # Ray raises it in `get`
                 futures = [Deferred() for _ in range(count)]
                 for future in futures:
                     future.fail(error)
@@ -163,25 +163,45 @@ def defer(
     kwargs: dict[str, Any],
     awaited: list[Future[Any]],
     count: int,
+    request: Request | None = None,
 ) -> list[Deferred]:
-    """Return the futures of a task or call that is submitted when some other futures are done."""
-    args, kwargs = tuple(map(_kept, args)), {key: _kept(value) for key, value in kwargs.items()}
-    deferred = [Deferred() for _ in range(count)]
-    left, lock = set(awaited), threading.Lock()
-    session.scope().is_needed = True
+    """Return the futures of a task or call that is submitted when some other futures are done.
 
-    def on_done(future: Future[Any]) -> None:
-        with lock:
-            left.discard(future)
-            if left or all([one.done() for one in deferred]):
-                return
+    With the request of a task in a placement group, it then also waits for room in a bundle.
+    """
+    args, kwargs = tuple(map(_kept, args)), {key: _kept(value) for key, value in kwargs.items()}
+    deferred, scope = [Deferred() for _ in range(count)], session.scope()
+    left, lock = {None, *awaited}, threading.Lock()
+    scope.is_needed = True
+
+    def is_wanted() -> bool:
+        return not all([one.done() for one in deferred])
+
+    def start() -> Future[Any] | None:
         try:
-            for one, submitted in zip(deferred, submit(args, kwargs), strict=True):
-                one.bind(submitted)
+            submitted = submit(args, kwargs) if is_wanted() else []
         except Exception as error:
+            submitted = []
             for one in deferred:
                 one.fail(error)
+        for one, future in zip(deferred, submitted, strict=False):
+            one.bind(future)
+        return submitted[0] if submitted else None
 
-    for future in list(left):
+    def on_done(future: Future[Any] | None) -> None:
+        with lock:
+            left.discard(future)
+            if left:
+                return
+        if request is None:
+            start()
+        else:
+            request.enqueue(scope, is_wanted, start)
+
+    if request is not None:
+        scope.queued.add(deferred[0].submitted)
+        deferred[0].submitted.add_done_callback(scope.queued.discard)
+    for future in set(awaited):
         future.add_done_callback(on_done)
+    on_done(None)
     return deferred

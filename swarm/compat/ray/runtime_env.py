@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import os
+import re
 from collections.abc import Mapping
 from typing import Any, Final
 
@@ -10,15 +12,15 @@ from swarm.compat.ray.exceptions import unsupported
 _KEYS: Final = {
     "working_dir": "working_dir",
     "py_modules": "py_modules",
+    "excludes": "excludes",
     "env_vars": "env_vars",
     "pip": "requirements",
     "uv": "requirements",
     "config": "",
 }
-_CURES: Final = {
-    "excludes": "list the patterns in a file .swarmignore",
-    "conda": "list the packages under pip",
-}
+_CURES: Final = {"conda": "list the packages under pip"}
+_PENDING: Final = "SWARM_RAY_EXPAND_"
+"""Begins a variable that holds the value of another one until `expand_variables` has set that."""
 
 
 class RuntimeEnv(dict[str, Any]):
@@ -65,7 +67,22 @@ def environment_of(runtime_env: Mapping[str, Any] | None) -> dict[str, Any]:
         if _KEYS[key]:
             is_table = _KEYS[key] == "requirements" and isinstance(value, Mapping)
             environment[_KEYS[key]] = value.get("packages") if is_table else value
+    if "working_dir" in environment or "py_modules" in environment:
+        reads_git = os.environ.get("RAY_RUNTIME_ENV_IGNORE_GITIGNORE") != "1"
+        environment["ignore_files"] = [".rayignore", *[".gitignore"] * reads_git]
+    if variables := environment.get("env_vars"):
+        pending = {name: value for name, value in variables.items() if "$" in value}
+        # One that refers to itself must leave the node's value in place.
+        plain = {name: value for name, value in variables.items() if name not in pending.get(name, "")}
+        environment["env_vars"] = plain | {_PENDING + name: value for name, value in pending.items()}
     return environment
+
+
+def expand_variables(runtime_env: Mapping[str, Any]) -> None:
+    """Set the `env_vars` that name others, once in each executor; an unknown ``${NAME}`` is left out."""
+    for name, value in (runtime_env.get("env_vars") or {}).items():
+        if os.environ.pop(_PENDING + name, None) == value:
+            os.environ[name] = re.sub(r"\$\{[A-Z0-9_]+\}", "", os.path.expandvars(value))
 
 
 def _is_text(pair: tuple[object, object]) -> bool:

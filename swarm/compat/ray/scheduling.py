@@ -2,14 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+import secrets
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any, Final, final
 
-from swarm.compat.ray import cluster, session
-from swarm.compat.ray.exceptions import TaskUnschedulableError, unsupported
+from swarm import Future
+from swarm.compat.ray import bundles, cluster, session
+from swarm.compat.ray.bundles import Claim, Place
+from swarm.compat.ray.exceptions import TaskPlacementGroupRemoved, TaskUnschedulableError, unsupported
 from swarm.compat.ray.options import NODE_PREFIX, demand_of, reservation_of
 from swarm.compat.ray.placement_groups import PlacementGroup
+from swarm.errors import ActorDied, TaskFailed
 
 
 @dataclass
@@ -34,7 +38,9 @@ class Request:
     """What one task or actor asks for.
 
     Attributes:
-        group: its placement group, which has to be ready before :meth:`options` is called; None for none.
+        group: its placement group, None for none.
+        claim: to a bundle of that group.
+        answer: the ledger's to that claim, which :meth:`options` waits for.
         context: what it inherits.
 
     Raises:
@@ -48,11 +54,18 @@ class Request:
         self._environment: Final = scope.environment(options.get("runtime_env"))
         self._strategy: Final = _strategy_of(options, scope.context)
         self.group: PlacementGroup | None = None
+        self.claim: Claim | None = None
+        self.answer: Future[Place] | None = None
         membership = None
         if isinstance(self._strategy, PlacementGroupSchedulingStrategy) and self._strategy.placement_group:
             self.group = self._strategy.placement_group
-            self._bundle = self.group.choose_bundle(self._strategy.placement_group_bundle_index, self._demand)
-            membership = (self.group, bool(self._strategy.placement_group_capture_child_tasks))
+            self.claim = self.group.claim(self._strategy.placement_group_bundle_index, self._demand)
+            membership = (
+                self.group,
+                bool(self._strategy.placement_group_capture_child_tasks),
+                self.claim.key,
+                self.claim.bundles,
+            )
         self.context: Final = scope.child_context(
             options.get("runtime_env"), group=membership, resources=self._demand
         )
@@ -62,11 +75,12 @@ class Request:
 
         Raises:
             TaskUnschedulableError: the node that it is pinned to is not in the mesh.
+            TaskPlacementGroupRemoved: its group is gone.
         """
         chosen, tags = reservation_of(self._demand), self._label_tags()
         variables = dict(variables or {})
         if self.group is not None:  # the bundle holds the reservation
-            node, held = self.group.place_of(self._bundle)
+            node, held = self._place(self.group)
             chosen = {"cpus": 0.0}
             tags.append(f"id={node}")
             variables.update(held if "GPU" in self._demand else {})
@@ -76,6 +90,33 @@ class Request:
         if variables:
             environment = {**environment, "env_vars": {**environment.get("env_vars", {}), **variables}}
         return {**chosen, "tags": tuple(tags), "environment": environment}
+
+    def enqueue(
+        self, scope: session.Scope, is_wanted: Callable[[], bool], start: Callable[[], Future[Any] | None]
+    ) -> None:
+        """Have `start` submit a task once its bundle has room, and hold the room until the task ends."""
+        claim = self.claim
+        assert claim is not None, "it runs in a group"
+
+        def on_answer(answer: Future[Place]) -> None:
+            self.answer = answer
+            future = start()
+            claim.settle(None if future is None else {"job": scope.job().id, "task": future.task})
+            if future is not None:
+                future.add_done_callback(lambda _: claim.settle(None))
+
+        bundles.enqueue(claim, is_wanted, on_answer)
+
+    def _place(self, group: PlacementGroup) -> Place:
+        assert self.claim is not None and self.answer is not None, "the ledger was asked"  # noqa: PT018
+        try:
+            return self.answer.result()
+        except ActorDied:
+            raise TaskPlacementGroupRemoved(f"the placement group {group.id} was removed") from None
+        except TaskFailed as error:
+            if not isinstance(error.__cause__, AttributeError):
+                raise
+            return group.place_of(secrets.choice(self.claim.bundles))  # on a node of 0.2.0 it has no ledger
 
     def _label_tags(self) -> list[str]:
         labels = dict(self._options.get("label_selector", {}))

@@ -8,6 +8,7 @@ the actor. Executors keep their connection from task to task, and load the clien
 from __future__ import annotations
 
 import atexit
+import concurrent.futures
 import contextlib
 import os
 import sys
@@ -21,7 +22,7 @@ import swarm
 from swarm import adapter
 from swarm.compat.ray.alias import Installer, is_installed
 from swarm.compat.ray.exceptions import unsupported
-from swarm.compat.ray.runtime_env import environment_of, merged
+from swarm.compat.ray.runtime_env import environment_of, expand_variables, merged
 from swarm.errors import ConnectFailed, LocalProtocolError, SwarmError
 
 if TYPE_CHECKING:
@@ -50,7 +51,8 @@ class Context(NamedTuple):
         namespace: of named actors.
         runtime_env: as Ray has it.
         shows_output: whether what children print is passed on.
-        group: the placement group, and whether children run in it too; None for none.
+        group: the placement group, whether children run in it too, and the key and the bundles of the claim
+            to it; None for none.
         resources: what was asked for, by Ray's names.
         actor: the name and the methods of the actor that this is, None for none.
         folder: the driver's current directory if the mesh is its temporary node, else "".
@@ -62,7 +64,7 @@ class Context(NamedTuple):
     namespace: str
     runtime_env: dict[str, Any]
     shows_output: bool
-    group: tuple[Any, bool] | None = None
+    group: tuple[Any, ...] | None = None
     resources: dict[str, float] | None = None
     actor: tuple[str | None, dict[str, list[Any]]] | None = None
     folder: str = ""
@@ -76,12 +78,16 @@ class Scope:
         context: what it has inherited.
         kind: "driver", "task" or "actor".
         is_needed: whether its job has to stay open after the function has returned.
+        queued: submissions of its tasks that wait here for room in a bundle.
+        holds_cpus: whether it is a task that counts against the CPUs of a bundle.
     """
 
     def __init__(self, context: Context, kind: str) -> None:
         self.context = context
         self.kind: Final = kind
         self.is_needed = False
+        self.queued: Final[set[concurrent.futures.Future[Any]]] = set()
+        self.holds_cpus = kind == "task" and len(context.group or ()) > 2  # 0.2.0 makes no claims
         self._job: OpenJob | None = None
         self._futures: weakref.WeakSet[swarm.Future[Any]] = weakref.WeakSet()
 
@@ -124,6 +130,9 @@ class Scope:
 
     def finish(self) -> None:
         """End a task's run. References that are alive may be in its result, so they keep the job open."""
+        if self.queued:  # nobody else would submit them
+            release_cpus()
+            concurrent.futures.wait(self.queued.copy())
         if self._job is None:
             return
         with contextlib.suppress(SwarmError):  # the job was cancelled, or the mesh is gone
@@ -198,6 +207,15 @@ def say(text: str) -> None:
         sys.stderr.write(text)
 
 
+def release_cpus() -> None:
+    """Let others have the CPUs of this task, on its node and in its bundle; call it before waiting."""
+    adapter.release_slot()
+    own = _state.scope
+    if own is not None and own.holds_cpus and own.context.group:
+        own.holds_cpus = False
+        own.context.group[0].claim_of(own.context).tell("release_cpus")
+
+
 def living_processes() -> list[dict[str, Any]]:
     """Return the rows of the mesh's processes and actors that have not ended."""
     return [row for row in mesh().processes() if row["state"] in adapter.LIVING_STATES]
@@ -208,6 +226,8 @@ def enter(context: Context, kind: str) -> Scope:
     if context.folder and kind != "driver" and not context.runtime_env.get("working_dir"):
         with contextlib.suppress(OSError):  # the program has removed it
             os.chdir(context.folder)
+    if kind != "driver":
+        expand_variables(context.runtime_env)
     _state.scope = Scope(context, kind)
     return _state.scope
 
@@ -282,6 +302,7 @@ def shutdown(*_args: object, **_kwargs: object) -> None:
             return
         _state.scope = _state.mesh = None
     atexit.unregister(shutdown)
+    adapter.wait_for_output(opened)
     driver.cancel()
     if _state.owns_mesh:
         opened.close(cancel=True)

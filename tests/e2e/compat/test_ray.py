@@ -18,6 +18,7 @@ import pytest
 import swarm
 from swarm.compat import ray
 from swarm.compat.ray import exceptions
+from swarm.compat.ray.bundles import Ledger
 from swarm.compat.ray.util.queue import Empty, Full, Queue
 from swarm.compat.ray.util.scheduling_strategies import (
     NodeAffinitySchedulingStrategy,
@@ -415,6 +416,58 @@ def test_actor_pool():
     assert not pool.has_next()
 
 
+def test_actor_pool_takes_several_results_and_drops_a_dead_actor():
+    living, dead = Counter.remote(), Counter.remote()
+    pool = ray.util.ActorPool([living])
+    pool.submit(
+        lambda actor, value: actor.__ray_call__.options(num_returns=2).remote(lambda _: value), (1, 2)
+    )
+    assert pool.get_next_unordered() == [1, 2]
+    ray.kill(dead)
+    pool.push(dead)
+    for _ in range(4):
+        pool.submit(lambda actor, _: actor.add.remote(), None)
+    with pytest.raises(exceptions.ActorDiedError) as died:
+        pool.get_next()
+    assert (died.value.actor_id, died.value.actor_init_failed) == (dead._actor_id.hex(), False)
+    assert [pool.get_next() for _ in range(3)] == [1, 2, 3]
+
+
+def test_a_call_that_is_cancelled_while_it_runs_has_failed_too():
+    @ray.remote(max_concurrency=2)
+    class Sleeper:
+        async def sleep(self, seconds):
+            await asyncio.sleep(seconds)
+
+    sleeper = Sleeper.remote()
+    running = sleeper.sleep.remote(600)
+    ray.get(sleeper.sleep.remote(0))
+    _, queued = sleeper.sleep.remote(600), sleeper.sleep.remote(600)
+    for ref in (queued, running):
+        ray.cancel(ref)
+        with pytest.raises(exceptions.TaskCancelledError) as raised:
+            ray.get(ref)
+        assert isinstance(raised.value, exceptions.RayTaskError) == (ref is running)
+
+
+def test_a_runtime_env_leaves_out_ignored_files_and_expands_variables(tmp_path):
+    for name, text in {
+        ".gitignore": "key",
+        ".rayignore": "big",
+        "key": "",
+        "big": "",
+        "a.log": "",
+        "a": "",
+    }.items():
+        (tmp_path / name).write_text(text)
+    variables = {"PATH": "/opt/tool:${PATH}", "ON": "$SWARM_NODE${NO_SUCH_NAME}", "PRICE": "5$"}
+    runtime_env = {"working_dir": str(tmp_path), "excludes": ["*.log", ".*"], "env_vars": variables}
+    look = ray.remote(runtime_env=runtime_env)(lambda: (os.listdir(), dict(os.environ)))  # noqa: PTH208
+    for files, seen in ray.get([look.remote() for _ in range(6)]):
+        assert (files, seen["PATH"]) == (["a"], f"/opt/tool:{os.environ['PATH']}")
+        assert (seen["ON"], seen["PRICE"]) == (seen["SWARM_NODE"], "5$")
+
+
 def test_queue():
     queue = Queue(maxsize=2)
     taken = ray.remote(lambda shared: shared.get()).remote(queue)
@@ -459,7 +512,98 @@ def test_a_placement_group_reserves_and_pins():
         ray.get(member.add.remote())
 
 
+@ray.remote
+def span(seconds=0.3):
+    start = time.time()
+    time.sleep(seconds)
+    return start, time.time()
+
+
+def most_at_once(spans):
+    return max(sum(start <= moment < end for start, end in spans) for moment, _ in spans)
+
+
+def test_fractions_of_resources_are_shared():
+    node = NodeAffinitySchedulingStrategy(ray.nodes()[0]["NodeID"], soft=False)
+    half = Counter.options(num_gpus=0.5, resources={"disk": 0.1}, scheduling_strategy=node)
+    first, second, third = half.remote(), half.remote(), half.remote()
+    ids = [one.__ray_call__.remote(lambda _: ray.get_gpu_ids()) for one in (first, second, third)]
+    assert ray.get(ids[:2]) == [[0], [0]]
+    assert ray.wait(ids[2:], timeout=0.5)[0] == []
+    ray.kill(first)
+    assert ray.get(ids[2]) == [0]
+
+
+def test_a_bundle_limits_its_tasks_whoever_submits_them():
+    inside = PlacementGroupSchedulingStrategy(ray.util.placement_group([{"CPU": 1}]), 0, True)
+    parent = ray.remote(lambda: ray.get([span.remote(), span.remote()]))  # it gives its CPU to them
+    returning = ray.remote(lambda: [span.remote()])
+    nested, later = [one.options(scheduling_strategy=inside).remote() for one in (parent, returning)]
+    own = [span.options(scheduling_strategy=inside).remote() for _ in range(2)]
+    assert most_at_once([*ray.get(nested), *ray.get(own), *ray.get(ray.get(later))]) == 1
+
+
+def test_room_in_a_bundle_comes_back_however_its_holder_ends():
+    group = ray.util.placement_group([{"CPU": 1}, {"CPU": 1}], strategy="PACK")
+    inside = {"scheduling_strategy": PlacementGroupSchedulingStrategy(group), "num_cpus": 1}
+    first = Counter.options(**inside).remote()
+    assert ray.get([echo.options(**inside).remote(number) for number in range(4)]) == [0, 1, 2, 3]
+    with pytest.raises(KeyError):
+        ray.get(fail.options(**inside).remote(KeyError()))
+    endless = [echo.options(**inside).remote(seconds=600) for _ in range(2)]
+    for ref in endless:
+        ray.cancel(ref)
+    second = Counter.options(**inside).remote()
+    assert ray.get([first.add.remote(), second.add.remote()]) == [1, 1]
+    third = Counter.options(**inside).remote()
+    waiting = third.add.remote()
+    assert ray.wait([waiting], timeout=1)[0] == []
+    ray.kill(first)
+    assert ray.get(waiting) == 1
+    queued = echo.options(**inside).remote()
+    ray.util.remove_placement_group(group)
+    with pytest.raises(exceptions.TaskPlacementGroupRemoved):
+        ray.get(queued)
+
+
+def test_the_gpus_of_a_bundle_are_shared_out():
+    ledger = Ledger([{"GPU": 2}], [("node", {"CUDA_VISIBLE_DEVICES": "3,5"})])
+    given = [
+        ledger.acquire(key, {"GPU": share}, (0,))[1] for key, share in zip("abc", (0.5, 1, 0.5), strict=True)
+    ]
+    assert [one["CUDA_VISIBLE_DEVICES"] for one in given] == ["3", "5", "3"]
+
+
 # Whole programs
+
+CHILDREN = """
+import multiprocessing, subprocess, sys
+from concurrent.futures import ProcessPoolExecutor
+import ray
+from ray._raylet import ObjectRefGenerator
+
+@ray.remote
+class Reporter:
+    def report(self):
+        print("total is 42", end="")
+
+if __name__ == "__main__":
+    with ProcessPoolExecutor(1, multiprocessing.get_context("spawn")) as pool:
+        print(pool.submit(abs, -7).result(), ObjectRefGenerator is ray.ObjectRefGenerator, flush=True)
+    subprocess.run([sys.executable, "-c", "import ray.util.queue; print(ray.__name__)"])
+    reporter = Reporter.remote()
+    ray.get(reporter.report.remote())
+"""
+
+
+@pytest.mark.slow
+def test_child_processes_find_the_adapter_and_the_last_words_of_an_actor_are_shown(mesh, tmp_path):
+    (tmp_path / "program.py").write_text(CHILDREN)
+    environment = clean_environment(SWARM_MESH=mesh.nodes_started.invitation.to_text())
+    words = [sys.executable, "-m", "swarm.compat.ray", str(tmp_path / "program.py")]
+    ran = subprocess.run(words, env=environment, capture_output=True, text=True, timeout=120, check=False)
+    assert (ran.stdout, ran.stderr) == ("7 True\nswarm.compat.ray\n", "Reporter | total is 42\n")
+
 
 UNCHANGED = """
 import pathlib, time

@@ -6,19 +6,23 @@ from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
+from swarm.compat.ray.exceptions import ActorDiedError
 from swarm.compat.ray.object_ref import ObjectRef
 from swarm.compat.ray.objects import get, wait
 
-Work = Callable[[Any, Any], ObjectRef[Any]]
-"""Calls a method of an actor with a value."""
+Work = Callable[[Any, Any], Any]
+"""Calls a method of an actor with a value, and returns the reference or the list of them."""
 
 
 class ActorPool:
-    """Gives each piece of work to an idle actor. An actor is idle again once its result was taken."""
+    """Gives each piece of work to an idle actor. An actor is idle again once its result was taken.
+
+    An actor that has died is dropped when the first result that it owed is taken.
+    """
 
     def __init__(self, actors: Iterable[Any]) -> None:
         self._idle = list(actors)
-        self._running: dict[ObjectRef[Any], Any] = {}  # in the order of submission
+        self._running: dict[ObjectRef[Any], tuple[Any, Any]] = {}  # actor and references, oldest first
         self._queued: deque[tuple[Work, Any]] = deque()
 
     def map(self, fn: Work, values: Iterable[Any]) -> Iterator[Any]:
@@ -61,7 +65,7 @@ class ActorPool:
 
     def push(self, actor: Any) -> None:
         """Add an actor; ValueError if the pool has it."""
-        if actor in self._idle or actor in self._running.values():
+        if actor in self._idle or actor in [busy for busy, _ in self._running.values()]:
             raise ValueError("Actor already belongs to current ActorPool")
         self._idle.append(actor)
         self._start()
@@ -69,24 +73,36 @@ class ActorPool:
     def _start(self) -> None:
         while self._idle and self._queued:
             work, value = self._queued.popleft()
-            ref = work(self._idle[-1], value)
-            self._running[ref] = self._idle.pop()
+            refs = work(self._idle[-1], value)
+            self._running[refs[0] if isinstance(refs, list) else refs] = self._idle.pop(), refs
 
     def _take(self, refs: list[ObjectRef[Any]], timeout: float | None, drops: bool) -> Any:
         if not refs:
             raise StopIteration("No more results to get")
         ready, _ = wait(refs, timeout=timeout)
-        if ready or drops:
-            self._idle.append(self._running.pop((ready or refs)[0]))
-            self._start()
-        if not ready:
-            raise TimeoutError("Timed out waiting for result")
-        return get(ready[0])
+        if ready:
+            return self._result(ready[0])
+        if drops:
+            self._drop(refs[0])
+        raise TimeoutError("Timed out waiting for result")
+
+    def _result(self, ref: ObjectRef[Any]) -> Any:
+        try:
+            return get(self._running[ref][1])
+        except ActorDiedError:
+            del self._running[ref]
+            raise
+        finally:
+            if ref in self._running:
+                self._drop(ref)
+
+    def _drop(self, ref: ObjectRef[Any]) -> None:
+        self._idle.append(self._running.pop(ref)[0])
+        self._start()
 
     def _map(self, fn: Work, values: Iterable[Any], take: Callable[[], Any]) -> Iterator[Any]:
         while self._running:  # earlier work is done, and its results are dropped
-            self._idle.append(self._running.pop(next(iter(self._running))))
-            self._start()
+            self._drop(next(iter(self._running)))
         for value in values:
             self.submit(fn, value)
         return (take() for _ in iter(self.has_next, False))

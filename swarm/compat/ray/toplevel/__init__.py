@@ -1,0 +1,1 @@
+"""A folder for `sys.path`, in which child processes find the adapter as ``ray``."""
