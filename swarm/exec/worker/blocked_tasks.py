@@ -50,7 +50,7 @@ class Beside:
         if (is_short and self.attempts()) or not slots.step_aside(executor):
             return _refusal(run.assignment.name, len(self.attempts()))
         executor.beside = handle
-        self._dispatcher.durations.observe(run.assignment.name, BESIDE_S)
+        self._dispatcher.durations.observe(run.assignment, BESIDE_S)
         self._dispatcher.recall_followers(executor)
         self._fresh.append(run.key())
         return None

@@ -272,7 +272,7 @@ class ExecCore:
             self._dispatcher.pass_on(run, outputs)
         # The executor goes on first: the new outputs may kill it, because what is next in it uses old ones.
         self._dispatcher.advance(self._dispatcher.detach(run), now)
-        self._dispatcher.durations.observe(assignment.name, duration_s)
+        self._dispatcher.durations.observe(assignment, duration_s)
         if len(outputs) == assignment.output_count:
             self._end(run, duration_s, outputs, None)
         else:

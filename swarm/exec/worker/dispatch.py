@@ -5,9 +5,9 @@ tiny ones ahead to executors that hold few, then starts executors for what is le
 not fit stops the pass: a wide task is not overtaken for ever by narrow ones. An executor takes tasks of one
 environment only; where all places are taken by idle ones of others, some of these make room.
 
-When no run is ready, an executor is also given the tiny run that waits only for the last one in its queue.
-It passes the output on by itself, so a chain needs no round trip for each link. If there is no output, it
-declines the run, which waits again.
+Unless an earlier run is ready, an executor is also given the tiny run that waits only for the last one in its
+queue. It passes the output on by itself, so a chain needs no round trip for each link. If there is no output,
+it declines the run, which waits again.
 
 Three things can go wrong with tasks given ahead. The first of the queue may take long after all, or even
 wait for one behind it, or the executor gets no processor: after `pipeline_stall_s` those behind are recalled,
@@ -404,22 +404,20 @@ class Dispatcher:
         self._thirsty.clear()
 
     def _fill_one(self, executor: Executor, lane: Lane, count: int) -> None:
-        while count > 0 and lane.ready_count > 0:
-            run = lane.first(self._runs)
-            assert run is not None, "ready runs are in the heap"
-            if not self._may_queue(executor, run):
-                return
-            lane.pop()
-            self._give_ahead(executor, run)
-            count -= 1
-        last = self.sent[executor.queue[-1]]
-        while lane.ready_count == 0:
+        while count > 0 or lane.ready_count == 0:
+            last = self.sent[executor.queue[-1]]
+            first = lane.first(self._runs) if lane.ready_count > 0 else None
             follower = self._follower_of(last)
-            if follower is None or not self._may_queue(executor, follower):
+            is_following = follower is not None and (first is None or follower.order < first.order)
+            run = follower if is_following else first
+            if run is None or not self._may_queue(executor, run):
                 return
-            follower.source = last.handle
-            self._give_ahead(executor, follower)
-            last = follower
+            if is_following:
+                run.source = last.handle
+            else:
+                lane.pop()
+                count -= 1
+            self._give_ahead(executor, run)
 
     def _follower_of(self, run: Run) -> Run | None:
         """Return the first run that waits for the output of this one, if it waits for nothing else."""
@@ -440,7 +438,7 @@ class Dispatcher:
             return False
         if run.environment != executor.environment:
             return False
-        executor.depth = self.durations.depth(run.assignment.name, self._config.pipeline_max)
+        executor.depth = self.durations.depth(run.assignment, self._config.pipeline_max)
         return len(executor.queue) < executor.depth
 
     def _give_ahead(self, executor: Executor, run: Run) -> None:
@@ -482,7 +480,7 @@ class Dispatcher:
 
     def _is_tiny(self, run: Run) -> bool:
         is_shared = not (run.is_alone or run.assignment.resources)
-        return run.width == 1 and is_shared and self.durations.is_tiny(run.assignment.name)
+        return run.width == 1 and is_shared and self.durations.is_tiny(run.assignment)
 
     def _mark_thirsty(self, executor: Executor) -> None:
         if executor.is_tiny and not executor.is_thirsty:

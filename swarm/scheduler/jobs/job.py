@@ -81,7 +81,6 @@ class Job:
         unpacked_max: with more unfinished tasks than these, further ones are packed; see `task_table`.
         slice_tasks: how many tasks one step of a long operation handles.
         backlog: what did not fit into the step in which a task ended; `work_off` continues it.
-        sweep_from: where the search for outputs that nobody needs any more goes on, -1 when it is over.
         slots: of the mesh, as of the last pass in which the job had ready tasks to spare.
         retry_plan: see `resubmit`.
         groups: the tasks that are groups (see `groups`) -> bytes that a reader lacks, by node, once asked.
@@ -144,7 +143,7 @@ class Job:
         self.caller: AttemptKey | None = None
         self._parts: dict[int, tuple[int, int, bytes]] = {}
         self.tasks, self.unpacked_max = TaskTable([], self._parts, job), unpacked_max
-        self.slice_tasks, self.sweep_from, self.slots = slice_tasks, -1, 1.0
+        self.slice_tasks, self.slots = slice_tasks, 1.0
         self.backlog: list[Fanout] = []
         self.retry_plan: object = None
         self.groups: dict[int, dict[NodeId, int]] = {}
@@ -255,9 +254,20 @@ class Job:
     def _unfinished(self) -> int:
         return len(self.tasks) - len(self.groups) - self.done - self.failed - self.cancelled
 
-    def pack_finished(self) -> None:
-        """Pack the tasks that ended a while ago; to be called between steps."""
-        self.tasks.pack_finished(self.unpacked_max // (100 if self.verdict else 2))
+    def pack_finished(self) -> list[tuple[Task, list[NodeId]]]:
+        """Pack the tasks that ended a while ago; to be called between steps.
+
+        Returns:
+            Those with the nodes that are to drop their inline outputs. A copy takes a node half a kilobyte,
+            and the next order that needs one brings it along.
+        """
+        evicted: list[tuple[Task, list[NodeId]]] = []
+        for task in self.tasks.take_finished(self.unpacked_max // (100 if self.verdict else 2)):
+            if task.holders or task.copies:
+                evicted.append((task, list({**task.holders, **dict.fromkeys(task.copies, True)})))
+                task.holders, task.copies = {}, {}
+            self.tasks.pack(task)
+        return evicted
 
     def _rebuild_table(self, tasks: list[Task]) -> None:
         """Let the job have these tasks, and hold no part of which a checkpoint has left none."""
@@ -585,7 +595,7 @@ class Job:
                 task.consumers_left = 0
                 self.release_if_idle(task)
         self.cancelled, self.ready_count = self.cancelled + self._unfinished(), 0
-        self.ready, self.sweep_from = [[] for _ in self.ready], 0
+        self.ready = [[] for _ in self.ready]
 
     def _end(self, task: Task, state: int, failure: Failure | None) -> None:
         self._stop_all(task)
@@ -745,7 +755,6 @@ class Job:
 
     def drop_holder(self, node: NodeId) -> None:
         """Take that a node has no objects of this job any more; revive what is needed and lost."""
-        self.tasks.drop_packed_holder(node)
         for task in self.tasks.unpacked():
             if task.drop_node(node):
                 self.revive_if_lost(task)

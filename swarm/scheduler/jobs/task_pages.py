@@ -11,7 +11,6 @@ import zlib
 from array import array
 from typing import Any, Final, final
 
-from swarm.core.ids import NodeId
 from swarm.scheduler.jobs.task_states import CANCELLED, DONE, FAILED, READY, WAITING, Task
 from swarm.wire.codec import pack, unpack_untrusted
 from swarm.wire.facts import Failure, Output
@@ -65,14 +64,14 @@ def inline_bytes(task: Task) -> int:
 
 
 def is_packable(task: Task) -> bool:
-    """Return whether a page can hold all that is known of a task, and no store holds its outputs."""
+    """Return whether a page can hold all that is known of a task but the copies of its inline outputs."""
     if len(task.dependents) > EDGES_MAX or len(task.spec.inputs) > 2 * EDGES_MAX or task.is_settled:
         return False
     if task.spec.kind == KIND_GROUP:
         return False
     if task.outputs is not None:
-        is_stored = not task.has_data() and (len(task.holders) > 0 or not task.is_released)
-        if is_stored or task.copies or task.is_unsure or inline_bytes(task) > INLINE_BYTES_MAX:
+        is_stored = not task.has_data() and bool(task.holders or task.copies or not task.is_released)
+        if is_stored or task.is_unsure or inline_bytes(task) > INLINE_BYTES_MAX:
             return False
     is_troubled = task.avoided or task.failed_builds or task.refusals or task.lost
     return not (task.running or is_troubled or task.tally is not None)
@@ -111,8 +110,8 @@ class Page:
         self.unpacked_count += 1 if self.tasks[at] is None else 0
         self.tasks[at] = task
 
-    def write(self, at: int, task: Task, losses: int) -> None:
-        """Pack a task whose holders are up to date after so many losses of nodes."""
+    def write(self, at: int, task: Task) -> None:
+        """Pack a task."""
         self._open()
         if len(self.flags) <= at:
             more = len(self.tasks) - len(self.flags)
@@ -124,7 +123,7 @@ class Page:
         row = (task.rank, task.consumers_left, task.klass, task.number, task.part, task.urgency)
         _ROW.pack_into(self._rows, at * _ROW_BYTES, *row)
         if task.attempts or task.state in (DONE, FAILED):
-            self._tails[at] = pack([task.dependents.tobytes(), losses, _outcome_of(task)])
+            self._tails[at] = pack([task.dependents.tobytes(), _outcome_of(task)])
         elif task.dependents:
             self._tails[at] = pack([task.dependents.tobytes()])
         self.tasks[at] = None
@@ -137,8 +136,8 @@ class Page:
         self._open()
         return _ROW.unpack_from(self._rows, at * _ROW_BYTES)
 
-    def read(self, index: int, spec: TaskSpec, lost_at: dict[NodeId, int]) -> Task:
-        """Unpack a task; `lost_at` tells which loss of a node was the last of each."""
+    def read(self, index: int, spec: TaskSpec) -> Task:
+        """Unpack a task."""
         at = index & PAGE_MASK
         task, flags = Task(index, spec), self.flags[at]
         task.state, task.waiting_count = flags & STATE_MASK, self.waiting[at]
@@ -148,8 +147,7 @@ class Page:
             tail: Any = unpack_untrusted(self._tails[at])
             task.dependents.frombytes(tail[0])
             if len(tail) > 1:
-                _restore_outcome(task, tail[2])
-                task.holders = {node: True for node in task.holders if lost_at.get(node, 0) <= tail[1]}
+                _restore_outcome(task, tail[1])
         self.flags[at], self._tails[at] = NOT_PACKED, b""
         self.place(at, task)
         return task
@@ -179,7 +177,6 @@ def _outcome_of(task: Task) -> list[object]:
     return [
         outputs,
         None if task.failure is None else task.failure.fields(),
-        task.holders,
         task.failed_on,
         (task.attempts, task.ran_on, task.duration_s, task.inputs_digest, task.spare_attempt),
         (task.deaths, task.node_faults, task.node_deaths, task.failures, task.retractions, task.not_before),
@@ -188,7 +185,7 @@ def _outcome_of(task: Task) -> list[object]:
 
 
 def _restore_outcome(task: Task, fields: Any) -> None:
-    outputs, failure, task.holders, task.failed_on, run, tries, why = fields
+    outputs, failure, task.failed_on, run, tries, why = fields
     task.outputs = None if outputs is None else [Output(row[0], row[1], row[2], row[3]) for row in outputs]
     task.failure = None if failure is None else Failure(*failure)
     task.attempts, task.ran_on, task.duration_s, task.inputs_digest, task.spare_attempt = run

@@ -3,10 +3,9 @@
 A `Task` with its `TaskSpec` takes up to two kilobytes, a packed one (`task_pages`) about 50 bytes: its spec
 is read again from its part, which the job's record holds anyway.
 
-Asking for a task unpacks it, so packing never changes what the scheduler does. An unfinished task is packed
-only by the caller that made or unpacked it (`TaskTable.mark`), as nobody else refers to it yet. A finished
-one is packed between steps, so a reference to it that outlives a step must not be written to. Tasks that run,
-or whose outputs are in stores, are never packed.
+Asking for a task unpacks it. The caller that made or unpacked a task may pack it again (`TaskTable.mark`), as
+nobody else refers to it yet. Final and WAITING tasks are also packed between steps, so a reference to one
+that outlives a step must not be written to. Tasks that run, or whose outputs are on nodes, are never packed.
 """
 
 from __future__ import annotations
@@ -14,7 +13,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final, final
 
-from swarm.core.ids import INDEX_MAX, NodeId
+from swarm.core.ids import INDEX_MAX
 from swarm.core.work import WORK
 from swarm.scheduler.jobs.task_pages import (
     PAGE_BITS,
@@ -46,7 +45,7 @@ class TaskTable:
         parts: number -> (first index, last index + 1, bytes) of the parts from which specs are read again.
         packed_count, packed_unfinished: how many tasks are packed, and how many of those are not final.
         packed_bytes: inline outputs of packed tasks that were not released.
-        finished: final tasks that `pack_finished` has not seen, oldest first.
+        finished: tasks that ended or were unpacked, and that `take_finished` has not seen, oldest first.
     """
 
     def __init__(
@@ -58,8 +57,7 @@ class TaskTable:
         self._pages: Final[dict[int, Page]] = {}
         self._open: Final[dict[int, bool]] = {}
         self._packable: Final[list[Task]] = []  # in the order in which they were unpacked
-        self._lost_at: Final[dict[NodeId, int]] = {}
-        self._count, self._losses = 0, 0
+        self._count = 0
         self.packed_count, self.packed_unfinished, self.packed_bytes = 0, 0, 0
         self.finished: list[int] = []
         for task in tasks:
@@ -209,11 +207,6 @@ class TaskTable:
         for page in self._pages.values():
             page.cancel()
 
-    def drop_packed_holder(self, node: NodeId) -> None:
-        """Let a node hold no output of the tasks that are packed now."""
-        self._losses += 1
-        self._lost_at[node] = self._losses
-
     # Packing
 
     def mark(self) -> int:
@@ -225,23 +218,25 @@ class TaskTable:
         while len(self._packable) > mark:
             self.pack(self._packable.pop())
 
-    def pack_finished(self, spared: int) -> None:
-        """Pack the final tasks but the last `spared`, about; to be called between steps."""
+    def take_finished(self, spared: int) -> list[Task]:
+        """Return the tasks to pack between steps: the final and WAITING ones of all but the last `spared`."""
         if self._packable:
-            self.finished.extend([task.index for task in self._packable if task.is_final()])
+            self.finished.extend([task.index for task in self._packable])
             self._packable.clear()
+        tasks: list[Task] = []
         if len(self.finished) > spared:
             count = len(self.finished) - spared + spared // 8
             oldest, self.finished = self.finished[:count], self.finished[count:]
-            for index in oldest:
+            for index in dict.fromkeys(oldest):
                 task = self._pages[index >> PAGE_BITS].tasks[index & PAGE_MASK]
-                if task is not None and task.is_final():
-                    self.pack(task)
+                if task is not None and (task.is_final() or task.state == WAITING):
+                    tasks.append(task)
+        return [task for task in tasks if task.part in self.parts and is_packable(task)]
 
     def pack(self, task: Task) -> None:
         """Pack a task to which nobody else refers, if that is possible."""
-        if task.part in self.parts and is_packable(task):
-            self._pages[task.index >> PAGE_BITS].write(task.index & PAGE_MASK, task, self._losses)
+        if task.part in self.parts and is_packable(task) and not (task.holders or task.copies):
+            self._pages[task.index >> PAGE_BITS].write(task.index & PAGE_MASK, task)
             self._count_packed(task, 1)
 
     def _unpack(self, page: Page, index: int) -> Task:
@@ -250,7 +245,7 @@ class TaskTable:
             if len(self._readers) >= READERS_MAX:
                 self._readers.clear()
             self._readers[number] = PartRows(self.parts[number][2])
-        task = page.read(index, self._readers[number].spec(index), self._lost_at)
+        task = page.read(index, self._readers[number].spec(index))
         task.job = self.job
         self._packable.append(task)
         self._count_packed(task, -1)

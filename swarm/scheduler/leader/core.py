@@ -41,7 +41,7 @@ from swarm.scheduler.jobs.reruns import (
 )
 from swarm.scheduler.jobs.task_states import DONE, READY, Task
 from swarm.scheduler.leader.intake import is_coming_back, take_end, take_intent, take_part
-from swarm.scheduler.leader.job_cleanup import ask_for_ends, crowded_out, finish_job, tell_end, work_off
+from swarm.scheduler.leader.job_cleanup import ask_for_ends, crowded_out, finish_job, tell_end
 from swarm.scheduler.leader.outcomes import note_trouble, take_failure, take_success
 from swarm.scheduler.leader.processes import Directory
 from swarm.scheduler.leader.queries import CODE_FAILED, CODE_NO_MESH, answer_question, find_job, why_no_task
@@ -794,7 +794,6 @@ class Scheduler:
                     self.pending.hold(job.job, completion)
         job.updates = []  # watchers are told the whole state at the end
         self.dispatcher.release_idle(job)
-        job.pack_finished()
         return len(completions)
 
     def _end_load(self, job: Job, now: float) -> None:
@@ -1011,11 +1010,10 @@ class Scheduler:
 
     def _tidy(self, job: Job, now: float) -> None:
         """Do a slice of what a job has put off, release unneeded outputs, and pack what has ended."""
-        if (job.backlog or job.sweep_from >= 0) and not self._timers.is_set(TIMER_SLICE, job.job):
-            if work_off(job, self.dispatcher):
-                self._timers.set(TIMER_SLICE, job.job, now + SLICE_PAUSE_S)
+        if job.backlog and not self._timers.is_set(TIMER_SLICE, job.job):
+            job.work_off()
+            self._timers.set(TIMER_SLICE, job.job, now + SLICE_PAUSE_S)
         self.dispatcher.release_idle(job)
-        job.pack_finished()
 
     # Jobs
 

@@ -36,7 +36,8 @@ def _close(job: Job, parts_total: int) -> None:
     """Take how many parts a job has, 0 for not known; with the last one it is known what nobody needs."""
     job.parts_total = max(job.parts_total, parts_total)
     if parts_total > 1 and job.has_all_parts():
-        job.sweep_from = 0
+        for task in job.tasks.unpacked():  # no node holds the outputs of the others
+            job.release_if_idle(task)
 
 
 def take_intent(

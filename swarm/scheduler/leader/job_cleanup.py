@@ -8,8 +8,8 @@ from swarm.core.effects import Effect, Message
 from swarm.core.ids import JobId, NodeId
 from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.jobs.job import VERDICT_CANCELLED, VERDICT_DONE, VERDICT_FAILED, VERDICTS, Job
-from swarm.scheduler.jobs.task_pages import KEPT, RELEASED, inline_bytes, selector
-from swarm.scheduler.jobs.task_states import DONE, FAILED, Task
+from swarm.scheduler.jobs.task_pages import inline_bytes, selector
+from swarm.scheduler.jobs.task_states import FAILED
 from swarm.scheduler.leader.retention.periods import ttl_of
 from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.records.core import JobRecords
@@ -26,7 +26,6 @@ from swarm.wire.processes import META_KEY
 
 FEW_TASKS: Final = 100
 """A job of no more takes no memory worth counting: there are never more than `jobs_max` of them."""
-_HELD: Final = selector([DONE], excluded=KEPT | RELEASED)
 _FAILED: Final = selector([FAILED])
 
 
@@ -62,35 +61,17 @@ def finish_job(
     job.changed = True
     job.kept_bytes = bytes_in_memory(job)
     records.intend(job.job, INTENT_END, VERDICTS.index(job.verdict) + 1, now)
-    job.sweep_from = 0
     for task in job.tasks.unpacked():
-        _release_data(job, task, dispatcher)
+        if task.spec.kind == KIND_DATA and not task.is_kept:
+            drop = [node for node in task.holders if task.has_data() or node not in job.records]
+            dispatcher.release(job, task.index, task.spec.output_count, drop)
+            task.holders = {node: True for node in task.holders if node not in drop}
     ended: list[object] = [job.job]
     effects: list[Effect] = []
     for node in dispatcher.workers:
         if node not in job.records and node not in new_keepers and node != me:
             effects.append(Message(node, JOB_ENDED, [ended]))
     return effects
-
-
-def _release_data(job: Job, task: Task, dispatcher: Dispatcher) -> None:
-    if task.spec.kind == KIND_DATA and not task.is_kept and job.verdict and not job.is_reloaded:
-        drop = [node for node in task.holders if task.has_data() or node not in job.records]
-        dispatcher.release(job, task.index, task.spec.output_count, drop)
-        task.holders = {node: True for node in task.holders if node not in drop}
-
-
-def work_off(job: Job, dispatcher: Dispatcher) -> bool:
-    """Do a slice of a job's backlog and of the release of its unneeded outputs; return whether to go on."""
-    had_backlog = len(job.backlog) > 0  # the job may be complete afterwards
-    job.work_off()
-    if job.sweep_from >= 0:
-        indexes = job.tasks.find(_HELD, job.sweep_from, job.slice_tasks)
-        for index in indexes:
-            job.release_if_idle(job.tasks[index])
-            _release_data(job, job.tasks[index], dispatcher)
-        job.sweep_from = indexes[-1] + 1 if len(indexes) == job.slice_tasks else -1
-    return had_backlog or job.sweep_from >= 0
 
 
 def ask_for_ends(jobs: list[JobId], nodes: list[NodeId], me: NodeId) -> list[Effect]:

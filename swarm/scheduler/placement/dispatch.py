@@ -453,11 +453,13 @@ class Dispatcher:
         job.stopped = []
 
     def release_idle(self, job: Job) -> None:
-        """Tell nodes of the outputs of a job that nobody needs any more."""
+        """Tell nodes of the outputs of a job that nobody needs any more, and pack what has ended."""
         for index in job.released:
             holders = give_up_outputs(job.tasks[index])
             self.release(job, index, job.tasks[index].spec.output_count, holders)
         job.released = []
+        for task, holders in job.pack_finished():
+            self.release(job, task.index, task.spec.output_count, holders)
 
     def recall_ahead(self, job: Job, task: Task) -> None:
         """Take back the attempts that were given out ahead of `task`, which did not succeed."""

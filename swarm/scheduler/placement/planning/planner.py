@@ -171,7 +171,7 @@ class Planner:
         if plan is None or task.index not in plan.steps:
             return False
         step = plan.steps[task.index]
-        if step.task is not task:  # it was done and packed, and has to run again
+        if step.task is not task:  # it was packed meanwhile
             plan.close(step)
             return False
         if not is_within_reach(course.job, task, step.lane.worker, now):

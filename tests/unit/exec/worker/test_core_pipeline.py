@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from swarm.core.effects import KillExecutor, RunTasks
 from swarm.exec.worker.config import ExecConfig
-from swarm.exec.worker.pipeline import Durations, fair_share
+from swarm.exec.worker.pipeline import NEW_NAMES_MIN, Durations, fair_share
 from swarm.wire.messages import ERROR_EXECUTOR_DIED, ERROR_TIMEOUT
 from tests.unit.exec.exec_harness import JOB, FakeNode, assignment, brought
 
@@ -21,17 +21,26 @@ def bag(count: int, cpus: float = 1.0, config: ExecConfig | None = None, timeout
 
 def test_means_follow_recent_runs_and_the_oldest_name_goes() -> None:
     durations = Durations(2, 0.005)
-    assert durations.mean_s("a") is None
-    assert not durations.is_tiny("a")
-    durations.observe("a", 0.001)
-    assert durations.is_tiny("a")
-    durations.observe("a", 0.101)
-    assert abs((durations.mean_s("a") or 0.0) - 0.021) < 1e-12
-    assert not durations.is_tiny("a")
-    durations.observe("b", 1.0)
-    durations.observe("c", 1.0)
-    assert durations.mean_s("a") is None
+    a, b, c = [assignment(0, name=name) for name in "abc"]
+    assert durations.mean_s(a) is None
+    assert not durations.is_tiny(a)
+    durations.observe(a, 0.001)
+    assert durations.is_tiny(a)
+    durations.observe(a, 0.101)
+    assert abs((durations.mean_s(a) or 0.0) - 0.021) < 1e-12
+    assert not durations.is_tiny(a)
+    durations.observe(b, 1.0)
+    durations.observe(c, 1.0)
+    assert durations.mean_s(a) is None
     assert len(durations) == 2
+
+
+def test_tiny_tasks_with_names_of_their_own_are_given_ahead_too() -> None:
+    node = FakeNode(cpus=1.0)
+    node.assign(*[assignment(task, name=f"first {task}") for task in range(NEW_NAMES_MIN)])
+    node.run_all()
+    node.assign(*[assignment(task, name=f"later {task}") for task in range(100, 110)])
+    assert node.running() == {0: list(range(100, 110))}
 
 
 def test_shares_round_up() -> None:

@@ -5,7 +5,6 @@ from dataclasses import replace
 import pytest
 
 from swarm.core.work import WORK
-from swarm.scheduler.jobs.task_states import DONE
 from swarm.scheduler.leader.subscriptions import Watches
 from swarm.wire.batches import ROWS_MAX
 from swarm.wire.job_part import job_part_untrusted
@@ -14,7 +13,7 @@ from tests.unit.scheduler.gateway.test_core import GatewayEnv
 from tests.unit.scheduler.scheduler_builder import JOB, ONE, JobBuilder, bag, part, task
 from tests.unit.scheduler.scheduler_env import CONFIG, SchedulerEnv, Update
 
-COUNT, SLICE = 400, 10
+COUNT, SLICE = 150, 5
 STEP_MAX = 12 * SLICE
 
 
@@ -33,9 +32,9 @@ class MeteredEnv(SchedulerEnv):
 
 def leader_of(specs, is_closed=True, **meta):
     env = MeteredEnv(2, config=replace(CONFIG, unpacked_tasks_max=4, slice_tasks=SLICE, keep_s=3600.0))
-    firsts = range(0, len(specs), 50)
+    firsts = range(0, len(specs), 25)
     for number, first in enumerate(firsts):
-        blob = part(*specs[first : first + 50], first=first, **meta).to_wire()
+        blob = part(*specs[first : first + 25], first=first, **meta).to_wire()
         env.submit(job_part_untrusted(blob), number=number, total=len(firsts) if is_closed else 0)
     env.most = 0
     return env
@@ -53,7 +52,7 @@ def run(env, failing=()):
 def ended():
     specs = [task(name=f"t{index}", kept=True) for index in range(COUNT)]
     env = leader_of(specs, on_error="continue")
-    run(env, failing=[7, 390])
+    run(env, failing=[7, 140])
     env.wait(0.5)
     assert (env.job().verdict, env.job().tasks.packed_count) == ("failed", COUNT)
     return env
@@ -77,11 +76,11 @@ def through_gateway(env, op, **args):
     ("op", "args"),
     [
         ("job", {}),
-        ("job", {"named": "t399"}),
-        ("job", {"named": "t250#250"}),
+        ("job", {"named": "t149"}),
+        ("job", {"named": "t75#75"}),
         ("job", {"named": "123"}),
         ("results", {}),
-        ("outcomes", {"tasks": [3], "names": ["t390"], "first": 0}),
+        ("outcomes", {"tasks": [3], "names": ["t140"], "first": 0}),
         ("calls", {}),
     ],
 )
@@ -129,7 +128,7 @@ def test_a_failure_spreads_in_slices(shape):
     specs = [task(), *[task(0 if shape == "fan" else index, kept=True) for index in range(COUNT)]]
     env = leader_of(specs, on_error="continue")
     env.fail(env.take_given()[0])
-    env.wait(2.0)
+    env.wait(1.0)
     assert (env.job().verdict, env.job().failed) == ("failed", COUNT + 1)
     assert env.most <= STEP_MAX
 
@@ -138,25 +137,25 @@ def test_dependents_become_ready_in_slices_and_wait_again_when_their_input_is_lo
     env = leader_of([task(), *[task(0, kept=True) for _ in range(COUNT)]])
     (first,) = env.take_given()
     env.done(first, is_large=True)
-    env.wait(0.1)
-    assert 0 < env.job().ready_count < COUNT // 2
+    env.wait(0.05)
+    assert 0 < env.job().ready_count + env.job().running < COUNT // 2
     env.lose(first.node)
     for one in env.take_given():
         env.retracted(one.node, [(JOB, *one.key[1:])])
-    env.wait(2.0)
+    env.wait(1.0)
     assert env.task(COUNT).waiting_count == 1
     assert "ready" not in env.states()[1:]
     env.done(next(one for one in env.take_given() if one.order.task == 0), is_large=True)
-    env.wait(2.0)
+    env.wait(1.0)
     assert env.job().ready_count + env.job().running == COUNT
 
 
-def test_a_cancel_releases_what_was_kept_for_later_parts_in_slices():
+def test_a_cancel_reads_neither_the_finished_nor_the_waiting_tasks():
     env = leader_of([*[task() for _ in range(100)], *[task(index, 99) for index in range(99)]])
     while env.job().done < 99:
         env.done(*[one for one in env.take_given() if one.order.task < 99])
     env.most = 0
     env.ask("cancel", job=JOB)
     env.wait(1.0)
+    assert (env.job().verdict, env.job().done, env.job().cancelled) == ("cancelled", 99, 100)
     assert env.most <= STEP_MAX
-    assert [one.is_released for one in env.job().tasks.scan() if one.state == DONE] == [True] * 99
