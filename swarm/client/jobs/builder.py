@@ -33,7 +33,6 @@ from swarm.client.specs.options import (
     pinned_to_python,
 )
 from swarm.client.specs.parts import (
-    PART_TASKS_MAX,
     PART_UPLOAD_BYTES_MAX,
     TASK_WEIGHT,
     UNBOUNDED,
@@ -90,7 +89,7 @@ if TYPE_CHECKING:
     from swarm.client.specs.signing import JobSigner
 
 PENDING_BYTES_MAX: Final = 32 * 1024 * 1024
-PENDING_COUNT_MAX: Final = 2 * PART_TASKS_MAX
+PENDING_COUNT_MAX: Final = 100_000
 """Who adds to a session while more than this waits to be sent, waits too."""
 _FULL_LOOK_S: Final = 0.02
 _FUNCTIONS_MIN: Final = 4

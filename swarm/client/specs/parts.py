@@ -10,7 +10,8 @@ from swarm.wire.facts import digest_of
 from swarm.wire.job_part import TaskOptions, TaskSpec
 from swarm.wire.messages import KIND_DATA
 
-PART_TASKS_MAX: Final = 50_000
+PART_TASKS_MAX: Final = 2_500
+"""A node reads a part in one step, which has to be short on a small board too."""
 PART_BYTES_MAX: Final = 1024 * 1024
 """Each node copies a part several times, and no task of it starts before that."""
 PART_UPLOAD_BYTES_MAX: Final = 8 * 1024 * 1024
