@@ -124,7 +124,7 @@ def _plain(
 
 
 def _awaited(
-    method: Callable[Concatenate[Any, P], Any], wrap: Callable[[Any], T] = _unwrapped
+    method: Callable[Concatenate[Any, P], Any], wrap: Callable[[Any], T]
 ) -> Callable[Concatenate[Any, P], Awaitable[T]]:
     """Do the same for a method that waits: it runs in a thread, and goes on if its caller is cancelled."""
 
@@ -160,7 +160,7 @@ class Future(
             await self.sync.wait_done()
         return self.sync.exception()
 
-    running = _awaited(futures.Future.running)
+    running = _awaited(futures.Future.running, _unwrapped)
 
     async def stream(self) -> AsyncGenerator[Any, None]:
         """Yield the items of a generator task, each soon after it was made; see `swarm.Future.stream`."""
@@ -239,10 +239,10 @@ class ActorHandle(handles.ActorHandle):
 class Process(_Wrapper[process.Process], same="on_output pid"):
     """A long-lived process in the mesh."""
 
-    info = _awaited(process.Process.info)
-    wait_started = _awaited(process.Process.wait_started)
-    wait = _awaited(process.Process.wait)
-    kill = _awaited(process.Process.kill)
+    info = _awaited(process.Process.info, _unwrapped)
+    wait_started = _awaited(process.Process.wait_started, _unwrapped)
+    wait = _awaited(process.Process.wait, _unwrapped)
+    kill = _awaited(process.Process.kill, _unwrapped)
 
 
 @final
@@ -288,8 +288,8 @@ class OpenJob(_Wrapper[open_job.OpenJob], same="bunch id reason"):
     put = _plain(open_job.OpenJob.put, Future)
     share = _plain(open_job.OpenJob.share, _unwrapped)
     owns = _plain(open_job.OpenJob.owns, bool)
-    flush = _awaited(open_job.OpenJob.flush)
-    close = _awaited(open_job.OpenJob.close)
+    flush = _awaited(open_job.OpenJob.flush, _unwrapped)
+    close = _awaited(open_job.OpenJob.close, _unwrapped)
 
     async def gather(self, given: Iterable[Future[T]]) -> list[T]:
         """Return the results of futures in order; raises the error of the job's first task that failed."""
@@ -346,15 +346,15 @@ class Mesh(
     options = _plain(sync_mesh.Mesh.options, Submitter)
     run_graph = _plain(sync_mesh.Mesh.run_graph, GraphJob)
     open_job = _plain(sync_mesh.Mesh.open_job, OpenJob)
-    cancel = _awaited(sync_mesh.Mesh.cancel)
+    cancel = _awaited(sync_mesh.Mesh.cancel, _unwrapped)
     spawn = _awaited(sync_mesh.Mesh.spawn, Process)
     try_spawn = _awaited(sync_mesh.Mesh.try_spawn, Process)
     process = _awaited(sync_mesh.Mesh.process, Process)
-    processes = _awaited(sync_mesh.Mesh.processes)
+    processes = _awaited(sync_mesh.Mesh.processes, _unwrapped)
     actor = _awaited(sync_mesh.Mesh.actor, ActorHandle)
     get_actor = _awaited(sync_mesh.Mesh.get_actor, ActorHandle)
-    kill = _awaited(sync_mesh.Mesh.kill)
-    get_executor = _awaited(sync_mesh.Mesh.get_executor)
+    kill = _awaited(sync_mesh.Mesh.kill, _unwrapped)
+    get_executor = _awaited(sync_mesh.Mesh.get_executor, _unwrapped)
 
     def imap(
         self,

@@ -9,7 +9,7 @@ from __future__ import annotations
 import concurrent.futures
 import contextlib
 from collections.abc import Iterable
-from typing import Any, TypeVar, cast
+from typing import Any, TypeVar
 
 from swarm.client.jobs.futures import Future, as_completed
 from swarm.client.progress import Progress
@@ -18,7 +18,7 @@ from swarm.core.errors import LocalProtocolError
 F = TypeVar("F", bound=Any)
 
 
-def futures_in(given: F | Iterable[F], what: str, kind: type = Future) -> list[F]:
+def futures_in(given: Any, what: str, kind: type = Future) -> list[Any]:
     """Return futures as a list.
 
     Args:
@@ -29,7 +29,7 @@ def futures_in(given: F | Iterable[F], what: str, kind: type = Future) -> list[F
     Raises:
         LocalProtocolError: something in it is no future.
     """
-    everything: list[F] = [cast(F, given)] if isinstance(given, kind) else list(given)
+    everything = [given] if isinstance(given, kind) else list(given)
     for item in everything:
         if not isinstance(item, kind):
             raise LocalProtocolError(

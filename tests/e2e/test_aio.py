@@ -36,7 +36,11 @@ def run(reach):
 @pytest.mark.parametrize(
     ("wrapper", "wrapped", "internal"),
     [
-        (aio.Mesh, swarm.Mesh, {"open", "serve", "close_in_session", "for_each"}),
+        (
+            aio.Mesh,
+            swarm.Mesh,
+            {"open", "serve", "close_in_session", "for_each", "fetch", "fetch_blocking", "is_running"},
+        ),
         (aio.GraphJob, swarm.GraphJob, {"check"}),
         (aio.OpenJob, OpenJob, set()),
         (aio.Submitter, Submitter, {"imap_starter"}),

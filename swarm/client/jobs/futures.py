@@ -582,10 +582,10 @@ def run_callbacks(future: object, callbacks: list[Callable[[Any], object]]) -> N
             say(f"swarm: a done callback of {future!r} has failed:\n{traceback.format_exc()}")
 
 
-def dismiss_errors(futures: Iterable[Future[Any]]) -> None:
+def dismiss_errors(futures: Iterable[object]) -> None:
     """Print no error of these futures: one error was raised for all of them."""
     for future in futures:
-        if not isinstance(future._outcome, Output):
+        if isinstance(future, Future) and not isinstance(future._outcome, Output):
             future.dismiss()
 
 
@@ -673,8 +673,7 @@ def as_completed(futures: Iterable[Future[T]], timeout: float | None = None) -> 
     pending = dict.fromkeys(futures)
     del futures  # it would hold the results that were yielded
     if _has_foreign(pending):
-        standard = concurrent.futures.as_completed(_drained(pending), timeout)
-        yield from cast("Iterator[Future[T]]", standard)
+        yield from concurrent.futures.as_completed(cast(Any, _drained(pending)), timeout)
         return
     finished: SimpleQueue[Future[T]] = SimpleQueue()
     deadline = None if timeout is None else time.monotonic() + timeout
@@ -798,5 +797,5 @@ def gather(futures: Iterable[Future[T]], timeout: float | None = None) -> list[T
             return [future.result() for future in everything]
         return [future.result(max(0.0, deadline - time.monotonic())) for future in everything]
     except TaskError:
-        dismiss_errors([future for future in everything if isinstance(future, Future)])
+        dismiss_errors(everything)
         raise

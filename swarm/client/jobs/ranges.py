@@ -364,7 +364,7 @@ class ArrayTask:
                 self.task_of(item)
                 self._watch_single(item)
                 count -= 1
-            self._held.popleft()
+            _ = self._held.popleft()
 
     def _send_range(self, size: int) -> _Range | None:
         items: list[Item] = []

@@ -28,7 +28,8 @@ class UnretrievedErrors:
     def add(self, task: int, error: SwarmError) -> None:
         """Record the error of a task, unless that was dismissed; a cancellation is none."""
         if isinstance(error, TaskFailed):
-            self._texts.setdefault(task, str(error))
+            cause = None if error.remote_traceback else error.__cause__  # that of a task that it needed
+            self._texts.setdefault(task, f"{error}: {cause!r}" if cause is not None else str(error))
             if self._finalizer is None:
                 self._finalizer = weakref.finalize(self, _print_all, self._texts, self._printed)
 
@@ -62,7 +63,7 @@ def _print_all(texts: dict[int, str], printed: set[str]) -> None:
 
 
 def _print(text: str, printed: set[str]) -> None:
-    # A failed task and those that needed it have one traceback, and so have all calls of a failed actor.
+    # All calls of an actor whose constructor has failed have its traceback.
     key = text.partition("\n\n")[2] or text
     if text and key not in printed and len(printed) < PRINTED_MAX:
         printed.add(key)

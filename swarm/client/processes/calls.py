@@ -364,6 +364,7 @@ class Caller:
         number = next(self.numbers)
         self._offered[number] = future
         waiting = submit(future.name, self._waiter, self.post.core.pid, number)
+        waiting.dismiss()  # its error becomes that of the tasks that need it
         waiting.add_done_callback(lambda _done: self._offered.pop(number))
         return waiting
 

@@ -193,7 +193,7 @@ class Spawner:
         """Submit the job of a process and return it; or another one that has its name."""
         parent, name = self._site.mailbox().pid, str(job.meta["name"])
         job.builder.brings_foreign = True
-        job.builder.add_call(run_process, (parent, function, *args), kwargs, options.task, name)
+        _ = job.builder.add_call(run_process, (parent, function, *args), kwargs, options.task, name)
         signer = job.builder.signer
         asked = options.task if signer is None else signed_by(options.task, signer.key.id)
         question = {"pid": job.job, "options": asked.to_wire(), "name": options.name}
