@@ -10,7 +10,7 @@ from sims.mesh.settings import HostSpec
 from sims.network import NetworkConfig
 from sims.trials.case import Case, Event, JobPlan
 from sims.trials.faults import FAULTS, FAULTS_OF_OWNERS, FAULTS_OF_STRICT, Draw
-from sims.trials.jobs import SHAPES, task_count
+from sims.trials.jobs import groups_of, task_count
 from swarm.core.errors import ConfigError
 from swarm.core.rng import Rng
 
@@ -96,6 +96,7 @@ def _singling_out(case: Case, rng: Rng) -> Case:
     jobs: list[JobPlan] = []
     for plan in case.jobs:
         only = int(rng.unit() * task_count(plan))
+        only += only in groups_of(plan)
         is_chosen = rng.unit() < 0.4 and (plan.cancel_s or plan.suspend_s)
         jobs.append(replace(plan, only=only) if is_chosen else plan)
     return replace(case, jobs=tuple(jobs))
@@ -322,7 +323,7 @@ def _versions(seed: int, rng: Rng) -> Case:
     case = _mixed(seed, "versions", rng, 5 + rng.below(3), 60.0, {name: FAULTS[name] for name in kinds})
     jobs: list[JobPlan] = []
     for plan in case.jobs:
-        shape = rng.choose(["chain", "fork-join", "tree", "stencil"])
+        shape = rng.choose(["chain", "fork-join", "tree", "stencil", "layers", "shuffle"])
         size = rng.choose([1000, 1000, LARGE_BYTES])
         jobs.append(
             replace(plan, shape=shape, size_bytes=size, is_random=True, fails=False, cancel_s=0.0, task_s=0.5)
@@ -453,7 +454,7 @@ def _job(rng: Rng, count: int, faults_s: float) -> JobPlan:
     plan = JobPlan(
         at_s=round(rng.uniform(BEGIN_S - 2.0, 0.8 * faults_s), 3),
         host=rng.below(count),
-        shape=rng.choose(list(SHAPES)),
+        shape=rng.choose(["bag", "chain", "fork-join", "tree", "stencil"]),
         width=1 + rng.below(8),
         task_s=rng.choose([0.01, 0.1, 0.5, 2.0]),
         size_bytes=rng.choose([10, 10, 1000, LARGE_BYTES]),
@@ -462,6 +463,8 @@ def _job(rng: Rng, count: int, faults_s: float) -> JobPlan:
         fails=rng.unit() < 0.1,
         is_random=rng.unit() < 0.2,
     )
+    if plan.shape in ("tree", "stencil") and plan.width % 2 == 0:
+        plan = replace(plan, shape="layers" if plan.shape == "tree" else "shuffle")
     return replace(plan, prints=plan.size_bytes == LARGE_BYTES and plan.retries == 1)
 
 

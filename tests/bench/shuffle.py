@@ -54,7 +54,7 @@ def two_nodes():
         path = os.pathsep.join(filter(None, [str(host.folder), clean_environment().get("PYTHONPATH")]))
         nodes = [host.node(name, "--cores", "1") for name in "ab"]
         for node in nodes:
-            seeds = [] if node is nodes[0] else ["--seed", "{}:{}".format(*nodes[0].address)]
+            seeds = [] if node is nodes[0] else ["--peer", "{}:{}".format(*nodes[0].address)]
             node.begin(invitation, *seeds, environment={"PYTHONPATH": path})
             node.wait_ready()
         leader = wait_for(lambda: agreed_leader(nodes))
