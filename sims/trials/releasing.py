@@ -9,7 +9,7 @@ from sims.checkers.checkpoints import JOB_SIZE, has_replacement
 from sims.client import SimulatedClient
 from sims.mesh.host import Host
 from sims.trials.case import JobPlan
-from sims.trials.jobs import held_tasks, task_count
+from sims.trials.jobs import groups_of, held_tasks, task_count
 from sims.trials.trial import Trial
 
 LIMIT_S: Final = 120.0
@@ -41,7 +41,7 @@ def judge_released(trial: Trial, plan: JobPlan, client: SimulatedClient, core: l
 
 def _missing(plan: JobPlan, client: SimulatedClient) -> str:
     lacking = [task for task in held_tasks(plan) if task not in client.results]
-    count = task_count(plan) - (1 if plan.brought_bytes else 0)
+    count = task_count(plan) - len(groups_of(plan)) - (1 if plan.brought_bytes else 0)
     if client.counts != [count, count, 0, 0]:
         return f"{count} tasks are counted as {client.counts}"
     return f"the results of the held tasks {lacking} are not told" if lacking else ""

@@ -23,7 +23,7 @@ from swarm.net.object_files import open_in_store, seal_file
 from swarm.net.security.keys import ALPN_HTTP, Credentials
 from swarm.net.security.tls_ring import TlsRing, ring_of
 from swarm.net.streams.bulk import FilePiece
-from swarm.net.streams.http_stream import Headers, HttpStream, is_same_host, limit_on, note_bytes
+from swarm.net.streams.http_stream import SEND_SIZE, Headers, HttpStream, is_same_host, limit_on, note_bytes
 from swarm.net.streams.rates import Pace, Rates
 from swarm.net.streams.tls import TlsStream
 from swarm.net.streams.websocket import message_in_untrusted
@@ -406,19 +406,21 @@ class ObjectClient:
         headers: Headers,
         take: Callable[[bytes], Awaitable[None]],
     ) -> None:
-        """Hand `take` the body of an answer in pieces of about `WRITE_SIZE`; raises as :meth:`get_json`."""
+        """Hand `take` the body of an answer in pieces of about `SEND_SIZE`; raises as :meth:`get_json`."""
         async with self._request(node, addresses, b"GET", target, headers) as http:
             if (await self._response(http)).status_code != 200:
                 raise ConnectionLost(f"the node answers: {message_in_untrusted(await self._body(http))}")
             gathered, pace = bytearray(), Pace(limit_on(http.stream, self.rates.down))
             while isinstance(event := await self._event(http), h11.Data):
                 gathered += event.data
-                note_bytes(self._counts, "bytes_in", len(event.data), http.stream)
                 pace.note(len(event.data))
-                await pace.wait(0)
-                if len(gathered) >= WRITE_SIZE:
+                if pace.is_held(0):
+                    await pace.wait(0)
+                if len(gathered) >= SEND_SIZE:
+                    note_bytes(self._counts, "bytes_in", len(gathered), http.stream)
                     await take(bytes(gathered))
                     gathered.clear()
+            note_bytes(self._counts, "bytes_in", len(gathered), http.stream)
         await take(bytes(gathered))
 
     async def get_json(

@@ -12,11 +12,12 @@ import errno
 import functools
 import io
 import os
+import time
 from collections import deque
 from collections.abc import Awaitable, Callable, Generator, Iterable, Sequence
 from hashlib import blake2b
 from pathlib import Path
-from typing import TYPE_CHECKING, BinaryIO, Final, final
+from typing import TYPE_CHECKING, BinaryIO, Final, TypeVar, final
 
 import trio
 
@@ -33,9 +34,10 @@ from swarm.core.ids import (
     object_path,
     parse_object_path,
 )
-from swarm.net.object_files import digest_file, open_in_store, open_no_link
+from swarm.net.object_files import digest_file, open_in_store
 from swarm.net.transfer.batches import BATCH_COUNT_MAX, HEADER_OBJECTS
 from swarm.wire.slices import (
+    COUNT_SIZE,
     ENTRY_SIZE,
     SliceEntry,
     entry_untrusted,
@@ -48,7 +50,12 @@ if TYPE_CHECKING:
     from swarm.net.transfer.object_client import ObjectClient
 
 SLICES_PATH: Final = "/slices/"
-CHUNK_SIZE: Final = 512 * 1024
+CHUNK_SIZE: Final = 256 * 1024
+_PAGE_ENTRIES: Final = 64
+_PAGE_AGE_S: Final = 10.0
+"""Pages of indexes are cached for so long at most: a damaged one must not outlive its file."""
+_LIMITER: Final[trio.lowlevel.RunVar[trio.CapacityLimiter | None]] = trio.lowlevel.RunVar("slices")
+T = TypeVar("T")
 _MISSING: Final = bytes(ENTRY_SIZE)
 
 Wanted = tuple[ObjectName, bytes]
@@ -63,52 +70,86 @@ def request_untrusted(number: str, header: bytes) -> tuple[int, list[Wanted]]:
     return int(number), [(parse_object_path(name), bytes.fromhex(digest)) for name, digest in pairs]
 
 
+async def _in_thread(function: Callable[..., T], *arguments: object) -> T:
+    """Call a function in a worker thread, one at a time: threads with many small reads fight for the GIL."""
+    limiter = _LIMITER.get(None)
+    if limiter is None:
+        _LIMITER.set(limiter := trio.CapacityLimiter(1))
+    return await trio.to_thread.run_sync(function, *arguments, limiter=limiter)
+
+
 async def read_slices(
     store: Path, wanted: Sequence[Wanted], number: int, take: Callable[[bytes], Awaitable[None]]
 ) -> None:
-    """Hand `take` one slice of each object of a store, in the form of an answer; raises OSError."""
+    """Hand `take` one slice of each object of a store, in the form of an answer."""
     with contextlib.closing(_chunks(store, wanted, number)) as chunks:
-        while True:
-            chunk = await trio.to_thread.run_sync(next, chunks)
-            await take(chunk)
-            if len(chunk) < CHUNK_SIZE:
-                return
+        is_last = False
+        while not is_last:
+            chunk, is_last = await _in_thread(next, chunks)
+            if chunk:
+                await take(chunk)
 
 
-def _chunks(store: Path, wanted: Sequence[Wanted], number: int) -> Generator[bytes]:
-    """Yield an answer in chunks, of which only the last is smaller than `CHUNK_SIZE`."""
-    chunk = bytearray()
+def _chunks(store: Path, wanted: Sequence[Wanted], number: int) -> Generator[tuple[bytes, bool]]:
+    """Yield an answer in chunks, each with whether it is the last."""
+    pieces: list[bytes] = []
+    gathered, era = 0, time.monotonic() // _PAGE_AGE_S
     for name, digest in wanted:
-        with contextlib.ExitStack() as stack:
-            try:
-                path = f"{store}/{object_path(name)}"
-                stack.callback(os.close, file := open_no_link(path, os.O_RDONLY))
-                entry = _find_entry(path, file, digest, number)
-            except (OSError, DecodeError):
-                chunk += _MISSING
-                continue
-            chunk += entry.to_wire()
-            for start in range(0, entry.size, CHUNK_SIZE):
-                size = min(CHUNK_SIZE, entry.size - start)
-                chunk += os.pread(file, size, entry.offset + start).ljust(size, b"\0")
-                if len(chunk) >= CHUNK_SIZE:
-                    yield bytes(chunk)
-                    chunk.clear()
-    yield bytes(chunk)
-    yield b""
+        path = f"{store}/{object_path(name)}"
+        try:
+            entries = _index_page(path, digest, number // _PAGE_ENTRIES, era)
+            end = max(len(entries) - number % _PAGE_ENTRIES * ENTRY_SIZE, 0)
+            entry = entry_untrusted(entries[end - ENTRY_SIZE : end])
+            pieces += [entries[end - ENTRY_SIZE : end], _read(path, entry, 0)]
+        except (OSError, DecodeError):
+            pieces.append(_MISSING)
+            continue
+        for start in range(0, entry.size, CHUNK_SIZE):
+            if start:
+                try:
+                    pieces.append(_read(path, entry, start))
+                except OSError:  # the reader misses this slice alone, by its digest
+                    pieces.append(bytes(min(CHUNK_SIZE, entry.size - start)))
+            gathered += len(pieces[-1])
+            if gathered >= CHUNK_SIZE:
+                yield b"".join(pieces), False
+                pieces, gathered = [], 0
+    yield b"".join(pieces), True
 
 
-def _find_entry(path: str, file: int, digest: bytes, number: int) -> SliceEntry:
-    """Return the entry of a slice, unless the file is damaged or the output of another attempt."""
-    about = os.fstat(file)
+def _read(path: str, entry: SliceEntry, start: int) -> bytes:
+    """Return a chunk of a slice, padded if its file is cut; raises OSError."""
+    size, file = (
+        min(CHUNK_SIZE, entry.size - start),
+        os.open(path, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK),
+    )
     try:
-        found = os.getxattr(file, DIGEST_ATTRIBUTE)
-    except (OSError, AttributeError):  # it is a copy, or the file system has no attributes
-        found = _digest_of_file(path, (about.st_ino, about.st_size, about.st_mtime_ns))
-    entry = entry_untrusted(os.pread(file, ENTRY_SIZE, about.st_size - index_size(number + 1)))
-    if found != digest or entry.offset + entry.size > about.st_size:
+        return os.pread(file, size, entry.offset + start).ljust(size, b"\0")
+    finally:
+        os.close(file)
+
+
+@functools.lru_cache(2048)
+def _index_page(path: str, digest: bytes, page: int, _era: float) -> bytes:
+    """Return some entries of an object's index, the last first.
+
+    Raises:
+        OSError, DecodeError: the file is gone or damaged, or is the output of another attempt.
+    """
+    with open_in_store(Path(path)) as file:
+        about = os.fstat(file.fileno())
+        try:
+            found = os.getxattr(file.fileno(), DIGEST_ATTRIBUTE)
+        except (OSError, AttributeError):  # it is a copy, or the file system has no attributes
+            found = _digest_of_file(path, (about.st_ino, about.st_size, about.st_mtime_ns))
+        file.seek(-COUNT_SIZE, os.SEEK_END)
+        last = min(int.from_bytes(file.read(), "little"), (page + 1) * _PAGE_ENTRIES)
+        file.seek(-index_size(last), os.SEEK_END)
+        entries = file.read(ENTRY_SIZE * max(last - page * _PAGE_ENTRIES, 0))
+    decoded = [entry_untrusted(entries[at : at + ENTRY_SIZE]) for at in range(0, len(entries), ENTRY_SIZE)]
+    if found != digest or any([one.offset + one.size > about.st_size for one in decoded]):
         raise DecodeError(f"{path} is not the object that was asked for")
-    return entry
+    return entries
 
 
 @functools.lru_cache(4096)
@@ -118,7 +159,7 @@ def _digest_of_file(path: str, _version: tuple[int, int, int]) -> bytes:
 
 @final
 class SliceReceiver:
-    """Appends the slices in answers to a file.
+    """Appends answers to a file as they are, and finds the slices in them.
 
     Attributes:
         entries: of the slices that came with the right digest, by object.
@@ -143,6 +184,7 @@ class SliceReceiver:
     def feed(self, chunk: bytes) -> None:
         """Take the next bytes of the answer; RemoteProtocolError when there are too many."""
         rest = memoryview(chunk)
+        self._end += self._file.write(chunk)
         while rest:
             if not self._names:
                 raise RemoteProtocolError("the holder gave more slices than were asked for")
@@ -150,14 +192,13 @@ class SliceReceiver:
                 self._head, rest = self._head + rest[:lacking], rest[lacking:]
                 if len(self._head) < ENTRY_SIZE:
                     return
-                self._entry, self._start = entry_untrusted(self._head), self._end
+                self._entry, self._start = entry_untrusted(self._head), self._end - len(rest)
                 self._hash = blake2b(digest_size=DIGEST_SIZE, salt=bytes([self._entry.encoding]))
             entry = self._entry
-            piece = rest[: min(self._start + entry.size - self._end, len(rest))]
+            piece = rest[: min(self._start + entry.size - self._end + len(rest), len(rest))]
             rest = rest[len(piece) :]
             self._hash.update(piece)
-            self._end += self._file.write(piece)
-            if self._end == self._start + entry.size:
+            if self._end - len(rest) == self._start + entry.size:
                 name, self._head = self._names.popleft(), b""
                 if self._hash.digest() == entry.digest:
                     self.entries[name] = SliceEntry(self._start, entry.size, entry.encoding, entry.digest)
@@ -171,7 +212,7 @@ class SliceReceiver:
         take: Callable[[bytes], Awaitable[None]] | None = None,
     ) -> None:
         """Ask a holder for one slice of each object; `take` has to call :meth:`feed`. Failures leave gaps."""
-        take = take or functools.partial(trio.to_thread.run_sync, self.feed)
+        take = take or functools.partial(_in_thread, self.feed)
         with contextlib.suppress(TransportError, RemoteProtocolError):
             for start in range(0, len(wanted), BATCH_COUNT_MAX):
                 batch = wanted[start : start + BATCH_COUNT_MAX]
@@ -188,14 +229,11 @@ async def fetch_slice(
     """Return a slice behind a byte with its encoding; ConnectionLost when no source gives it."""
     whole = (name[0], name[1], 0)
     for source in sources:
-        file = io.BytesIO(b"\0")
-        file.seek(1)
+        file = io.BytesIO()
         receiver = SliceReceiver(file)
         await receiver.fetch(client, source, [(whole, digest)], name[2] - GATHERED)
-        if receiver.entries:
-            file.seek(0)
-            file.write(bytes([receiver.entries[whole].encoding]))
-            return file.getvalue()
+        if entry := receiver.entries.get(whole):
+            return bytes([entry.encoding]) + file.getbuffer()[entry.offset :]
     raise ConnectionLost(f"no holder gave slice {name[2] - GATHERED} of {object_path(whole)}")
 
 
@@ -213,7 +251,7 @@ async def gather_slices(
     async def take(chunk: bytes) -> None:
         if not await make_room(len(chunk)):
             raise OSError(errno.ENOSPC, "it has no room")
-        await trio.to_thread.run_sync(receiver.feed, chunk)
+        await _in_thread(receiver.feed, chunk)
 
     try:
         with open_in_store(draft, "wb") as file:
