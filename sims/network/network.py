@@ -63,6 +63,7 @@ class Network:
         self._factor = 1.0
         self.changes = 0
         self._side: dict[int, int] = {}
+        self._passes_multicast = False
         self._blocked: dict[int, bool] = {}
         self._clogged: dict[int, float] = {}
         self._deaf: dict[int, bool] = {}
@@ -96,8 +97,12 @@ class Network:
 
     # Faults
 
-    def partition(self, sides: list[list[int]]) -> None:
-        """Cut the network: hosts of different sides do not reach each other; unnamed ones are side -1."""
+    def partition(self, sides: list[list[int]], passes_multicast: bool = False) -> None:
+        """Cut the network: hosts of different sides do not reach each other; unnamed ones are side -1.
+
+        With `passes_multicast` they still hear each other's hellos, as behind some firewalls.
+        """
+        self._passes_multicast = passes_multicast
         self.changes += 1
         self._side = {}
         for number, side in enumerate(sides):
@@ -256,7 +261,8 @@ class Network:
         if self._has_translators and self.topology.is_nat[source]:
             self._mapped[source * self._count + target] = now
         begin = left_s if left_s >= 0 else self.leave(source, size, now)
-        if begin < 0 or not self.reaches(source, target, now) or self._drops(source, target, now):
+        passes = self.reaches(source, target, now) or (left_s >= 0 and self._leaks(source, target))
+        if begin < 0 or not passes or self._drops(source, target, now):
             self.packets_lost += 1
             return LOST
         when = begin + self.delay_s(source, target)
@@ -269,6 +275,10 @@ class Network:
         if config.corrupt > 0 and rng.unit() < config.corrupt:
             self.is_corrupt = True
         return when
+
+    def _leaks(self, source: int, target: int) -> bool:
+        """Return whether a partition lies between two hosts that multicast crosses."""
+        return self._passes_multicast and self._side.get(source, -1) != self._side.get(target, -1)
 
     def leave(self, source: int, size: int, now: float) -> float:
         """Return when a datagram has left its host, `LOST` when the interface's queue is full."""

@@ -136,7 +136,7 @@ def _kill_leader(stage: Stage, event: Event) -> None:
 
 def _cut(stage: Stage, event: Event) -> None:
     stage.truth.is_cut = True
-    stage.cluster.network.partition([list(group) for group in event.groups])
+    stage.cluster.network.partition([list(group) for group in event.groups], event.value > 0)
 
 
 def _heal(stage: Stage, _event: Event) -> None:

@@ -78,8 +78,9 @@ def _blackout(drawn: Draw, at_s: float) -> None:
 
 
 def _partition(drawn: Draw, at_s: float) -> None:
+    """A cut; multicast still crosses one in four."""
     one, two = drawn.sides()
-    drawn.add(at_s, "cut", groups=[one, two])
+    drawn.add(at_s, "cut", value=float(round(at_s * 1000) % 4 == 0), groups=[one, two])
     drawn.add(at_s + drawn.rng.uniform(0.3, 20.0), "heal")
 
 

@@ -55,7 +55,7 @@ from swarm.gossip.context import (
     Context,
     subject_sequence,
 )
-from swarm.gossip.discovery import Discovery
+from swarm.gossip.discovery import Discovery, is_multicast
 from swarm.gossip.fact_changes import FactChanges
 from swarm.gossip.goodbye import Goodbye
 from swarm.gossip.paths import Paths
@@ -66,7 +66,7 @@ from swarm.gossip.table.interning import Interner
 from swarm.gossip.table.members import Member, MemberEntry
 from swarm.gossip.table.membership import Membership
 from swarm.gossip.table.remembered import places_in_turn
-from swarm.gossip.table.rumours import ALIVE, is_address
+from swarm.gossip.table.rumours import ALIVE, DEAD, SUSPECT, is_address
 from swarm.wire import messages
 from swarm.wire.codec import Body
 
@@ -220,7 +220,7 @@ class Gossip:
             self._context.count("packets_ignored")
             return
         self._context.count("packets_received")
-        self._detector.on_packet(sender, source, now)
+        self._detector.on_packet(sender, source, not is_multicast(kind, body), now)
         try:
             self._receive(sender, kind, Body(body), source, now)
         except DecodeError:
@@ -407,7 +407,8 @@ class Gossip:
             return
         before = self._membership.table.get(sender)
         was_listed = before is not None and before.is_listed()
-        self._membership.apply(rumour, now)
+        if is_direct or before is None or before.state not in (SUSPECT, DEAD):
+            self._membership.apply(rumour, now)
         entry = self._membership.table.get(sender)
         if entry is None:
             return
@@ -415,7 +416,9 @@ class Gossip:
         self._discovery.on_hello(sender, source, was_listed, is_wanted, is_direct, now)
         accusation = self._membership.accusation_of(sender)
         if accusation is not None:
-            self._context.send(source, messages.RUMOURS, [[accusation]])
+            # A node that has restarted is answered by a few above, and need not hear from everybody.
+            if was_listed or rumour.incarnation <= entry.incarnation:
+                self._context.send(source, messages.RUMOURS, [[accusation]])
         elif was_listed:
             self._anti_entropy.observe_digest(sender, digest, now)
         elif is_direct and not is_wanted and digest != self._membership.table.digest():

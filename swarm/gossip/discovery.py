@@ -9,6 +9,9 @@ Seeds, remembered addresses and the dead are greeted again from a second on, bac
 at once when one of them comes back: no two halves of a mesh stay apart for ever. Who left looks for
 us where it knew us, so it is greeted only once we may be elsewhere: after a move or a sleep.
 
+Multicast may cross a cut that nothing else does. So a hello to everybody introduces new members, but is no
+evidence for one that is in doubt, nor of a leader: only the unicast packets that follow from it are.
+
 Source: RFC 6206 (Trickle).
 """
 
@@ -31,6 +34,11 @@ _ANSWERS_ENOUGH: Final = 3
 _COPIES_WITHIN_S: Final = 0.05
 _COPIES_KNOWN_MAX: Final = 256
 """Hellos remembered to know their copies by: no bound on right or wrong, an answer too many does no harm."""
+
+
+def is_multicast(kind: int, body: list[object]) -> bool:
+    """Return whether a packet is a hello to everybody."""
+    return kind == HELLO_PACKET and len(body) > 5 and body[5] is False
 
 
 class HelloSchedule:

@@ -149,16 +149,17 @@ class FailureDetector:
         if confirming is not None:
             confirming.is_proven = is_proof
 
-    def on_packet(self, sender: NodeId, source: Address, now: float) -> None:
-        """Take what a packet says, whatever is in it: its sender lives, and `source` is its address.
+    def on_packet(self, sender: NodeId, source: Address, is_unicast: bool, now: float) -> None:
+        """Take what a packet says, whatever is in it: `source` is its sender's, who is in reach if unicast.
 
         A process that has the address of a member under probe took the place of that member's.
         """
-        self._membership.suspicions.hear(sender)
+        if is_unicast:
+            self._membership.suspicions.hear(sender)
         if not self._by_target or len(sender) != NODE_ID_SIZE or sender == self._context.node_id:
             return
         own = self._by_target.get(sender, 0)
-        if own:
+        if own and is_unicast:
             self.probes[own].is_heard = True
         for target in list(self._by_target):
             if target != sender and not self.probes[self._by_target[target]].is_confirming:

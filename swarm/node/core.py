@@ -46,6 +46,7 @@ from swarm.exec.worker.core import ExecCore
 from swarm.exec.worker.frames import take_executor_frame
 from swarm.exec.worker.pause import DRAINING
 from swarm.gossip.core import Gossip
+from swarm.gossip.discovery import is_multicast
 from swarm.node.capacity import COPIES_NOTHING, HELD, REASON, SHARE, STRAIN
 from swarm.node.config import NodeConfig
 from swarm.node.election import Foreigners, make_election, quorum_status, why_no_leader
@@ -228,7 +229,7 @@ class Node:
             return
         kind = frame.kind
         is_foreign = frame.stamp.sender in self.foreigners.ids
-        if kind != CLIENT_HELLO and not is_foreign:
+        if kind != CLIENT_HELLO and not is_foreign and not is_multicast(kind, frame.body):
             self.election.on_stamp(frame.stamp, now)
         if HELLO <= kind <= CLIENT_HELLO:
             self.gossip.receive_packet(frame.stamp.sender, kind, frame.body, source, now)

@@ -113,6 +113,28 @@ def test_halves_that_are_cut_apart_go_on_and_become_one_again() -> None:
     assert len(cluster.leaders()) == 1
 
 
+@pytest.mark.parametrize("seed", ["a", "b", "c"])
+@pytest.mark.parametrize("sides", [[[0, 1], [2, 3, 4]], [[0], [1, 2, 3, 4]], [[0, 1, 2], [3], [4]]], ids=str)
+def test_sides_that_hear_each_other_only_by_multicast_elect_their_own(seed, sides) -> None:
+    cluster = _mesh(5, seed)
+    _agree(cluster, 10.0)
+    cluster.network.partition(sides, passes_multicast=True)
+    cluster.cut_links()
+    cluster.run_until(cluster.engine.now + 25.0)
+    nodes = cluster.running()
+    ballots = [node.election.ballot() for node in nodes]
+    for second in range(40):
+        cluster.describe(second % 5, {"cores": 1 + second})  # a new incarnation revives nobody
+        cluster.run_until(cluster.engine.now + 1.0)
+        for side in sides:
+            members = sorted(cluster.hosts[index].node_id for index in side)
+            assert all(nodes[index].gossip.alive_ids() == members for index in side)
+            assert all(nodes[index].election.leader() in members for index in side)
+    assert [node.election.ballot() for node in nodes] == ballots
+    cluster.network.heal()
+    _agree(cluster, 10.0)
+
+
 def test_meshes_that_started_apart_become_one() -> None:
     cluster = simple_cluster(4, "apart", NetworkConfig())
     cluster.network.partition([[0, 1], [2, 3]])
