@@ -58,6 +58,7 @@ class Home:
         log: JSON lines, and whatever the daemon's children say on stderr.
         recording: inputs of the node, when asked for.
         login: the invitation that `swarm login` keeps, in a home without a node.
+        known_nodes: JSON, the addresses of the members that clients without a node have seen.
         guests: a small home without the secret: for functions, and for scripts on a node that isolates tasks.
         handled: for which tasks the commands of `swarm results --exec` have run.
         signing: JSON {key}, the file that `swarm key sign-with` has chosen.
@@ -82,6 +83,7 @@ class Home:
         self.renewed: Final = root / "renewed.json"
         self.log: Final = root / "daemon.log"
         self.login: Final = root / "login"
+        self.known_nodes: Final = root / "known_nodes.json"
         self.guests: Final = root / "guests"
         self.recording: Final = root / "recording"
         self.handled: Final = root / "handled"

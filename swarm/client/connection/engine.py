@@ -3,6 +3,9 @@
 One trio task dials and serves one connection after the other. Inside a connection a reader feeds the
 session and a writer sends what the session and the jobs have; both end with the connection. Whoever adds
 work calls :meth:`Engine.wake`, from any thread: everything added by then leaves as one part for each job.
+
+A node that goes silent is left only once another connection is open, so waiting for a busy node costs
+nothing. The patience with a node doubles each time it is left, which ends any circle of busy nodes.
 """
 
 from __future__ import annotations
@@ -13,7 +16,7 @@ import math
 import random
 import threading
 from collections.abc import Iterator, Sequence
-from typing import Any, Final, cast, final
+from typing import Any, Final, NamedTuple, cast, final
 
 import trio
 
@@ -35,22 +38,39 @@ from swarm.core.errors import (
     SwarmError,
     TransportError,
 )
-from swarm.core.ids import Address, JobId
+from swarm.core.ids import Address, JobId, NodeId
+from swarm.net.streams.activity import Activity
 
 WELCOME_TIMEOUT_S: Final = 5.0
 GIVE_UP_S: Final = 120.0
 """How long an attached client looks for any node of its mesh before its futures fail."""
 STAGGER_S: Final = 0.2
+STAGGER_COUNT: Final = 10
+"""So many candidates are dialled `STAGGER_S` apart, and the others ten times as fast."""
 RETRY_MAX_S: Final = 2.0
 RELEASE_PAUSE_S: Final = 0.025
 """Between releases: else each awaited task costs a message for the one before it."""
 TICK_S: Final = 1.0
+WATCH_S: Final = 0.5
+PING_AFTER_S: Final = 1.0
+PATIENCE_S: Final = 3.5
+"""A node that something is awaited of, and that shows no sign of life for so long, is replaced."""
+FORGIVE_S: Final = 300.0
+"""After so long it no longer counts that a node was left."""
 ASK_AFTER_S: Final = 10.0
 """A node that something is awaited of, and that has said nothing for so long, is asked for its status."""
 MUTE_S: Final = 10.0
-"""A node that does not even answer that is left: its process stands still, or its disk, and the link does not
-tell. Longer than any single write on a worn SD card."""
+"""A node that does not even answer that is left: its disk stands still, or there is no other to go to.
+Longer than any single write on a worn SD card."""
 NO_REPLICA: Final = "waiting: all nodes that hold a replica of this job are away; start one of them again"
+
+
+class _Opened(NamedTuple):
+    """A connection and its first frames, which begin with a welcome."""
+
+    link: Link
+    address: Address
+    frames: list[bytes]
 
 
 @final
@@ -101,6 +121,8 @@ class Engine:
         self._asked_at: float | None = None
         self._is_uploading = self._is_writer_idle = False
         self._error: SwarmError | None = None
+        self._successor: _Opened | None = None
+        self._left: list[tuple[NodeId, float]] = []
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
         """Connect, say so, and stay connected until cancelled or no node is found any more.
@@ -113,19 +135,22 @@ class Engine:
         try:
             while True:
                 try:
-                    link = await self._connect(0.0 if is_first else self._give_up_s)
+                    opened = self._successor or await self._connect(0.0 if is_first else self._give_up_s)
                 except ConnectFailed as error:
                     if is_first:
                         raise
                     self._error = ConnectionLost(f"the connection to the mesh was lost: {error}")
                     return
+                self._successor, self._address = None, opened.address
+                for frame in opened.frames:
+                    self.session.receive_frame_untrusted(frame)
                 self._forget_why()
                 self.session.on_connected()
                 self._notify()
                 if is_first:
                     is_first = False
                     task_status.started()
-                await self._serve(link)
+                await self._serve(opened.link)
                 self.session.on_disconnected()
         except SwarmError:
             raise
@@ -141,6 +166,8 @@ class Engine:
             self.session.fail(self._error)
             self._notify()
             with trio.CancelScope(shield=True):
+                if self._successor is not None:
+                    await self._successor.link.aclose()
                 await self._transport.aclose()
 
     def wake(self) -> None:
@@ -271,8 +298,8 @@ class Engine:
 
     # Connection
 
-    async def _connect(self, give_up_s: float) -> Link:
-        """Return a connection whose welcome has been taken.
+    async def _connect(self, give_up_s: float) -> _Opened:
+        """Return a connection to some node.
 
         Raises:
             ConnectFailed: nobody answered; the message says who was asked and why it failed.
@@ -282,12 +309,12 @@ class Engine:
         dead = self._address
         while True:
             failures: list[str] = []
-            link = await self._race(self._candidates(dead), failures)
-            if link is None:
+            opened = await self._race(self._candidates(dead), failures)
+            if opened is None:
                 await self._say_why(failures)
-                link = await self._race(await self._discover(failures), failures)
-            if link is not None:
-                return link
+                opened = await self._race(await self._discover(failures), failures)
+            if opened is not None:
+                return opened
             if trio.current_time() >= give_up_at:
                 raise ConnectFailed(
                     f"no node of mesh {self._mesh!r} can be reached ({'; '.join(dict.fromkeys(failures))}):"
@@ -338,14 +365,14 @@ class Engine:
         candidates.pop(dead, None)
         return [*candidates, dead] if dead[0] else list(candidates)
 
-    async def _race(self, candidates: Sequence[Address], failures: list[str]) -> Link | None:
+    async def _race(self, candidates: Sequence[Address], failures: list[str]) -> _Opened | None:
         """Return the first connection that works, dialling one more candidate every `STAGGER_S`."""
-        winner: list[tuple[Link, list[bytes]]] = []
+        winner: list[_Opened] = []
         ended = [trio.Event() for _ in candidates]
 
         async def attempt(number: int, address: Address) -> None:
             if number:
-                with trio.move_on_after(STAGGER_S * number):
+                with trio.move_on_after(STAGGER_S * min(number, STAGGER_COUNT + number / 10)):
                     await ended[number - 1].wait()
             try:
                 opened = await self._open(address)
@@ -354,31 +381,30 @@ class Engine:
                 ended[number].set()
                 return
             if winner:
-                await opened[0].aclose()
+                await opened.link.aclose()
             else:
                 winner.append(opened)
-                self._address = address
                 scope.cancel()
 
-        async with trio.open_nursery() as nursery:
-            scope = nursery.cancel_scope
-            for number, address in enumerate(candidates):
-                nursery.start_soon(attempt, number, address)
-        if not winner:
-            return None
-        link, frames = winner[0]
-        for frame in frames:
-            self.session.receive_frame_untrusted(frame)
-        return link
+        try:
+            async with trio.open_nursery() as nursery:
+                scope = nursery.cancel_scope
+                for number, address in enumerate(candidates):
+                    nursery.start_soon(attempt, number, address)
+        except BaseException:
+            if winner:
+                with trio.CancelScope(shield=True):
+                    await winner[0].link.aclose()
+            raise
+        return winner[0] if winner else None
 
-    async def _open(self, address: Address) -> tuple[Link, list[bytes]]:
-        """Return a connection and its first frames, which begin with a welcome."""
+    async def _open(self, address: Address) -> _Opened:
         link, _ = await self._transport.dial(address)
         try:
             with trio.move_on_after(WELCOME_TIMEOUT_S):
                 frames = await link.receive_messages()
                 if is_welcome(frames[0]):
-                    return link, frames
+                    return _Opened(link, address, frames)
             raise ConnectFailed(
                 f"{address[0]} port {address[1]}: connected, but the node does not say welcome"
             )
@@ -394,7 +420,10 @@ class Engine:
                 nursery.start_soon(self._read, link, nursery.cancel_scope)
                 nursery.start_soon(self._write, link, nursery.cancel_scope)
                 nursery.start_soon(self._tick, nursery.cancel_scope)
+                nursery.start_soon(self._watch, link, nursery.cancel_scope)
                 nursery.start_soon(self._make_checkpoints)
+                with trio.CancelScope(shield=True):  # also for a command that ends at once
+                    await self._transport.remember([self._address, *[p.address for p in self.session.peers]])
         finally:
             with trio.CancelScope(shield=True):
                 await link.aclose()
@@ -480,6 +509,34 @@ class Engine:
                 cancels.retry()
             self._tell_standstills()
             self._work.set()
+
+    async def _watch(self, link: Link, scope: trio.CancelScope) -> None:
+        """Go over to another node when this one is silent. Silence is counted in this task's own turns."""
+        self._left = [left for left in self._left if trio.current_time() - left[1] < FORGIVE_S]
+        node = self.session.node
+        patience_s = PATIENCE_S * 2 ** [left[0] for left in self._left].count(node)
+        silent_s = 0.0
+        while True:
+            await trio.sleep(WATCH_S)
+            activity = link.take_activity()
+            if activity is Activity.TRANSFERRING:
+                self._heard_at, self._asked_at = trio.current_time(), None
+            silent_s = (
+                silent_s + WATCH_S if activity is Activity.SILENT and self.session.is_waiting() else 0.0
+            )
+            if silent_s >= PING_AFTER_S:
+                link.ping()
+            if silent_s < patience_s:
+                continue
+            opened = await self._race(self._candidates(self._address), [])
+            if opened is not None and link.take_activity() is Activity.SILENT:
+                self._successor = opened
+                self._left.append((node, trio.current_time()))
+                scope.cancel()
+                return
+            if opened is not None:
+                await opened.link.aclose()
+            silent_s = 0.0
 
     def _is_mute(self) -> bool:
         """Return whether the attached node answers nothing any more; ask it when that is to be found out."""

@@ -10,6 +10,7 @@ import os
 from pathlib import Path
 from typing import Final, final
 
+from swarm.client.connection.known_nodes import KnownNodes
 from swarm.core.errors import ConfigError, ConnectFailed, SwarmError
 from swarm.core.ids import Address
 from swarm.exec.runtime.preload import want_client
@@ -35,6 +36,7 @@ class Reach:
         mesh: the mesh's name.
         origin: where all this comes from, for messages.
         file: the file with the invitation, which changes when the mesh gets a new key; None for none.
+        known_nodes: where the members that it sees are remembered; None where a node does that.
     """
 
     def __init__(
@@ -44,12 +46,16 @@ class Reach:
         origin: str,
         file: Path | None = None,
         key: NodeKey | None = None,
+        home: Home | None = None,
     ) -> None:
         self._key: Final = key or NodeKey.generate()
         self.keys: Final = MeshKeys(invitation.secret) if invitation.secret else None
         given = invitation.credentials
         self.credentials: Final[Credentials] = given if given is not None else self._own_credentials()
-        self.addresses: Final = list(dict.fromkeys([*addresses, *invitation.addresses]))
+        self._home: Final = home
+        self.known_nodes: Final = None if home is None else KnownNodes(home, self.credentials.fingerprint)
+        known = [] if self.known_nodes is None else self.known_nodes.read()
+        self.addresses: Final = list(dict.fromkeys([*addresses, *invitation.addresses, *known]))
         self.mesh: Final = invitation.mesh
         self.origin: Final = origin
         self.file: Final = file
@@ -63,7 +69,7 @@ class Reach:
         invitation = Invitation.from_text(text)
         if invitation.secret and invitation.secret == Invitation.from_text(self._text).secret:
             return self
-        return Reach(invitation, self.addresses, self.origin, self.file, self._key)
+        return Reach(invitation, self.addresses, self.origin, self.file, self._key, self._home)
 
     def node_addresses(self) -> list[Address]:
         """Return where the node of this home listens now, which may have moved since; none for no node."""
@@ -105,10 +111,11 @@ def find_reach(address: str = "", mesh: str = "", home: Path | None = None) -> R
     """
     want_client()
     first = [parse_address(address)] if address else []
+    place = Home(home or guest_home() or default_home())
+    memory = None if guest_home() else place
     text = mesh or os.environ.get(MESH_VARIABLE, "")
     if text:
-        return Reach(Invitation.from_text(text), first, "the invitation given")
-    place = Home(home or guest_home() or default_home())
+        return Reach(Invitation.from_text(text), first, "the invitation given", home=memory)
     text = _read(place.mesh)
     if text:
         return Reach(
@@ -116,7 +123,9 @@ def find_reach(address: str = "", mesh: str = "", home: Path | None = None) -> R
         )
     text = _read(place.login)
     if text:
-        return Reach(Invitation.from_text(text), first, f"the login in {place.root}", place.login)
+        return Reach(
+            Invitation.from_text(text), first, f"the login in {place.root}", place.login, home=memory
+        )
     raise ConnectFailed(
         f"no mesh is known here ({place.root} has neither a node nor a login): run `swarm join` or "
         f"`swarm login INVITATION`, or give --mesh or {MESH_VARIABLE}"

@@ -20,6 +20,7 @@ from swarm.net.security.keys import ALPN_SWARM, MeshKeys
 from swarm.net.security.seal import BadSeal, Sealer
 from swarm.net.security.tls_ring import TlsRing
 from swarm.net.sockets import open_sockets
+from swarm.net.streams.activity import Activity
 from swarm.net.transfer.batches import Outgoing
 from swarm.net.transfer.object_client import ObjectClient
 from swarm.net.transfer.slices import fetch_slice
@@ -45,6 +46,13 @@ class Link(Protocol):
 
     async def receive_messages(self) -> list[bytes]:
         """Return the next frames, at least one; ConnectionLost when there are no more."""
+        ...
+
+    def ping(self) -> None:
+        """Ask the node for a sign of life, which :meth:`take_activity` shows."""
+
+    def take_activity(self) -> Activity:
+        """Return what the node has done since the last call."""
         ...
 
     async def aclose(self) -> None:
@@ -86,6 +94,9 @@ class Transport(Protocol):
     def node_addresses(self) -> list[Address]:
         """Return where the node of this client's own home listens now, none when there is none."""
         ...
+
+    async def remember(self, addresses: Sequence[Address]) -> None:
+        """Keep the addresses of members for later clients."""
 
     async def why_own_node_is_away(self) -> str:
         """Return why the node of this client's own home is out of its mesh; "" when it says nothing."""
@@ -162,6 +173,11 @@ class NetTransport:
     def node_addresses(self) -> list[Address]:
         """See :class:`Transport`."""
         return self._reach.node_addresses()
+
+    async def remember(self, addresses: Sequence[Address]) -> None:
+        """See :class:`Transport`."""
+        if self._reach.known_nodes is not None:
+            await trio.to_thread.run_sync(self._reach.known_nodes.add, addresses)
 
     async def why_own_node_is_away(self) -> str:
         """See :class:`Transport`."""

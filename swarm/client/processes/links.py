@@ -1,9 +1,10 @@
-"""Dialling the link of an endpoint to a node; see `swarm.net.streams.frames`."""
+"""Dialling and watching the link of an endpoint to a node; see `swarm.net.streams.frames`."""
 
 from __future__ import annotations
 
 import socket
 from collections.abc import Sequence
+from typing import final
 
 import trio
 
@@ -12,8 +13,31 @@ from swarm.core.ids import Address, NodeId
 from swarm.net.dial import DIAL_TIMEOUT_S, keep_alive
 from swarm.net.security.certificates import ROLE_NODE
 from swarm.net.security.keys import ALPN_CHANNEL, KeyContext, peer_identity
+from swarm.net.streams.activity import Activity, ActivityMeter
 from swarm.net.streams.frames import FramedStream
 from swarm.net.streams.tls import TlsStream
+
+
+@final
+class Silence:
+    """How long the node of a link has not answered.
+
+    Attributes:
+        looks: in a row that found something sent, and no sign of life since.
+    """
+
+    def __init__(self, stream: TlsStream) -> None:
+        self._stream, self._meter = stream, ActivityMeter(stream)
+        self._answered_bytes = self.looks = 0
+
+    def look(self) -> bool:
+        """Look once more; return whether the link is in use."""
+        if self._meter.take() is not Activity.SILENT:
+            self._answered_bytes, self.looks = self._stream.sent_bytes, 0
+            return True
+        if self._stream.sent_bytes > self._answered_bytes or self._stream.unsent_bytes:
+            self.looks += 1
+        return self.looks > 0
 
 
 def dial_any(addresses: Sequence[Address], context: KeyContext) -> tuple[NodeId, FramedStream]:

@@ -4,7 +4,8 @@ Whoever sends writes to the socket in its own thread; one thread reads all links
 lock guards everything, and the handlers of events run under it, so they must not block.
 
 A process has one link, to its own node. A program also dials the node of each process that it talks to, so
-that its messages pass one node and not two, and moves to another node when its first one dies.
+that its messages pass one node and not two, and moves to another node when its first one dies or goes
+silent.
 """
 
 from __future__ import annotations
@@ -24,15 +25,15 @@ from typing import Any, Final, cast, final
 
 from swarm.channels.endpoint import FORGOTTEN_BITS, START_SHIFT, Endpoint, Event, Peer
 from swarm.channels.streams import Bytes
-from swarm.client.connection.engine import GIVE_UP_S, RETRY_MAX_S
+from swarm.client.connection.engine import GIVE_UP_S, PATIENCE_S, RETRY_MAX_S, WATCH_S
 from swarm.client.connection.locate import Reach
-from swarm.client.processes.links import dial_any
+from swarm.client.processes.links import Silence, dial_any
 from swarm.core.errors import ConnectFailed, ConnectionLost, DecodeError, SwarmError
 from swarm.core.ids import NO_BALLOT, NO_NODE, Address, NodeId
 from swarm.exec.runtime.progress_reporting import flush_output
 from swarm.net.security.keys import ALPN_CHANNEL
 from swarm.net.streams.frames import FramedStream
-from swarm.wire.channel_frames import ATTACH, DATA, REPLIES, Header, is_channel_frame, pack_header
+from swarm.wire.channel_frames import ATTACH, DATA, PROBE, REPLIES, Header, is_channel_frame, pack_header
 from swarm.wire.codec import Body, Stamp, pack_frame, unpack_frame_untrusted
 from swarm.wire.messages import CLIENT_CALL, CLIENT_REPLY, CLIENT_WELCOME
 from swarm.wire.processes import ANNOUNCE, ANNOUNCE_S, FIND
@@ -87,6 +88,8 @@ class Post:
         self._reach, self._addresses, self._is_attached = reach, addresses, is_program
         self._context = reach.credentials.client_context(ALPN_CHANNEL)
         self._links: dict[NodeId, FramedStream] = {}
+        self._silences: dict[NodeId, Silence] = {}
+        self._watch_at = 0.0
         self._places: dict[NodeId, Address] = {}
         self._dial_at: dict[NodeId, float] = {}
         self._announced: tuple[Peer, int] | None = None
@@ -219,10 +222,13 @@ class Post:
                 self._serve(key.data, mask, now)
         if now >= min(core.next_deadline(), self._announce_at):
             self._tend(now, now >= self._announce_at)
+        if now >= self._watch_at and self.is_program and self._watch():
+            self._watch_at = now + WATCH_S
         self._handle_events()
         self.write()
         self._notify()
-        due = self._sleep_until = min(core.next_deadline(), self._announce_at, now + MUTE_S)
+        wake_at = self._watch_at if self._watch_at > now else now + MUTE_S
+        due = self._sleep_until = min(core.next_deadline(), self._announce_at, wake_at)
         return max(due - now, 0.0)
 
     def _serve(self, node: NodeId, mask: int, now: float) -> None:
@@ -336,6 +342,19 @@ class Post:
                 self._selector.modify(link.stream.socket, selectors.EVENT_READ | selectors.EVENT_WRITE, node)
                 self._ring()
 
+    def _watch(self) -> bool:
+        """Drop the links of silent nodes, if there is another node; return whether any link is in use."""
+        is_in_use = False
+        for node, silence in list(self._silences.items()):
+            is_in_use |= silence.look()
+            if silence.looks * WATCH_S >= PATIENCE_S and len(self._places) > 1:
+                self._drop_link(node)
+            elif silence.looks and not self._links[node].stream.unsent_bytes:
+                nobody = bytes(len(self.core.pid))  # the node itself answers that it is absent
+                header = pack_header(PROBE, 0, 0, (nobody, node, self.core.pid, node, 0, 0))
+                self._send_on(node, [len(header).to_bytes(4), header])
+        return is_in_use
+
     def _attach(self, node: NodeId) -> None:
         header = pack_header(ATTACH, 0, 0, (b"", node, self.core.pid, node, 0, 0))
         self._send_on(node, [len(header).to_bytes(4), header])
@@ -345,7 +364,7 @@ class Post:
             if self.error is not None or node in self._links:
                 link.stream.socket.close()
                 return
-            self._links[node] = link
+            self._links[node], self._silences[node] = link, Silence(link.stream)
             self._selector.register(link.stream.socket, selectors.EVENT_READ, node)
             if self._is_attached:
                 self._attach(node)
@@ -361,6 +380,7 @@ class Post:
     def _drop_link(self, node: NodeId) -> None:
         was_first = node == next(iter(self._links))
         link = self._links.pop(node)
+        del self._silences[node]
         self._selector.unregister(link.stream.socket)
         link.stream.socket.close()
         self._use_links()

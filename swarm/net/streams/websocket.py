@@ -30,6 +30,7 @@ from wsproto.events import BytesMessage, CloseConnection, Event, Ping, TextMessa
 
 from swarm.core.errors import ConnectionLost, DecodeError, RemoteProtocolError
 from swarm.net.security.keys import key_of
+from swarm.net.streams.activity import Activity, ActivityMeter
 from swarm.net.streams.tls import TlsStream
 
 T = TypeVar("T")
@@ -83,11 +84,21 @@ class WebSocket:
         self._size = 0
         self._end: LinkLost | RemoteProtocolError | None = None
         self._is_torn = False
+        self._meter: Final = ActivityMeter(stream)
 
     @property
     def key_fingerprint(self) -> bytes:
         """Name of the key of the mesh under which the stream was opened."""
         return key_of(self.stream.tls).fingerprint
+
+    def ping(self) -> None:
+        """Ask the peer for a sign of life, which :meth:`take_activity` shows."""
+        if self._connection.state is ConnectionState.OPEN:
+            self._write_unless_stuck(Ping())
+
+    def take_activity(self) -> Activity:
+        """Return what the peer has done since the last call. Some task has to be receiving."""
+        return self._meter.take(bool(self._parts))
 
     async def send_messages(self, payloads: Sequence[bytes]) -> None:
         """Send each payload as a message of its own, all in as few writes as possible.

@@ -17,6 +17,7 @@ from swarm.core.errors import (
     StorageError,
 )
 from swarm.core.ids import NO_BALLOT, Address, NodeId, ObjectName
+from swarm.net.streams.activity import Activity
 from swarm.wire.codec import Stamp, pack_frame, unpack_frame_untrusted
 from swarm.wire.facts import Completion, Output, digest_of
 from swarm.wire.job_part import job_part_untrusted
@@ -43,6 +44,7 @@ class FakeMesh:
         self.dead: set[str] = set()
         self.why_away = ""
         self.mute: list[str] = []
+        self.activities: dict[str, Activity] = {}
         self.is_silent = False
         self.parts: dict[tuple[bytes, int], bytes] = {}
         self.submissions: list[tuple[str, int]] = []
@@ -190,6 +192,12 @@ class FakeLink:
         for job in [] if mesh.is_silent else self.watched:
             self.update(job)
 
+    def ping(self) -> None:
+        pass
+
+    def take_activity(self) -> Activity:
+        return self.mesh.activities.get(self.name, Activity.HEARD)
+
     async def receive_messages(self) -> list[bytes]:
         try:
             return [await self.receive.receive()]
@@ -245,6 +253,9 @@ class FakeTransport:
 
     def node_addresses(self) -> list[Address]:
         return self.own_node
+
+    async def remember(self, addresses: Sequence[Address]) -> None:
+        pass
 
     async def why_own_node_is_away(self) -> str:
         await trio.lowlevel.checkpoint()

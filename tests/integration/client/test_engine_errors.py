@@ -12,6 +12,7 @@ from swarm.client.specs.options import make_options
 from swarm.client.specs.parts import Part
 from swarm.core.errors import ConfigError, ConnectionLost
 from swarm.core.ids import Address
+from swarm.net.streams.activity import Activity
 from tests.integration.client.client_fakes import FakeMesh, FakeTransport, run
 
 
@@ -79,6 +80,42 @@ def test_a_node_that_answers_nothing_any_more_is_left() -> None:
         assert mesh.engine.session.node_name in ("b", "c")
 
     run(body)
+
+
+def test_a_silent_node_is_left_within_five_seconds() -> None:
+    async def body(mesh: aio.Mesh, fake: FakeMesh) -> None:
+        fake.mute.append("a")
+        fake.activities["a"] = Activity.SILENT
+        began = trio.current_time()
+        assert await mesh.submit(max, 1, 0).result() == 1
+        assert trio.current_time() - began < 5
+
+    run(body)
+
+
+def test_a_node_that_moves_a_long_message_is_kept() -> None:
+    async def body(mesh: aio.Mesh, fake: FakeMesh) -> None:
+        fake.mute.append("a")
+        fake.activities["a"] = Activity.TRANSFERRING
+        with trio.move_on_after(300):
+            await mesh.status()
+        assert mesh.engine.session.counts["connections"] == 1
+        fake.activities["a"] = Activity.SILENT
+
+    run(body)
+
+
+def test_a_client_does_not_circle_between_nodes_that_its_question_keeps_busy() -> None:
+    async def body(mesh: aio.Mesh, fake: FakeMesh) -> None:
+        fake.mute += ["a", "b"]
+        fake.activities.update(a=Activity.SILENT, b=Activity.SILENT)
+        with trio.move_on_after(60):
+            await mesh.status()
+        assert 2 < mesh.engine.session.counts["connections"] <= 7, "its patience doubles"
+        fake.mute.clear()
+        fake.activities.clear()
+
+    run(body, mesh=FakeMesh("a", "b"))
 
 
 def test_a_node_that_has_no_news_for_long_is_kept() -> None:
