@@ -14,11 +14,11 @@ from pathlib import Path
 from typing import IO, TYPE_CHECKING, Any, Final
 
 from swarm.client.errors import original_errors
-from swarm.core.errors import ConnectFailed
+from swarm.core.errors import ConnectFailed, SwarmError, TaskFailed
 from swarm.core.ids import JOB_ID_SIZE, parse_short
 from swarm.exec.runtime import progress_reporting
 from swarm.serialization import serialize
-from swarm.serialization.serialize import Reference, function_name
+from swarm.serialization.serialize import Reference, function_name, reducing
 from swarm.wire.facts import Output
 from swarm.wire.messages import ENCODING_RAW
 
@@ -66,6 +66,8 @@ __all__ = [  # noqa: RUF022 - by subject, as the manual shows them
     "OpenJob",
     "Executor",
     "task_of",
+    "task_group",
+    "keep_held_results",
     "check_call",
     "function_name",
     "size_bytes",
@@ -87,6 +89,7 @@ __all__ = [  # noqa: RUF022 - by subject, as the manual shows them
     "ExternalProcess",
     # Serialization
     "Reference",
+    "reducing",
     "dump_function",
     "dump_argument",
     "load_argument",
@@ -149,6 +152,38 @@ def make_private(mesh: Mesh) -> Mesh:
 def wait_for_output(mesh: Mesh) -> None:
     """Wait until what actors printed before their last answers is shown, as before ending their owner."""
     mesh.spawner.wait_for_output()
+
+
+@contextlib.contextmanager
+def task_group(mesh: Mesh, job: OpenJob) -> Iterator[list[int]]:
+    """Give a list for the numbers (`future.task`) of tasks that end together, in a job that may go on.
+
+    After an exception in the block they are cancelled, and a `TaskFailed` gives way to their first failure.
+    """
+    from swarm.client.jobs.task_errors import fresh
+
+    source, numbers = job._job, list[int]()  # noqa: SLF001 - this module is the way to it
+    source.failures.clear()  # it holds only so many
+    try:
+        yield numbers
+    except BaseException as error:
+        own = set(numbers)
+        failures = [failure for task, failure in source.failures.copy().items() if task in own]
+        with contextlib.suppress(SwarmError, TimeoutError):  # the job or the session has ended
+            job.flush()
+            mesh.call("cancel", {"job": source.job, "task": numbers, "parts": source.builder.parts_taken})
+        if not failures or not isinstance(error, TaskFailed):
+            raise
+    else:
+        return
+    raise fresh(failures[0])
+
+
+def keep_held_results(mesh: Mesh, job: OpenJob) -> None:
+    """Fetch a job's large results whose futures are held, within the bounds of :meth:`swarm.Mesh.close`."""
+    from swarm.client.jobs.closing import keep_results
+
+    mesh.run_trio(lambda: keep_results(job._job))  # noqa: SLF001 - as above
 
 
 def result_size(future: Future[Any]) -> int:

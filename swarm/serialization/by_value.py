@@ -99,6 +99,7 @@ class ByValuePickler(cloudpickle.Pickler):
     Attributes:
         sourceless: names a function without source text, "" for none; with one, only this minor version of
             Python can load the bytes.
+        first_reducer: is asked about each object before this pickler's own `reducer_override`.
     """
 
     def __init__(self, file: io.BytesIO, protocol: int, own_folder: str, buffers: Buffers | None) -> None:
@@ -106,6 +107,7 @@ class ByValuePickler(cloudpickle.Pickler):
         take = buffers and (lambda buffer: unfinished.is_in_class() or buffers.take(buffer))
         super().__init__(file, protocol=protocol, buffer_callback=take)
         self.sourceless = ""
+        self.first_reducer: Callable[[Any], Any] | None = None
         self._own_folder = own_folder
         self._buffers = buffers
         self._array_type = getattr(sys.modules.get("numpy"), "ndarray", None)
@@ -115,6 +117,8 @@ class ByValuePickler(cloudpickle.Pickler):
 
     def reducer_override(self, item: Any) -> Any:
         """Return how to take something apart; NotImplemented leaves it to pickle."""
+        if self.first_reducer and (reduced := self.first_reducer(item)) is not NotImplemented:
+            return reduced
         reduce = REDUCERS.get(type(item))
         if reduce is not None:
             return reduce(self, item)

@@ -13,6 +13,7 @@ import abc
 import contextlib
 import functools
 import itertools
+import operator
 import pickle
 import weakref
 from hashlib import blake2b
@@ -34,6 +35,9 @@ _NO_STATE: Final = frozenset(
     ["__builtins__", "__warningregistry__", "__slotnames__", "__weakref__", "_abc_impl"]
 )
 """What the interpreter keeps in namespaces for itself."""
+_ATTRIBUTES: Final = operator.attrgetter(
+    "__name__", "__qualname__", "__module__", "__doc__", "__defaults__", "__kwdefaults__"
+)
 _OWN_PICKLING: Final = ("__getstate__", "__reduce__", "__reduce_ex__")
 
 _numbers: Final = itertools.count()
@@ -70,16 +74,6 @@ def is_importable(item: Any) -> bool:
     """Return whether a function or class is defined at the top level of a module other than the script."""
     home = item.__globals__.get("__name__") if isinstance(item, FunctionType) else ""
     return "__main__" not in (item.__module__, home) and "<" not in item.__qualname__
-
-
-def is_outside_script(item: Any) -> bool:
-    """Return whether :func:`script_fingerprint` leaves out what is in a function, class or module."""
-    return isinstance(item, ModuleType) or is_importable(item)
-
-
-def names_of(code: CodeType) -> tuple[str, ...] | None:
-    """Return the globals that travel with a function of this code, None if that depends on their values."""
-    return _entry(code)[1]
 
 
 def _taken(walker: type[_Walker], function: Any, size_max: float) -> bytes | None:
@@ -161,31 +155,22 @@ class _Walker(pickle.Pickler):
         if self._is_named(function):
             return function.__module__, function.__qualname__
         number, names, _ = _entry(function.__code__)
-        closure = function.__closure__
+        space, closure = function.__globals__, function.__closure__
+        # Tuples have no identity, so `script_objects` does not take them for something that can be shared.
         return (
             number,
-            function.__name__,
-            function.__qualname__,
-            function.__module__,
-            function.__doc__,
-            function.__defaults__,
-            function.__kwdefaults__,
-            function.__annotations__,
-            function.__dict__,
-            self._place(function.__globals__),
-            self._globals(function, names),
-            closure and [(self._place(cell), _content(cell)) for cell in closure],
+            _ATTRIBUTES(function),
+            (*function.__annotations__.items(),),
+            (*function.__dict__.items(),),
+            self._place(space),
+            (*self._globals(function, names).items(),),
+            closure and tuple([(self._place(cell), _content(cell)) for cell in closure]),
         )
 
-    def _globals(self, function: FunctionType, names: tuple[str, ...] | None) -> object:
+    def _globals(self, function: FunctionType, names: tuple[str, ...] | None) -> dict[str, Any]:
         space = function.__globals__
-        used = {}
-        for name in global_names(function.__code__) if names is None else names:
-            if name in space:
-                used[name] = space[name]
-        if names is None:
-            used |= overlooked_variables(function, used)
-        return used
+        used = {name: space[name] for name in names or global_names(function.__code__) if name in space}
+        return used if names else used | overlooked_variables(function, used)
 
     def _class_parts(self, kind: type) -> object:
         if kind.__module__ == "builtins" or self._is_named(kind):
@@ -206,15 +191,15 @@ class _ScriptWalker(_Walker):
     __slots__ = ()
 
     def _is_named(self, item: Any) -> bool:
-        return is_outside_script(item)
+        return isinstance(item, ModuleType) or is_importable(item)
 
-    def _globals(self, function: FunctionType, names: tuple[str, ...] | None) -> object:
+    def _globals(self, function: FunctionType, names: tuple[str, ...] | None) -> dict[str, Any]:
         space = function.__globals__
         # `dataclass` gives the methods that it makes the globals of the executor's own script.
         if space.get("__name__") != "__main__" or is_shared(space):
             return super()._globals(function, names)
         if -id(space) in self._places:
-            return None
+            return {}
         self._places[-id(space)] = 0
         return {name: value for name, value in space.items() if name not in _NO_STATE}  # `globals()` adds any
 

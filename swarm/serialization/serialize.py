@@ -14,14 +14,16 @@ Light on purpose: cloudpickle is imported when it is first needed.
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import io
 import pickle
 import struct
 import sys
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextvars import ContextVar
 from pathlib import Path
-from typing import IO, TYPE_CHECKING, Any, Final
+from typing import IO, Any, Final, NamedTuple
 
 from swarm.core.errors import SerializationError, SwarmError
 from swarm.serialization.buffers import Buffers, Nowhere, Piece, load_copied, load_mapped, without_gaps
@@ -40,9 +42,6 @@ from swarm.wire.messages import (
 )
 from swarm.wire.slices import slices_untrusted
 
-if TYPE_CHECKING:
-    from swarm.serialization.witness import Witness
-
 PROTOCOL: Final = 5
 """The pickle protocol; every supported Python reads it."""
 PYTHON_VERSION: Final = f"{sys.version_info[0]}.{sys.version_info[1]}"
@@ -59,7 +58,7 @@ _SCALARS: Final = frozenset([int, float, bool, str, type(None)])
 
 _own_folder: list[str] = []
 _fingerprint: list[Callable[[object, int], bytes | None]] = []
-_witness: list[Callable[[object], Witness | None]] = []
+_reducer: Final[ContextVar[Callable[[Any], Any] | None]] = ContextVar("reducer", default=None)
 
 
 class Reference:
@@ -108,8 +107,8 @@ InputId = int | tuple[int, bool | None] | tuple[int, int, None]
 A group is the position of its first member, their number, and None.
 Numbers below 0 stand for parts of the function (`swarm.serialization.shared_parts`)."""
 ALL_PARTS: Final = -1
-PartIds = Mapping[int, int] | None
-"""Such numbers, by the `id` of the objects that they stand for."""
+PartOf = Callable[[object], int | None] | None
+"""Returns such a number for an object that the function brings, else None."""
 
 LoadInput = Callable[[InputId], object]
 """Returns the value of an input, or the path of its file."""
@@ -118,10 +117,23 @@ LoadInput = Callable[[InputId], object]
 # To bytes
 
 
+@contextlib.contextmanager
+def reducing(reducer: Callable[[Any], Any]) -> Iterator[None]:
+    """Inside the block, ask `reducer` first how to pickle each object of a function, argument or value.
+
+    It answers as `pickle.Pickler.reducer_override` does. Other threads and other picklers are not affected.
+    """
+    token = _reducer.set(reducer)
+    try:
+        yield
+    finally:
+        _reducer.reset(token)
+
+
 def dump_plain_call(args: tuple[object, ...], kwargs: dict[str, object]) -> bytes | None:
     """Return the bytes of a call's arguments, None when plain pickle does not suffice."""
     try:
-        data = pickle.dumps((args, kwargs), PROTOCOL, buffer_callback=_refuse_read_only)
+        data = _dump_plain((args, kwargs), _refuse_read_only)
     except Exception:  # pickling runs the user's code; the long way says what is wrong
         return None
     if _GLOBAL_OPCODE not in data:
@@ -130,7 +142,7 @@ def dump_plain_call(args: tuple[object, ...], kwargs: dict[str, object]) -> byte
 
 
 def dump_call(
-    args: tuple[object, ...], kwargs: dict[str, object], input_of: InputOf, parts: PartIds = None
+    args: tuple[object, ...], kwargs: dict[str, object], input_of: InputOf, parts: PartOf = None
 ) -> tuple[bytes, str]:
     """Return the bytes of a call's arguments, and what in them has no source text.
 
@@ -148,9 +160,7 @@ def dump_call(
     """
     call = (args, kwargs)
     try:
-        file = io.BytesIO()
-        _CallPickler(file, input_of, parts).dump(call)
-        data = file.getvalue()
+        data = _dump_plain(call, _refuse_read_only, _Ids(input_of, parts))
     except SwarmError:
         raise
     except Exception:  # pickling runs the user's code; by value may work where by name did not
@@ -218,7 +228,7 @@ def dump_function(function: Callable[..., object]) -> tuple[bytes, str]:
 
 def pickled_objects(function: object) -> dict[int, tuple[int, object]]:
     """Return the objects that travel with a function that :func:`dump_function` takes, as pickle's memo."""
-    pickler = _by_value_pickler()(Nowhere(), no_input, None, None)
+    pickler = _by_value_pickler(Nowhere(), no_input, None, None)
     pickler.dump(function)
     return dict(pickler.memo.copy())
 
@@ -228,19 +238,11 @@ def function_fingerprint(function: object) -> tuple[bytes, int] | None:
 
     None if that cannot be told, or not much sooner than by pickling it.
     """
-    if not _fingerprint:  # nothing has travelled by value, and plain pickle is as quick
+    if not _fingerprint or _reducer.get():  # nothing has travelled by value, and plain pickle is as quick
         return None
+    LOCAL_MODULES.names()
     found = _fingerprint[0](function, _FINGERPRINTED_SIZE_MAX)
     return None if found is None else (found, len(sys.modules))  # imported submodules travel too
-
-
-def function_witness(function: object) -> Witness | None:
-    """Return a quicker proof than the fingerprint that a function is unchanged, None if it has none.
-
-    It says nothing of submodules that are imported later.
-    """
-    LOCAL_MODULES.names()
-    return _witness[0](function) if _witness else None
 
 
 def with_log_levels(function: bytes, levels: tuple[tuple[str, int], ...]) -> bytes:
@@ -271,13 +273,13 @@ def take_as_installed(folder: Path) -> None:
 
 def prepare() -> None:
     """Load what by-value pickling needs and look at all modules: before a fork, so that it is done once."""
-    _by_value_pickler()
+    _by_value_class()
     LOCAL_MODULES.names()
 
 
 def _dump(value: object, what: str, buffers: Buffers | None = None) -> tuple[bytes, str]:
     try:
-        data = pickle.dumps(value, PROTOCOL, buffer_callback=buffers.take if buffers else _refuse_read_only)
+        data = _dump_plain(value, buffers.take if buffers else _refuse_read_only)
         if _is_universal(data) and not (buffers is not None and buffers.has_read_only):
             return with_release_check(data), ""
     except SwarmError:
@@ -295,14 +297,28 @@ def _dump(value: object, what: str, buffers: Buffers | None = None) -> tuple[byt
 
 
 def _dump_by_value(
-    value: object, input_of: InputOf, buffers: Buffers | None = None, parts: PartIds = None
+    value: object, input_of: InputOf, buffers: Buffers | None = None, parts: PartOf = None
 ) -> tuple[bytes, str]:
     """Return the bytes, and what in them has no source text."""
-    LOCAL_MODULES.names()
     file = io.BytesIO()
-    pickler = _by_value_pickler()(file, input_of, buffers, parts)
+    pickler = _by_value_pickler(file, input_of, buffers, parts)
     pickler.dump(value)
     return with_release_check(file.getvalue()), pickler.sourceless
+
+
+def _dump_plain(value: object, take: Callable[[pickle.PickleBuffer], bool], ids: _Ids | None = None) -> bytes:
+    """Return the bytes of plain pickle; `take` is its ``buffer_callback``."""
+    reducer = _reducer.get()
+    if ids is None and reducer is None:
+        return pickle.dumps(value, PROTOCOL, buffer_callback=take)
+    file = io.BytesIO()
+    pickler: Any = _PlainPickler(file, PROTOCOL, buffer_callback=take)
+    if ids is not None:
+        pickler.persistent_id = ids.of
+    if reducer is not None:
+        pickler.reducer_override = reducer
+    pickler.dump(value)
+    return file.getvalue()
 
 
 def _refuse_read_only(buffer: pickle.PickleBuffer) -> bool:
@@ -325,47 +341,41 @@ def _is_universal(data: bytes) -> bool:
     return not any(map(ends.__contains__, _COPIED)) and not LOCAL_MODULES.are_named_in(data)
 
 
-class _CallPickler(pickle.Pickler):
-    """Plain pickle with references as persistent ids."""
+class _PlainPickler(pickle.Pickler):
+    """Unlike its base, it takes hooks as attributes."""
 
-    def __init__(self, file: io.BytesIO, input_of: InputOf, parts: PartIds) -> None:
-        super().__init__(file, PROTOCOL, buffer_callback=_refuse_read_only)
-        self._input_of, self._parts = input_of, parts
 
-    def persistent_id(self, item: object) -> InputId | None:
+class _Ids(NamedTuple):
+    """Gives the persistent ids of one call."""
+
+    input_of: InputOf
+    part_of: PartOf
+
+    def of(self, item: object) -> InputId | None:
+        if type(item) in _SCALARS:
+            return None
+        if type(item) is FileOf:
+            return self.input_of(item.source), item.is_writable
         if isinstance(item, Reference):
-            return _file_id(item, self._input_of) if type(item) is FileOf else self._input_of(item)
-        return self._parts.get(id(item)) if self._parts else None
+            return self.input_of(item)
+        return self.part_of(item) if self.part_of else None
 
 
-def _file_id(file: FileOf, input_of: InputOf) -> InputId:
-    return input_of(file.source), file.is_writable
+def _by_value_pickler(file: object, input_of: InputOf, buffers: Buffers | None, parts: PartOf) -> Any:
+    """Return a pickler by value, with references as persistent ids."""
+    LOCAL_MODULES.names()
+    pickler = _by_value_class()(file, PROTOCOL, _own_folder[0] if _own_folder else "", buffers)
+    pickler.persistent_id, pickler.first_reducer = _Ids(input_of, parts).of, _reducer.get()
+    return pickler
 
 
 @functools.cache
-def _by_value_pickler() -> Any:
-    """Return the class that pickles by value, with references as persistent ids."""
-    from swarm.serialization.bare_classes import is_installed  # costs 2 MB that many processes never need
-    from swarm.serialization.by_value import ByValuePickler
+def _by_value_class() -> Any:
+    from swarm.serialization.by_value import ByValuePickler  # costs 2 MB that many processes never need
     from swarm.serialization.fingerprint import fingerprint
-    from swarm.serialization.witness import witness_of
 
     _fingerprint.append(fingerprint)
-    _witness.append(lambda function: witness_of(function, is_installed))
-
-    class CallByValuePickler(ByValuePickler):
-        def __init__(
-            self, file: io.BytesIO, input_of: InputOf, buffers: Buffers | None, parts: PartIds
-        ) -> None:
-            super().__init__(file, PROTOCOL, _own_folder[0] if _own_folder else "", buffers)
-            self._input_of, self._parts = input_of, parts
-
-        def persistent_id(self, item: object) -> InputId | None:
-            if isinstance(item, Reference):
-                return _file_id(item, self._input_of) if type(item) is FileOf else self._input_of(item)
-            return self._parts.get(id(item)) if self._parts else None
-
-    return CallByValuePickler
+    return ByValuePickler
 
 
 def no_input(reference: Reference) -> int:

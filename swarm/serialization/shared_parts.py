@@ -11,19 +11,19 @@ from __future__ import annotations
 import contextlib
 import enum
 import pickle
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable
 from pathlib import PurePath
-from types import FunctionType, ModuleType, WrapperDescriptorType
+from types import CellType, FunctionType, ModuleType, WrapperDescriptorType
 from typing import Any, Final, TypeAlias, final
 
 import cloudpickle
 
 from swarm.serialization.buffers import Nowhere
-from swarm.serialization.fingerprint import is_importable
+from swarm.serialization.fingerprint import is_importable, script_objects
 from swarm.serialization.serialize import ALL_PARTS, PROTOCOL, Reference, load_call, pickled_objects
 
-Objects: TypeAlias = dict[int, tuple[int, object]]
-"""The memo of a pickler: by `id`, the position of an object and the object, which so keeps its `id`."""
+Objects: TypeAlias = dict[int, object]
+"""Objects that have an identity, by `id`, which they keep as long as they are held here."""
 
 _ALWAYS_ONE: Final = (type, ModuleType, enum.Enum, PurePath, Reference)
 """These cannot be changed, or arrive as one object however often they are pickled."""
@@ -42,24 +42,23 @@ class WithParts:
         return self.func(*args, **kwargs)
 
 
-def shares_objects(candidates: Mapping[int, object], value: object) -> bool:
-    """Return whether an object that has an identity is inside a value, and its `id` among the candidates."""
+def objects_in(value: object) -> Objects:
+    """Return the objects with an identity that are a value's own: not its classes and their globals."""
     search = _Search(Nowhere(), PROTOCOL, buffer_callback=lambda _buffer: False)
     with contextlib.suppress(Exception):  # whoever pickles it in earnest reports the error
         search.dump(value)
-    found: Objects = search.memo.copy()
-    return any([_has_identity(found[key][1]) for key in found.keys() & candidates.keys()])
+    return {key: item for key, (_, item) in search.memo.copy().items() if _has_identity(item)}
+
+
+def candidates_of(function: object) -> Objects:
+    """Return what may be a part of a function; some of these are temporary, and some do not travel."""
+    return {key: item for key, (_, item) in script_objects(function).items() if _has_identity(item)}
 
 
 def with_parts(function: Callable[..., Any], candidates: Objects) -> tuple[WithParts, dict[int, int]]:
-    """Return a function with its parts, and what stands for each of them in a call, by `id`.
-
-    Args:
-        function: it can be pickled.
-        candidates: its `script_objects`, among which are temporary ones and some that do not travel.
-    """
+    """Return a function that can be pickled with its parts, and their numbers in a call, by `id`."""
     travelling = sorted(pickled_objects(function).values(), key=lambda entry: entry[0])
-    parts = [item for _, item in travelling if id(item) in candidates and _has_identity(item)]
+    parts = [item for _, item in travelling if id(item) in candidates]
     ids = {id(part): ALL_PARTS - 1 - position for position, part in enumerate(parts)}
     return WithParts(function, parts), {**ids, id(parts): ALL_PARTS}
 
@@ -86,21 +85,20 @@ def _has_identity(item: object) -> bool:
 
 @final
 class _Search(pickle.Pickler):
-    """Visits what is a value's own: not classes and globals, which arguments share with the function."""
+    """Visits what `objects_in` returns."""
 
     dispatch_table = cloudpickle.Pickler.dispatch_table
 
     def reducer_override(self, item: Any) -> Any:
-        if type(item) is FunctionType:
-            return tuple, (), [item.__defaults__, item.__kwdefaults__, *_contents(item.__closure__ or ())]
+        kind = type(item)
+        if kind is FunctionType:
+            return tuple, (), (item.__defaults__, item.__kwdefaults__, item.__closure__)
+        if kind is CellType:
+            with contextlib.suppress(ValueError):  # nothing was assigned yet
+                return tuple, (), (item.cell_contents,)
         # Tables share their indexes and dtypes with every column and slice, and never change them.
-        is_leaf = isinstance(item, _ALWAYS_ONE) or str(type(item).__module__).startswith("pandas")
-        return (tuple, ()) if is_leaf and item is not tuple else NotImplemented
-
-
-def _contents(cells: Iterable[Any]) -> list[object]:
-    found: list[object] = []
-    for cell in cells:
-        with contextlib.suppress(ValueError):  # nothing was assigned yet
-            found.append(cell.cell_contents)
-    return found
+        is_leaf = (
+            kind is CellType or isinstance(item, _ALWAYS_ONE) or str(kind.__module__).startswith("pandas")
+        )
+        is_mapped = kind.__name__ == "memmap"  # pickling it would read the whole file
+        return (tuple, ()) if (is_leaf or is_mapped) and item is not tuple else NotImplemented

@@ -99,3 +99,24 @@ def test_a_mesh_is_no_slower_than_dask_distributed(engines, shape, capsys):
         print(f"\n{shape:<26}swarm {ours:6.2f} s   dask.distributed {theirs:6.2f} s   {theirs / ours:.2f} x")
     if is_compiled():
         assert ours <= theirs
+
+
+@pytest.mark.timeout(900)
+def test_a_loop_over_persisted_partitions_is_no_slower(engines, capsys):
+    import dask.array as da
+
+    size = max(2, round(6 * SCALE)) * 1_000_000
+    values = da.random.default_rng(0).random(size, chunks=1_000_000)
+    kept = {name: values.persist(scheduler=scheduler) for name, (scheduler, _) in engines.items()}
+    seconds = {name: [] for name in engines}
+    for step in range(10 * ROUNDS):
+        for name, (scheduler, _) in engines.items():
+            start = time.perf_counter()
+            mean = (kept[name][::1000] + step).mean().compute(scheduler=scheduler)
+            seconds[name].append(time.perf_counter() - start)
+            assert mean == pytest.approx(step + 0.5, abs=0.05)
+    ours, theirs = map(statistics.median, seconds.values())
+    with capsys.disabled():
+        print(f"\npersisted, one round      swarm {ours:6.3f} s   dask.distributed {theirs:6.3f} s")
+    if is_compiled():
+        assert ours <= theirs

@@ -24,7 +24,7 @@ from swarm.client.jobs.data_cache import DataCache
 from swarm.client.jobs.futures import Future, FutureProxy
 from swarm.client.jobs.groups import MEMBERS_MIN, SLICES_MIN, JobGroups
 from swarm.client.jobs.nested_tasks import inner_tasks
-from swarm.client.specs.large_calls import dump_large_call
+from swarm.client.specs.large_calls import dump_arguments
 from swarm.client.specs.options import (
     at_level,
     for_release_0_2,
@@ -47,7 +47,7 @@ from swarm.client.specs.program_orders import options_of, order_of
 from swarm.client.specs.sendable import checked_text, packed
 from swarm.client.specs.shared_objects import may_share
 from swarm.client.specs.signatures import check_call
-from swarm.client.specs.snapshots import Batch, Snapshots
+from swarm.client.specs.snapshots import Batch, Definitions, Snapshots
 from swarm.client.specs.tasks import (
     Call,
     OutputOf,
@@ -64,7 +64,6 @@ from swarm.serialization.release_check import has_release_check
 from swarm.serialization.serialize import (
     PYTHON_VERSION,
     Reference,
-    dump_call,
     dump_plain_call,
     dump_value,
 )
@@ -230,18 +229,14 @@ class JobBuilder:
         sharing = None
         if (not is_constant or (has_functions and plain is None)) and may_share(args, kwargs):
             sharing = self.snapshots.sharing(function, outputs, batch, (args, kwargs))
-        if sharing is not None:
-            data, sourceless = sharing.snapshot[:2]
-        elif plain is not None and len(plain) <= INLINE_SIZE_MAX and not outputs and not needs:
+        if plain is not None and len(plain) <= INLINE_SIZE_MAX and not (sharing or outputs or needs):
             if sourceless:
                 options = self._pinned(options, sourceless)
             return self._add(KIND_PYTHON, name, data, plain, None, options, ())
-        inputs, payload, in_args = Inputs(self), plain, ""
-        if payload is None or sharing is not None:
-            payload, in_args = dump_call(args, kwargs, inputs, sharing and sharing.ids)
-        if len(payload) > INLINE_SIZE_MAX:
-            inputs = Inputs(self)
-            payload, in_args = dump_large_call(args, kwargs, inputs, sharing)
+        found = Definitions(self.snapshots, function, outputs, data.data)
+        inputs, payload, in_args, sharing = dump_arguments(self, args, kwargs, plain, sharing, found)
+        if sharing is not None:
+            data, sourceless = sharing.snapshot[:2]
         for need in needs:
             inputs.add(need)
         if sourceless or in_args:

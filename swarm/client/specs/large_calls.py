@@ -1,4 +1,4 @@
-"""Calls that are too large for a message: their large arguments become objects of their own."""
+"""The payload of a call that is not small and plain; large arguments become objects of their own."""
 
 from __future__ import annotations
 
@@ -6,19 +6,46 @@ import copy
 import operator
 from typing import Any, Final
 
-from swarm.client.specs.parts import Data, Inputs
+from swarm.client.specs.parts import Data, Inputs, Sources
 from swarm.client.specs.shared_objects import sharing_groups
-from swarm.client.specs.snapshots import Sharing
+from swarm.client.specs.snapshots import Definitions, Sharing
 from swarm.core.errors import SwarmError
 from swarm.serialization.serialize import Reference, dump_call, dump_value, no_input
 from swarm.serialization.stand_ins import StandIn
-from swarm.wire.messages import ENCODING_RAW
+from swarm.wire.messages import ENCODING_RAW, INLINE_SIZE_MAX
 
 _SEPARATE_MIN: Final = 4096
 """An argument of this many pickled bytes becomes an object of its own."""
 
 
-def dump_large_call(
+def dump_arguments(
+    job: Sources,
+    args: tuple[Any, ...],
+    kwargs: dict[str, Any],
+    plain: bytes | None,
+    sharing: Sharing | None,
+    found: Definitions,
+) -> tuple[Inputs, bytes, str, Sharing | None]:
+    """Return a call's inputs, what `dump_call` returns, and its function if that has parts now.
+
+    `plain` is the result of `dump_plain_call`, and `sharing` that of `Snapshots.sharing`.
+    """
+    inputs, payload, sourceless = Inputs(job), plain, ""
+    if plain is None and sharing is None:
+        payload, sourceless = dump_call(args, kwargs, inputs, found.part_of)
+        sharing = found.with_function((args, kwargs))
+        payload = None if found.parts and sharing is None else payload
+    elif sharing is not None:
+        payload = None
+    if payload is None:
+        payload, sourceless = dump_call(args, kwargs, inputs, sharing and sharing.part_of)
+    if len(payload) > INLINE_SIZE_MAX:
+        inputs = Inputs(job)
+        payload, sourceless = _dump_large_call(args, kwargs, inputs, sharing)
+    return inputs, payload, sourceless, sharing
+
+
+def _dump_large_call(
     args: tuple[Any, ...], kwargs: dict[str, Any], inputs: Inputs, sharing: Sharing | None
 ) -> tuple[bytes, str]:
     """Do what `dump_call` does, with the large arguments among the inputs."""
@@ -41,17 +68,17 @@ def dump_large_call(
                 replaced[id(value)] = StandIn(operator.getitem, own, position) if len(group) > 1 else own
     large_args = tuple([replaced.get(id(value), value) for value in args])
     large_kwargs = {name: replaced.get(id(value), value) for name, value in kwargs.items()}
-    payload, in_args = dump_call(large_args, large_kwargs, inputs, sharing and sharing.ids)
+    payload, in_args = dump_call(large_args, large_kwargs, inputs, sharing and sharing.part_of)
     return payload, sourceless or in_args
 
 
 def _stored(value: object, sharing: Sharing | None) -> tuple[Data, object, str]:
     """Return the bytes of a value, what stands for it in the call, and what in it has no source text."""
     if sharing is not None:
-        from swarm.serialization.shared_parts import load_with_parts, shares_objects  # loaded by now
+        from swarm.serialization.shared_parts import load_with_parts, objects_in  # loaded by now
 
-        if shares_objects(sharing.ids, value):
-            data, sourceless = dump_call((value,), {}, no_input, sharing.ids)
+        if objects_in(value).keys() & sharing.ids.keys():
+            data, sourceless = dump_call((value,), {}, no_input, sharing.part_of)
             stored = Data(data, ENCODING_RAW)
             return stored, StandIn(load_with_parts, stored, sharing.parts), sourceless
     data, encoding, sourceless = dump_value(value)

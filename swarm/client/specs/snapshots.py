@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import pickle
 import sys
 from collections.abc import Callable
@@ -11,28 +12,30 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeAlias, final
 from swarm.client.specs.parts import Data
 from swarm.client.specs.sendable import checked_text
 from swarm.client.specs.tasks import Preset, numbered
+from swarm.core.errors import SerializationError
 from swarm.serialization.labels import Labelled
+from swarm.serialization.local_modules import LOCAL_MODULES
 from swarm.serialization.serialize import (
+    ALL_PARTS,
     ReferenceInside,
     dump_function,
     function_fingerprint,
     function_name,
-    function_witness,
     with_log_levels,
 )
 from swarm.wire.messages import ENCODING_PICKLE
 
 if TYPE_CHECKING:
     from swarm.serialization.shared_parts import Objects
-    from swarm.serialization.witness import Witness
 
 CACHE_BYTES_MAX: Final = 4 * 1024 * 1024
 """Of the pickles that are kept for functions which are submitted again unchanged."""
 _ENTRY_BYTES: Final = 500
 _END_OF_NAME: Final = pickle.STACK_GLOBAL + pickle.MEMOIZE + pickle.STOP
 """How the pickle of something ends that is imported where it is loaded."""
-_WITNESSED_MAX: Final = 64
-_WITNESSED_BYTES_MAX: Final = 64 * 1024
+_CACHED: Final = type(functools.lru_cache(len))
+_EXTENDED_BYTES_MAX: Final = 64 * 1024
+"""A larger function takes no definitions along: it would be pickled again for each call."""
 
 
 class Snapshot(NamedTuple):
@@ -62,6 +65,68 @@ class Sharing(NamedTuple):
     snapshot: Snapshot
     parts: list[object]
     ids: dict[int, int]
+
+    def part_of(self, item: object) -> int | None:
+        """Return what stands for an object in a call, None if it is no part."""
+        return self.ids.get(id(item))
+
+
+@final
+class Definitions:
+    """Collects the functions and classes that would travel by value inside the arguments of one call.
+
+    They become parts of the call's function instead, which is sent once and stays loaded in executors.
+
+    Args:
+        snapshots, function, outputs: as for `Snapshots.take`.
+        data: the bytes that it has returned.
+    """
+
+    def __init__(
+        self, snapshots: Snapshots, function: Callable[..., Any], outputs: tuple[str, ...], data: bytes
+    ) -> None:
+        self.parts: list[object] = []
+        self._ids: dict[int, int] = {}
+        self._snapshots, self._function, self._outputs, self._data = snapshots, function, outputs, data
+
+    def part_of(self, item: Any) -> int | None:
+        """Return what stands for an object in the call, None if it is pickled as usual."""
+        if not callable(item) or len(self._data) > _EXTENDED_BYTES_MAX:
+            return None
+        if id(item) not in self._ids and self._is_definition(item):
+            self._ids[id(item)] = ALL_PARTS - 1 - len(self.parts)
+            self.parts.append(item)
+        return self._ids.get(id(item))
+
+    def with_function(self, arguments: object) -> Sharing | None:
+        """Return the function with what was collected, None if that is nothing or has to stay in the call.
+
+        It has to if it captures a future, cannot be pickled, or has an object in common with the arguments.
+        """
+        if not self.parts:
+            return None
+        from swarm.serialization.shared_parts import WithParts, candidates_of, objects_in  # need cloudpickle
+
+        candidates = candidates_of(tuple(self.parts))
+        inner = candidates.keys() - self._ids.keys()
+        if inner and not inner.isdisjoint(objects_in(arguments)):
+            return None
+        whole = WithParts(_labelled(self._function, self._outputs), self.parts)
+        try:
+            snapshot = self._snapshots.take(whole, (), None)
+        except SerializationError:
+            return None
+        return snapshot.data and Sharing(snapshot, self.parts, {**self._ids, id(self.parts): ALL_PARTS})
+
+    def _is_definition(self, item: Any) -> bool:
+        if type(item) not in (FunctionType, _CACHED) and not isinstance(item, type):
+            return False
+        LOCAL_MODULES.names()
+        if not LOCAL_MODULES.is_local(str(item.__module__)):
+            return False
+        if isinstance(item, type):  # else a function would load its model once for each class of argument
+            return not LOCAL_MODULES.are_named_in(self._data)
+        return type(item) is _CACHED or item.__qualname__.isidentifier()  # closures differ from call to call
 
 
 @final
@@ -97,7 +162,6 @@ class Snapshots:
         self.with_log_levels = with_log_levels
         self._recent: dict[object, Snapshot] = {}
         self._size = 0
-        self._witnessed: dict[int, tuple[object, Witness, Snapshot]] = {}  # by the `id` of the code
 
     def take(self, function: Callable[..., Any], outputs: tuple[str, ...], batch: Batch | None) -> Snapshot:
         """Return a function as it is now, or as it was when the batch first met it.
@@ -119,12 +183,11 @@ class Snapshots:
         self, function: Callable[..., Any], outputs: tuple[str, ...], batch: Batch | None, arguments: object
     ) -> Sharing | None:
         """Return a function that was just taken with its parts, None if none of them is in the arguments."""
-        from swarm.serialization.fingerprint import script_objects  # many programs need no cloudpickle
-        from swarm.serialization.shared_parts import shares_objects, with_parts
+        from swarm.serialization.shared_parts import candidates_of, objects_in, with_parts  # need cloudpickle
 
         taken = _Taken(function, Snapshot(None, "")) if batch is None else batch[id(function), outputs]
-        candidates = taken.candidates = taken.candidates or script_objects(function)
-        if not candidates or not shares_objects(candidates, arguments):
+        candidates = taken.candidates = taken.candidates or candidates_of(function)
+        if not candidates or candidates.keys().isdisjoint(objects_in(arguments)):
             return None
         if taken.sharing is None or isinstance(batch, LazyBatch):
             whole, ids = with_parts(_labelled(function, outputs), candidates)
@@ -136,26 +199,6 @@ class Snapshots:
 
     def _take(self, function: Callable[..., Any], outputs: tuple[str, ...]) -> Snapshot:
         levels = _log_levels() if self.with_log_levels else ()
-        if type(function) is not FunctionType:
-            return self._pickled(function, outputs, levels)
-        key, context = id(function.__code__), (outputs, levels, len(sys.modules))
-        known = self._witnessed.get(key)
-        if known is not None and known[0] == context and known[1].holds(function):
-            return known[2]
-        self._witnessed.pop(key, None)
-        witness = function_witness(function)
-        snapshot = self._pickled(function, outputs, levels)
-        is_small = snapshot.data is not None and len(snapshot.data.data) <= _WITNESSED_BYTES_MAX
-        if witness is not None and is_small and witness.holds(function):  # no thread changed it meanwhile
-            if len(self._witnessed) >= _WITNESSED_MAX:
-                self._witnessed.clear()
-            snapshot = snapshot._replace(is_constant=True, has_functions=witness.has_functions)
-            self._witnessed[key] = (context, witness, snapshot)
-        return snapshot
-
-    def _pickled(
-        self, function: Callable[..., Any], outputs: tuple[str, ...], levels: tuple[tuple[str, int], ...]
-    ) -> Snapshot:
         before = function_fingerprint(function)
         known = self._recent.get((before, outputs, levels))
         if known is not None:
@@ -168,12 +211,21 @@ class Snapshots:
         data = Data(with_log_levels(content, levels), ENCODING_PICKLE, name)
         snapshot = Snapshot(data, sourceless, content.endswith(_END_OF_NAME))
         if before is not None and function_fingerprint(function) == before:  # no thread changed it meanwhile
+            snapshot = Snapshot(data, sourceless, *_constancy(function))
             self._size += len(content) + _ENTRY_BYTES
             if self._size > CACHE_BYTES_MAX:
                 self._recent, self._size = {}, 0
             else:
                 self._recent[before, outputs, levels] = snapshot
         return snapshot
+
+
+def _constancy(function: object) -> tuple[bool, bool]:
+    """Return `is_constant` and `has_functions` of a function's `Snapshot`."""
+    from swarm.serialization.shared_parts import candidates_of  # whoever has a fingerprint has loaded it
+
+    kinds = set(map(type, candidates_of(function).values()))
+    return kinds <= {FunctionType}, bool(kinds)
 
 
 def _labelled(function: Callable[..., Any], outputs: tuple[str, ...]) -> Callable[..., Any]:

@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+import functools
+import operator
 import os
 import pickle
 import sys
 import threading
 import time
 import traceback
+import uuid
 import weakref
+from types import SimpleNamespace
 
 import numpy as np
 import pytest
@@ -93,6 +97,84 @@ def test_a_large_argument_is_sent_again_by_the_next_call():
         for first in (1, 2):
             large[0] = first
             assert parallel(delayed(lambda items: items[0])(large) for _ in range(3)) == [first] * 3
+
+
+def test_a_large_argument_that_changes_during_a_call_is_sent_again():
+    weights = np.zeros(20_000)
+    results = Parallel(2, batch_size=1, pre_dispatch=2, return_as="generator")(
+        delayed(lambda values: (time.sleep(0.05), values[0])[1])(weights) for _ in range(30)
+    )
+    assert next(results) == 0
+    weights[0] = 1
+    assert list(results)[-1] == 1
+
+
+class Vertex:
+    pass
+
+
+def test_objects_in_several_arguments_stay_one():
+    index = {Vertex(): place for place in [0, 1, 2, bytes(100_000)]}
+    assert Parallel()(delayed(dict.get)(index, vertex) for vertex in list(index)[:3]) == [0, 1, 2]
+    settings, owner = {"data": np.zeros(20_000)}, Vertex()
+    assert Parallel()([delayed(operator.is_)(settings, settings)]) == [True]
+    owner.settings = settings
+    assert Parallel()([delayed(lambda one, other: one.settings is other)(owner, settings)]) == [True]
+
+
+@functools.cache
+def model():
+    return uuid.uuid4().hex
+
+
+class Predictor:
+    loaded = None
+
+    def predict(self):
+        Predictor.loaded = Predictor.loaded or uuid.uuid4().hex
+        return Predictor.loaded
+
+
+@pytest.mark.parametrize(
+    "function", [model, lambda: str(model()), functools.partial(model), Predictor().predict]
+)
+def test_a_model_is_loaded_once_per_executor(function):
+    assert len(set(Parallel(2, batch_size=1)(delayed(function)() for _ in range(12)))) <= 2
+
+
+def fill(target, value):
+    target[...] = value
+
+
+@pytest.mark.parametrize("width", [3, 10_000])
+@pytest.mark.parametrize(
+    "call",
+    [
+        lambda out, row: delayed(operator.setitem)(out, row, row),
+        lambda out, row: delayed(fill)(out[row, ::-1], row),
+        lambda out, row: delayed(fill)(np.asarray(out).T[:, row], row),
+        lambda out, row: delayed(lambda: (fill(out[row], row), out.flush()))(),
+        lambda out, row: delayed(lambda box: fill(box.out[row], row))(SimpleNamespace(out=out)),
+    ],
+)
+def test_tasks_write_into_a_memmap(tmp_path, call, width):
+    out = np.lib.format.open_memmap(tmp_path / "out.npy", "w+", float, (4, width))
+    Parallel(2)(call(out, row) for row in range(4))
+    assert (out == np.arange(4)[:, None]).all()
+
+
+@pytest.mark.parametrize("path", ["deleted", "private"])
+def test_a_memmap_that_nodes_cannot_see_is_read_but_not_written(tmp_path, path):
+    out = np.memmap(tmp_path / "out", float, "w+", shape=4)
+    out[:] = 1
+    with (tmp_path / "out").open() as file:
+        if path == "deleted":
+            (tmp_path / "out").unlink()
+        else:  # in a task this is another file, or none
+            out.filename = f"/dev/fd/{file.fileno()}"
+        assert Parallel(2)(delayed(np.sum)(out[:count]) for count in range(4)) == [0, 1, 2, 3]
+        with pytest.raises(ValueError, match="cannot see its file"):
+            Parallel(2)([delayed(fill)(out, 2)])
 
 
 def test_large_arguments_from_a_generator_are_not_kept():

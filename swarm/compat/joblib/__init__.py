@@ -3,38 +3,21 @@
 from __future__ import annotations
 
 import contextlib
-import operator
 import pickle
-import sys
-import threading
 from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor
-from types import NoneType
-from typing import IO, Any, Final, TypeAlias, cast
+from typing import Any
 
-import cloudpickle
 import joblib
 from joblib.externals.loky.process_executor import TerminatedWorkerError
 from joblib.parallel import AutoBatchingMixin, FallbackToBackend, ParallelBackendBase
 
-import swarm
-from swarm.client.errors import original_errors
-from swarm.client.jobs.open_job import OpenJob
-from swarm.client.mesh import default_mesh
-from swarm.client.tasks import task_of
-from swarm.core.errors import AttemptsExhausted, SerializationError
-from swarm.serialization.serialize import function_name
+from swarm.adapter import OpenJob, default_mesh, function_name, original_errors, reducing, task_of
+from swarm.compat.joblib.batches import Step, split_batch
+from swarm.compat.joblib.memmaps import NOT_VISIBLE, Memmaps
+from swarm.errors import AttemptsExhausted, SerializationError, TaskFailed
 
 __all__ = ["SwarmBackend", "register"]
-
-Call: TypeAlias = tuple[Callable[..., Any], tuple[Any, ...], dict[str, Any]]
-
-_LARGE_BYTES: Final = 65536
-_SHARED_MAX: Final = 32
-"""So many large arguments are remembered; the one that was used longest ago is forgotten first."""
-_CONTAINER_ITEMS_MAX: Final = 32
-_CONTAINER_DEPTH_MAX: Final = 4
-"""A call, its arguments, and two levels of small tuples, lists and dicts inside them."""
 
 
 def register() -> None:
@@ -89,8 +72,7 @@ class SwarmBackend(AutoBatchingMixin, ParallelBackendBase):
         with contextlib.ExitStack() as call:
             mesh = call.enter_context(default_mesh())
             self._job = call.enter_context(mesh.open_job("joblib", in_order=True))
-            self._shared = _SharedArguments(self._job)
-            call.callback(self._shared.clear)
+            self._memmaps = Memmaps()
             # Where the slots are the limit, a second batch waits behind each one, which hides the round trip.
             threads = 2 * self._n_jobs if self.parallel.n_jobs == -1 else self._n_jobs
             self._threads = ThreadPoolExecutor(threads, "swarm joblib")
@@ -100,7 +82,7 @@ class SwarmBackend(AutoBatchingMixin, ParallelBackendBase):
     def submit(self, func: Any, callback: Callable[[Future[Any]], object]) -> Future[Any]:
         """Have a batch run, and `callback` called with its future when it has ended."""
         try:
-            future = self._threads.submit(_run_in_mesh, self._job, self._shared, func)
+            future = self._threads.submit(_run_in_mesh, self._job, self._memmaps, func)
         except RuntimeError as error:  # the call was aborted meanwhile, or the interpreter is shutting down
             future = Future()
             future.set_exception(error)
@@ -124,83 +106,55 @@ class SwarmBackend(AutoBatchingMixin, ParallelBackendBase):
         self.reset_batch_stats()
 
 
-class _SharedArguments:
-    """Stores each large argument of a job in the mesh once; arguments are told apart by identity."""
-
-    def __init__(self, job: OpenJob) -> None:
-        self._job = job
-        self._lock = threading.Lock()
-        self._stored: dict[int, tuple[object, swarm.Future[Any]]] = {}
-
-    def replaced(self, calls: list[Call]) -> list[Any]:
-        """Return the calls with a future in the place of each large value."""
-        with self._lock:
-            # Lists and bytes have no weak references. The count tells what only this table keeps alive.
-            alone = _references((object(), None))
-            alive = [(key, entry) for key, entry in self._stored.items() if _references(entry) > alone]
-            self._stored = dict(alive[-_SHARED_MAX:])
-            small: set[int] = set()
-            return [self._replaced(call, _CONTAINER_DEPTH_MAX, small) for call in calls]
-
-    def clear(self) -> None:
-        """Forget all arguments."""
-        self._stored = {}
-
-    def _replaced(self, value: Any, depth: int, small: set[int]) -> Any:
-        kind = type(value)
-        if kind in (int, float, bool, NoneType) or id(value) in small:
-            return value
-        if kind in (tuple, list, dict) and depth and len(value) <= _CONTAINER_ITEMS_MAX:
-            old = list(value.values()) if kind is dict else value
-            new = [self._replaced(item, depth - 1, small) for item in old]
-            if all(map(operator.is_, old, new)):
-                return value
-            return dict(zip(value, new, strict=True)) if kind is dict else kind(new)
-        entry = self._stored.pop(id(value), None)
-        if entry is None and not _is_large(value):
-            small.add(id(value))
-            return value
-        self._stored[id(value)] = entry = entry or (value, self._job.put(value))
-        return entry[1]
-
-
-def _references(entry: tuple[object, object]) -> int:
-    return sys.getrefcount(entry[0])
-
-
-class _SizeLimit:
-    """A file that takes only what a small pickle has."""
-
-    def __init__(self) -> None:
-        self.size = 0
-
-    def write(self, data: bytes) -> None:
-        self.size += memoryview(data).nbytes
-        if self.size > _LARGE_BYTES:
-            raise OverflowError
-
-
-def _is_large(value: object) -> bool:
-    """Return whether the pickle of a value is large, without making more of it than that takes."""
-    limit = _SizeLimit()
-    with contextlib.suppress(Exception):  # the submission explains what cannot be pickled
-        cloudpickle.Pickler(cast("IO[bytes]", limit), pickle.HIGHEST_PROTOCOL).dump(value)
-    return limit.size > _LARGE_BYTES
-
-
-def _run_in_mesh(job: OpenJob, shared: _SharedArguments, batch: Any) -> Any:
+def _run_in_mesh(job: OpenJob, memmaps: Memmaps, batch: Any) -> Any:
     """Return the results of a batch; its errors are those that joblib's default backend raises."""
-    name = function_name(batch.items[0][0])
     try:
-        batch.items = shared.replaced(batch.items)
-        future = job.submit(task_of(_run, (batch,), {}, {"name": name}))
+        with original_errors():
+            return _result(job, memmaps, batch)
+    except AttemptsExhausted as error:
+        raise TerminatedWorkerError(str(error)) from error
+    except ValueError as error:
+        if memmaps.paths and "read-only" in str(error):
+            paths = ", ".join(map(repr, list(memmaps.paths)))
+            error.add_note(
+                f"A memmap is read-only on a node that cannot see its file ({paths}); "
+                f"return the values from the function, and write them in your program"
+            )
+        raise
+
+
+def _result(job: OpenJob, memmaps: Memmaps, batch: Any) -> Any:
+    options, has_copies = {"name": function_name(batch.items[0][0])}, memmaps.with_copies
+    try:
+        with reducing(memmaps.reduce):
+            future = job.submit(task_of(_join_and_run, split_batch(batch), {}, options))
     except SerializationError as error:
         raise pickle.PicklingError(f"Could not pickle the task to send it to the workers: {error}") from error
     try:
-        with original_errors():
-            return future.result()
-    except AttemptsExhausted as error:
-        raise TerminatedWorkerError(str(error)) from error
+        return future.result()
+    except TaskFailed as error:
+        if has_copies or NOT_VISIBLE not in str(error):
+            raise
+    memmaps.with_copies = True  # the arguments could not be loaded, so no call has run
+    return _result(job, memmaps, batch)
+
+
+def _by_value() -> Callable[..., list[Any]]:
+    """Return a local function: it travels by value, so nodes of every release can run it."""
+
+    def join_and_run(batch: Any, steps: list[Step], *large: object) -> list[Any]:
+        made: list[object] = []
+        for kind, items, holes in steps:
+            for place, number in holes.items():
+                items[place] = made[number] if number >= 0 else large[~number]
+            made.append(tuple(items) if kind is tuple else items)
+        batch.items = made[-1]
+        return _run(batch)
+
+    return join_and_run
+
+
+_join_and_run = _by_value()
 
 
 def _run(batch: Callable[[], list[Any]]) -> list[Any]:

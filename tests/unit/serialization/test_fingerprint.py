@@ -1,13 +1,11 @@
-"""A witness holds exactly as long as nothing has changed that a function reaches."""
+"""A fingerprint stays equal exactly as long as nothing has changed that a function reaches."""
 
 import os
 
 import pytest
 
-from swarm.serialization.bare_classes import is_installed
-from swarm.serialization.fingerprint import script_objects
-from swarm.serialization.shared_parts import with_parts
-from swarm.serialization.witness import witness_of
+from swarm.serialization import fingerprint
+from swarm.serialization.shared_parts import candidates_of, with_parts
 
 SCRIPT = """
 from math import sqrt
@@ -26,6 +24,10 @@ def main(x: list[int] | None) -> float:
 """
 
 
+def taken(function):
+    return fingerprint.fingerprint(function, 10_000)
+
+
 def script():
     space = {"__name__": "__main__"}
     exec(SCRIPT, space)
@@ -41,40 +43,39 @@ def script():
         "LATER = 1",
         "change(2)",
         "sqrt = abs",
-        "helper = make()[0]",
         "helper.__defaults__ = (2,)",
         "helper.__kwdefaults__['z'] = 3",
         "helper.calls = 0",
         "helper.__code__ = helper.__code__.replace(co_name='other')",
         "main.__annotations__['x'] = int",
         "main.__doc__ = 'other'",
-        "def main(x: list[int] | None) -> float:\n    return helper(x)",
     ],
 )
 def test_every_change_is_seen(change):
     space = script()
-    witness = witness_of(space["main"], is_installed)
-    assert witness.holds(space["main"])
+    before = taken(space["main"])
+    assert taken(space["main"]) == before
     exec(change, space)
-    assert not witness.holds(space["main"])
+    assert taken(space["main"]) not in (before, None)
 
 
 @pytest.mark.parametrize("value", ["[]", "(1, {})", "type('Own', (), {})", "[].append", "bytearray()"])
-def test_what_can_change_in_place_has_no_witness(value):
+def test_what_can_change_in_place_may_be_a_part(value):
     space = script()
+    del space["make"], space["change"]
+    before = candidates_of(space["main"])
     exec(f"FACTOR = {value}", space)
-    assert witness_of(space["main"], is_installed) is None
+    assert len(candidates_of(space["main"])) > len(before)
 
 
-def test_closures_over_the_same_constant_share_a_witness():
-    first, second, third = map(lambda step: lambda x: x + step, (1, 1, 2))
-    witness = witness_of(first, is_installed)
-    assert (witness.holds(second), witness.holds(third)) == (True, False)
+def test_closures_over_the_same_constant_have_one_fingerprint():
+    first, second, third = map(taken, map(lambda step: lambda x: x + step, (1, 1, 2)))
+    assert first == second != third
 
 
 def test_the_parts_of_a_function_are_only_what_travels_anyway():
     space = script() | {"environ": os.environ, "SEEN": []}
     exec("def main(): return environ, SEEN", space)
-    whole, _ = with_parts(space["main"], script_objects(space["main"]))
+    whole, _ = with_parts(space["main"], candidates_of(space["main"]))
     assert [id(part) for part in whole.parts if part] == [id(space["main"])]
     assert any([part is space["SEEN"] for part in whole.parts])

@@ -1,0 +1,93 @@
+"""A scheduler for dask: ``collection.compute(scheduler=swarm.compat.dask.get)``."""
+
+from __future__ import annotations
+
+import concurrent.futures
+from collections.abc import Hashable, Sequence
+from functools import partial
+from typing import Any
+
+import dask
+import dask.threaded
+from dask._task_spec import Task
+from dask.core import flatten
+from dask.local import nested_get
+
+from swarm.adapter import OpenJob, default_mesh, original_errors, task_group
+from swarm.compat.dask.graphs import Graph, needed, source_of
+from swarm.compat.dask.partitions import Partition, job_for
+from swarm.compat.dask.shuffles import with_task_shuffles
+from swarm.compat.dask.stores import local_keys
+from swarm.compat.dask.submission import Futures, submit_graph
+
+__all__ = ["get"]
+
+
+def get(dsk: Any, keys: Any, **_other_schedulers_options: Any) -> Any:
+    """Compute keys of a dask graph on the innermost open mesh, else on :func:`swarm.connect`.
+
+    The graph runs as one job, in dask's order. The nodes free each intermediate value when the last task that
+    needs it is done. The first error, or an interrupt, cancels the rest.
+
+    Args:
+        dsk: a mapping from keys to tasks, or a dask expression.
+        keys: one key, or nested lists of keys.
+
+    Returns:
+        The value of the key, or nested tuples of values.
+
+    Raises:
+        KeyError: a key is not in the graph.
+        ValueError: a dependency is not in the graph, or the graph has a "p2p" shuffle.
+        RuntimeError: the graph has a cycle.
+        SerializationError: a task cannot be pickled.
+        ConnectFailed: no mesh is open, and none can be reached.
+        Exception: whatever a task raises.
+    """
+    return _compute(dsk, keys, is_persisting=False)
+
+
+def _persist(collections: Sequence[Any], optimize_graph: bool = True, **_options: Any) -> Any:
+    """Compute collections, and return them with their partitions left on the nodes."""
+    scheduler = partial(_compute, is_persisting=True)
+    return dask.persist(*collections, traverse=False, optimize_graph=optimize_graph, scheduler=scheduler)
+
+
+get.persist = _persist  # type: ignore[attr-defined]  # `dask.persist` looks for it
+
+
+def _compute(dsk: Any, keys: Any, is_persisting: bool) -> Any:
+    wanted = set(flatten([keys]))
+    graph = with_task_shuffles(needed(dsk, wanted), wanted)
+    local = {key: graph[key] for key in local_keys(graph)}
+    inputs = {key for node in local.values() for key in node.dependencies} - local.keys()
+    local |= needed(graph, {key for key in inputs if _is_at_hand(graph, key)})
+    remote = wanted - local.keys() | inputs - local.keys()
+    with default_mesh() as mesh:
+        is_persisting = is_persisting and not mesh.is_private  # which is closed at the end of this block
+        with job_for(mesh, is_persisting) as job, original_errors(), task_group(mesh, job) as numbers:
+            futures = submit_graph(job, needed(graph, remote) if local else graph, remote, numbers)
+            kept = {key: futures[key] for key in wanted - local.keys()}
+            values = _compute_here(job, local, futures, list(wanted & local.keys())) if local else {}
+            if is_persisting:
+                done, _ = mesh.wait(kept.values(), return_when=concurrent.futures.FIRST_EXCEPTION)
+                job.gather([future for future in done if future.exception()])
+                values |= {key: Task(key, Partition(mesh, future)) for key, future in kept.items()}
+            else:
+                values |= zip(kept, job.gather(kept.values()), strict=True)
+    return nested_get(keys, values)
+
+
+def _is_at_hand(graph: Graph, key: Hashable) -> bool:
+    """Return whether a key only names a value of this process, such as the target of a write."""
+    return not isinstance(source_of(graph, graph[key]), Task)
+
+
+def _compute_here(job: OpenJob, graph: Graph, futures: Futures, keys: list[Hashable]) -> dict[Hashable, Any]:
+    """Compute keys in threads of this process; the futures are taken out as their values are needed."""
+
+    def fetch(key: Hashable) -> Any:
+        return job.gather([futures.pop(key)])[0]
+
+    fetches = {key: Task(key, partial(fetch, key)) for key in futures}
+    return dict(zip(keys, dask.threaded.get({**graph, **fetches}, keys), strict=True))
