@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import importlib
 import io
+import subprocess
+import sys
 import tarfile
 from pathlib import Path
 
@@ -220,3 +222,11 @@ def test_a_graph_is_built_in_a_session_without_a_server():
             with pytest.raises(RainException, match="has no server"):
                 needs_server()
     assert not session.active
+
+
+def test_cloudpickle_brings_the_classes_of_the_project_along(tmp_path, monkeypatch):
+    (tmp_path / "rain_shapes.py").write_text("class Square:\n    sides = 4\n")
+    monkeypatch.syspath_prepend(tmp_path)
+    data = encode_value([importlib.import_module("rain_shapes").Square()], "cloudpickle")
+    program = "import pickle, sys; print(pickle.load(sys.stdin.buffer)[0].sides)"
+    assert subprocess.check_output([sys.executable, "-c", program], input=data) == b"4\n"

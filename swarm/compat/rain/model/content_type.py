@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import importlib
 import json
+import operator
 import pickle
 from typing import Any, Final
 
+from swarm.adapter import dump_function
 from swarm.compat.rain.model.errors import RainException
 
 _NAMES: Final = (None, "", "pickle", "cloudpickle", "json", "cbor", "arrow", "text", "dir", "protobuf")
@@ -64,7 +66,7 @@ def encode_value(val: Any, content_type: str | None) -> bytes:
     if content_type == "pickle":
         return pickle.dumps(val)
     if content_type == "cloudpickle":
-        return bytes(library("cloudpickle").dumps(val))
+        return dump_function(_ByValue(val))[0]
     if content_type == "json":
         return json.dumps(val).encode()
     if content_type == "cbor":
@@ -76,6 +78,19 @@ def encode_value(val: Any, content_type: str | None) -> bytes:
     if not isinstance(val, str):
         raise RainException(f"Encoding {content_type!r} can only encode `str` objects.")
     return val.encode(_charset(content_type))
+
+
+class _ByValue:
+    """Unpickles as a value. It is pickled as a function, so that the modules of the project travel along."""
+
+    def __init__(self, value: object) -> None:
+        self._value = value
+
+    def __call__(self) -> object:
+        return self._value
+
+    def __reduce__(self) -> Any:
+        return operator.getitem, ([self._value], 0)
 
 
 def decode_value(data: bytes, content_type: str | None) -> Any:
