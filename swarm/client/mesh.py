@@ -633,10 +633,10 @@ class Mesh:
             return
         try:
             if not was_closing and self._loop.is_running():
-                self._loop.wait_for(lambda: self._end_jobs(cancel))
+                self._loop.call(lambda: self._end_jobs(cancel))
                 self._callbacks.drain()
             if not was_closing and not cancel and self._loop.is_running():
-                self._loop.wait_for(self._secure_results)
+                self._loop.call(self._secure_results)
                 self._spawner.close(cancel=False)
         finally:
             self._spawner.close(cancel=True)
@@ -808,7 +808,7 @@ class Mesh:
             Refused: the mesh did not take it.
             ConnectionLost: no node of the mesh answers any more.
         """
-        self._loop.wait_for(lambda: self.engine.wait_accepted(job))
+        self._loop.call(lambda: self.engine.wait_accepted(job))
         if job.error is not None:
             raise job.error
 
@@ -816,7 +816,7 @@ class Mesh:
         """Wait until a job has ended; raises as :meth:`wait_accepted`."""
         step_aside()
         if not job.is_finished():
-            self._loop.wait_for(lambda: self.engine.wait_finished(job))
+            self._loop.call(lambda: self.engine.wait_finished(job))
         if job.error is not None:
             raise job.error
 
@@ -848,7 +848,7 @@ class Mesh:
 
     def _close_open_job(self, job: ClientJob, cancel: bool) -> None:
         if self._loop.is_running():
-            self._loop.wait_for(lambda: self._end_open_job(job, cancel))
+            self._loop.call(lambda: self._end_open_job(job, cancel))
 
     async def _end_open_job(self, job: ClientJob, cancel: bool) -> None:
         if not (self._open_jobs.pop(job, False) or (cancel and goes_on(job))):

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import contextlib
 import math
 import threading
 from collections.abc import Awaitable, Callable
-from typing import Final, TypeVar, final
+from queue import Empty, SimpleQueue
+from typing import Any, Final, TypeVar, cast, final
 
 import trio
 
@@ -106,46 +108,37 @@ class SessionLoop:
             ConnectionLost: the session has ended.
             LocalProtocolError: the caller runs in the loop.
         """
-
-        async def run() -> T:
-            with trio.fail_after(math.inf if timeout is None else timeout):
-                return await function()
-            raise AssertionError("a scope that fails does not end here")
-
         if threading.current_thread() is self._thread:
             raise LocalProtocolError(
                 "this call would block the event loop of its mesh; await the result first"
             )
-        try:
-            if not self.is_running():
-                raise trio.RunFinishedError
-            return trio.from_thread.run(run, trio_token=self._token)
-        except trio.TooSlowError:
-            raise TimeoutError(f"the mesh did not answer in {timeout} s") from None
-        except (trio.RunFinishedError, trio.Cancelled):
-            raise ConnectionLost(_CLOSED) from None
-
-    def wait_for(self, function: Callable[[], Awaitable[object]]) -> None:
-        """Do what :meth:`call` does, without a timeout, in steps that Ctrl-C can end also on Windows."""
-        done = threading.Event()
-        errors: list[Exception] = []
+        outcome: SimpleQueue[tuple[Any, BaseException | None]] = SimpleQueue()
 
         async def run() -> None:
             try:
-                await function()
-            except Exception as error:
-                errors.append(error)
+                with trio.fail_after(math.inf if timeout is None else timeout):
+                    outcome.put((await function(), None))
+            except trio.TooSlowError:
+                outcome.put((None, TimeoutError(f"the mesh did not answer in {timeout} s")))
             except trio.Cancelled:
-                errors.append(self._engine._error or ConnectionLost(_CLOSED))
+                outcome.put((None, self._engine._error or ConnectionLost(_CLOSED)))
                 raise
-            finally:
-                done.set()
+            except BaseException as error:
+                outcome.put((None, error))
 
-        async def start() -> None:
-            trio.lowlevel.spawn_system_task(run)
+        def start() -> None:
+            try:
+                trio.lowlevel.spawn_system_task(run)
+            except RuntimeError:  # the loop is ending
+                outcome.put((None, ConnectionLost(_CLOSED)))
 
-        self.call(start)
-        while not done.wait(_STEP_S):
-            continue
-        if errors:
-            raise errors[0]
+        # Not by `trio.from_thread`, which refuses a caller that runs under another trio loop.
+        if not self.is_running() or not self.call_soon(start):
+            raise ConnectionLost(_CLOSED)
+        while True:
+            with contextlib.suppress(Empty):  # in steps that Ctrl-C can end also on Windows
+                value, error = outcome.get(timeout=_STEP_S)
+                break
+        if error is not None:
+            raise error
+        return cast(T, value)

@@ -74,7 +74,7 @@ class Dispatcher:
         self.sent: dict[int, Run] = {}
         self.share = 1.0
         self._handle = 0
-        self._awaited: dict[str, int] = {}  # resources that runs wait for, during a pass
+        self._awaited: dict[str, float] = {}  # resources that runs wait for, during a pass
         self._thirsty: list[Executor] = []
         self._touched: list[Executor] = []
         self._failed_start_count = 0

@@ -148,6 +148,7 @@ CHANNELS = """
         await sender.asend(Note("hi"))
         print((await aselect([silent, receiver])).recv() == Note("HI"))
         refused(lambda: Sender(child))
+        assert await Receiver(spawn(Resources(), lambda parent: Sender(parent).send(1))).arecv() == 1
 
     refused(pid)
     init(Resources())
