@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import argparse
 import json
+import signal
 import sys
 import time
 
@@ -82,6 +83,7 @@ def measure(tasks: int, jobs: int, state: str, python: str = sys.executable) -> 
             figures["before_s"] = float(answer_of(other))
         leader.kill()
         figures["takeover_s"] = float(answer_of(other))
+        print(json.dumps(figures), file=sys.stderr)
         began = time.monotonic()
         leader.restart()
         figures["restart_s"] = round(time.monotonic() - began, 1)
@@ -102,6 +104,7 @@ def main() -> None:
     parser.add_argument("--state", choices=["ended", "running", "cancelled"], default="ended")
     parser.add_argument("--python", default=sys.executable, help="the interpreter of another release")
     options = parser.parse_args()
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # the boards are removed then, too
     print(json.dumps(measure(options.tasks, options.jobs, options.state, options.python)))
 
 
