@@ -205,8 +205,7 @@ class Election(ElectionBase):
     def _why_over(self, now: float) -> str:
         attendance = self._seat.attendance
         assert attendance is not None, "a leader keeps attendance"
-        is_alone = len(self._seat.council) == 1  # nobody can have replaced it during a long step
-        return "clock_gap" if now - attendance.beat_at > self._config.lease_s and not is_alone else ""
+        return "clock_gap" if now - attendance.beat_at > self._config.lease_s else ""
 
     def _stand_again(self, reason: str, now: float) -> None:
         """End this leadership: a council member stands for a new ballot, others hand over to the fittest."""

@@ -18,7 +18,7 @@ class SchedulerConfig:
             Longer than an fsync on a worn SD card (hundreds of milliseconds).
         recopy_delay_s: how long a job may have too few copies before new ones are made: a node that
             restarts is back by then.
-        recopy_bytes_s: how much a leader sends for that, bytes per second; a sixth of 100 Mbit Ethernet.
+        recopy_bytes_s: how much a leader sends for that, bytes per second; under half of a 20 Mbit/s link.
         result_copies: nodes that are to have each large result of an ended job, >= 1.
         result_copy_bytes_max: results that are larger are copied only when their holder leaves, bytes.
         result_wait_s: how long the end of a job waits for those copies, >= 0; afterwards only for one on
@@ -52,10 +52,9 @@ class SchedulerConfig:
             0.1 s: its end has to be told first.
         session_ttl_s: the same for a session's job: its results were the client's, which is gone.
         ended_bytes_max: memory for small results of ended jobs; beyond it the oldest jobs leave it after
-            `session_ttl_s`. With those of running jobs they have to fit into the 192 MiB that a keeper can
-            tell a new leader at once (`swarm.net.peers`).
+            `session_ttl_s`.
         ended_tasks_max: tasks of ended jobs that stay, likewise; those of jobs of few do not count, and the
-            last job stays with any number. Each takes two to three kilobytes of the leader's memory.
+            last job stays with any number.
         tombstone_ttl_s: how long a job that was forgotten is remembered as ended: longer than the
             longest absence we promise to survive (30 days).
         tombstones_max: so many are remembered, the oldest is forgotten first. A node that starts cannot tell
@@ -77,7 +76,7 @@ class SchedulerConfig:
     replicas: int = 3
     record_retry_s: float = 3.0
     recopy_delay_s: float = 5.0
-    recopy_bytes_s: float = 2e6
+    recopy_bytes_s: float = 1e6
     result_copies: int = 2
     result_copy_bytes_max: int = 64 * 1024 * 1024
     result_wait_s: float = 2.0

@@ -33,6 +33,7 @@ from swarm.client.specs.options import (
     pinned_to_python,
 )
 from swarm.client.specs.parts import (
+    PART_TASKS_MAX,
     PART_UPLOAD_BYTES_MAX,
     TASK_WEIGHT,
     UNBOUNDED,
@@ -122,7 +123,7 @@ class JobBuilder:
         table: FutureTable,
         wake: Callable[[], None],
     ) -> None:
-        self.parts_taken = 0
+        self.parts_taken, self.part_tasks = 0, PART_TASKS_MAX
         self.run_count = 0
         self.nodes: Final[dict[Hashable, int]] = {}
         self.environment, self.brings_foreign = b"", False
@@ -474,7 +475,7 @@ class JobBuilder:
             room: the weight that the part may have; it has one task that runs in any case.
         """
         with self._lock:
-            count = bounded_count(self._pending, room)
+            count = bounded_count(self._pending, room, self.part_tasks)
             if not count:
                 return None
             taken, self._pending = self._pending[:count], self._pending[count:]

@@ -18,7 +18,7 @@ from swarm.client.jobs.groups import slice_outcomes
 from swarm.client.jobs.stall_notice import Standstill
 from swarm.client.jobs.task_errors import error_of
 from swarm.client.jobs.unretrieved import UnretrievedErrors
-from swarm.client.specs.parts import Part, Upload
+from swarm.client.specs.parts import NAMED_PART_TASKS_MAX, Part, Upload
 from swarm.client.specs.signing import SigningKey
 from swarm.core.errors import DecodeError, SwarmError, TaskCancelled
 from swarm.core.ids import JobId
@@ -291,7 +291,7 @@ class ClientJob(FutureSource):
     def rename(self, job: JobId) -> None:
         """Give the job another id; nothing of it has been sent."""
         assert not self.builder.parts_taken, "a job that was sent keeps its id"
-        self.job = job
+        self.job, self.builder.part_tasks = job, NAMED_PART_TASKS_MAX
 
     def needs_whole(self) -> bool:
         """Return whether the job is done and yet the results of some futures did not come."""

@@ -12,6 +12,8 @@ from swarm.wire.messages import KIND_DATA
 
 PART_TASKS_MAX: Final = 2_500
 """A node reads a part in one step, which has to be short on a small board too."""
+NAMED_PART_TASKS_MAX: Final = 50_000
+"""A job that is named by its content must be cut as every release has cut it."""
 PART_BYTES_MAX: Final = 1024 * 1024
 """Each node copies a part several times, and no task of it starts before that."""
 PART_UPLOAD_BYTES_MAX: Final = 8 * 1024 * 1024
@@ -187,7 +189,7 @@ class PendingTask:
         )
 
 
-def bounded_count(pending: list[PendingTask], room: int = UNBOUNDED) -> int:
+def bounded_count(pending: list[PendingTask], room: int = UNBOUNDED, most: int = PART_TASKS_MAX) -> int:
     """Return how many of the pending tasks fit into one part, and into a weight of `room`."""
     size, uploaded, has_work = 0, 0, False
     for count, task in enumerate(pending):
@@ -196,7 +198,7 @@ def bounded_count(pending: list[PendingTask], room: int = UNBOUNDED) -> int:
         uploaded += task.size - len(task.payload)
         size += len(task.payload) + len(task.signature) + 8 * len(task.inputs)
         room -= task.size + TASK_WEIGHT
-        if (count and (count >= PART_TASKS_MAX or size > PART_BYTES_MAX)) or (room < 0 and has_work):
+        if (count and (count >= most or size > PART_BYTES_MAX)) or (room < 0 and has_work):
             return count
         has_work = has_work or task.kind != KIND_DATA or task.is_kept is None
     return len(pending)

@@ -64,15 +64,6 @@ def test_a_lone_node_leads_itself_in_a_second_and_a_half() -> None:
     assert bench.take() == []
 
 
-def test_a_lone_leader_outlasts_a_long_step_but_not_a_sleep() -> None:
-    bench = Bench().start(COUNCIL[:1])
-    bench.run_until_due()
-    bench.core.handle_deadline(bench.now + 3 * CONFIG.lease_s)
-    assert bench.core.is_leader()
-    bench.core.wake(bench.now + 6 * CONFIG.lease_s)
-    assert not bench.core.is_leader()
-
-
 def test_a_pre_vote_asks_everybody_and_promises_nothing() -> None:
     bench = Bench().start(COUNCIL)
     bench.run_until_due()
