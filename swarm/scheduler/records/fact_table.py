@@ -202,7 +202,7 @@ class FactTable:
     def _touch(self, number: int) -> _Page:
         if number != self._last_page:
             self._last_page = number
-            self._pages[number] = self._pages.pop(number, None) or _Page()
+            self._pages[number] = self._pages.pop(number) if number in self._pages else _Page()
         return self._pages[number]
 
     def _count_in(self, page: _Page, tasks: bytes, digest: int, size: int) -> None:
