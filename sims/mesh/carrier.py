@@ -22,7 +22,7 @@ from sims.mesh.stream import NEVER, Arrival, Dial, Stuck
 from sims.mesh.streams import Streams
 from sims.mesh.trace import Trace
 from sims.network import LOST, Network
-from swarm.core.effects import FetchObject, GatherSlices
+from swarm.core.effects import FetchObject, GatherSlices, PushObject
 from swarm.core.ids import NodeId, ObjectName, original_name
 from swarm.gossip.table.limits import TokenBucket
 
@@ -56,6 +56,7 @@ class Fetch:
         transfer: its number in the flow network, 0 before the first.
         silent_s: since when its node waits for bytes that do not come, infinity while they do.
         gathering, lacking: of slices, what was asked for, and the members of which none has come yet.
+        pusher_epoch: of the holder that has opened the connection, -1 if the node fetches.
     """
 
     def __init__(self, host: int, epoch: int, effect: FetchObject | GatherSlices) -> None:
@@ -76,6 +77,7 @@ class Fetch:
         self.failed: list[NodeId] = []
         self.is_here = False
         self.transfer = 0
+        self.pusher_epoch = -1
         self.silent_s = NEVER
 
 
@@ -204,6 +206,23 @@ class Carrier(Streams):
         else:
             self._go_on_fetching(now, fetch)
 
+    def _begin_push(self, now: float, host: Host, effect: PushObject) -> None:
+        """Begin a copy from one holder, which opens the connection and is told how it ended."""
+        index, held = self._by_id.get(effect.target, -1), host.store.get(effect.name)
+        if index < 0 or held is None:
+            return
+        target = self.hosts[index]
+        fetch = Fetch(
+            index, target.epoch, FetchObject(effect.name, effect.digest, held[1], [(host.node_id, [])])
+        )
+        fetch.pusher_epoch, fetch.source = host.epoch, host.index
+        is_open = target.node is not None and self.network.opens(host.index, index)
+        if is_open and self._is_carried(host, target):
+            fetch.step, wait_s = _ANSWERED, self._round_trip_s(host, target) + self._opening_s(host, target)
+            self.engine.schedule(now + wait_s, kinds.FETCH, index, fetch, None)
+        else:
+            self._end_fetch(now + self.network.config.connect_timeout_s, fetch)
+
     def _go_on_fetching(self, now: float, fetch: Fetch) -> None:
         """Take the next step of a copy: ask a holder, begin to copy what it has, or ask the next one."""
         host = self.hosts[fetch.host]
@@ -266,6 +285,13 @@ class Carrier(Streams):
         return not fetch.lacking
 
     def _end_fetch(self, now: float, fetch: Fetch) -> None:
+        if fetch.pusher_epoch >= 0:
+            if fetch.is_here:
+                self.hosts[fetch.host].place_copy(fetch.effect)
+            self.engine.schedule(
+                now, kinds.FETCHED, fetch.source, Arrival(fetch.pusher_epoch, fetch.host, b""), fetch
+            )
+            return
         arrival = Arrival(fetch.epoch, fetch.source, b"here" if fetch.is_here else b"missing")
         self.engine.schedule(now, kinds.FETCHED, fetch.host, arrival, fetch)
 
@@ -286,7 +312,8 @@ class Carrier(Streams):
         for number in self.network.flows.take_ended(now):
             fetch = self._flying.pop(number)
             fetch.is_here = self._has_all_slices(fetch, fetch.source)
-            self._keep_giver(now, self.hosts[fetch.host], fetch.source)
+            if fetch.pusher_epoch < 0:
+                self._keep_giver(now, self.hosts[fetch.host], fetch.source)
             if fetch.is_here:
                 self._end_fetch(now, fetch)
             else:

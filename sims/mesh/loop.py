@@ -39,6 +39,7 @@ from swarm.core.effects import (
     KillExecutor,
     LeaveFinished,
     Persist,
+    PushObject,
     ReadObject,
     RecallTasks,
     RenewIdentity,
@@ -211,6 +212,8 @@ class Loop(Workplace, ABC):
         if kind == kinds.RESULT:
             assert isinstance(extra, ExecutorTask), "a result belongs to a task"
             self._finish_task(now, local, host, node, arrival.source, extra)
+        elif kind == kinds.FETCHED and isinstance(extra, Fetch) and extra.pusher_epoch >= 0:
+            node.on_object_pushed(extra.effect.name, self.hosts[extra.host].node_id, extra.is_here, local)
         elif kind == kinds.FETCHED:
             assert isinstance(extra, Fetch), "the end of a fetch carries it"
             self._next_fetch(now, host)
@@ -415,6 +418,12 @@ class Loop(Workplace, ABC):
             frames = self.client_frames.get((host.index, effect.session))
             if frames is not None:
                 frames.append(effect.payload)
+        else:
+            self._perform_rare(host, effect, now)
+
+    def _perform_rare(self, host: Host, effect: Effect, now: float) -> None:
+        if isinstance(effect, PushObject):
+            self._begin_push(now, host, effect)
         elif isinstance(effect, LeaveFinished):
             self._end_node(host, "left", KEEP, self._rng)
         elif isinstance(effect, RenewIdentity):

@@ -103,6 +103,8 @@ _FRAMES: Final = [
     (messages.REPORT_WANTED, "report_wanted"),
     (messages.OBJECT_GIVE, "object_give"),
     (messages.OBJECT_KEEP, "object_keep"),
+    (messages.OBJECT_PUSH, "object_push"),
+    (messages.OBJECT_PUSHED, "object_pushed"),
     (messages.OBJECT_KEPT, "object_kept"),
     (messages.RECORD_COMPARE, "record_compare"),
     (messages.TASK_INTENTS, "task_intents"),

@@ -289,6 +289,25 @@ class GatherSlices(Effect):
 
 
 @final
+class PushObject(Effect):
+    """Copy an object of the own store into that of another node, which a later `FetchObject` there finds.
+
+    Answered by `on_object_pushed`, and by `on_object_missing` before that if the own file is damaged.
+    """
+
+    __slots__ = ("addresses", "digest", "name", "target")
+
+    def __init__(self, name: ObjectName, digest: bytes, target: NodeId, addresses: list[Address]) -> None:
+        self.name: Final = name
+        self.digest: Final = digest
+        self.target: Final = target
+        self.addresses: Final = addresses
+
+    def fields(self) -> tuple[object, ...]:
+        return (self.name, self.digest, self.target, self.addresses)
+
+
+@final
 class KeepObject(Effect):
     """Bring an object of the own store onto the disk, so that it is found again after a loss of power.
 

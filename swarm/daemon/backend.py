@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING, Final, Protocol, final
 
 import trio
 
-from swarm.core.effects import NOT_KEPT, FetchObject, GatherSlices, RecallTasks, RunTasks
-from swarm.core.errors import TransportError
+from swarm.core.effects import NOT_KEPT, FetchObject, GatherSlices, PushObject, RecallTasks, RunTasks
+from swarm.core.errors import RemoteProtocolError, StorageError, TransportError
 from swarm.core.ids import Address, NodeId, ObjectName, object_path
 from swarm.daemon.api.server import LocalApi
 from swarm.daemon.driver import Driver
@@ -145,6 +145,22 @@ class MeshWorld:
         """Begin to copy an object into the store."""
         assert self._fetches is not None, "objects are fetched while the world runs"
         self._fetches.start_soon(self._fetch_in_turn, effect)
+
+    def push_object(self, effect: PushObject) -> None:
+        """Begin to copy an object to another node."""
+        assert self._fetches is not None, "objects are pushed while the world runs"
+        self._fetches.start_soon(self._push, effect)
+
+    async def _push(self, effect: PushObject) -> None:
+        is_done = False
+        try:
+            is_done = await self._objects.push_object(effect, self._store)
+            if not is_done:
+                self._log.event("object_damaged", {"object": object_path(effect.name)})
+                self._driver.on_object_missing(effect.name, [])
+        except (TransportError, RemoteProtocolError, StorageError, OSError) as error:
+            self._log.event("object_not_pushed", {"object": object_path(effect.name), "error": str(error)})
+        self._driver.on_object_pushed(effect.name, effect.target, is_done)
 
     def keep_object(self, name: ObjectName, digest: bytes) -> None:
         """Begin to bring an object of the store onto the disk."""

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Protocol
 
-from swarm.core.effects import FetchObject, GatherSlices, RecallTasks, RunTasks
+from swarm.core.effects import FetchObject, GatherSlices, PushObject, RecallTasks, RunTasks
 from swarm.core.ids import Address, NodeId, ObjectName
 
 
@@ -33,6 +33,10 @@ class World(Protocol):
 
     def fetch_object(self, effect: FetchObject | GatherSlices) -> None:
         """Begin to copy an object; answered by `on_object_fetched` or `on_object_missing`."""
+        ...
+
+    def push_object(self, effect: PushObject) -> None:
+        """Begin to copy an object to another node; answered by `on_object_pushed`."""
         ...
 
     def keep_object(self, name: ObjectName, digest: bytes) -> None:

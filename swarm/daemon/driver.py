@@ -34,6 +34,7 @@ from swarm.core.effects import (
     LeaveFinished,
     Notify,
     Persist,
+    PushObject,
     ReadObject,
     RecallTasks,
     RenewIdentity,
@@ -261,6 +262,11 @@ class Driver:
         self._commit_wanted.set()
         self._durable_wanted.set()
 
+    def on_object_pushed(self, name: ObjectName, target: NodeId, is_done: bool) -> None:
+        """See `Node.on_object_pushed`."""
+        now = self._input("on_object_pushed", (name, target, is_done))
+        self._node.on_object_pushed(name, target, is_done, now)
+
     def on_object_read(self, name: ObjectName, data: bytes) -> None:
         """See `Node.on_object_read`."""
         self._node.on_object_read(name, data, self._input("on_object_read", (name, data)))
@@ -407,6 +413,8 @@ class Driver:
                 world.recall_tasks(effect)
             case KillExecutor():
                 world.kill_executor(effect.executor, effect.reason)
+            case PushObject():
+                world.push_object(effect)
             case ReadObject():
                 world.read_object(effect.name)
             case FreezeExecutors():

@@ -31,6 +31,7 @@ from swarm.core.effects import (
     MemberChanged,
     Message,
     Packet,
+    PushObject,
     SendHello,
     SendPacket,
     SendToClient,
@@ -79,6 +80,7 @@ from swarm.wire.messages import (
     MORE_FACTS,
     NEWS_FROM_LEADER,
     OBJECT_KEPT,
+    OBJECT_PUSHED,
     ORDERS,
     PUSH_PULL,
     RECORD_STORE,
@@ -384,6 +386,12 @@ class Node:
         if self.election.leader():
             self._own.append(Message(self.election.leader(), OBJECT_KEPT, [[[*name, digest]]]))
 
+    def on_object_pushed(self, name: ObjectName, target: NodeId, is_done: bool, now: float) -> None:
+        """A `PushObject` ended, well or not."""
+        self._advance(now)
+        if self.election.leader():
+            self._own.append(Message(self.election.leader(), OBJECT_PUSHED, [*name, target, is_done]))
+
     def on_object_read(self, name: ObjectName, data: bytes, now: float) -> None:
         """A `ReadObject` ended: the leader asked for the archive of a job."""
         self._advance(now)
@@ -529,10 +537,17 @@ class Node:
             self._note_members()
         elif isinstance(effect, LeaderChanged):
             self._take_leader(effect)
-        elif isinstance(effect, FetchObject):
+        else:
+            self._route_object(effect)
+
+    def _route_object(self, effect: Effect) -> None:
+        if isinstance(effect, FetchObject):
             sources = [(node, places or self.gossip.addresses_of(node)) for node, places in effect.sources]
             kept = effect.kept_encoding
             self._out.append(FetchObject(effect.name, effect.digest, effect.size, sources, kept))
+        elif isinstance(effect, PushObject):
+            places = self.gossip.addresses_of(effect.target)
+            self._out.append(PushObject(effect.name, effect.digest, effect.target, places))
         elif isinstance(effect, SpillObject) and effect.name[1] == ARCHIVE_TASK:
             self._out.append(effect)
             archive = Output(digest_of(effect.data), len(effect.data), ENCODING_RAW, None)

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from swarm.core.effects import Effect, KeepObject, Message
+from swarm.core.effects import Effect, KeepObject, Message, PushObject
 from swarm.core.errors import DecodeError
-from swarm.core.ids import Ballot, JobId, NodeId, ObjectName
+from swarm.core.ids import NODE_ID_SIZE, Ballot, JobId, NodeId, ObjectName
 from swarm.exec.worker.core import ExecCore
 from swarm.node.exchange import Brought
 from swarm.node.reports import copy_rows
 from swarm.scheduler.records.core import JobRecords
-from swarm.scheduler.recovery.inventory import Found, copies_untrusted
+from swarm.scheduler.recovery.inventory import Found
 from swarm.wire.codec import Body
 from swarm.wire.messages import (
     ASSIGN,
@@ -20,6 +20,7 @@ from swarm.wire.messages import (
     OBJECT_GIVE,
     OBJECT_KEEP,
     OBJECT_LOST,
+    OBJECT_PUSH,
     OBJECT_WANTED,
     QUARANTINED,
     RELEASE_OBJECTS,
@@ -76,8 +77,8 @@ def obey(
     if kind == OBJECT_WANTED:
         wanted = wanted_objects_untrusted(body.take_list())
         return _fetch(core, leader, wanted, body.has_more() and body.take_bool(), now)
-    if kind == OBJECT_KEEP:
-        return _keep(core, leader, copies_untrusted(core.node_id, body))
+    if kind in (OBJECT_KEEP, OBJECT_PUSH):
+        return _keep_or_push(core, leader, kind == OBJECT_PUSH, body.take_list())
     attempts = attempts_untrusted(body.take_list())
     if kind == CANCEL_ATTEMPTS:
         core.cancel(attempts, now)
@@ -96,16 +97,20 @@ def _fetch(
     return [Message(leader, OBJECT_COPIED, [copy_rows(core, here)])] if here else []
 
 
-def _keep(core: ExecCore, leader: NodeId, wanted: list[Found]) -> list[Effect]:
+def _keep_or_push(core: ExecCore, leader: NodeId, is_push: bool, rows: list[object]) -> list[Effect]:
     effects: list[Effect] = []
     lost: list[object] = []
-    for row in wanted:
+    for fields in rows:
+        row = Found.copy_untrusted(core.node_id, fields)
         name = (row.job, row.task, row.output)
         output = core.find_object(name)
-        if output is not None and output.digest == row.digest:
-            effects.append(KeepObject(name, row.digest))
-        else:
+        if output is None or output.digest != row.digest:
             lost.append([*name, row.node])
+        elif is_push:
+            target = Body(Body([fields]).take_list()[4:]).take_id(NODE_ID_SIZE)
+            effects.append(PushObject(name, row.digest, target, []))
+        else:
+            effects.append(KeepObject(name, row.digest))
     if lost:
         effects.append(Message(leader, OBJECT_LOST, [lost]))
     return effects

@@ -158,6 +158,9 @@ TASKS_BESIDE: Final = 105
 OBJECT_KEPT: Final = 107
 """[list of [job, task, output, digest]]: these are on my disk, as OBJECT_KEEP asked"""
 
+OBJECT_PUSHED: Final = 113
+"""[job, task, output, target: NodeId, is_done: bool]: how an OBJECT_PUSH has ended"""
+
 ESTIMATES: Final = 115
 """[list of [name, runs, seconds, bytes], list of [node, pace, up_bytes_s, down_bytes_s]] from the leader to
 the nodes that may lead next: what it has measured; bytes are -1 and rates 0 where unknown"""
@@ -181,6 +184,7 @@ REPORTS_TO_LEADER: Final = (
     OBJECT_LOST,
     OBJECT_COPIED,
     OBJECT_KEPT,
+    OBJECT_PUSHED,
     WATCH,
     ASK,
     JOB_RELEASE,
@@ -237,6 +241,9 @@ QUARANTINED: Final = 104
 OBJECT_KEEP: Final = 106
 """[list of [job, task, output, digest]] an order: bring these results onto your disk and say so
 (OBJECT_KEPT), or that you do not have them (OBJECT_LOST)"""
+OBJECT_PUSH: Final = 112
+"""[list of [job, task, output, digest, target: NodeId]] an order of level 3: put these into the store of a
+node that cannot fetch them from you, and say how that went (OBJECT_PUSHED)"""
 
 SPARING: Final = (RECORD_SPARE, RECORD_CHECK, RECORD_CHECKED)
 MORE_FACTS: Final = (RECORD_COMPARE, TASK_INTENTS, JOB_TRIM, JOB_LOG)
@@ -250,6 +257,7 @@ ORDERS: Final = (
     REPORT_WANTED,
     OBJECT_WANTED,
     OBJECT_KEEP,
+    OBJECT_PUSH,
     QUARANTINED,
 )
 

@@ -16,6 +16,7 @@ from typing import BinaryIO, Final, cast
 import h11
 import trio
 
+from swarm.core.effects import PushObject
 from swarm.core.errors import ConnectionLost, RemoteProtocolError, StorageError, TransportError
 from swarm.core.ids import DIGEST_SIZE, Address, NodeId, ObjectName, object_path
 from swarm.net.dial import race_tls
@@ -260,7 +261,7 @@ class ObjectClient:
         """
         headers = [(b"x-swarm-encoding", b"%d" % encoding)]
         source = [data] if isinstance(data, bytes) else data
-        response, body = await self._put(address, f"/objects/{object_path(name)}", headers, source)
+        response, body = await self._put([address], f"/objects/{object_path(name)}", headers, source)
         if response.status_code != 201:
             raise StorageError(f"{address[0]} refused the object: {message_in_untrusted(body)}")
         self._counts["put"] += 1
@@ -271,6 +272,22 @@ class ObjectClient:
         if isinstance(data, bytes) and told != (digest or digest_of(data)):
             raise ConnectionLost(f"{address[0]} received other bytes than were sent")
         return told
+
+    async def push_object(self, push: PushObject, store: Path) -> bool:
+        """Copy an object of `store` into that of another node; return False if it has another digest.
+
+        Raises:
+            ConnectFailed, ConnectionLost, StorageError: as :meth:`put_object`.
+            OSError: the file cannot be read.
+        """
+        name = object_path(push.name)
+        headers = [(b"x-swarm-encoding", b"0"), (b"x-swarm-replica", push.digest.hex().encode())]
+        response, body = await self._put(
+            push.addresses, f"/objects/{name}", headers, store / name, push.target
+        )
+        if response.status_code not in (201, 422):
+            raise StorageError(f"the node refused the object: {message_in_untrusted(body)}")
+        return response.status_code == 201
 
     async def put_batch(self, address: Address, objects: Sequence[batches.Outgoing]) -> bool:
         """Give a node several objects in one request; return False when it wants them one by one.
@@ -290,7 +307,9 @@ class ObjectClient:
         if await self._put_drafts(address, objects, headers, digests):
             self._counts["put"] += len(objects)
             return True
-        response, body = await self._put(address, batches.BATCH_PATH, headers, [one.data for one in objects])
+        response, body = await self._put(
+            [address], batches.BATCH_PATH, headers, [one.data for one in objects]
+        )
         if response.status_code == 404:
             self._unbatched.add(address)
         if response.status_code != 201:
@@ -330,11 +349,16 @@ class ObjectClient:
         return False
 
     async def _put(
-        self, address: Address, target: str, headers: list[tuple[bytes, bytes]], data: list[bytes] | Path
+        self,
+        addresses: Sequence[Address],
+        target: str,
+        headers: list[tuple[bytes, bytes]],
+        data: list[bytes] | Path,
+        node: NodeId = b"",
     ) -> tuple[h11.Response, bytes]:
         """Send a body if the node will have it; return the answer."""
         headers = [(b"content-length", b"%d" % _size_of(data)), *headers, (b"expect", b"100-continue")]
-        async with self._request(b"", [address], b"PUT", target, headers) as http:
+        async with self._request(node, addresses, b"PUT", target, headers) as http:
             event = await self._event(http)
             if isinstance(event, h11.InformationalResponse):
                 with contextlib.suppress(trio.BrokenResourceError):  # there may be a refusal to read

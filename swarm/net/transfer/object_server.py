@@ -24,13 +24,7 @@ import trio
 from swarm.core.errors import ConnectionLost
 from swarm.core.ids import ObjectName, object_path, original_name, parse_object_path
 from swarm.exec.ipc.store_quota import bound_of, store_size
-from swarm.net.object_files import (
-    IncomingObject,
-    ObjectConflict,
-    is_disk_full,
-    open_in_store,
-    parse_range,
-)
+from swarm.net.object_files import IncomingObject, ObjectConflict, is_disk_full, open_in_store, parse_range
 from swarm.net.security.keys import ROLE_NODE, peer_identity
 from swarm.net.streams.bulk import FilePiece
 from swarm.net.streams.http_stream import HttpStream, is_same_host, limit_on, note_bytes
@@ -435,7 +429,12 @@ class ObjectServer:
         await self._check_quota(size)
         with self._taking_in(size):
             digest = await self._receive_file(http, self._store / file_name, size)
-        self._on_put(name, digest, size, encoding)
+        expected = headers.get(b"x-swarm-replica")
+        if expected is None:  # else another node pushes it, and the leader tells this one to look for it
+            self._on_put(name, digest, size, encoding)
+        elif expected != digest.hex().encode():
+            (self._store / file_name).unlink(missing_ok=True)
+            raise _Refused(422, f"the object has the digest {digest.hex()}", "bad_requests")
         await http.answer_json(201, {"digest": digest.hex(), "size": size})
 
     @contextlib.contextmanager

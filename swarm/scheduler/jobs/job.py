@@ -91,7 +91,6 @@ class Job:
         forgotten: tasks done, tasks failed and attempts that checkpoints took out of `tasks`.
         checkpointed: settled tasks with large outputs.
         classes: the different options of its tasks -> the `klass` of the tasks that have them.
-        gathered: options that only nodes fit which do not get each other's outputs: see `placement`.
         has_brought: whether some of its data was put into the stores of nodes, and may be out of reach.
         has_speculative: whether some of its tasks may get a second copy.
         has_validation: whether some of its tasks have a quorum.
@@ -162,7 +161,6 @@ class Job:
         self.is_cancelled, self.has_brought, self.changed = False, False, True
         self.lacking: dict[int, int] = {}
         self.classes: dict[TaskOptions, int] = {}
-        self.gathered: dict[TaskOptions, bool] = {}
         self.ready: list[list[int]] = []
         self._keys: Final = HeapKeys()
         self.planned_kinds: dict[int, bool] = {}
@@ -331,7 +329,6 @@ class Job:
         self.early = {index: found for index, found in self.early.items() if self.may_run(index)}
         self.lacking = {index: data for index, data in self.lacking.items() if self.may_run(index)}
         self.suspended_tasks = {index: True for index in self.suspended_tasks if self.may_run(index)}
-        self.gathered = {options: True for options in self.gathered if options in self.classes}
         self._finish_groups()
         for task in tasks:
             self.release_if_idle(task)

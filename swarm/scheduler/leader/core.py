@@ -26,7 +26,7 @@ from typing import Final, TypeAlias
 
 from swarm.core.effects import Effect, Message, Notify
 from swarm.core.errors import DecodeError
-from swarm.core.ids import JOB_ID_SIZE, JobId, NodeId, short
+from swarm.core.ids import JOB_ID_SIZE, NODE_ID_SIZE, JobId, NodeId, short
 from swarm.core.timers import Timers
 from swarm.scheduler.background import WAIT, Background
 from swarm.scheduler.config import SchedulerConfig
@@ -102,9 +102,8 @@ from swarm.scheduler.recovery.loading import (
 from swarm.scheduler.recovery.lost_clients import LostClients
 from swarm.scheduler.replication.drain import only_on
 from swarm.scheduler.replication.record_replicas import Custody
-from swarm.scheduler.replication.result_durability import Safekeeping
-from swarm.scheduler.replication.result_replicas import Results
-from swarm.scheduler.replication.surplus_copies import SurplusCopies
+from swarm.scheduler.replication.replicator import Replicator
+from swarm.scheduler.replication.result_durability import Results
 from swarm.scheduler.replication.task_checkpoints import TaskCheckpoints
 from swarm.scheduler.replication.trimming import Trimming
 from swarm.scheduler.term import Part, Term
@@ -129,6 +128,7 @@ from swarm.wire.messages import (
     OBJECT_COPIED,
     OBJECT_KEPT,
     OBJECT_LOST,
+    OBJECT_PUSHED,
     REPORT_WANTED,
     REPORTS_LOST,
     RETRACTED,
@@ -197,15 +197,15 @@ class Scheduler:
         self.pending: Final = Pending()
         self.background: Final = Background(term)
         self.custody: Final = Custody(term)
-        self.results: Final = Results(term)
-        self.safekeeping: Final = Safekeeping(term)
+        self.replicator: Final = Replicator(term)
+        self.results: Final = Results(term, self.replicator)
+        self.dispatcher.relay = self.results.relay_inputs
         self.quarantine: Final = Quarantine(term)
-        self.archivist: Final = Archivist(term, self.watches, self.background)
+        self.archivist: Final = Archivist(term, self.watches, self.background, self.replicator)
         self.lost_clients: Final = LostClients(term)
         self._deaths: Final = NodeDeaths(term)
         self._stragglers: Final = Stragglers(term, self.dispatcher)
         self._trimming: Final = Trimming(term)
-        self._surplus: Final = SurplusCopies(term)
         self._reputation: Final = Reputation(term, self.ledger, self.dispatcher, self.quarantine)
         self._validator: Final = Validator(term, self.dispatcher, self._reputation)
         self._logs: Final = LogReplicas(term, self.watches)
@@ -218,10 +218,9 @@ class Scheduler:
             self._validator,
             self._reputation,
             self.results,
-            self.safekeeping,
             self._logs,
             self.archivist,
-            self._surplus,
+            self.replicator,
             self._trimming,
             self.lost_clients,
         ]
@@ -387,7 +386,6 @@ class Scheduler:
         """Let the other parts of the scheduler forget the tasks that a checkpoint took out of a job."""
         self.dispatcher.cancel_stopped(job)
         self.dispatcher.planner.forget_job(job.job, now)
-        self.results.forget_job(job.job)
         self.results.note_job(job, now)
         for index in [index for index in job.early if job.tasks[index].state == READY]:
             for completion in job.early.pop(index):  # its inputs have winners now
@@ -477,7 +475,7 @@ class Scheduler:
         was_unsure, was_done = task.is_unsure, task.state == DONE
         self.quarantine.on_success(job.job, task, completion.node, self.dispatcher, now)
         doubtful = take_success(job, task, completion, self.dispatcher, is_live)
-        self.results.note_done(job, task, now)
+        self.results.note_task(job, task, now)
         if job.has_speculative and task.runs_max() > 1 and task.state == DONE and not was_done:
             self._stragglers.note_success(job, task, completion.attempt)
             if is_live and task.attempts > 1:
@@ -517,15 +515,8 @@ class Scheduler:
         elif kind == TASK_OUTPUT:
             take_output(self.jobs, self.watches, sender, body)
             self._logs.note_output(now)
-        elif kind == OBJECT_COPIED:
-            self._take_copies(copies_untrusted(sender, body), now)
-        elif kind == OBJECT_KEPT:
-            kept = copies_untrusted(sender, body)
-            self._touch(self.safekeeping.take_kept(kept, self.jobs, now))
-            self.archivist.take_synced(kept, now)
-            self._surplus.take_kept(kept, self.jobs, self.dispatcher)
-        elif kind == OBJECT_LOST:
-            self._take_losses(sender, body.take_list(), now)
+        elif kind in (OBJECT_COPIED, OBJECT_KEPT, OBJECT_PUSHED, OBJECT_LOST):
+            self._receive_objects(sender, kind, body, now)
         elif kind == TASKS_BESIDE and self.term.is_collecting:
             self._note_found(attempts_untrusted(sender, body, True), now)
         elif kind == TASKS_BESIDE:
@@ -534,6 +525,18 @@ class Scheduler:
             self.on_link_lost(sender, now)
         else:
             self._receive_wish(sender, kind, body, now)
+
+    def _receive_objects(self, sender: NodeId, kind: int, body: Body, now: float) -> None:
+        if kind == OBJECT_COPIED:
+            self._take_copies(copies_untrusted(sender, body), now)
+        elif kind == OBJECT_KEPT:
+            for found in copies_untrusted(sender, body):
+                self.replicator.note_synced(found, now)
+        elif kind == OBJECT_PUSHED:
+            name = (body.take_id(JOB_ID_SIZE), body.take_int(), body.take_int())
+            self.replicator.note_pushed(name, sender, body.take_id(NODE_ID_SIZE), body.take_bool(), now)
+        else:
+            self._take_losses(sender, body.take_list(), now)
 
     def _take_task_checkpoint(self, body: list[object]) -> None:
         try:
@@ -555,7 +558,6 @@ class Scheduler:
         for row in copies:
             self.dispatcher.planner.note_arrived(row.node, (row.job, row.task, row.output), now)
         self._note_found(copies, now)
-        self.results.note_copies(now)
 
     def _receive_wish(self, sender: NodeId, kind: int, body: Body, now: float) -> None:
         """Take what clients of a node want, and what the leader has measured."""
@@ -935,6 +937,8 @@ class Scheduler:
             return
         self.dispatcher.now = now
         self._catch_up(now)
+        if self.replicator.due_at <= now:
+            self.replicator.handle_deadline(now)
         if self._doubtful:
             self._settle_doubts(now, True)
         earliest = self.dispatcher.wake_delayed(now)
@@ -1013,6 +1017,7 @@ class Scheduler:
         if job.backlog and not self._timers.is_set(TIMER_SLICE, job.job):
             job.work_off()
             self._timers.set(TIMER_SLICE, job.job, now + SLICE_PAUSE_S)
+        self.results.note_released(job)
         self.dispatcher.release_idle(job)
 
     # Jobs
@@ -1223,14 +1228,11 @@ class Scheduler:
     def _may_end(self, job: Job, now: float) -> bool:
         """Return whether a job gets its verdict now: nothing is left to run, and its results are safe."""
         if job.verdict or not job.is_complete() or self._is_in_doubt(job):
-            self.safekeeping.stop_waiting(job)
+            self.results.stop_waiting(job)
             return False
-        was_waiting = job.is_safekeeping
-        may_end = self.safekeeping.may_end(job, self.dispatcher.workers, now)
+        may_end = self.results.may_end(job, now)
         if may_end or not job.is_complete():
-            self.safekeeping.stop_waiting(job)
-        elif not was_waiting:
-            self.results.note_job(job, now, 0.0)
+            self.results.stop_waiting(job)
         return may_end
 
     # What nodes were found to run, to hold and to lack
@@ -1245,12 +1247,9 @@ class Scheduler:
         if early and len(self._losses) < LOSSES_MAX:
             self._losses.append((sender, early))
         rows = late
-        self.archivist.take_losses(sender, rows, now)
-        for job, task in take_lost(self.jobs, self.dispatcher, sender, rows, now):
+        for job, task in take_lost(self.jobs, self.dispatcher, self.results, sender, rows, now):
             self._touched[job.job] = True
             self._validator.take_loss(job, job.tasks[task], sender, now)
-            self.results.note_lost(job, task, sender, now)
-            self.safekeeping.note_lost(job.job, task, sender)
 
     def _take_early_losses(self, now: float) -> None:
         losses, self._losses = self._losses, []
@@ -1261,6 +1260,7 @@ class Scheduler:
                 self.counts["malformed"] += 1
 
     def _note_found(self, rows: list[Found], now: float) -> None:
+        self.dispatcher.now = now
         concerned: dict[JobId, bool] = {}
         ended: dict[JobId, bool] = {}
         for found in rows:
@@ -1298,12 +1298,11 @@ class Scheduler:
             return
         facts = self._records.facts_of(job_id)
         found, is_doubted = self.pending.take_found(job_id), job_id in self._doubtful
-        if found:
-            self._surplus.note_job(job_id, self.dispatcher.now)
         if job.has_brought and any([_is_brought(job, row) for row in found]):
             self.custody.forgive(job_id)
         for row in adopt_found(job, found, facts, self.dispatcher, is_doubted):
             self.pending.note(row)
+        self.results.note_copies(job, found, self.dispatcher.now)
         self._touched[job_id] = True
 
     # Time and outputs

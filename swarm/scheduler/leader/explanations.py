@@ -125,6 +125,9 @@ class Explainer:
         if task.refusals is not None and is_refused_by_all(task, list(self._workers.values())):
             node = next(iter(task.refusals))
             return f"no node accepts it; {self._name(node)}: {task.refusals[node]}"
+        relayed = {} if self._dispatcher is None else self._dispatcher.relayed.get(self._job.job, {})
+        if task.index in relayed:
+            return relayed[task.index].removeprefix("waiting: ")
         if task.index in self._job.lacking:
             return "no node has an input that the client uploaded"
         if task.why == decisions.WHY_AWAITS_NODE:

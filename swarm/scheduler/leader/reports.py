@@ -7,15 +7,15 @@ from typing import Final
 from swarm.core.ids import JOB_ID_SIZE, NODE_ID_SIZE, AttemptKey, JobId, NodeId
 from swarm.scheduler.jobs.groups import readers_of
 from swarm.scheduler.jobs.job import Job
-from swarm.scheduler.jobs.task_states import Task
+from swarm.scheduler.jobs.task_states import ASSIGNED, Task
 from swarm.scheduler.leader.subscriptions import Watches
 from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.placement.workers import Worker
 from swarm.scheduler.recovery.early_reports import Pending
 from swarm.scheduler.recovery.inventory import Found, attempts_untrusted
+from swarm.scheduler.replication.result_durability import Results
 from swarm.wire.codec import Body
 from swarm.wire.facts import Completion, completion_untrusted
-from swarm.wire.messages import KIND_DATA
 
 
 def completions_untrusted(body: Body) -> list[tuple[JobId, Completion]]:
@@ -150,16 +150,19 @@ def take_beside(jobs: dict[JobId, Job], dispatcher: Dispatcher, sender: NodeId, 
 
 
 def take_lost(
-    jobs: dict[JobId, Job], dispatcher: Dispatcher, sender: NodeId, rows: list[object], now: float
+    jobs: dict[JobId, Job],
+    dispatcher: Dispatcher,
+    results: Results,
+    sender: NodeId,
+    rows: list[object],
+    now: float,
 ) -> list[tuple[Job, int]]:
     """Take that `sender` could not get objects from their holders; return the tasks that made them.
 
-    The holder is believed to have lost the object, and the attempts that wait for it at `sender` are asked
-    back, to be given out anew: after a pause when that has happened to them before. What runs already has
-    its inputs and goes on. A holder that is there may be one that only opens connections itself: what is
-    made anew is made elsewhere, if it fits elsewhere. What a client brought is never made anew, nor is
-    anything of a job that has ended; there, and where it is about to, only the holder's own word counts.
-    Nor is anything made anew for a fetch ahead: its task can still go to the holder.
+    A holder has lost an object if it says so itself or does not answer the leader, and the object is made
+    anew; but not what a client brought, nor anything of a job that has ended or is about to. From other
+    holders it is relayed. The attempts that wait for it at `sender` are asked back, to be given out anew:
+    after a pause when that has happened to them before. A failed fetch ahead changes nothing.
 
     Raises:
         DecodeError: a row is malformed; those before it have been taken.
@@ -169,23 +172,21 @@ def take_lost(
     groups: dict[tuple[JobId, int], bool] = {}
     for row in rows:
         entry = Body([row]).take_body()
-        job = jobs.get(entry.take_id(JOB_ID_SIZE))
-        index, output, holder = entry.take_int(), entry.take_int(), entry.take_id(NODE_ID_SIZE)
-        if job is None or index not in job.tasks:
-            continue
-        touched.append((job, index))
-        task = job.tasks[index]
-        if _is_only_ahead(job, task, output, dispatcher, sender, now) and holder != sender:
-            if not task.is_released:
-                dispatcher.note_cut(sender, holder, now)
-            continue
-        if holder != sender and holder in dispatcher.workers:
-            task.avoid(holder)
+        name = (entry.take_id(JOB_ID_SIZE), entry.take_int(), entry.take_int())
+        holder, job = entry.take_id(NODE_ID_SIZE), jobs.get(name[0])
+        task = None if job is None else job.tasks.get(name[1])
+        if task is None or not task.is_released:
             dispatcher.note_cut(sender, holder, now)
-        is_remade = not job.verdict and not job.is_safekeeping and task.spec.kind != KIND_DATA
-        if (is_remade or holder == sender) and task.drop_node(holder):
-            job.revive_if_lost(task)
+        if job is None or task is None:
+            results.replicator.note_lost(name, sender, holder, now)
+            continue
+        touched.append((job, task.index))
+        if _is_only_ahead(job, task, name[2], dispatcher, sender, now) and holder != sender:
+            continue
+        results.take_loss(job, task, name[2], sender, holder, now)
         for number in _readers_once(job, task, groups):
+            if job.tasks.state_of(number) != ASSIGNED:
+                continue
             dependent = job.tasks[number]
             for attempt, node in dependent.running.items():
                 if node == sender:
@@ -214,9 +215,10 @@ def _is_only_ahead(
     """End a transfer that failed; return whether it was ordered ahead, and no attempt there waits for it."""
     transfers, name = dispatcher.planner.transfers, (job.job, task.index, output)
     is_ahead = transfers.end(node, name, False, now) is not None
-    return is_ahead and not any(
-        [node in job.tasks[index].running.values() for index in readers_of(job, task)]
+    running = (
+        [one for one in readers_of(job, task) if job.tasks.state_of(one) == ASSIGNED] if is_ahead else []
     )
+    return is_ahead and not any([node in job.tasks[index].running.values() for index in running])
 
 
 def take_output(jobs: dict[JobId, Job], watches: Watches, sender: NodeId, body: Body) -> None:

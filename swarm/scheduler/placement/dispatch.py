@@ -10,6 +10,7 @@ queue gives back what it has not started.
 from __future__ import annotations
 
 import math
+from collections.abc import Callable
 from typing import Final
 
 from swarm.core.effects import Effect, Message, Notify
@@ -25,11 +26,11 @@ from swarm.scheduler.placement.nesting import Nesting
 from swarm.scheduler.placement.node_choice import (
     choose_ahead,
     choose_worker,
-    confining_inputs,
     is_refused_by_all,
     lacking_data,
     make_assignment,
     why_lacking,
+    without_avoided,
     without_failed_builds,
 )
 from swarm.scheduler.placement.node_deaths import why_spared
@@ -37,7 +38,7 @@ from swarm.scheduler.placement.planning.experience import Experience
 from swarm.scheduler.placement.planning.planner import Course, Planner
 from swarm.scheduler.placement.redundancy import Redundancy, make_comparison, why_too_few
 from swarm.scheduler.placement.shares import Shares
-from swarm.scheduler.placement.workers import Worker, nearest_miss
+from swarm.scheduler.placement.workers import CUT_S, Worker, nearest_miss
 from swarm.wire.batches import BYTES_MAX, cut_rows, weight_of
 from swarm.wire.facts import Completion
 from swarm.wire.job_part import TaskOptions
@@ -54,6 +55,9 @@ BROUGHT_RETRY_S: Final = 0.5
 BROUGHT_TASKS_S: Final = 10_000
 """How long tasks wait whose client's bytes no node has: at least the one, and a second for so many tasks of
 the job. Their node may be away for a day, and to look at 100,000 of them takes half a second."""
+RELAYED_RETRY_S: Final = 0.1
+RELAYED_TASKS_S: Final = 200
+"""The same for tasks whose inputs are being relayed."""
 CONFINED_RETRY_S: Final = 0.1
 CONFINED_MAX: Final = 100
 """So many tasks of a kind, whose only nodes are full, one pass sets aside in favour of those behind them."""
@@ -80,6 +84,9 @@ class Dispatcher:
         self._release: dict[NodeId, list[object]] = {}
         self._spared: dict[JobId, Task] = {}
         self._refused: dict[JobId, Task] = {}
+        self.relay: Callable[[Job, Task, list[Worker], float], str] | None = None  # `Results.relay_inputs`
+        self.relayed: Final[dict[JobId, dict[int, str]]] = {}  # tasks that wait for a relay -> why
+        self._cuts_until = -math.inf
         self.shares: Final = Shares(config, self.estimates)
         self.nesting: Final = Nesting()
         self.redundancy: Final = Redundancy(config)
@@ -115,12 +122,11 @@ class Dispatcher:
         self.planner.transfers.forget_node(node, self.now)
         return self.workers.pop(node, None)
 
-    def note_cut(self, one: NodeId, two: NodeId, now: float) -> None:
-        """Take that an object did not come from one node to another; both ways are taken for equal."""
-        worker, other = self.workers.get(one), self.workers.get(two)
-        if worker is not None and other is not None and one != two:
-            worker.note_cut(two, now)
-            other.note_cut(one, now)
+    def note_cut(self, taker: NodeId, holder: NodeId, now: float) -> None:
+        """Take that a node could not fetch an object from another one."""
+        if taker in self.workers and holder in self.workers and taker != holder:
+            self.workers[taker].note_cut(holder, False, now)
+            self._cuts_until = now + CUT_S
 
     def has_all_reports(self) -> bool:
         """Return whether no node still owes the answer to a REPORT_WANTED."""
@@ -217,7 +223,7 @@ class Dispatcher:
             if task is not None:
                 job.push_back(task)
                 stall = too_few or self._why_nothing_fits(task)
-        stall = stall or job.disagreement or self._why_refused(job)
+        stall = stall or job.disagreement or self._why_refused(job) or self._why_cut_off(job)
         self._note_stall(job, stall or why_lacking(job) or self._why_spared(job, now) or _why_suspended(job))
         return placed
 
@@ -276,7 +282,27 @@ class Dispatcher:
             return True
         if job.has_brought and self._lacks_data(job, task, now):
             return True
-        return task.avoided is not None and _is_freed(job, task, workers, now)
+        return (now < self._cuts_until or job.job in self.relayed) and self._awaits_relay(
+            job, task, workers, now
+        )
+
+    def _awaits_relay(self, job: Job, task: Task, workers: list[Worker], now: float) -> bool:
+        """Let a task wait whose inputs none of its nodes can fetch; return whether it does."""
+        why = "" if self.relay is None else self.relay(job, task, without_avoided(task, workers), now)
+        if not why:
+            self.relayed.get(job.job, {}).pop(task.index, None)
+            return False
+        waiting = self.relayed.setdefault(job.job, {})
+        waiting[task.index] = why
+        pause_s = BROUGHT_RETRY_S if why.startswith("waiting:") else RELAYED_RETRY_S
+        self.delayed.append((now + max(pause_s, len(waiting) / RELAYED_TASKS_S), job, task))
+        return True
+
+    def _why_cut_off(self, job: Job) -> str:
+        for index, why in self.relayed.get(job.job, {}).items():
+            if why.startswith("waiting:") and index in job.tasks and job.tasks.state_of(index) == READY:
+                return why
+        return ""
 
     def _start(self, job: Job, task: Task, worker: Worker, is_planned: bool) -> None:
         self.shares.note_given(task.spec.options)
@@ -420,6 +446,7 @@ class Dispatcher:
         self.delayed = [entry for entry in self.delayed if entry[1] is not job]
         self._spared.pop(job.job, None)
         self._refused.pop(job.job, None)
+        self.relayed.pop(job.job, None)
         self.planner.forget_job(job.job, self.now)
 
     def wake_delayed(self, now: float) -> float:
@@ -585,16 +612,6 @@ def _surplus(victim: Worker, idle: list[Worker]) -> list[AttemptKey]:
     if count < 1 or all([thief.why_unfit(wanted) != "" for thief in idle]):
         return []
     return attempts[-count:]
-
-
-def _is_freed(job: Job, task: Task, workers: list[Worker], now: float) -> bool:
-    """Have the inputs made elsewhere that keep a task where others do not get its outputs; return whether."""
-    for source in confining_inputs(job, task, workers, now):
-        for holder in list(source.holders):
-            source.avoid(holder)
-            source.drop_node(holder)
-        job.revive_if_lost(source)
-    return task.state != READY
 
 
 def _why_suspended(job: Job) -> str:

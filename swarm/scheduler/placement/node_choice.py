@@ -26,8 +26,6 @@ from swarm.wire.task_checkpoints import TaskCheckpoint
 NODE_FAULT_PAUSE_S: Final = 10.0
 """How much longer, with each attempt that failed because of its node, a task waits for one that is no such
 node."""
-RETURNS_MAX: Final = 4
-"""So often a task comes back from nodes before it goes where others of its kind meet, if they do."""
 ROUND_TRIP_S: Final = 0.001
 """What an order and its report take, unless the node is the leader's own."""
 TIE_S: Final = 0.00001
@@ -56,14 +54,7 @@ def choose_worker(
     refusals = task.refusals
     if refusals is not None:
         workers = [worker for worker in workers if worker.node not in refusals]
-    place = _gathering_place(job, task, workers, now)
-    if place:
-        workers = place
-    else:
-        # Where the inputs are not to be had nothing can be made, for whomever.
-        workers = _without_cut_off(job, task, workers, now)
-        if task.avoided is not None:
-            workers = reachable_workers(job, task, workers)
+    workers = _within_reach(job, task, without_avoided(task, workers), now)
     workers = _without_quarantined(task, workers)
     if task.failed_on is not None:
         others = [worker for worker in workers if worker.node not in task.failed_on]
@@ -155,102 +146,36 @@ def _earliest(
     return best
 
 
-def reachable_workers(job: Job, task: Task, workers: list[Worker]) -> list[Worker]:
-    """Return the nodes from which others may get what a task makes, as far as is known.
-
-    Where a task has found no such node, one node gets all tasks of its job that ask for the same and made
-    something in vain, so that it meets there. It is another one each time that the job has taken four times
-    as many attempts: who needs the outputs may be unable to run on the first.
-    """
-    avoided, options = task.avoided, task.spec.options
+def without_avoided(task: Task, workers: list[Worker]) -> list[Worker]:
+    """Return the nodes except those from which nobody got the task's outputs; all when no other fits."""
+    avoided = task.avoided
     if avoided is None:
         return workers
-    if options not in job.gathered:
-        others = [worker for worker in workers if worker.node not in avoided]
-        for worker in others:
-            if worker.could_run(options):
-                return others
-    place = _meeting_place(job, options, workers)
-    if place:
-        job.gathered[options] = True
-    return place or workers
+    others = [worker for worker in workers if worker.node not in avoided]
+    return others if any([worker.could_run(task.spec.options) for worker in others]) else workers
 
 
-def _meeting_place(job: Job, options: TaskOptions, workers: list[Worker]) -> list[Worker]:
-    """Return the one node where tasks of a job that ask for the same meet at present; [] if none fits."""
-    fitting = [worker for worker in workers if worker.could_run(options)]
-    return [fitting[job.attempts.bit_length() // 2 % len(fitting)]] if fitting else []
-
-
-def _gathering_place(job: Job, task: Task, workers: list[Worker], now: float) -> list[Worker]:
-    """Return the one node where a task meets others that ask for the same, [] where it need not or cannot.
-
-    What it lacks there is made there, too; only what came from the client cannot be. A task that has come
-    back often goes there as well: where making its inputs takes long, cuts are forgotten between its tries.
-    """
-    is_free = task.avoided is None and task.retractions <= RETURNS_MAX
-    if is_free or task.spec.options not in job.gathered:
-        return []
-    place = _meeting_place(job, task.spec.options, workers)
-    if place and any([source.spec.kind == KIND_DATA for source in _out_of_reach(job, task, place[0], now)]):
-        return []
-    return place
-
-
-def _without_cut_off(job: Job, task: Task, workers: list[Worker], now: float) -> list[Worker]:
-    """Return the nodes that get all inputs of a task, as far as is known.
-
-    If none does, all, or the one where the others that ask for the same meet: what it lacks is made there.
-    """
-    has_cuts = False
+def _within_reach(job: Job, task: Task, workers: list[Worker], now: float) -> list[Worker]:
+    """Return the nodes that get all inputs of a task, as far as is known; all if none does."""
     for worker in workers:
-        has_cuts = has_cuts or worker.copies_nothing or len(worker.cut_from) > 0
-    if not has_cuts:
-        return workers
-    connected = [worker for worker in workers if not _out_of_reach(job, task, worker, now)]
-    for worker in connected:
-        if worker.could_run(task.spec.options):
-            return connected
-    if task.spec.options in job.gathered:
-        return _meeting_place(job, task.spec.options, workers) or workers
+        if worker.copies_nothing or worker.cut_from:
+            able = [one for one in workers if not out_of_reach(job, task, one, now)]
+            return able if any([one.could_run(task.spec.options) for one in able]) else workers
     return workers
-
-
-def confining_inputs(job: Job, task: Task, workers: list[Worker], now: float) -> list[Task]:
-    """Return the inputs that keep a task on nodes from which others do not get what it makes.
-
-    Made there once more it would be of as little use as before: these inputs have to be made elsewhere, too.
-    None when another node gets all inputs, when no other fits, when what it lacks came from the client, and
-    when one node gets all such tasks.
-    """
-    avoided = task.avoided
-    if avoided is None or task.spec.options in job.gathered:
-        return []
-    fewest: list[Task] = []
-    for worker in workers:
-        if worker.node in avoided or not worker.could_run(task.spec.options):
-            continue
-        lacking = _out_of_reach(job, task, worker, now)
-        if not lacking:
-            return []
-        if worker.copies_nothing:
-            continue  # it will get them later
-        is_remade = not any([source.spec.kind == KIND_DATA for source in lacking])
-        if is_remade and (not fewest or len(lacking) < len(fewest)):
-            fewest = lacking
-    return fewest
 
 
 def is_within_reach(job: Job, task: Task, worker: Worker, now: float) -> bool:
     """Return whether a node gets all inputs of a READY task, as far as is known."""
     if job.has_brought and lacking_data(job, task) >= 0:
         return False
-    return not (worker.copies_nothing or worker.cut_from) or not _out_of_reach(job, task, worker, now)
+    return not out_of_reach(job, task, worker, now)
 
 
-def _out_of_reach(job: Job, task: Task, worker: Worker, now: float) -> list[Task]:
+def out_of_reach(job: Job, task: Task, worker: Worker, now: float) -> list[Task]:
     """Return the inputs of a task that a node does not get, as far as is known."""
     found: list[Task] = []
+    if not (worker.copies_nothing or worker.cut_from):
+        return found
     inputs = leaf_inputs(job, task)
     if task.spec.function >= 0:
         inputs = [*inputs, task.spec.function, 0]

@@ -34,7 +34,7 @@ STRAINED: Final = 0.5
 """By such a share of a task's run time a node has to be sooner than others if it is on battery, and if it is
 too hot or its battery is nearly empty. The first is little more than a tie: speeds are no more exact."""
 CUT_S: Final = 120.0
-"""How long a way that an object did not take is avoided, where a task can run elsewhere."""
+"""How long a way that an object did not take is avoided."""
 
 
 @final
@@ -105,7 +105,9 @@ class Worker:
         moved_at: when the last of them did, or when more was given to it than it can run at once.
         is_stuck: whether nothing has ended since, for long: nothing more is to wait there.
         is_claimed: whether nothing is to be queued there in this pass: its next slot is due to some job.
-        cut_from: nodes with which it could not exchange objects -> until when that is believed.
+        cut_from, cut_to: nodes from which it could not fetch an object, and to which it could not push one ->
+            until when that is believed.
+        has_relayed, unrouted_at: whether it has been a relay; when no route to it was left.
         failing: different tasks that failed on it since one succeeded.
         failed_builds: environment that it could not build -> until when tasks that need it go elsewhere.
         blames_tasks: whether one of them was to blame itself, as the node says.
@@ -163,6 +165,8 @@ class Worker:
         self.is_stuck, self.is_claimed = False, False
         self._seen_count = -1
         self.cut_from: dict[NodeId, float] = {}
+        self.cut_to: dict[NodeId, float] = {}
+        self.has_relayed, self.unrouted_at = False, 0.0
         self.failing = 0
         self.blames_tasks = False
         self.failed_builds: dict[bytes, float] = {}
@@ -221,12 +225,13 @@ class Worker:
         self._pace = pace
         self.speed = self._told_speed * pace * self._heat
 
-    def note_cut(self, other: NodeId, now: float) -> None:
-        """Take that an object did not come from one of the two to the other."""
-        for node in list(self.cut_from):
-            if self.cut_from[node] <= now:
-                del self.cut_from[node]
-        self.cut_from[other] = now + CUT_S
+    def note_cut(self, other: NodeId, is_push: bool, now: float) -> None:
+        """Take that it could not fetch an object from another member, or push one to it."""
+        (self.cut_to if is_push else self.cut_from)[other] = now + CUT_S
+
+    def takes_replicas(self) -> bool:
+        """Return whether it may be asked to keep an object."""
+        return self.has_reported and not (self.is_draining or self.copies_nothing)
 
     def ask(self, request: int, now: float) -> float:
         """Note that it is asked for a report, by a number > 0; return when to ask again."""

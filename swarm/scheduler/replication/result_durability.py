@@ -1,84 +1,260 @@
-"""Large results are safe before their job ends.
+"""The large outputs of a leader's jobs, as an owner of `swarm.scheduler.replication.replicator`.
 
-As long as a job has no verdict, a result that is lost is made again (lineage); afterwards nobody does that. A
-large one is a file where its task ran, of which the disk may know nothing yet, on a node that may have lost
-its power a moment ago. So a job whose tasks are all final *waits*: the holders of its large results are told
-to bring them onto their disks (OBJECT_KEEP) and say so (OBJECT_KEPT), while
-`swarm.scheduler.replication.result_replicas` has second copies made.
+Small outputs ride in completions and are where the record is. A large one is a file where its task ran. While
+its job runs, a lost one is made again (lineage); afterwards nobody does that. So a job whose tasks are all
+final *waits* until its large results are safe: `result_copies` nodes have confirmed them on disk. After
+`result_wait_s` one is enough, and the other replicas follow the end. When nothing more is heard for long,
+what holders have that are out of reach counts as lost, whatever gossip says of them. If all are there and
+only their disks fail, the job ends as it is, and the log says so.
 
-A result is *safe* when as many nodes have said so as are to have it. After `result_wait_s` one is enough, and
-the other copies follow the end. When nothing more is heard for long, what holders have that are out of
-reach counts as lost, whatever gossip says of them. If all are there and only their disks fail, the job ends
-as it is, and the log says so.
+Results beyond `result_copy_bytes_max` are copied only when their holders are to leave. Outputs of tasks with
+the option `replicas` get that many holders at once, of any size, for as long as somebody needs them.
+
+A task whose inputs none of its nodes can fetch waits while they are relayed. If no route works, the producer
+runs again on another node, at most `MOVES_MAX` times; otherwise the task waits and says why.
 
 Source: the write-ahead rule (Gray and Reuter, "Transaction Processing", §10.3.7), with the verdict as commit.
 """
 
 from __future__ import annotations
 
-import math
 from typing import Final, final
 
-from swarm.core.effects import Message, Notify
+from swarm.core.effects import Notify
 from swarm.core.ids import JobId, NodeId, short
 from swarm.core.timers import Timers
 from swarm.scheduler.jobs.job import Job
-from swarm.scheduler.jobs.task_states import Task
+from swarm.scheduler.jobs.task_states import DONE, Task
+from swarm.scheduler.placement.node_choice import out_of_reach
 from swarm.scheduler.placement.workers import Worker
 from swarm.scheduler.recovery.inventory import Found
-from swarm.scheduler.replication.result_replicas import (
+from swarm.scheduler.replication.replicator import (
+    ALL_OUTPUTS,
     FETCH_S,
     LOOK_S,
     SOON_S,
-    copies_wanted,
-    is_large,
-    size_of,
+    Entry,
+    Owner,
+    Replicator,
 )
-from swarm.scheduler.term import Part, Term
-from swarm.wire.batches import cut_rows
-from swarm.wire.messages import OBJECT_KEEP
+from swarm.scheduler.term import Term
+from swarm.wire.messages import KIND_DATA
+from swarm.wire.orders import InputRef
 
 SLOWEST_DISK_BYTES_S: Final = 1_000_000
 """A holder is given `FETCH_S`, and the time to write the largest result at this rate: a worn SD card's."""
 LOOKED_AT_ONCE: Final = 500
 """For each so many results of a job, `SOON_S` lie between two looks: each look sees them all."""
+MOVES_MAX: Final = 3
+FAILURES_TOLD: Final = 4
+"""After so many failed transfers of an input, its job says that it waits, although routes are left."""
 
 _TIMER_LOOK: Final = 1
 
 
 @final
-class _Wait:
-    """What one job waits for.
+class _Barrier:
+    """What the end of one job waits for.
 
     Attributes:
-        tasks: those that have large results.
-        asked: node -> task -> outputs that it was told to keep and has not confirmed.
+        entries: its large results.
         copies_until: from when on one holder is enough.
         patience_s, heard_at: how long it waits after the last confirmation, and when that was.
         looks_from: no look is taken before.
     """
 
-    def __init__(self, tasks: list[Task], copies_until: float, now: float) -> None:
-        self.tasks: Final = tasks
-        self.asked: Final[dict[NodeId, dict[int, list[int]]]] = {}
+    def __init__(self, entries: list[Entry], copies_until: float, now: float) -> None:
+        self.entries: Final = entries
         self.copies_until: Final = copies_until
-        self.patience_s: Final = FETCH_S + max([size_of(task) for task in tasks]) // SLOWEST_DISK_BYTES_S
+        self.patience_s: Final = FETCH_S + max([entry.size() for entry in entries]) // SLOWEST_DISK_BYTES_S
         self.heard_at = now
         self.looks_from = now
 
 
 @final
-class Safekeeping(Part):
-    """The jobs of a leader that wait for their large results to be safe; see the module's text."""
+class Results(Owner):
+    """Tracks the outputs that need replicas, syncs or relays; the tasks stay the authority on holders."""
 
-    def __init__(self, term: Term) -> None:
+    def __init__(self, term: Term, replicator: Replicator) -> None:
         super().__init__(term)
         self._config: Final = term.config
-        self._waits: dict[JobId, _Wait] = {}
+        self.replicator: Final = replicator
+        self._barriers: Final[dict[JobId, _Barrier]] = {}
         self._timers: Final = Timers()
-        self._effects: Final = term.effects
 
-    def may_end(self, job: Job, workers: dict[NodeId, Worker], now: float) -> bool:
+    # Which outputs are tracked
+
+    def track(self, job: Job, task: Task, now: float) -> Entry | None:
+        """Have the replicator look at the large outputs of a task; None if it has none."""
+        if not _is_stored(task):
+            return None
+        refs: list[InputRef] = []
+        for number, one in enumerate(task.outputs or []):
+            if one.data is None:
+                refs.append(InputRef(task.index, number, one.digest, one.size, one.encoding, None, []))
+        entry = self.replicator.track(self, (job.job, task.index, ALL_OUTPUTS), refs, now)
+        self.update(entry, now)
+        return entry
+
+    def note_task(self, job: Job, task: Task, now: float) -> None:
+        """Handle new outputs of a task, or a change of their holders."""
+        is_tracked = self.replicator.find((job.job, task.index, ALL_OUTPUTS)) is not None
+        if is_tracked or self._wanted(job, task) or 0 < self._most(task) < len(task.holders):
+            self.track(job, task, now)
+
+    def note_job(self, job: Job, now: float) -> None:
+        """Handle the end of a job, or a checkpoint. Tasks with stored outputs are never packed."""
+        for task in job.tasks.unpacked():
+            if task.holders and _is_stored(task):
+                self.note_task(job, task, now)
+        for entry in self.replicator.entries(job.job):
+            self.replicator.look(entry, now)
+
+    def note_copies(self, job: Job, rows: list[Found], now: float) -> None:
+        """Handle rows of inventories that have been adopted."""
+        for row in rows:
+            task = None if row.attempt else job.tasks.get(row.task)
+            if task is not None and row.node in task.holders and _is_stored(task):
+                entry = self.replicator.find((job.job, task.index, ALL_OUTPUTS))
+                if entry is not None and entry.takers:  # they try the holders in this order
+                    task.holders = {row.node: True, **task.holders}
+                    for index in [index for index in task.dependents if index in job.groups]:
+                        job.tasks[index].copies = {}  # their descriptions name the holders
+                self.note_task(job, task, now)
+
+    def note_released(self, job: Job) -> None:
+        """Forget the outputs that a job is about to release."""
+        for index in job.released:
+            entry = self.replicator.find((job.job, index, ALL_OUTPUTS))
+            if entry is not None and job.tasks[index].is_released:
+                self.replicator.drop(entry)
+
+    def forget_job(self, job: JobId) -> None:
+        """Forget a job."""
+        self._barriers.pop(job, None)
+        for entry in self.replicator.entries(job):
+            if entry.owner is self:
+                self.replicator.drop(entry)
+
+    def update(self, entry: Entry, now: float) -> bool:
+        """Copy the holders and the wishes of a task into its entry."""
+        job = self.term.jobs.get(entry.key[0])
+        task = None if job is None else job.tasks.get(entry.key[1])
+        if job is None or task is None or not _is_stored(task) or not _has_refs(task, entry.refs):
+            return False
+        entry.wanted, entry.most = self._wanted(job, task), self._most(task)
+        entry.must_sync = job.is_safekeeping and entry.wanted > 0
+        entry.uses = -1 if task.consumers_left or job.is_safekeeping else len(task.dependents)
+        self.replicator.set_holders(entry, list(task.holders), task.ran_on)
+        return True
+
+    def note_trimmed(self, entry: Entry, nodes: list[NodeId]) -> None:
+        """Take the nodes off the task's holders."""
+        for node in nodes:
+            self.term.jobs[entry.key[0]].tasks[entry.key[1]].drop_node(node)
+
+    def _wanted(self, job: Job, task: Task) -> int:
+        replicas = task.spec.options.replicas
+        if task.spec.kind == KIND_DATA:
+            return 0  # it is replicated with the record
+        if not job.verdict and not job.is_safekeeping:
+            return replicas if replicas > 1 else 0
+        if job.is_session or not task.is_kept:
+            return 0
+        size = sum([output.size for output in task.outputs or []])
+        if replicas == 1 and size > self._config.result_copy_bytes_max:
+            return 1
+        return max(replicas, self._config.result_copies)
+
+    def _most(self, task: Task) -> int:
+        replicas = task.spec.options.replicas
+        is_lasting = (task.is_kept or replicas > 1) and task.spec.kind != KIND_DATA
+        return max(replicas, self._config.result_copies) if is_lasting else 0
+
+    # Relays
+
+    def take_loss(
+        self, job: Job, task: Task, output: int, sender: NodeId, holder: NodeId, now: float
+    ) -> None:
+        """Handle an output that `sender` did not get from `holder`, or lacks itself if both are one node."""
+        self.track(job, task, now)
+        self.replicator.note_lost((job.job, task.index, output), sender, holder, now)
+        worker = self.term.workers.get(holder)
+        if holder != sender and worker is not None and not worker.has_reported and _is_remade(job, task):
+            task.avoid(holder)
+        elif holder != sender and worker is not None:
+            if task.holders.pop(holder, False):
+                task.holders[holder] = True  # others are tried first
+            return
+        if task.drop_node(holder):
+            job.revive_if_lost(task)
+
+    def relay_inputs(self, job: Job, task: Task, workers: list[Worker], now: float) -> str:
+        """If none of these nodes can fetch all inputs of a task, relay them for one; return why it waits.
+
+        A reason that begins with "waiting:" is also that of the job.
+        """
+        able: list[tuple[float, int, NodeId]] = []
+        for worker in workers:
+            if worker.could_run(task.spec.options):
+                count = len(out_of_reach(job, task, worker, now))
+                if not count:
+                    return ""
+                if not worker.copies_nothing:
+                    able.append((worker.unrouted_at, count, worker.node))
+        if not able:
+            return ""
+        node = min(able)[2]
+        why = f"its input is being relayed to {self._name(node)}"
+        for source in out_of_reach(job, task, self.term.workers[node], now):
+            entry = self.replicator.find((job.job, source.index, ALL_OUTPUTS))
+            if entry is None or not _has_refs(source, entry.refs):
+                entry = self.track(job, source, now)
+            if entry is None:
+                continue
+            self.replicator.relay(entry, node, now)
+            if entry.is_stuck or entry.failures >= FAILURES_TOLD:
+                there = self._name(node) if len(able) == 1 else "a node that can run it"
+                why = (
+                    f"waiting: task {task.spec.name!r} needs an input that is on"
+                    f" {self._name(next(iter(source.holders)))}, and no node was found that reaches both that"
+                    f" node and {there}; `swarm doctor` checks the network"
+                )
+        return why
+
+    def note_stuck(self, entry: Entry, now: float) -> None:
+        """Have the outputs made again on another node, if one fits, or if their holders answer no more."""
+        job, workers = self.term.jobs[entry.key[0]], self.term.workers
+        task = job.tasks[entry.key[1]]
+        if not _is_remade(job, task):
+            return
+        tried = {**task.holders, **(task.avoided or {})}
+        others = [
+            one for one in workers.values() if one.node not in tried and one.could_run(task.spec.options)
+        ]
+        may_move = len(others) > 0 and len(task.avoided or {}) < MOVES_MAX
+        if may_move or not self._is_in_reach(task):
+            self._give_up(job, task, now)
+
+    def _is_in_reach(self, task: Task) -> bool:
+        """Return whether a holder has answered since the stream to it last broke."""
+        workers = self.term.workers
+        return any([node in workers and workers[node].has_reported for node in task.holders])
+
+    def _give_up(self, job: Job, task: Task, now: float) -> None:
+        for node in list(task.holders):
+            task.avoid(node)
+            task.drop_node(node)
+        self.note_task(job, task, now)
+        job.revive_if_lost(task)
+        self.term.touched[job.job] = True
+
+    def _name(self, node: NodeId) -> str:
+        return self.term.names.get(node) or short(node)
+
+    # The end of a job
+
+    def may_end(self, job: Job, now: float) -> bool:
         """Return whether a complete job may get its verdict; else order what is missing.
 
         The results of a session were for its client alone; those of a job that was cancelled or has failed as
@@ -86,123 +262,76 @@ class Safekeeping(Part):
         """
         if job.is_session or job.is_cancelled or (job.fails_whole and job.failed > 0):
             return True
-        wait = self._waits.get(job.job)
-        if wait is None:
-            tasks = [task for task in job.tasks.unpacked() if task.is_kept and is_large(task)]
-            if not tasks:
+        barrier = self._barriers.get(job.job)
+        if barrier is None:
+            tasks = [one for one in job.tasks.unpacked() if one.is_kept and one.spec.kind != KIND_DATA]
+            job.is_safekeeping = any([_is_stored(task) for task in tasks])
+            entries = [entry for entry in [self.track(job, task, now) for task in tasks] if entry is not None]
+            if not entries:
                 return True
-            wait = _Wait(tasks, now + self._config.result_wait_s, now)
-            self._waits[job.job] = wait
-            job.is_safekeeping = True
-        if now < wait.looks_from:
-            self._timers.set(_TIMER_LOOK, job.job, wait.looks_from)
+            barrier = self._barriers[job.job] = _Barrier(entries, now + self._config.result_wait_s, now)
+            self.replicator.handle_deadline(now)
+        if now < barrier.looks_from:
+            self._timers.set(_TIMER_LOOK, job.job, barrier.looks_from)
             return False
-        is_asking = self._ask_holders(job, wait, workers)
-        unsafe = self._unsafe(job, wait, workers, now)
+        unsafe = self._unsafe(barrier, now)
         if not unsafe:
             return True
-        if now >= wait.heard_at + wait.patience_s and not is_asking:
-            return self._give_up(job, unsafe, workers)
-        wait.looks_from = now + SOON_S * (len(wait.tasks) // LOOKED_AT_ONCE)
-        self._timers.set(_TIMER_LOOK, job.job, wait.copies_until if now < wait.copies_until else now + LOOK_S)
+        if now >= barrier.heard_at + barrier.patience_s:
+            for task in [job.tasks[entry.key[1]] for entry in unsafe]:
+                if not self._is_in_reach(task):
+                    self._give_up(job, task, now)
+            if job.is_complete():
+                told: dict[str, object] = {"job": short(job.job), "results": len(unsafe)}
+                self.term.effects.append(Notify("results_not_safe", told))
+            return job.is_complete()
+        barrier.looks_from = now + SOON_S * (len(barrier.entries) // LOOKED_AT_ONCE)
+        again_at = barrier.copies_until if now < barrier.copies_until else now + LOOK_S
+        self._timers.set(_TIMER_LOOK, job.job, again_at)
         return False
 
-    def take_kept(self, rows: list[Found], jobs: dict[JobId, Job], now: float) -> list[JobId]:
-        """Take that a node has objects on its disk; return the jobs that have waited for some of them."""
-        touched: list[JobId] = []
-        for row in rows:
-            wait = self._waits.get(row.job)
-            if wait is None:
-                continue
-            unconfirmed = wait.asked.get(row.node, {}).get(row.task, [])
-            if row.output not in unconfirmed:
-                continue
-            outputs = jobs[row.job].tasks[row.task].outputs or []
-            if row.output < len(outputs) and outputs[row.output].digest == row.digest:
-                unconfirmed.remove(row.output)
-                wait.heard_at = now
-                touched.append(row.job)
-        return touched
+    def _unsafe(self, barrier: _Barrier, now: float) -> list[Entry]:
+        """Return the results that too few of their holders have confirmed."""
+        takers = [one for one in self.term.workers.values() if not one.is_draining and not one.copies_nothing]
+        most = len(takers) if now < barrier.copies_until else 1
+        held = [
+            entry for entry in barrier.entries if entry.owner and self.update(entry, now) and entry.replicas
+        ]
+        return [one for one in held if len(self.replicator.synced(one)) < max(min(one.wanted, most), 1)]
 
-    def note_lost(self, job: JobId, task: int, node: NodeId) -> None:
-        """Take that a node does not have the result of a task: should it get it, it is asked again."""
-        wait = self._waits.get(job)
-        if wait is not None:
-            wait.asked.get(node, {}).pop(task, None)
-
-    def distrust(self, node: NodeId, now: float) -> None:
-        """Take that what a node was told may be lost, or what it has confirmed: it is asked again."""
-        for wait in self._waits.values():
-            wait.asked.pop(node, None)
+    def note_synced(self, entry: Entry, now: float) -> None:
+        """Let a job that waits for an entry look again."""
+        barrier = self._barriers.get(entry.key[0])
+        if barrier is not None:
+            barrier.heard_at = now
+            self.term.touched[entry.key[0]] = True
 
     def stop_waiting(self, job: Job) -> None:
         """Wait no more for a job: it has ended, or has something to make again."""
-        if self._waits.pop(job.job, None) is not None:
+        if self._barriers.pop(job.job, None) is not None:
             self._timers.cancel(_TIMER_LOOK, job.job)
             job.is_safekeeping = False
 
-    def forget_job(self, job: JobId) -> None:
-        """Forget a job."""
-        self._waits.pop(job, None)
+    def next_deadline(self) -> float:
+        """Return when :meth:`handle_deadline` is wanted next."""
+        return self._timers.next_deadline()
 
     def handle_deadline(self, now: float) -> None:
         """Have `may_end` asked again of the jobs whose time has come."""
         while (due := self._timers.pop_due(now)) is not None:
             self.term.touched[due[1]] = True
 
-    def next_deadline(self) -> float:
-        """Return when :meth:`handle_deadline` is wanted next."""
-        return self._timers.next_deadline() if self._waits else math.inf
 
-    def _ask_holders(self, job: Job, wait: _Wait, workers: dict[NodeId, Worker]) -> bool:
-        """Ask the holders that were not asked yet; return whether there were any."""
-        orders: dict[NodeId, list[object]] = {}
-        for task in wait.tasks:
-            for node in task.holders:
-                asked = wait.asked.setdefault(node, {})
-                if task.index not in asked and _is_in_reach(node, workers):
-                    orders.setdefault(node, []).extend(_ask(job.job, task, asked))
-        for node, rows in orders.items():
-            self._effects.extend([Message(node, OBJECT_KEEP, [batch]) for batch in cut_rows(rows)])
-        return len(orders) > 0
-
-    def _unsafe(self, job: Job, wait: _Wait, workers: dict[NodeId, Worker], now: float) -> list[Task]:
-        """Return the tasks whose results too few of their holders have confirmed."""
-        takers = len([one for one in workers.values() if not one.is_draining and not one.copies_nothing])
-        unsafe: list[Task] = []
-        for task in wait.tasks:
-            confirmed = [node for node in task.holders if wait.asked[node].get(task.index) == []]
-            wanted = min(copies_wanted(job, task, self._config), takers) if now < wait.copies_until else 1
-            if task.holders and len(confirmed) < max(wanted, 1):
-                unsafe.append(task)
-        return unsafe
-
-    def _give_up(self, job: Job, unsafe: list[Task], workers: dict[NodeId, Worker]) -> bool:
-        """Have results made again whose holders are all out of reach; return whether the job ends instead."""
-        for task in unsafe:
-            if not any([_is_in_reach(node, workers) for node in task.holders]):
-                for node in list(task.holders):
-                    task.drop_node(node)
-                job.revive_if_lost(task)
-        if not job.is_complete():
-            return False
-        told: dict[str, object] = {"job": short(job.job), "results": len(unsafe)}
-        self._effects.append(Notify("results_not_safe", told))
-        return True
+def _is_stored(task: Task) -> bool:
+    """Return whether a task has outputs in the stores of nodes that somebody may still need."""
+    return task.state == DONE and not task.is_released and not task.has_data()
 
 
-def _is_in_reach(node: NodeId, workers: dict[NodeId, Worker]) -> bool:
-    """Return whether a node has answered since the stream to it last broke."""
-    return node in workers and workers[node].has_reported
+def _is_remade(job: Job, task: Task) -> bool:
+    """Return whether a task would run again if its outputs were lost."""
+    return not job.verdict and not job.is_safekeeping and task.spec.kind != KIND_DATA
 
 
-def _ask(job: JobId, task: Task, asked: dict[int, list[int]]) -> list[object]:
-    """Note that a node is asked for the large outputs of a task; return what OBJECT_KEEP says of them."""
-    rows: list[object] = []
-    numbers: list[int] = []
-    for number, output in enumerate(task.outputs or []):
-        if output.data is None:
-            numbers.append(number)
-            rows.append([job, task.index, number, output.digest])
-    asked[task.index] = numbers
-    return rows
+def _has_refs(task: Task, refs: list[InputRef]) -> bool:
+    """Return whether these are the outputs that a task has now: another run may have made others."""
+    return [one.digest for one in task.outputs or [] if one.data is None] == [ref.digest for ref in refs]

@@ -13,9 +13,9 @@ from swarm.scheduler.background import WAIT, Background
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.leader.queries import CODE_NO_MESH, answer_question
 from swarm.scheduler.leader.retention.archive import read_head, read_page
-from swarm.scheduler.leader.retention.object_replicas import ObjectReplicas
 from swarm.scheduler.leader.subscriptions import Watches
 from swarm.scheduler.records.archived_jobs import Archived
+from swarm.scheduler.replication.replicator import Owner, Replicator
 from swarm.wire.facts import digest_of
 from swarm.wire.messages import ANSWER, RELEASE_OBJECTS
 from swarm.wire.orders import InputRef
@@ -46,16 +46,19 @@ class ArchiveReader:
 
     Args:
         background: reads the pages in its slices.
-        replicas: know where their objects are.
+        owner, replicator: have their objects replicated, and know where they are.
         watches: hold the logs of loaded jobs, and tell watchers.
     """
 
-    def __init__(self, background: Background, replicas: ObjectReplicas, watches: Watches) -> None:
+    def __init__(
+        self, background: Background, owner: Owner, replicator: Replicator, watches: Watches
+    ) -> None:
         self._background: Final = background
         self._config: Final = background.term.config
         self._me: Final = background.term.me
         self._records: Final = background.term.records
-        self._replicas: Final = replicas
+        self._owner: Final = owner
+        self._replicator: Final = replicator
         self._watches: Final = watches
         self._names: Final = background.term.names
         self._effects: Final = background.term.effects
@@ -125,14 +128,15 @@ class ArchiveReader:
             del self._pages[job_id]
             if digest_of(data) == ref.digest:
                 return data
-            self._replicas.note_lost(name, self._me)
+            self._replicator.note_lost(name, self._me, self._me, self._background.now)
             self._effects.append(Message(self._me, RELEASE_OBJECTS, [[[*name]]]))
-        holders = [] if job_id in self._pages else self._replicas.holders(job_id, ref)
+        holders = [] if job_id in self._pages else self._replicator.holders_of(job_id, ref)
         if self._me in holders:
             self._pages[job_id] = None
             self._effects.append(ReadObject(name))
         elif holders:
-            self._replicas.fetch(job_id, ref, self._me, self._background.now)
+            now = self._background.now
+            self._replicator.fetch(self._replicator.track(self._owner, name, [ref], now), self._me, now)
         return None
 
     def tick(self, now: float) -> None:
@@ -199,6 +203,6 @@ class ArchiveReader:
             for number, one in enumerate(task.outputs or []):
                 if one.data is None and only in (number, -1):
                     ref = InputRef(task.index, number, one.digest, one.size, one.encoding, None, [])
-                    task.holders = dict.fromkeys(self._replicas.holders(job.job, ref), True)
+                    task.holders = dict.fromkeys(self._replicator.holders_of(job.job, ref), True)
                     if not task.holders:
                         break

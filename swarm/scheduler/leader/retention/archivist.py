@@ -21,7 +21,6 @@ from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.leader.queries import CODE_FAILED
 from swarm.scheduler.leader.retention.archive import PAGE_BYTES, large_objects, pack_archive
 from swarm.scheduler.leader.retention.archive_reader import ArchiveReader, Request
-from swarm.scheduler.leader.retention.object_replicas import ObjectReplicas, takes_replicas
 from swarm.scheduler.leader.retention.periods import LARGE_TASKS, keep_of, period_text, ttl_of
 from swarm.scheduler.leader.subscriptions import Watches, summary_of
 from swarm.scheduler.placement.workers import lowest_level
@@ -29,7 +28,8 @@ from swarm.scheduler.records.archived_jobs import ARCHIVE_TASK, pack_objects
 from swarm.scheduler.records.job_facts import JobRecord
 from swarm.scheduler.recovery.inventory import Found
 from swarm.scheduler.recovery.loading import verdict_of
-from swarm.scheduler.term import Part, Term
+from swarm.scheduler.replication.replicator import Entry, Owner, Replicator
+from swarm.scheduler.term import Term
 from swarm.wire.codec import Body
 from swarm.wire.facts import digest_of
 from swarm.wire.levels import LEVEL_0_2, LEVEL_0_3
@@ -39,16 +39,15 @@ from swarm.wire.orders import InputRef
 TICK_S: Final = 1.0
 SYNCED_MIN: Final = 2
 """On so many disks an archive is before it replaces the record, where there are as many nodes."""
-PAGES_AT_ONCE: Final = 4
 LOOKED_MAX: Final = 1000
-"""Objects whose replicas are counted in one tick, about."""
+"""Objects that are handed to the replicator in one tick, about."""
 
 
 @final
-class Archivist(Part):
+class Archivist(Owner):
     """See the module's text; a leader makes one when it begins."""
 
-    def __init__(self, term: Term, watches: Watches, background: Background) -> None:
+    def __init__(self, term: Term, watches: Watches, background: Background, replicator: Replicator) -> None:
         super().__init__(term)
         self._config: Final = term.config
         self._me: Final = term.me
@@ -57,14 +56,14 @@ class Archivist(Part):
         self._jobs: Final = term.jobs
         self._workers: Final = term.workers
         self.effects: Final = term.effects
-        self._replicas: Final = ObjectReplicas(term.config, self.effects)
+        self._replicator: Final = replicator
         self._names: Final = term.names
         self._background: Final = background
-        self.reader: Final = ArchiveReader(background, self._replicas, watches)
+        self.reader: Final = ArchiveReader(background, self, replicator, watches)
         self._drafts: Final[dict[JobId, list[InputRef]]] = {}  # the pages written so far
         self._moved_at: Final[dict[JobId, float]] = {}  # when a draft began, or a page of it reached a disk
         self._unfetched: Final[dict[JobId, dict[tuple[int, int], bool]]] = {}
-        self._unchecked: Final[dict[JobId, bool]] = {}
+        self._untracked: Final = dict.fromkeys(self._archived, True)
         self._check_from = 0.0
         self._expire_at = math.inf
 
@@ -99,7 +98,9 @@ class Archivist(Part):
             self._records.forget(job.job, job.verdict, now, note)
             return math.inf
         draft = self._drafts.get(job.job, [])
-        is_whole = len(draft) > 0 and all([len(self._replicas.holders(job.job, ref)) > 0 for ref in draft])
+        is_whole = len(draft) > 0 and all(
+            [len(self._replicator.holders_of(job.job, ref)) > 0 for ref in draft]
+        )
         if may_archive and not is_whole and not self._background.has(job.job):
             self._moved_at.setdefault(job.job, now)
             page_bytes = PAGE_BYTES if level >= LEVEL_0_3 else INDEX_MAX
@@ -108,6 +109,7 @@ class Archivist(Part):
 
     def _write(self, job: Job, record: JobRecord, page_bytes: int) -> Iterator[int]:
         draft: list[InputRef] = []
+        self._untrack(job.job, True)
         self._drafts[job.job] = draft
         for data in pack_archive(job, record, self._names, self._records.archived.wall_offset_s, page_bytes):
             digest = digest_of(data)
@@ -116,19 +118,22 @@ class Archivist(Part):
                 number = (number + 1) % 2**24
             draft.append(InputRef(ARCHIVE_TASK, number, digest, len(data), ENCODING_RAW, None, []))
             self.effects.append(SpillObject((job.job, ARCHIVE_TASK, number), data))
-            self._replicas.sync(Found(self._me, job.job, ARCHIVE_TASK, 0, number, digest))
-            self.wake_at(self._background.now + TICK_S)
+            now = self._background.now
+            self._replicator.track(self, (job.job, ARCHIVE_TASK, number), draft[-1:], now)
+            self._replicator.note_found(Found(self._me, job.job, ARCHIVE_TASK, 0, number, digest), now)
+            self.wake_at(now + TICK_S)
             yield min(len(job.tasks), job.slice_tasks)
 
     def _commit(self, job: Job, draft: list[InputRef], now: float) -> None:
-        """Replace the record of a job by its archive when that is safe, else ask for more replicas."""
-        takers = [worker for worker in self._workers.values() if takes_replicas(worker)]
+        """Replace the record of a job by its archive when that is safe."""
+        takers = [worker for worker in self._workers.values() if worker.takes_replicas()]
         wanted = max(1, min(SYNCED_MIN, self._config.replicas, len(takers)))
-        unsafe = [ref for ref in draft if self._replicas.synced_count(job.job, ref) < wanted]
-        for ref in unsafe[:PAGES_AT_ONCE]:
-            self._replicas.replicate(job.job, ref, self._workers, now)
-        if unsafe or self._background.has(job.job):
+        if self._background.has(job.job):
             return
+        for ref in reversed(draft):
+            entry = self._replicator.find((job.job, ref.task, ref.output))
+            if entry is None or entry.owner is not self or len(self._replicator.synced(entry)) < wanted:
+                return
         is_fetched = job.job in self._unfetched and not self._unfetched[job.job]
         fields: list[object] = [now - job.ended_at, keep_of(job, self._config), is_fetched]
         objects = [draft[-1], *draft[:-1], *large_objects(job)]
@@ -147,16 +152,17 @@ class Archivist(Part):
         self._moved_at.pop(job_id, None)
         self._unfetched.pop(job_id, None)
         archived = self._archived.get(job_id)
+        self._untrack(job_id, archived is None)
         if archived is None:
-            self._replicas.forget_job(job_id)
             self.reader.forget_job(job_id)
         else:
             for ref in [] if job is None else large_objects(job):
                 for node in ref.holders:
-                    self._replicas.note(Found(node, job_id, ref.task, 0, ref.output, ref.digest or b""))
+                    self.take_found(Found(node, job_id, ref.task, 0, ref.output, ref.digest or b""), now)
             for row in found:
                 self.take_found(row, now)
-            self._check(job_id, now)
+            self._untracked[job_id] = True
+            self.wake_at(now + TICK_S)
         if self._archived and (job is None or not job.is_session):
             self._expire_at = min(self._expire_at, max(now + TICK_S, self._check_from))
             self.wake_at(self._expire_at)
@@ -169,38 +175,40 @@ class Archivist(Part):
         is_draft = found.task == ARCHIVE_TASK and found.job in self._drafts
         if found.attempt or not (is_draft or found.job in self._archived):
             return False
-        self._replicas.note(found)
+        self._replicator.note_found(found, now)
         self.reader.load(found.job, now)
-        if found.job in self._unchecked:
-            self.wake_at(now)
         return True
 
-    def take_synced(self, rows: list[Found], now: float) -> None:
-        """Take that objects are on the disks of their holders."""
-        for found in rows:
-            if found.task == ARCHIVE_TASK and self.take_found(found, now):
-                self._replicas.note_synced(found)
-                if found.job in self._drafts:
-                    self._moved_at[found.job] = now
-                    self._commit(self._jobs[found.job], self._drafts[found.job], now)
+    def update(self, entry: Entry, now: float) -> bool:
+        """Say how many replicas a page or a result is to have."""
+        config = self._config
+        entry.level, entry.must_sync = LEVEL_0_2, entry.key[0] in self._drafts
+        entry.not_before = 0.0 if entry.must_sync else self._check_from
+        result_copies = 1 if entry.size() > config.result_copy_bytes_max else config.result_copies
+        entry.wanted = config.replicas if entry.key[1] == ARCHIVE_TASK else result_copies
+        return True
 
-    def take_losses(self, sender: NodeId, rows: list[object], now: float) -> None:
-        """Take the rows of OBJECT_LOST in which a node says that it lacks an object; raises DecodeError."""
-        for row in rows:
-            body = Body([row]).take_body()
-            key = (body.take_id(JOB_ID_SIZE), body.take_int(), body.take_int())
-            if body.take_bytes() == sender:
-                self._replicas.note_lost(key, sender)
-                self._check(key[0], now)
+    def before_transfer(self, entry: Entry, target: NodeId) -> None:
+        """Send the tombstone ahead: the node may be new, or know only that the job is gone."""
+        if entry.key[0] in self._archived and target != self._me:
+            self.effects.append(Message(target, JOB_FORGET, [[self._records.tombstone(entry.key[0])]]))
 
-    def lose_node(self, node: NodeId, now: float) -> None:
-        """Handle the loss of a member."""
-        self._replicas.lose(node)
+    def note_synced(self, entry: Entry, now: float) -> None:
+        """See whether an archive is safe now."""
+        job_id = entry.key[0]
+        if job_id in self._drafts:
+            self._moved_at[job_id] = now
+            self._commit(self._jobs[job_id], self._drafts[job_id], now)
+
+    def _untrack(self, job_id: JobId, is_gone: bool) -> None:
+        """Have the objects of a job replicated no more; unless they are gone, their holders stay known."""
+        for entry in self._replicator.entries(job_id):
+            if entry.owner in (None, self):
+                (self._replicator.drop if is_gone else self._replicator.untrack)(entry)
 
     def note_members(self, now: float) -> None:
         """Take that members have changed, or reported."""
         if self._archived:
-            self._unchecked.update(dict.fromkeys(self._archived, True))
             self._check_from = now + self._config.recopy_delay_s
             self._expire_at = min(self._expire_at, self._check_from)
             self.wake_at(self._check_from)
@@ -211,7 +219,7 @@ class Archivist(Part):
         counts = {"records": 0, "results": 0, "bytes": 0}
         for job_id, archived in self._archived.items():
             for ref in archived.objects():
-                holders = [one for one in self._replicas.holders(job_id, ref) if one in workers]
+                holders = self._replicator.holders_of(job_id, ref)
                 others = [one for one in holders if one != node and not workers[one].is_draining]
                 if node in holders and not others:
                     counts["records" if ref.task == ARCHIVE_TASK else "results"] += 1
@@ -311,38 +319,15 @@ class Archivist(Part):
             self._commit(self._jobs[job_id], draft, now)
         if self._expire_at <= now:
             self._expire(now)
-        if self._check_from <= now:
-            self._replicate(now)
-        if self._drafts or self._unchecked or not self.reader.is_idle():
+        room = LOOKED_MAX
+        while self._untracked and room > 0:
+            job_id = self._untracked.popitem()[0]
+            for ref in self._archived[job_id].objects() if job_id in self._archived else []:
+                self._replicator.track(self, (job_id, ref.task, ref.output), [ref], now)
+                room -= 1
+        if self._drafts or self._untracked or not self.reader.is_idle():
             self.wake_at(now + TICK_S)
         self.wake_at(self._expire_at)
-
-    def _check(self, job_id: JobId, now: float) -> None:
-        if job_id in self._archived:
-            self._unchecked[job_id] = True
-            self.wake_at(now + TICK_S)
-
-    def _replicate(self, now: float) -> None:
-        """Ask for missing replicas, job after job; one that lacks any is looked at again."""
-        room = LOOKED_MAX
-        for job_id in list(self._unchecked):
-            if room <= 0 or self._replicas.is_busy(now):
-                return
-            del self._unchecked[job_id]
-            archived = self._archived.get(job_id)
-            first = len(self.effects)
-            for ref in [] if archived is None else archived.objects():
-                room -= 1
-                if self._replicas.replicate(job_id, ref, self._workers, now):
-                    self._unchecked[job_id] = True
-                if ref.task == ARCHIVE_TASK and len(self.effects) > first:
-                    self._tell_new_holder(job_id)
-
-    def _tell_new_holder(self, job_id: JobId) -> None:
-        """Send the tombstone before the last order: its node may be new, or know that the job is gone."""
-        order = self.effects.pop()
-        assert isinstance(order, Message), "replicas are asked for by messages"
-        self.effects.extend([Message(order.peer, JOB_FORGET, [[self._records.tombstone(job_id)]]), order])
 
     def _expire(self, now: float) -> None:
         """Drop the jobs whose time is over, and beyond `jobs_max` the oldest, fetched ones first."""

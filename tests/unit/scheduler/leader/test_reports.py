@@ -27,6 +27,7 @@ def test_an_object_that_cannot_be_had_is_computed_again() -> None:
     two_steps(env)
     holder = next(iter(env.task(0).holders))
     env.lost(ONE, 0, holder)
+    env.lost(holder, 0, holder)
     assert env.take_retracts(ONE) == [(1, 1)]
     (again,) = env.take_given(1)
     env.retracted(ONE, [(JOB, 1, 1)])
@@ -36,10 +37,11 @@ def test_an_object_that_cannot_be_had_is_computed_again() -> None:
     assert env.job().verdict == "done"
 
 
-def test_what_others_cannot_get_from_a_node_that_is_there_is_made_elsewhere() -> None:
+def test_what_others_cannot_get_from_a_silent_node_is_made_elsewhere() -> None:
     env = SchedulerEnv(1)
     two_steps(env)
     env.join(TWO)
+    env.core.dispatcher.workers[ME].has_reported = False
     env.lost(ONE, 0, ME)
     env.retracted(ONE, env_attempts(env.take_retracts(ONE)))
     (again,) = env.take_given(1)
@@ -66,12 +68,13 @@ def test_where_a_task_fits_nowhere_else_it_is_made_there_again() -> None:
 def test_another_holder_is_tried_first() -> None:
     env = SchedulerEnv(1)
     two_steps(env)
+    env.join(TWO)
     env.task(0).holders = {ME: True, TWO: True}
     env.lost(ONE, 0, ME)
     env.retracted(ONE, env_attempts(env.take_retracts(ONE)))
     (again,) = env.take_given(1)
     assert again.order.task == 1
-    assert again.order.inputs[0].holders == [TWO]
+    assert again.order.inputs[0].holders == [TWO, ME]
 
 
 def test_what_a_client_brought_stays_with_its_holder_until_that_says_otherwise() -> None:
@@ -85,8 +88,8 @@ def test_what_a_client_brought_stays_with_its_holder_until_that_says_otherwise()
     env.take_given(1, TWO)
     env.lost(TWO, 0, ME)
     env.retracted(TWO, env_attempts(env.take_retracts(TWO)))
-    (again,) = env.take_given(1, TWO)
-    assert again.order.inputs[0].holders == [ME]
+    env.wait(1.0)
+    assert list(env.task(0).holders) == [ME]
     env.lost(ME, 0, ME)
     assert not env.task(0).holders
 
@@ -94,17 +97,19 @@ def test_what_a_client_brought_stays_with_its_holder_until_that_says_otherwise()
 def test_what_runs_already_has_its_inputs_and_goes_on() -> None:
     env = SchedulerEnv(1)
     two_steps(env)
+    env.join(TWO)
     env.task(0).holders = {ME: True, TWO: True}
     env.lost(ONE, 0, ME)
     env.take_retracts(ONE)
     env.retracted(ONE, [])
     assert env.task(1).running == {1: ONE}
-    env.check_empty()
+    env.take_given(0)
 
 
 def test_losing_inputs_again_and_again_makes_pauses() -> None:
     env = SchedulerEnv(1)
     two_steps(env)
+    env.join(TWO)
     for attempt in range(1, LOSSES_FREE + 2):
         env.task(0).holders = {ME: True, TWO: True}
         env.lost(ONE, 0, ME)

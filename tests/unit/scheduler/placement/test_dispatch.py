@@ -180,6 +180,7 @@ def test_a_task_whose_only_node_is_full_does_not_hold_up_those_behind_it() -> No
     env.submit(part(task(), task(), task(0, kept=True), task(0, kept=True), task(1, kept=True)))
     one, two = env.take_given(2)
     env.core.dispatcher.note_cut(one.node, two.node, env.now)
+    env.core.dispatcher.note_cut(two.node, one.node, env.now)
     env.done(one, is_large=True)
     env.done(two, is_large=True)
     assert {given.order.task: given.node for given in env.take_given(2)} == {2: one.node, 4: two.node}

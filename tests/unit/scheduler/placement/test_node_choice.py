@@ -10,7 +10,6 @@ from swarm.scheduler.placement.node_choice import (
     AHEAD_MOVE_S,
     choose_ahead,
     choose_worker,
-    confining_inputs,
     lacking_data,
     make_assignment,
     missing_bytes,
@@ -116,32 +115,6 @@ def test_who_failed_a_task_by_its_own_fault_gets_it_again_only_after_a_while() -
         build.task(0).not_before = NOW - waits_s + 0.1
         assert choose(build, 0, [full, busy]) == (b"" if faults else ME)
         assert choose(build, 0, [full]) == ME, "there is no other"
-
-
-def test_what_no_fitting_node_can_hand_on_is_made_on_one_of_them() -> None:
-    build = JobBuilder(bag(3))
-    one, two = worker(ME), worker(ONE)
-    for node in (ME, ONE):
-        build.task(0).avoid(node)
-    first = choose(build, 0, [one, two])
-    for avoided, index in ((ME, 1), (ONE, 2)):
-        build.task(index).avoid(avoided)
-        assert choose(build, index, [one, two]) == first, "what is made in vain anywhere meets there"
-    build.job.attempts = 4
-    assert choose(build, 0, [one, two]) != first, "the other one has its turn after some attempts"
-
-
-def test_what_meets_on_a_node_goes_there_although_an_input_is_elsewhere() -> None:
-    """That is made there, too. Where the input is, the output would again be of no use."""
-    build = JobBuilder(chain(2))
-    one, two = worker(ME), worker(ONE)
-    build.finish(0, node=ME, is_large=True)
-    two.note_cut(ME, NOW)
-    assert choose(build, 1, [one, two]) == ME
-    build.job.attempts = 4  # so that they meet on the second node
-    build.job.gathered[build.task(1).spec.options] = True
-    build.task(1).avoid(ME)
-    assert choose(build, 1, [one, two]) == ONE
 
 
 def test_of_many_inputs_none_is_looked_at_while_some_have_not_begun(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -340,10 +313,10 @@ def test_a_node_that_lately_did_not_get_an_input_is_passed_over_for_a_while() ->
     far, near = worker(ME), worker(TWO)
     load(near, 1.0)
     assert choose(build, 1, [far, near]) == ME
-    far.note_cut(ONE, NOW)
+    far.note_cut(ONE, False, NOW)
     assert choose(build, 1, [far, near]) == TWO
     assert choose(build, 1, [far]) == ME, "there is no other"
-    far.note_cut(TWO, NOW + CUT_S)
+    far.note_cut(ONE, False, NOW - CUT_S)
     assert choose(build, 1, [far, near]) == ME, "that was long ago"
 
 
@@ -367,30 +340,6 @@ def test_a_function_that_has_to_be_copied_counts_as_an_input() -> None:
     barred, busy = worker(ME, no_copies=True), worker(TWO)
     load(busy, 1.0)
     assert choose(build, 1, [barred, busy]) == TWO
-
-
-def test_inputs_that_keep_a_task_where_its_outputs_are_not_to_be_had_are_named() -> None:
-    """Soak seed 6932: what was made of them was made there again and again."""
-    build = known(JobBuilder(chain(2)))
-    build.finish(0, node=ONE, is_large=True)
-    source, made = build.task(0), build.task(1)
-    one, two = worker(ONE), worker(TWO)
-    two.note_cut(ONE, NOW)
-    assert confining_inputs(build.job, made, [one, two], NOW) == [], "its outputs are to be had"
-    made.avoid(ONE)
-    assert confining_inputs(build.job, made, [one, two], NOW) == [source]
-    assert confining_inputs(build.job, made, [one], NOW) == [], "no other node fits"
-    assert confining_inputs(build.job, made, [one, two, worker(ME)], NOW) == [], "another one gets them"
-
-
-def test_where_the_inputs_are_to_be_had_counts_more_than_who_gets_the_outputs() -> None:
-    build = known(JobBuilder(chain(2)))
-    build.finish(0, node=ONE, is_large=True)
-    build.task(1).avoid(ONE)
-    one, two = worker(ONE), worker(TWO)
-    assert choose(build, 1, [one, two]) == TWO
-    two.note_cut(ONE, NOW)
-    assert choose(build, 1, [one, two]) == ONE
 
 
 @pytest.mark.parametrize(("duration_s", "node"), [(0.0001, ME), (0.1, ONE)])

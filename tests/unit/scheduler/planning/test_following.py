@@ -127,7 +127,7 @@ def test_a_link_that_was_found_slow_is_measured_again():
     env.submit(part(step("make", 1, 10**7), *[step("use", 5, inputs=[0])] * 2), job=OTHER_JOB)
     for seconds, size in [(1, 10**7), (5, 0), (5, 0)]:
         finish(env, env.take_given(1, ME)[0], seconds, size)
-    assert env.take(OBJECT_WANTED) == []
+    assert [body for body in env.take(OBJECT_WANTED) if body[1:] == [True]] == [], "nothing is fetched ahead"
     env.wait(700.0)
     env.take(OBJECT_WANTED)  # replicas of the result
     fan_out(env, 10**7, 5)

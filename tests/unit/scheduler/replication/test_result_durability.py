@@ -12,8 +12,8 @@ from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.jobs.job import SAFEKEEPING
 from swarm.scheduler.records.core import JobRecords
 from swarm.scheduler.replication.drain import only_on
+from swarm.scheduler.replication.replicator import FETCH_S, LOOK_S, SOON_S
 from swarm.scheduler.replication.result_durability import LOOKED_AT_ONCE
-from swarm.scheduler.replication.result_replicas import FETCH_S, LOOK_S, SOON_S
 from swarm.wire.codec import Body
 from swarm.wire.facts import Completion, Output, digest_of
 from swarm.wire.messages import (

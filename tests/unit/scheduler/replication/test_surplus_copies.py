@@ -1,6 +1,6 @@
 """Large results keep two holders, and the others drop their copies once those two have confirmed."""
 
-from swarm.scheduler.replication.surplus_copies import INTERVAL_S
+from swarm.scheduler.replication.replicator import IDLE_S
 from swarm.wire.messages import OBJECT_COPIED, OBJECT_KEEP, OBJECT_KEPT
 from tests.unit.scheduler.scheduler_builder import JOB, ME, ONE, TWO, bag, part, task
 from tests.unit.scheduler.scheduler_env import SchedulerEnv
@@ -21,7 +21,7 @@ def everywhere():
 
 def test_the_third_copy_goes_when_both_others_are_confirmed():
     env, row, (first, second, third) = everywhere()
-    env.wait(2 * INTERVAL_S + 1)
+    env.wait(IDLE_S + 1)
     assert [env.take(OBJECT_KEEP, node) for node in (first, second, third)] == [[[[row]]], [[[row]]], []]
     env.receive(first, OBJECT_KEPT, [[row]])
     assert env.take_released(third) == []
@@ -32,7 +32,7 @@ def test_the_third_copy_goes_when_both_others_are_confirmed():
 
 def test_no_copy_goes_when_a_holder_that_confirmed_is_lost():
     env, row, holders = everywhere()
-    env.wait(2 * INTERVAL_S + 1)
+    env.wait(IDLE_S + 1)
     lost = next(node for node in holders[:2] if node != ME)
     env.receive(lost, OBJECT_KEPT, [[row]])
     env.lose(lost)
@@ -42,8 +42,8 @@ def test_no_copy_goes_when_a_holder_that_confirmed_is_lost():
 
 def test_a_result_in_use_keeps_its_copies():
     env, _, _ = everywhere()
-    env.wait(INTERVAL_S + 1)
+    env.wait(IDLE_S / 2)
     env.submit(part(task(0), first=1), number=1, total=0)
     env.done(*env.take_given(1))
-    env.wait(INTERVAL_S)
+    env.wait(IDLE_S)
     assert env.take(OBJECT_KEEP) == []

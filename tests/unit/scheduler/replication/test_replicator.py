@@ -12,22 +12,20 @@ from swarm.exec.worker.core import ExecCore
 from swarm.node.exchange import Brought
 from swarm.node.orders import obey
 from swarm.scheduler.config import SchedulerConfig
-from swarm.scheduler.jobs.job import Job
-from swarm.scheduler.jobs.task_states import DONE, Task
-from swarm.scheduler.jobs.task_table import TaskTable
+from swarm.scheduler.jobs.task_states import DONE
 from swarm.scheduler.records.core import JobRecords
+from swarm.scheduler.recovery.inventory import Found
 from swarm.scheduler.replication.drain import only_on
-from swarm.scheduler.replication.result_replicas import (
+from swarm.scheduler.replication.replicator import (
     FETCH_S,
     LOOK_S,
-    REFUSED_FIRST_S,
-    REFUSED_MAX_S,
-    SCANNED_MAX,
+    LOOKED_MAX,
+    PAUSE_FIRST_S,
+    PAUSE_MAX_S,
     SOON_S,
-    WANTED_MAX,
-    Results,
+    TRANSFERS_MAX,
+    Owner,
 )
-from swarm.scheduler.term import Term
 from swarm.wire.codec import Body
 from swarm.wire.facts import Output, digest_of
 from swarm.wire.job_part import TaskOptions
@@ -97,7 +95,9 @@ def test_a_copy_on_which_the_leader_counts_is_to_stay() -> None:
         env.core.results.note_job(env.job(), env.now)
         env.wait(LOOK_S + 0.1)
         assert wanted(env) == []
-    env.core.results.distrust(other, env.now)
+    env.core.on_link_lost(other, env.now)
+    env.wait(0.5)
+    env.report(other)
     env.core.results.note_job(env.job(), env.now)
     env.wait(LOOK_S + 0.1)
     assert wanted(env) == [(other, 0)], "it may not have heard"
@@ -270,7 +270,7 @@ def test_who_could_not_fetch_is_asked_again_after_the_others() -> None:
     ((second, _),) = wanted(env)
     assert second not in (first, maker)
     env.lost(second, 0, maker)
-    env.wait(REFUSED_FIRST_S + LOOK_S)
+    env.wait(PAUSE_FIRST_S + LOOK_S)
     assert [node for node, _ in wanted(env)] == [first], "its pause is over first"
 
 
@@ -282,7 +282,7 @@ def test_pauses_get_longer_and_what_cannot_be_fetched_is_asked_for_seldom() -> N
             env.lost(node, 0, maker)
             asked += 1
         env.wait(1.0)
-    assert 10 <= asked <= 600.0 / REFUSED_MAX_S + 6
+    assert 10 <= asked <= 600.0 / PAUSE_MAX_S + 6
 
 
 def test_what_went_with_a_stream_is_asked_for_again() -> None:
@@ -308,13 +308,13 @@ def test_a_node_that_began_anew_has_its_copy_no_more() -> None:
 
 def test_the_slots_of_nodes_that_went_are_free() -> None:
     env = SchedulerEnv(1, cores=50.0)
-    env.submit(bag(WANTED_MAX + 4))
-    env.done(*env.take_given(WANTED_MAX + 4), is_large=True)
+    env.submit(bag(TRANSFERS_MAX + 4))
+    env.done(*env.take_given(TRANSFERS_MAX + 4), is_large=True)
     env.join(ONE)
     env.join(TWO)
     env.wait(LOOK_S + 0.1)
     first = wanted(env)
-    assert len(first) == WANTED_MAX
+    assert len(first) == TRANSFERS_MAX
     env.lose(TWO)
     env.wait(LOOK_S + 0.1)
     again = wanted(env)
@@ -324,19 +324,19 @@ def test_the_slots_of_nodes_that_went_are_free() -> None:
 
 def test_few_results_are_on_their_way_at_a_time() -> None:
     env = SchedulerEnv(2, cores=50.0)
-    env.submit(bag(WANTED_MAX + 4))
-    given = env.take_given(WANTED_MAX + 4)
+    env.submit(bag(TRANSFERS_MAX + 4))
+    given = env.take_given(TRANSFERS_MAX + 4)
     env.done(*given, is_large=True)
     env.wait(LOOK_S + 0.1)
     first = wanted(env)
-    assert len(first) == WANTED_MAX
+    assert len(first) == TRANSFERS_MAX
     for target, task in first:
         copied(env, target, task)
     env.wait(3 * LOOK_S)
     assert len(wanted(env)) == 4
 
 
-def with_copies_under_way(tasks: int = WANTED_MAX) -> tuple[SchedulerEnv, list[tuple[NodeId, int]]]:
+def with_copies_under_way(tasks: int = TRANSFERS_MAX) -> tuple[SchedulerEnv, list[tuple[NodeId, int]]]:
     """A job whose results are all on ME, and who was asked to fetch which of them."""
     env = SchedulerEnv(1, cores=50.0)
     env.submit(bag(tasks))
@@ -357,7 +357,7 @@ def another_job_with_a_result(env: SchedulerEnv) -> None:
 
 def test_results_whose_last_holder_died_on_their_way_keep_nobody_waiting() -> None:
     env, first = with_copies_under_way()
-    assert len(first) == WANTED_MAX
+    assert len(first) == TRANSFERS_MAX
     for _, task in first:
         env.lost(ME, task, ME)
     another_job_with_a_result(env)
@@ -366,36 +366,43 @@ def test_results_whose_last_holder_died_on_their_way_keep_nobody_waiting() -> No
 
 def test_results_that_nobody_wants_any_more_keep_nobody_waiting() -> None:
     env, first = with_copies_under_way()
-    assert len(first) == WANTED_MAX
-    env.receive(ONE, JOB_RELEASE, [JOB, list(range(WANTED_MAX)), 1])
+    assert len(first) == TRANSFERS_MAX
+    env.receive(ONE, JOB_RELEASE, [JOB, list(range(TRANSFERS_MAX)), 1])
     another_job_with_a_result(env)
     assert [task for _, task in wanted(env)] == [0]
 
 
 def test_what_waits_for_a_slot_is_asked_for_as_soon_as_others_have_arrived() -> None:
-    env, first = with_copies_under_way(WANTED_MAX + 4)
+    env, first = with_copies_under_way(TRANSFERS_MAX + 4)
     for target, task in first:
         copied(env, target, task)
     env.wait(2 * SOON_S)
     assert len(wanted(env)) == 4
 
 
-def test_many_results_are_seen_through_a_few_jobs_at_a_time() -> None:
-    env, _ = ended(1)
-    looked = Results(Term(CONFIG, ME, env.records, env.core.dispatcher.workers))
-    vast = Job(OTHER_JOB, 2, env.now)
-    vast.verdict = "done"
-    spec = env.task(0).spec
-    vast.tasks = TaskTable([env.task(0), *[Task(index, spec) for index in range(1, SCANNED_MAX)]])
+def test_objects_of_any_owner_are_repaired_a_slice_at_a_time() -> None:
+    class Blocks(Owner):
+        looks = 0
+
+        def update(self, entry, now):
+            entry.wanted, self.looks = 2, self.looks + 1
+            return True
+
+    env = SchedulerEnv(1)
+    owner, replicator, digest = Blocks(env.core.term), env.core.replicator, bytes(16)
+    for number in range(3 * LOOKED_MAX):
+        replicator.note_found(Found(ME, OTHER_JOB, number, 0, 0, digest), env.now)
+        replicator.track(
+            owner, (OTHER_JOB, number, 0), [InputRef(number, 0, digest, 1, 0, None, [])], env.now
+        )
+    env.wait(1.0)
+    owner.looks = 0
     env.join(ONE)
-    looked.term.jobs.update({OTHER_JOB: vast, JOB: env.job()})
-    looked.note_members(0.0)
-    looked.due_at = float("inf")
-    looked.handle_deadline(LOOK_S)
-    assert [row[0] for row in wanted_rows(looked)] == [OTHER_JOB]
-    assert looked.next_deadline() == LOOK_S + SOON_S, "the rest is not left for the next second"
-    looked.handle_deadline(LOOK_S + SOON_S)
-    assert [row[0] for row in wanted_rows(looked)] == [OTHER_JOB, JOB]
+    env.wait(LOOK_S + SOON_S / 2)
+    assert owner.looks == LOOKED_MAX
+    assert wanted(env) == [(ONE, number) for number in range(TRANSFERS_MAX)]
+    env.wait(2 * SOON_S)
+    assert owner.looks == 3 * LOOKED_MAX
 
 
 def test_a_node_that_may_copy_again_is_asked_for_a_second_copy() -> None:
@@ -408,15 +415,6 @@ def test_a_node_that_may_copy_again_is_asked_for_a_second_copy() -> None:
     env.join(ONE)
     env.wait(3 * LOOK_S)
     assert wanted(env) == [(ONE, 0)]
-
-
-def wanted_rows(looked: Results) -> list[tuple[bytes, int, int]]:
-    """Take the names of the results that nodes were told to fetch."""
-    rows: list[tuple[bytes, int, int]] = []
-    for effect in looked.term.effects:
-        assert isinstance(effect, Message)
-        rows.extend([name for name, _ in wanted_objects_untrusted(Body(effect.body).take_list())])
-    return rows
 
 
 def test_a_holder_that_others_cannot_reach_keeps_the_result_of_an_ended_job() -> None:
