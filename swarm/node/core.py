@@ -56,7 +56,7 @@ from swarm.node.facts import check_room, fitted, merged
 from swarm.node.handover import Handover
 from swarm.node.members import addresses_of, reachable, tell_election, tell_scheduler, view_of
 from swarm.node.orders import obey
-from swarm.node.reports import Asked, give_back, inventory_body, leadership_news, report_rows
+from swarm.node.reports import Asked, give_back, inventory_of, leadership_news, report_rows
 from swarm.node.restore import remembered_members
 from swarm.node.routing import Router
 from swarm.node.views import has_told, mesh_status, node_row, own_capacity, own_facts, work_status
@@ -75,7 +75,6 @@ from swarm.wire.messages import (
     CLIENT_HELLO,
     ENCODING_RAW,
     HELLO,
-    INVENTORY,
     JOB_ENDED,
     MORE_FACTS,
     NEWS_FROM_LEADER,
@@ -693,7 +692,7 @@ class Node:
         self.gateway.say_watches()
         told = self._serve_gateway()
         self._own.extend(self.records.take_effects() + told)
-        self._own.append(Message(leader, INVENTORY, inventory_body(self.exec, request, self._now)))
+        self._own.extend(inventory_of(self.exec, leader, request, self._now))
 
     def _send_reports(self) -> None:
         """Tell the leader what happened here: at once, or with the next batch while there is more to do."""

@@ -13,6 +13,7 @@ from swarm.wire.codec import Frame
 from swarm.wire.levels import LEVEL
 from swarm.wire.messages import (
     COMPLETIONS,
+    INVENTORY,
     OBJECT_COPIED,
     OBJECT_LOST,
     REPORT_WANTED,
@@ -77,13 +78,15 @@ def give_back(core: ExecCore, leader: NodeId, ballot: Ballot, now: float) -> lis
     return [Message(leader, RETRACTED, [batch]) for batch in cut_rows(rows)]
 
 
-def inventory_body(core: ExecCore, request: int, now: float) -> list[object]:
-    """Return the body of an INVENTORY that answers `request`."""
+def inventory_of(core: ExecCore, leader: NodeId, request: int, now: float) -> list[Message]:
+    """Return the INVENTORY that answers `request`; of many objects, most go before it in batches."""
     running, objects = core.inventory()
     beside, run_times = core.beside.attempts(), core.holding.run_times(now)
     rows: list[object] = [[*attempt, attempt in beside, run_times.get(attempt, 0)] for attempt in running]
     copies: list[object] = [[name[0], name[1], name[2], digest] for name, digest, _, _ in objects]
-    return [request, rows, copies, True, LEVEL]
+    batches = cut_rows(copies) or [[]]
+    messages = [Message(leader, OBJECT_COPIED, [batch]) for batch in batches[:-1]]
+    return [*messages, Message(leader, INVENTORY, [request, rows, batches[-1], True, LEVEL])]
 
 
 def leadership_news(change: LeaderChanged) -> Notify:

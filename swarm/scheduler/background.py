@@ -71,6 +71,10 @@ class Background(Part):
         for known in (self._is_deferred, self._urgent, self._deferred):
             known.pop(job, None)
 
+    def clear(self) -> None:
+        """Drop all work: it holds its jobs, and refers to the leader that holds it."""
+        self._work.clear()
+
     def handle_deadline(self, now: float) -> None:
         """Do a slice, or begin the rest behind one; nothing while the leader collects."""
         if self.term.is_collecting:

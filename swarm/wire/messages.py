@@ -81,15 +81,15 @@ RECORD_OFFER: Final = 52
 """[list of [job, [part, ...], parts_total: int, is_cancelled, ended, loose: [part, ...] (those in memory
 only), completions: int, suspensions: int if any]] a holder's jobs, to a leader"""
 RECORD_WANT: Final = 53
-"""[list of [job, [part, ...]]]"""
+"""[list of [job, [part, ...]]]; -1 - n in place of a part asks for page n of the completions"""
 RECORD_GIVE: Final = 54
 """[job, part, parts_total, blob]"""
 FACTS: Final = 55
-"""[job, list of completions]: see swarm.wire.facts for the layout of a completion. [job, [], digest] answers
-REPORT_WANTED: I have those that you have"""
+"""[job, list of completions]: see swarm.wire.facts for the layout of a completion. [job, [], page] ends
+a page that was asked for. [job, [], {page: digest}, completions on disk] tells a leader what I have"""
 JOB_INTENT: Final = 56
 """[job, what: int, value: int]: close after `value` parts, cancel, ended, or suspend; grow-only like all
-facts"""
+facts. The end of a large job has its summary as a fourth field"""
 JOB_FORGET: Final = 57
 """[list of [job, verdict: str, more]]: ended, keep a tombstone only. `more` may be missing; it is a list that
 describes the job's archive, or a text that says why its results are gone"""
@@ -140,8 +140,8 @@ node]]: a task may have two attempts of one number, on two nodes"""
 JOB_RELEASE: Final = 76
 """[job, list of task, parts]: CLIENT_RELEASE on its way to the leader"""
 REPORT_WANTED: Final = 77
-"""[request, list of [job, digest]] an order: offer your records and facts to me, but for jobs of which you
-have the same completions as I (their digest), and send your INVENTORY"""
+"""[request, [], true] an order: offer your records, and send your INVENTORY; I pull the completions that I
+lack. Releases before 0.3 omit the last item and are sent all completions"""
 
 OBJECT_GIVE: Final = 78
 """[list of [job, task, output, size, encoding, data]] an order: keep these, for an ASSIGN that follows"""
@@ -211,8 +211,8 @@ RECORD_CHECKED: Final = 102
 # Streams between nodes: more facts (never fenced)
 
 RECORD_COMPARE: Final = 108
-"""[list of [job, digest of completions and intents]] between the leader and a keeper of ended jobs: who has
-others sends all of its own, and a keeper then its digest"""
+"""[list of [job, digest of completions and intents]] between the leader and a keeper of ended jobs: a keeper
+that differs reports its completions anew, and then its digest"""
 TASK_INTENTS: Final = 109
 """[job, flat list: task, value, task, value ...]: as INTENT_SUSPEND, for single tasks; the highest value
 there is, 1,000,000, cancels one"""

@@ -44,7 +44,7 @@ def replace_leader(mesh):
 
 @pytest.mark.parametrize("nodes", [3, 6])
 def test_a_running_job_is_read_in_slices_and_nothing_runs_twice(nodes):
-    mesh = Mesh(nodes, slice_tasks=50, unpacked_tasks_max=100)
+    mesh = Mesh(nodes, slice_tasks=20, unpacked_tasks_max=100)
     client = submit(mesh, "long", last_s=60.0)
     while client.counts[1] < TASKS - 1:
         client.poll()
@@ -61,7 +61,7 @@ def test_a_running_job_is_read_in_slices_and_nothing_runs_twice(nodes):
 
 
 def ended(**settings):
-    mesh = Mesh(slice_tasks=50, unpacked_tasks_max=100, **settings)
+    mesh = Mesh(slice_tasks=20, unpacked_tasks_max=100, **settings)
     client = submit(mesh, "ended")
     assert client.wait_final(60.0)
     client.close()

@@ -158,6 +158,7 @@ class Job:
         self._pinned: dict[int, bool] = {}
         self.parts_added, self.parts_total = 0, 0
         self.parts_waiting: dict[int, JobPart] = {}
+        self._rest: JobPart | None = None  # of the part that was added last
         self.is_cancelled, self.has_brought, self.changed = False, False, True
         self.lacking: dict[int, int] = {}
         self.classes: dict[TaskOptions, int] = {}
@@ -191,14 +192,14 @@ class Job:
 
     # Building
 
-    def add_part(self, number: int, part: JobPart, estimates: Estimates) -> None:
+    def add_part(self, number: int, part: JobPart, estimates: Estimates, most: int = INDEX_MAX) -> None:
         """Take a part; it joins the graph once all parts before it have, or a checkpoint stands for them."""
         if number < self.parts_added or number in self.parts_waiting:
             return
         self.parts_waiting[number] = part
         if part.checkpoint is not None and number > self.next_checkpoint_part:
             self.next_checkpoint, self.next_checkpoint_part = part.checkpoint, number
-        self._add_waiting(estimates)
+        self.add_waiting(estimates, most)
 
     def skip_to(self, checkpoint: Checkpoint, estimates: Estimates) -> None:
         """Add the open tasks of the parts that a checkpoint covers and that were not added, and go on."""
@@ -215,18 +216,34 @@ class Job:
         covered = [task for task in self.tasks.values() if scope.covers(task.index)]
         for task, shown in zip(covered, checkpoint.numbers, strict=False):
             task.number = shown - 1
-        self._add_waiting(estimates)
+        self.add_waiting(estimates)
 
-    def _add_waiting(self, estimates: Estimates) -> None:
-        while self.parts_added in self.parts_waiting:
-            following = self.parts_waiting.pop(self.parts_added)
-            self.parts_added += 1
-            self._append(following, estimates)
+    def add_waiting(self, estimates: Estimates, most: int = INDEX_MAX) -> int:
+        """Add the next tasks of the parts that have come, about `most`; return how many.
+
+        A session takes all: a checkpoint must not meet half a part, and its client bounds its parts.
+        """
+        count = self.task_count
+        while self.has_waiting() and (self.is_session or self.task_count - count < most):
+            part = self._rest
+            if part is None:
+                part = self.parts_waiting.pop(self.parts_added)
+                self.parts_added += 1
+            self._rest = None
+            if len(part.tasks) > most and not (self.is_session or part.meta.get("session") is True):
+                self._rest = JobPart(part.first_task + most, part.meta, part.tasks[most:], part.blob)
+                part = JobPart(part.first_task, part.meta, part.tasks[:most], part.blob)
+            self._append(part, estimates)
         self.changed = True
+        return self.task_count - count
+
+    def has_waiting(self) -> bool:
+        """Return whether `add_waiting` has more to add."""
+        return self._rest is not None or self.parts_added in self.parts_waiting
 
     def _append(self, part: JobPart, estimates: Estimates) -> None:
         number, first = self.parts_added - 1, self.task_count
-        if number == 0:
+        if number == 0 and not first:
             self.read_meta(part.meta)
         if part.first_task != first:
             self.cancel(f"part {number} starts at task {part.first_task}, not {first}")
@@ -241,7 +258,7 @@ class Job:
         self._add_tasks(number, tasks, estimates)
         self.tasks.repack(mark)
         if tasks and part.blob:
-            self._parts[number] = (first, self.task_count, part.blob)
+            self._parts[number] = (self._parts.get(number, (first, 0, b""))[0], self.task_count, part.blob)
         if is_behind or self._is_crowded():
             for task in tasks:
                 self.tasks.pack(task)
@@ -824,7 +841,7 @@ class Job:
 
     def has_all_parts(self) -> bool:
         """Return whether the job is closed and all its parts are here."""
-        return 0 < self.parts_total <= self.parts_added
+        return 0 < self.parts_total <= self.parts_added and self._rest is None
 
     def is_complete(self) -> bool:
         """Return whether all parts are here and every task is final."""

@@ -40,7 +40,7 @@ from swarm.scheduler.jobs.reruns import (
     may_run_again,
 )
 from swarm.scheduler.jobs.task_states import DONE, READY, Task
-from swarm.scheduler.leader.intake import is_coming_back, take_end, take_intent, take_part
+from swarm.scheduler.leader.intake import is_coming_back, take_end, take_intent, take_part, take_waiting
 from swarm.scheduler.leader.job_cleanup import ask_for_ends, crowded_out, finish_job, tell_end
 from swarm.scheduler.leader.outcomes import note_trouble, take_failure, take_success
 from swarm.scheduler.leader.processes import Directory
@@ -91,6 +91,7 @@ from swarm.scheduler.recovery.earlier_winners import CHOOSER, choice_of, winners
 from swarm.scheduler.recovery.early_reports import Pending
 from swarm.scheduler.recovery.inventory import Found, adopt_found, attempts_untrusted, copies_untrusted
 from swarm.scheduler.recovery.loading import (
+    COMPLETION_COST,
     READING,
     Load,
     by_task,
@@ -263,6 +264,7 @@ class Scheduler:
         for job_id in self.watches.printed_jobs() if keeps_output else []:
             if self._records.record(job_id) is not None:
                 after.watches.take_output_of(self.watches, job_id)
+        self.background.clear()
         self.jobs.clear()  # the parts refer to each other, and may wait long for the garbage collector
         return after
 
@@ -368,8 +370,34 @@ class Scheduler:
         if not (job.parts_added or job.is_loading):
             if len(record.facts) or self._records.pulls.is_awaited(item.job):
                 self._begin_load(job, record, now)
-        if not job.is_loading or self._loads[item.job].has_parts:
+        if job.is_loading and not self._loads[item.job].has_parts:
+            return
+        if job.is_loading or job.verdict or not self.background.has(item.job):
+            count = job.task_count
             self._add_part(job, record, item, now)
+            if job.is_loading or job.verdict:
+                while job.has_waiting():  # rare: its part came late
+                    take_waiting(job, self.dispatcher.estimates)
+            elif job.task_count - count > job.slice_tasks:
+                self.background.add(item.job, self._read_parts(job, record, job.task_count - count), now)
+
+    def _read_parts(self, job: Job, record: JobRecord, cost: int = 0) -> Iterator[int]:
+        """Add the parts of a record that its job lacks, in steps; behind a large one they come this way."""
+        read: dict[int, bool] = {}
+        while True:
+            yield cost
+            self._touched[job.job], count = True, job.task_count
+            if job.has_waiting():
+                cost = take_waiting(job, self.dispatcher.estimates)
+                continue
+            number = job.parts_added
+            if number not in record.parts or number in read:  # a checkpoint has replaced it, or it is to come
+                number = min([one for one in record.parts if one >= number and one not in read], default=-1)
+            if number < 0:
+                return
+            read[number] = True
+            self._add_part(job, record, News(NEWS_PART, job.job, number, None, None), self.background.now)
+            cost = job.task_count - count + len(record.parts[number]) // 256
 
     def _add_part(self, job: Job, record: JobRecord, item: News, now: float) -> None:
         if not job.parts_added and not record.is_kept:
@@ -767,13 +795,7 @@ class Scheduler:
                 break
             yield WAIT
         self._timers.cancel(TIMER_EXPIRE, job.job)
-        read: dict[int, bool] = {}
-        while numbers := sorted([number for number in record.parts if number not in read]):
-            for number in numbers:
-                read[number], count = True, job.task_count
-                if number in record.parts:
-                    self._add_part(job, record, News(NEWS_PART, job.job, number, None, None), background.now)
-                yield job.task_count - count + len(record.parts.get(number, b"")) // 256
+        yield from self._read_parts(job, record)
         self.pending.take_held(job.job)
         load.has_parts = True
         pages = record.facts.pages() if job.parts_added else []
@@ -796,7 +818,7 @@ class Scheduler:
                     self.pending.hold(job.job, completion)
         job.updates = []  # watchers are told the whole state at the end
         self.dispatcher.release_idle(job)
-        return len(completions)
+        return COMPLETION_COST * len(completions)
 
     def _end_load(self, job: Job, now: float) -> None:
         del self._loads[job.job]
@@ -821,7 +843,7 @@ class Scheduler:
             task = job.tasks.get(completion.task) if completion.failure is not None else None
             if completion.failure is None or (task is not None and _is_vote(task, completion)):
                 self._apply_completion(job, completion, False, self.dispatcher.now)
-                yield 1
+                yield COMPLETION_COST
             elif task is not None and task.runs_max() > 1 and not self._has_ended_before(job):
                 last.append(completion)
             else:
@@ -830,7 +852,7 @@ class Scheduler:
             self._judge(job, self.dispatcher.now)
         for completion in sorted(rest, key=failure_order):
             self._apply_completion(job, completion, False, self.dispatcher.now)
-            yield 1
+            yield COMPLETION_COST
         job.is_loading = False
         self._adopt(job.job)
         for completion in last:
@@ -1227,7 +1249,7 @@ class Scheduler:
 
     def _may_end(self, job: Job, now: float) -> bool:
         """Return whether a job gets its verdict now: nothing is left to run, and its results are safe."""
-        if job.verdict or not job.is_complete() or self._is_in_doubt(job):
+        if job.verdict or not job.is_complete() or self._is_in_doubt(job) or self.background.has(job.job):
             self.results.stop_waiting(job)
             return False
         may_end = self.results.may_end(job, now)

@@ -27,15 +27,22 @@ def take_part(job: Job, record: JobRecord, item: News, estimates: Estimates) -> 
             part = job_part_untrusted(record.parts[item.number])
         except DecodeError:
             return False
-    job.add_part(item.number, part, estimates)
+    job.add_part(item.number, part, estimates, 2 * job.slice_tasks)
     _close(job, record.parts_total)
     return True
+
+
+def take_waiting(job: Job, estimates: Estimates) -> int:
+    """Add more tasks of parts that were too large for one step; return how many."""
+    count = job.add_waiting(estimates, 2 * job.slice_tasks)
+    _close(job, job.parts_total)
+    return count
 
 
 def _close(job: Job, parts_total: int) -> None:
     """Take how many parts a job has, 0 for not known; with the last one it is known what nobody needs."""
     job.parts_total = max(job.parts_total, parts_total)
-    if parts_total > 1 and job.has_all_parts():
+    if (parts_total > 1 or job.task_count > 2 * job.slice_tasks) and job.has_all_parts():
         for task in job.tasks.unpacked():  # no node holds the outputs of the others
             job.release_if_idle(task)
 
@@ -114,7 +121,7 @@ def is_coming_back(job: Job, records: JobRecords) -> bool:
     """
     record = records.record(job.job)
     is_done = record is not None and record.ended == VERDICTS.index(VERDICT_DONE) + 1
-    return is_done and not job.verdict and job.parts_added < job.parts_total
+    return is_done and not job.verdict and job.parts_total > 0 and not job.has_all_parts()
 
 
 def _has_all_results(job: Job) -> bool:

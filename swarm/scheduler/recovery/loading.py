@@ -18,6 +18,8 @@ from swarm.wire.facts import Completion
 from swarm.wire.messages import ERROR_CANCELLED
 
 READING: Final = "a new leader is reading its record"
+COMPLETION_COST: Final = 3
+"""Reading a completion takes about as long as adding so many tasks."""
 
 
 @final

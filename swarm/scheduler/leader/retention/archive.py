@@ -71,8 +71,8 @@ def _row_of(job: Job, task: Task, record: JobRecord) -> list[object]:
     return [*about, task.is_kept, task.is_released, outputs, failure, task.why, task.why_s, task.why_bytes]
 
 
-def read_page(job: Job, data: bytes) -> int:
-    """Add a page of an archive to a job; return how many tasks it had. Raises DecodeError."""
+def read_page(job: Job, data: bytes) -> Iterator[int]:
+    """Add a page of an archive to a job; yield how many tasks each step took. Raises DecodeError."""
     try:
         body = Body([unpack_untrusted(zlib.decompress(data))]).take_body()
     except zlib.error as error:
@@ -92,7 +92,7 @@ def read_head(job: Job, data: bytes) -> list[object]:
         body.take_text(),
     )
     counters = body.take_body()
-    _read_rows(job, parts, body.take_list())
+    list(_read_rows(job, parts, body.take_list()))
     job.parts_total, job.verdict, job.reason = parts_total, verdict, reason
     job.done, job.failed, job.cancelled = counters.take_int(), counters.take_int(), counters.take_int()
     job.attempts, job.duplicates, job.unsure = counters.take_int(), counters.take_int(), counters.take_int()
@@ -102,12 +102,15 @@ def read_head(job: Job, data: bytes) -> list[object]:
     return log
 
 
-def _read_rows(job: Job, parts: list[object], tasks: list[object]) -> int:
-    count, estimates = job.task_count, Estimates(1.0, 0.0)
+def _read_rows(job: Job, parts: list[object], tasks: list[object]) -> Iterator[int]:
+    estimates = Estimates(1.0, 0.0)
     for row in parts:
-        part = Body([row]).take_body()
-        job.add_part(part.take_index(), job_part_untrusted(part.take_bytes()), estimates)
+        part, count = Body([row]).take_body(), job.task_count
+        job.add_part(part.take_index(), job_part_untrusted(part.take_bytes()), estimates, job.slice_tasks)
         apply_checkpoint(job, estimates)
+        yield job.task_count - count
+        while job.has_waiting():
+            yield job.add_waiting(estimates, job.slice_tasks)
         job.ready = [[] for _ in job.ready]  # nothing of it will run
     for row in tasks:
         fields, mark = Body([row]).take_body(), job.tasks.mark()
@@ -115,7 +118,7 @@ def _read_rows(job: Job, parts: list[object], tasks: list[object]) -> int:
         if task is not None:
             _restore(task, fields)
         job.tasks.repack(mark)
-    return job.task_count - count + len(tasks)
+    yield len(tasks)
 
 
 def _restore(task: Task, body: Body) -> None:

@@ -108,7 +108,7 @@ class ArchiveReader:
                 if ref is pages[-1]:
                     self._watches.restore_output(job_id, read_head(job, data))
                 else:
-                    yield read_page(job, data)
+                    yield from read_page(job, data)
         except DecodeError as error:
             self._refuse(job_id, f"its archive cannot be read ({error})", math.inf)
         else:

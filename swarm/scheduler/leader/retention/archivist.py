@@ -61,7 +61,8 @@ class Archivist(Owner):
         self._background: Final = background
         self.reader: Final = ArchiveReader(background, self, replicator, watches)
         self._drafts: Final[dict[JobId, list[InputRef]]] = {}  # the pages written so far
-        self._moved_at: Final[dict[JobId, float]] = {}  # when a draft began, or a page of it reached a disk
+        self._begun: Final[dict[JobId, float]] = {}  # when the first draft was begun
+        self._synced_at = -math.inf  # when a page of any draft last reached a disk: they queue for transfers
         self._unfetched: Final[dict[JobId, dict[tuple[int, int], bool]]] = {}
         self._untracked: Final = dict.fromkeys(self._archived, True)
         self._check_from = 0.0
@@ -85,7 +86,9 @@ class Archivist(Owner):
         # A node of 0.1.0 drops all objects of a job that gets a tombstone, and one of 0.2.0 reads no pages.
         level = lowest_level(self._workers)
         may_archive = level >= LEVEL_0_3 or (level == LEVEL_0_2 and len(job.tasks) <= LARGE_TASKS)
-        is_stuck = not may_archive or now - self._moved_at.get(job.job, now) >= self._config.session_ttl_s
+        idle_s = now - max(self._begun.get(job.job, now), self._synced_at)
+        is_writing = self._background.has(job.job)
+        is_stuck = not may_archive or (idle_s >= self._config.session_ttl_s and not is_writing)
         is_crowded = job.is_crowded_out or len(self._jobs) > self._config.jobs_max // 2
         why = ""
         if (job.is_crowded_out and not keep_s) or (is_crowded and is_stuck and keep_s):
@@ -101,10 +104,11 @@ class Archivist(Owner):
         is_whole = len(draft) > 0 and all(
             [len(self._replicator.holders_of(job.job, ref)) > 0 for ref in draft]
         )
-        if may_archive and not is_whole and not self._background.has(job.job):
-            self._moved_at.setdefault(job.job, now)
+        if may_archive and not is_whole and not is_writing:
+            self._begun.setdefault(job.job, now)
             page_bytes = PAGE_BYTES if level >= LEVEL_0_3 else INDEX_MAX
             self._background.add(job.job, self._write(job, record, page_bytes), now)
+            self._background.defer(job.job, True, now)
         return now + max(self._config.session_ttl_s, ttl_of(job, self._config))
 
     def _write(self, job: Job, record: JobRecord, page_bytes: int) -> Iterator[int]:
@@ -149,7 +153,7 @@ class Archivist(Owner):
             now: seconds.
         """
         self._drafts.pop(job_id, None)
-        self._moved_at.pop(job_id, None)
+        self._begun.pop(job_id, None)
         self._unfetched.pop(job_id, None)
         archived = self._archived.get(job_id)
         self._untrack(job_id, archived is None)
@@ -197,7 +201,7 @@ class Archivist(Owner):
         """See whether an archive is safe now."""
         job_id = entry.key[0]
         if job_id in self._drafts:
-            self._moved_at[job_id] = now
+            self._synced_at = now
             self._commit(self._jobs[job_id], self._drafts[job_id], now)
 
     def _untrack(self, job_id: JobId, is_gone: bool) -> None:

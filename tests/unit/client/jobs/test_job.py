@@ -15,7 +15,7 @@ from swarm.client.jobs.builder import JobBuilder
 from swarm.client.jobs.futures import Future, as_completed, gather, wait
 from swarm.client.jobs.job import ClientJob
 from swarm.client.specs.options import make_options
-from swarm.client.specs.parts import PART_BYTES_MAX
+from swarm.client.specs.parts import PART_BYTES_MAX, PART_TASKS_MAX
 from swarm.core.errors import (
     ConfigError,
     DecodeError,
@@ -52,6 +52,13 @@ def owner() -> FakeOwner:
 @pytest.fixture
 def job(owner: FakeOwner) -> ClientJob:
     return ClientJob(b"j" * 10, {"name": "test", "session": True}, owner)
+
+
+def test_a_job_named_by_its_content_is_cut_as_release_0_2_cut_it(owner: FakeOwner) -> None:
+    plain, named = (ClientJob(b"j" * 10, {"name": "test"}, owner) for _ in range(2))
+    named.rename(b"n" * 10)
+    held = [call(job, abs, 1) for job in (plain, named) for _ in range(PART_TASKS_MAX + 1)]
+    assert [len(take(job).tasks) for job in (plain, named)] == [PART_TASKS_MAX, len(held) // 2 + 1]
 
 
 def test_a_call_is_its_function_once_and_itself(job: ClientJob, owner: FakeOwner) -> None:
@@ -160,7 +167,7 @@ def test_a_long_lazy_chain_needs_no_recursion(job: ClientJob) -> None:
     for _ in range(3000):
         chain = swarm.task(abs, chain)
     job.builder.add_task(chain)
-    assert len(take(job).tasks) == 3002
+    assert len(take(job).tasks) + len(take(job).tasks) == 3002
 
 
 def test_a_shared_lazy_graph_is_linear(job: ClientJob) -> None:

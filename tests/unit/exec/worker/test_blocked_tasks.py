@@ -7,7 +7,7 @@ import pytest
 from swarm.core.errors import DecodeError
 from swarm.exec.worker.config import ExecConfig
 from swarm.exec.worker.frames import take_executor_frame
-from swarm.node.reports import inventory_body, report_rows
+from swarm.node.reports import inventory_of, report_rows
 from swarm.wire.executor_frames import BESIDE
 from swarm.wire.messages import ERROR_NODE, TASKS_BESIDE
 from tests.unit.exec.exec_harness import JOB, FakeNode, assignment
@@ -22,7 +22,10 @@ def test_who_waits_leaves_its_core_to_another() -> None:
     node.start_executors()
     assert sorted(node.running().values()) == [[1], [2]]
     assert report_rows(node.core, node.reports[-1]) == [(TASKS_BESIDE, [[JOB, 1, 1]])]
-    assert inventory_body(node.core, 7, node.now)[1] == [[JOB, 1, 1, True, 0], [JOB, 2, 1, False, 0]]
+    assert inventory_of(node.core, b"", 7, node.now)[0].body[1] == [
+        [JOB, 1, 1, True, 0],
+        [JOB, 2, 1, False, 0],
+    ]
     node.finish(0)
     node.assign(assignment(3))
     assert node.core.statistics()["slots_used_now"] == 1

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+from swarm.scheduler.config import SchedulerConfig
 from swarm.wire.facts import Completion
-from swarm.wire.job_part import TaskOptions
+from swarm.wire.job_part import JobPart, TaskOptions
 from swarm.wire.messages import (
     ANSWER,
     COMPLETIONS,
@@ -491,3 +492,16 @@ def test_what_may_have_to_be_made_again_waits_for_who_may_have_it() -> None:
     env.report(ME)
     assert env.task(0).running == {2: ONE}
     assert env.take_cancelled(ONE) == []
+
+
+def test_large_parts_are_added_in_slices_while_other_jobs_run() -> None:
+    env = SchedulerEnv(config=SchedulerConfig(replicas=1, slice_tasks=5))
+    env.submit(bag(35), total=2)
+    env.submit(JobPart(35, {}, bag(35).tasks), number=1, total=2)
+    env.submit(bag(1), OTHER_JOB)
+    assert env.job().task_count < 35
+    assert env.job(OTHER_JOB).task_count == 1
+    while not env.job().verdict:
+        env.done(*env.take_given())
+        env.wait(0.002)
+    assert env.job().counts() == [70, 70, 0, 0]

@@ -36,6 +36,8 @@ def leader_of(specs, is_closed=True, **meta):
     for number, first in enumerate(firsts):
         blob = part(*specs[first : first + 25], first=first, **meta).to_wire()
         env.submit(job_part_untrusted(blob), number=number, total=len(firsts) if is_closed else 0)
+    while env.core.background.has(JOB):
+        env.wait(0.001)
     env.most = 0
     return env
 

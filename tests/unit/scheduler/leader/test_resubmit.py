@@ -118,6 +118,7 @@ def test_the_answer_comes_in_pieces() -> None:
     env.submit(many)
     env.records.intend(JOB, INTENT_CANCEL, 0, env.now)
     env.pump()
+    env.wait(0.1)  # so large a part is read in slices
     assert env.job().verdict == "cancelled"
     first = asked(env)
     assert (len(specs_of(first)), first["tasks"], first["on_error"]) == (TASKS_MAX, TASKS_MAX + 3, "continue")
