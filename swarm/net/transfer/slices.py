@@ -1,7 +1,7 @@
 """Slices of indexed objects (`swarm.wire.slices`) on their way from holders to a reader.
 
-``GET /slices/<number>`` lists ``name:digest`` of objects in ``X-Swarm-Objects``. The chunked answer has, for
-each of them, the entry of that slice followed by its bytes. An entry of zeroes stands for an object that the
+``GET /slices/<job>.0.<number>`` lists ``task:digest`` in ``X-Swarm-Objects``. The chunked answer has, for the
+object of each, the entry of that slice and then its bytes. An entry of zeroes stands for an object that the
 holder lacks, or has with another digest. The reader checks each slice against the digest in its entry.
 """
 
@@ -27,7 +27,6 @@ from swarm.core.ids import (
     DIGEST_ATTRIBUTE,
     DIGEST_SIZE,
     GATHERED,
-    INDEX_MAX,
     Address,
     NodeId,
     ObjectName,
@@ -62,12 +61,11 @@ Wanted = tuple[ObjectName, bytes]
 """An object and its digest."""
 
 
-def request_untrusted(number: str, header: bytes) -> tuple[int, list[Wanted]]:
+def request_untrusted(target: str, header: bytes) -> tuple[int, list[Wanted]]:
     """Return the slice and the objects that a request names; raises ValueError."""
-    if not 0 <= int(number) < INDEX_MAX:
-        raise ValueError(f"{number} is no number of a slice")
+    job, _, number = parse_object_path(target)
     pairs = [word.split(":") for word in header.decode("ascii").split(",")]
-    return int(number), [(parse_object_path(name), bytes.fromhex(digest)) for name, digest in pairs]
+    return number, [((job, int(task), 0), bytes.fromhex(digest)) for task, digest in pairs]
 
 
 async def _in_thread(function: Callable[..., T], *arguments: object) -> T:
@@ -93,13 +91,16 @@ async def read_slices(
 def _chunks(store: Path, wanted: Sequence[Wanted], number: int) -> Generator[tuple[bytes, bool]]:
     """Yield an answer in chunks, each with whether it is the last."""
     pieces: list[bytes] = []
+    folder = os.fspath(store)
     gathered, era = 0, time.monotonic() // _PAGE_AGE_S
     for name, digest in wanted:
-        path = f"{store}/{object_path(name)}"
+        path = f"{folder}/{object_path(name)}"
         try:
-            entries = _index_page(path, digest, number // _PAGE_ENTRIES, era)
+            entries, size = _index_page(path, digest, number // _PAGE_ENTRIES, era)
             end = max(len(entries) - number % _PAGE_ENTRIES * ENTRY_SIZE, 0)
             entry = entry_untrusted(entries[end - ENTRY_SIZE : end])
+            if entry.offset + entry.size > size:
+                raise DecodeError(f"the index of {path} is damaged")
             pieces += [entries[end - ENTRY_SIZE : end], _read(path, entry, 0)]
         except (OSError, DecodeError):
             pieces.append(_MISSING)
@@ -130,8 +131,8 @@ def _read(path: str, entry: SliceEntry, start: int) -> bytes:
 
 
 @functools.lru_cache(2048)
-def _index_page(path: str, digest: bytes, page: int, _era: float) -> bytes:
-    """Return some entries of an object's index, the last first.
+def _index_page(path: str, digest: bytes, page: int, _era: float) -> tuple[bytes, int]:
+    """Return some entries of an object's index, the last first, and the object's size.
 
     Raises:
         OSError, DecodeError: the file is gone or damaged, or is the output of another attempt.
@@ -146,10 +147,9 @@ def _index_page(path: str, digest: bytes, page: int, _era: float) -> bytes:
         last = min(int.from_bytes(file.read(), "little"), (page + 1) * _PAGE_ENTRIES)
         file.seek(-index_size(last), os.SEEK_END)
         entries = file.read(ENTRY_SIZE * max(last - page * _PAGE_ENTRIES, 0))
-    decoded = [entry_untrusted(entries[at : at + ENTRY_SIZE]) for at in range(0, len(entries), ENTRY_SIZE)]
-    if found != digest or any([one.offset + one.size > about.st_size for one in decoded]):
+    if found != digest:
         raise DecodeError(f"{path} is not the object that was asked for")
-    return entries
+    return entries, about.st_size
 
 
 @functools.lru_cache(4096)
@@ -216,10 +216,13 @@ class SliceReceiver:
         with contextlib.suppress(TransportError, RemoteProtocolError):
             for start in range(0, len(wanted), BATCH_COUNT_MAX):
                 batch = wanted[start : start + BATCH_COUNT_MAX]
-                listed = ",".join([f"{object_path(name)}:{digest.hex()}" for name, digest in batch])
+                listed = ",".join([f"{name[1]}:{digest.hex()}" for name, digest in batch])
                 self.expect(batch)
                 await client.get_chunks(
-                    *source, f"{SLICES_PATH}{number}", [(HEADER_OBJECTS, listed.encode())], take
+                    *source,
+                    SLICES_PATH + object_path((batch[0][0][0], 0, number)),
+                    [(HEADER_OBJECTS, listed.encode())],
+                    take,
                 )
 
 
