@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import io
 from collections.abc import Callable
+from hashlib import blake2b
 from typing import Any
 
 from sims.mesh.observer import CLIENT, MESSAGE, PACKET
@@ -22,6 +24,7 @@ from swarm.gossip.config import GossipConfig
 from swarm.gossip.table.rumours import unpack_rumour_untrusted
 from swarm.home.json_text import to_json
 from swarm.net.streams.websocket import split_batch_untrusted
+from swarm.net.transfer.slices import SliceReceiver, request_untrusted
 from swarm.node import Node
 from swarm.node.config import NodeConfig
 from swarm.scheduler.validation.ledger import node_record_untrusted
@@ -31,6 +34,7 @@ from swarm.wire.codec import Body, Stamp, pack, pack_frame, unpack_frame_untrust
 from swarm.wire.executor_frames import DONE, FAILED, OUTPUT, READY, ExecutorFrameReader, pack_executor_frame
 from swarm.wire.facts import Failure, completion_untrusted, failure_untrusted, outputs_untrusted
 from swarm.wire.job_part import (
+    GROUP_TAG,
     Hints,
     JobPart,
     TaskOptions,
@@ -41,8 +45,9 @@ from swarm.wire.job_part import (
     options_untrusted,
 )
 from swarm.wire.live import ItemReader, pack_item, pack_progress, progress_untrusted
-from swarm.wire.messages import CLIENT_CALL, CLIENT_REPLY, KIND_PROGRAM
+from swarm.wire.messages import CLIENT_CALL, CLIENT_REPLY, KIND_GROUP, KIND_PROGRAM
 from swarm.wire.orders import (
+    GroupDescription,
     InputRef,
     assignment_untrusted,
     attempts_untrusted,
@@ -51,6 +56,7 @@ from swarm.wire.orders import (
 )
 from swarm.wire.ranges import RangeReport, range_report_untrusted
 from swarm.wire.signed_work import Signature, signature_untrusted
+from swarm.wire.slices import SliceEntry, entry_untrusted, index_untrusted, pack_index, slices_untrusted
 from swarm.wire.task_checkpoints import checkpoint_row_untrusted
 from swarm.wire.validation import Validation, validation_untrusted, verdict_untrusted
 from tests.fuzz.gathering import ROWS, SESSION
@@ -118,7 +124,38 @@ def _job_parts(traffic: Traffic) -> list[bytes]:
         data(), data("more", True), task(0, kept=True), task(1, 2, outputs=3), session=True, name="n"
     )
     hinted = TaskSpec(KIND_PROGRAM, "a", -1, b"", [], 1, TaskOptions(), True, Hints(1.5, (100,)), b"signed")
-    return [bag(2).to_wire(), chain(3).to_wire(), built.to_wire(), JobPart(0, {}, [hinted]).to_wire()]
+    parts = [bag(2), chain(3), built, JobPart(0, {}, [hinted])]
+    return [*[one.to_wire() for one in parts], _grouped_part()]
+
+
+def _grouped_part() -> bytes:
+    group = TaskSpec(KIND_GROUP, "group", -1, b"\1", [0, 0, 1, 0], 2, TaskOptions(tags=(GROUP_TAG,)), False)
+    return part(task(), task(), group, task(2, kept=True)).to_wire()
+
+
+def _slice_entry() -> SliceEntry:
+    return SliceEntry(0, 5, 0, blake2b(b"slice", digest_size=16).digest())
+
+
+def _read_indexed(data: bytes) -> None:
+    entries = index_untrusted(data, len(data))
+    assert [len(piece) for piece, _ in slices_untrusted(data)] == [entry.size for entry in entries]
+
+
+def _split_request(data: bytes) -> tuple[str, bytes]:
+    target, _, header = data.partition(b" ")
+    return target.decode("ascii", "replace"), header
+
+
+def _receive_slices(data: bytes) -> None:
+    file = io.BytesIO()
+    receiver = SliceReceiver(file)
+    receiver.expect([((bytes(10), member, 0), bytes(16)) for member in range(2)])
+    for start in range(0, len(data), 7):
+        receiver.feed(data[start : start + 7])
+    for entry in receiver.entries.values():
+        piece = file.getvalue()[entry.offset : entry.offset + entry.size]
+        assert blake2b(piece, digest_size=16, salt=bytes([entry.encoding])).digest() == entry.digest
 
 
 def _checkpoints(traffic: Traffic) -> list[bytes]:
@@ -428,6 +465,34 @@ WIRE_TARGETS = [
         lambda _: [RangeReport([b"a"], b"\0", 2, Failure(1, "E", "m", "t", b""), 0.5, 0.1, "n").to_wire()],
         MSGPACK,
         (DecodeError,),
+    ),
+    Target(
+        "group",
+        plain(GroupDescription),
+        lambda _: [pack([bytes(16), True, [[1, 0, bytes(16), 1, 0, b"x", []]]])],
+        MSGPACK,
+        (DecodeError,),
+    ),
+    Target(
+        "slice-entry", plain(entry_untrusted), lambda _: [_slice_entry().to_wire()], errors=(DecodeError,)
+    ),
+    Target(
+        "indexed-object",
+        plain(_read_indexed),
+        lambda _: [b"slice" + pack_index([_slice_entry()])],
+        errors=(DecodeError,),
+    ),
+    Target(
+        "slices-request",
+        plain(lambda data: request_untrusted(*_split_request(data))),
+        lambda _: [b"aaaaaaaaaaaaaaaa.0.3 1:00ff,2:ab"],
+        errors=(ValueError,),
+    ),
+    Target(
+        "slices-answer",
+        plain(_receive_slices),
+        lambda _: [2 * (_slice_entry().to_wire() + b"slice")],
+        errors=(RemoteProtocolError,),
     ),
     Target("items", plain(_read_items), lambda _: [b"".join(pack_item(0, 0, b"item"))]),
     Target("executor-frames", plain(_feed), _executor_frames, errors=(DecodeError,)),

@@ -52,6 +52,7 @@ EXAMPLES: list[tuple[type[Record], tuple[Any, ...]]] = [
     (effects.Sync, (3,)),
     (effects.Erase, ("t", b"k")),
     (effects.FetchObject, (NAME, b"d", 5, [(b"n", [PLACE])], 0)),
+    (effects.GatherSlices, (NAME, [NAME], [(NAME, b"x")], [(b"n", [PLACE], [(NAME, b"d")])])),
     (effects.PushObject, (NAME, b"d", b"n", [PLACE])),
     (effects.KeepObject, (NAME, b"d" * 16)),
     (effects.ReadObject, (NAME,)),
