@@ -54,8 +54,8 @@ def test_a_lost_member_alone_runs_again_and_the_group_is_described_anew():
     assert len(described(env, ME)) == 1
     lost = next(one.order.task for one in maps if one.node == ME)
     env.lost(ME, lost, ME)
-    assert sorted(env.take_retracts(ME)) == sorted([one.key()[1:] for one in waiting])
-    env.retracted(ME, [(one.order.job, *one.key()[1:]) for one in waiting])
+    assert sorted(env.take_retracts(ME)) == sorted([one.key[1:] for one in waiting])
+    env.retracted(ME, [(one.order.job, *one.key[1:]) for one in waiting])
     (again,) = env.take_given()
     assert again.order.task == lost
     env.done(again, is_large=True)
