@@ -26,9 +26,10 @@ def test_groups_and_slices_are_used_only_when_asked_for(tmp_path):
             assert mesh.gather(sums) == [100_000] * 4
             sliced = mesh.options(slices=2).submit(divmod, 7, 2)
             reader = mesh.submit(list, swarm.group([sliced])[0])
-            wait_for(lambda: "swarm.level=3" in reader.job.reason_text())
+            wait_for(lambda: "the leader runs an older swarm: upgrade it" in reader.job.reason_text())
             assert not reader.done()
-            print(reader.job.reason_text())
-            mesh.close(cancel=True)
+            wait_for(lambda: not mesh.engine.unaccepted_jobs())
+            old.kill()
+            assert reader.result(60) == [3]
     finally:
         host.close()

@@ -24,6 +24,8 @@ from swarm.core.errors import DecodeError, SwarmError, TaskCancelled
 from swarm.core.ids import JobId
 from swarm.wire.checkpoint import Checkpoint, Scope
 from swarm.wire.facts import completion_untrusted, outputs_untrusted
+from swarm.wire.job_part import GROUP_TAG
+from swarm.wire.levels import LEVEL_TAG
 from swarm.wire.live import TEXT_STREAM_MAX
 
 if TYPE_CHECKING:
@@ -334,6 +336,8 @@ class ClientJob(FutureSource):
         self.counts = (numbers[0], numbers[1], numbers[2], numbers[3])
         if is_whole and (state == "done" or self.state == "done"):
             self._is_whole_coming = True
+        if LEVEL_TAG in reason or GROUP_TAG in reason:  # only a leader that does not know them names them
+            reason += "; the leader runs an older swarm: upgrade it, or stop it so that another node leads"
         self.state, self.reason = state, reason
         if state in ("failed", "cancelled"):
             self.end(TaskCancelled(f"the job is {state}{': ' if reason else ''}{reason}"))
