@@ -98,6 +98,17 @@ def test_slices_are_streams_of_records_or_bytes_and_go_with_their_futures(mesh):
     wait_for(lambda: len(set(stored(mesh)) - set(before)) == 1, what="only the shared result staying")
 
 
+@pytest.mark.parametrize("count", [2, 20])
+def test_the_future_of_one_output_keeps_it_when_the_task_has_ended(mesh, count):
+    made = mesh.options(outputs=count).submit(pieces, "kept", count, 100_000)
+    made.exception()
+    second, task = made[1], made.task
+    del made
+    mesh.submit(int).result()
+    assert second.job.table.is_wanted(task)
+    assert mesh.submit(labels, [second]).result() == labels([second.result()]) == ["kept/1"]
+
+
 def test_tasks_that_take_the_same_futures_share_a_group(mesh, edges):
     sizes = [
         1,

@@ -71,9 +71,10 @@ class FutureTable:
         """Take up the future of another output, settling it when its task has ended already."""
         with self._lock:
             outcomes = self._outcomes.get(future.index)
-            if outcomes is None and self._error is None:
-                self._others.setdefault(future.index, []).append(weakref.ref(future))
-                return
+            others = self._others.setdefault(future.index, [])
+            while others and others[-1]() is None:
+                others.pop()
+            others.append(weakref.ref(future))  # it keeps the outputs, also when they exist already
         if outcomes is not None:
             future.settle(outcomes[min(future.output, len(outcomes) - 1)])
         elif self._error is not None:
@@ -87,7 +88,7 @@ class FutureTable:
         reference = self._first.get(task)
         if self.remembers or (reference is not None and reference() is not None) or task in self._pinned:
             return True
-        return task in self._others and bool(self.held_of([task]))
+        return task in self._others and any(other() is not None for other in self._others.get(task, ()))
 
     def cancel(self, task: int) -> None:
         """Take that the submitter cancelled a future of the task."""
