@@ -83,6 +83,11 @@ class Unwrapping(Observer):
             for checker in self._performed:
                 checker.on_performed(host, _parts(effect)[1], now)
 
+    def on_long_step(self, host: Host, seconds: float, now: float) -> None:
+        """See Observer."""
+        for checker in self._checkers:
+            checker.on_long_step(host, seconds, now)
+
     def on_synced(self, host: Host, now: float) -> None:
         """See Observer."""
         for checker in self._synced:

@@ -42,6 +42,7 @@ class Host:
         stalled_until: true time until which its process takes no input.
         disk_stuck_until: true time before which no durable write ends.
         input_s: seconds for which an input keeps its process busy.
+        work: units of `swarm.core.work` of the step that it is in.
         has_turn: whether it has taken inputs, and is about to say what follows from them.
         backlog: events that wait for the process.
         waiting: effects behind a durable write.
@@ -93,7 +94,7 @@ class Host:
         self.frozen_at = NEVER
         self.is_spoilt = False
         self.stall_number = 0
-        self.input_s = 0.0
+        self.input_s, self.work = 0.0, 0
         self.has_turn = False
         self.backlog: list[Event] = []
         self.waiting: list[Effect] = []

@@ -5,7 +5,8 @@ travel (`sims.mesh.carrier`), durable writes take a while and hold back what sta
 pretend to work. Times in events are true times; a node is told what its host's clock shows.
 
 A process that stands still (paused, asleep, or busy with an input) takes nothing: its inputs wait in the
-host's backlog, datagrams in a bounded number.
+host's backlog, datagrams in a bounded number. A long step keeps it busy too: its inputs and what follows from
+them are charged by the work that the cores count (`swarm.core.work`), whatever machine runs the simulation.
 """
 
 from __future__ import annotations
@@ -53,11 +54,14 @@ from swarm.core.effects import (
     Sync,
 )
 from swarm.core.rng import Rng
+from swarm.core.work import WORK
 from swarm.node import Node
 from swarm.scheduler.records.archived_jobs import ARCHIVE_TASK
 
 RENEWAL_S: Final = 0.5
 """Between the end of a node that yields its identity and its start with a new one."""
+LONG_STEP_S: Final = 0.01
+"""Shorter steps take no time."""
 
 
 class Loop(Workplace, ABC):
@@ -75,6 +79,7 @@ class Loop(Workplace, ABC):
         self._archives: dict[bytes, bytes] = {}  # by digest: the only objects whose bytes a node reads
         self.inputs = 0
         self.overflowed = 0
+        self._counted = 0  # of the work in this process; clients and checkers do some too
         self._rng: Final = rng
 
     @abstractmethod
@@ -99,6 +104,7 @@ class Loop(Workplace, ABC):
                 gc.enable()
 
     def _step(self, event: Event) -> None:
+        self._counted = WORK.units
         now = event.time_s
         kind = event.kind
         target = event.target
@@ -303,6 +309,7 @@ class Loop(Workplace, ABC):
 
     def _after_input(self, now: float, host: Host) -> None:
         self.inputs += 1
+        self._count_work(host)
         if host.settings.turn_s == 0:
             self._pump(host)
         elif not host.has_turn:
@@ -321,7 +328,22 @@ class Loop(Workplace, ABC):
         if node is not None and node.next_deadline() <= host.now(now) and not host.is_held(now):
             self.trace.add(now, kinds.DEADLINE, host.index, -1, b"")
             node.handle_deadline(host.now(now))
+            self._count_work(host)
         self._pump(host)
+
+    def _count_work(self, host: Host) -> None:
+        host.work += WORK.units - self._counted
+        self._counted = WORK.units
+
+    def _charge_step(self, host: Host) -> None:
+        """Keep a process busy for as long as the step takes that it has just ended."""
+        self._count_work(host)
+        seconds, host.work = host.work * host.settings.work_s / host.spec.speed, 0
+        if seconds > LONG_STEP_S:
+            now = self.engine.now
+            for observer in self.observers:
+                observer.on_long_step(host, seconds, now)
+            self.stall(host, max(now, host.stalled_until) + seconds)
 
     # Effects
 
@@ -329,7 +351,9 @@ class Loop(Workplace, ABC):
         node = host.node
         if node is None:
             return
+        self._counted = WORK.units
         effects = node.take_effects()
+        self._charge_step(host)
         if effects:
             for observer in self.observers:
                 observer.on_effects(host, effects, self.engine.now)
@@ -337,6 +361,7 @@ class Loop(Workplace, ABC):
                 host.waiting.extend(effects)
             else:
                 self._perform(host, effects)
+            self._counted = WORK.units
         if host.node is not None:
             self._plan_deadline(host)
 

@@ -41,6 +41,9 @@ class Observer:
     def on_effects(self, host: Host, effects: list[Effect], now: float) -> None:
         """A node handed out effects; none of them was performed yet."""
 
+    def on_long_step(self, host: Host, seconds: float, now: float) -> None:
+        """A node has computed so much in one step that it takes no input for a while."""
+
     def on_performed(self, host: Host, effect: Effect, now: float) -> None:
         """One effect is performed; every durable write before it is on disk."""
 

@@ -91,6 +91,8 @@ class NodeSettings:
             0 for effects after every input.
         start_s: seconds for which a process that starts is busy with itself before it takes an input, >= 0.
         handshake_s: seconds that each end of a new stream computes for its handshake at speed 1, >= 0.
+        work_s: seconds at speed 1 for each task or completion that a step decodes, packs or adds to a graph,
+            >= 0. A step that takes over 10 ms by this keeps the process busy for so long.
         is_sharing: equal things that nodes hold are one object; the run is the same without, and larger.
         socket_buffer_count: datagrams that wait for a process that stands still, >= 0; more are lost.
     """
@@ -107,6 +109,7 @@ class NodeSettings:
     turn_s: float = 0.0
     start_s: float = 0.0
     handshake_s: float = 0.005
+    work_s: float = 0.000005
     socket_buffer_count: int = 256
     is_sharing: bool = True
 
@@ -117,5 +120,7 @@ class NodeSettings:
                 "sync_s, spawn_s, turn_s, start_s and handshake_s are at least 0 and flush_s at least 0.0001"
                 f": {', '.join([str(value) for value in waits])}, {self.flush_s}"
             )
+        if not self.work_s >= 0:
+            raise ConfigError(f"work_s is at least 0, not {self.work_s}")
         if self.socket_buffer_count < 0:
             raise ConfigError(f"socket_buffer_count is at least 0, not {self.socket_buffer_count}")

@@ -119,6 +119,7 @@ class Case:
         nat: hosts behind an address translator: only they can begin to speak.
         quorum: of the mesh, "available" or "strict".
         turn_s: how long nodes gather inputs before they say what follows from them.
+        scale: for how many real tasks each one stands in the cost of a step and the size of a slice.
     """
 
     seed: int
@@ -135,6 +136,7 @@ class Case:
     nat: tuple[int, ...] = ()
     quorum: str = "available"
     turn_s: float = 0.0
+    scale: int = 1
     notes: tuple[str, ...] = field(default=())
 
 

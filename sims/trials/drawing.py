@@ -26,6 +26,8 @@ def draw(seed: int, profile: str) -> Case:
     """
     if profile not in PROFILES:
         raise ConfigError(f"no profile is called {profile!r}; there are {', '.join(PROFILES)}")
+    if profile == "boards":  # its jobs are too large for what follows
+        return _boards(seed, Rng(f"{profile}:{seed}"))
     case = _hungry(PROFILES[profile](seed, Rng(f"{profile}:{seed}")), Rng(f"{profile}:{seed}:hungry"))
     case = _equipped(case, Rng(f"{profile}:{seed}:equipped"))
     if profile in SUSPENDING:
@@ -482,6 +484,26 @@ def _sessions(seed: int, rng: Rng) -> Case:
     return replace(case, jobs=tuple([replace(plan, is_random=rng.unit() < 0.3) for plan in jobs]))
 
 
+def _boards(seed: int, rng: Rng) -> Case:
+    """Three slow hosts and a large job that runs, has ended or was cancelled when the leader crashes."""
+    hosts = tuple([HostSpec(name=f"n{index}", speed=0.2) for index in range(3)])
+    shape, cancel_s = rng.choose(["bag", "bag", "chain"]), rng.choose([0.0, 0.0, 22.0])
+    large = JobPlan(at_s=BEGIN_S, host=rng.below(3), shape=shape, width=600, task_s=0.004, size_bytes=10)
+    kill_s = rng.choose([30.0, 45.0])
+    other = JobPlan(at_s=kill_s + 1.0, host=rng.below(3), shape="bag", width=1, task_s=0.01, size_bytes=10)
+    return Case(
+        seed=seed,
+        profile="boards",
+        hosts=hosts,
+        network=NetworkConfig(),
+        events=(Event(at_s=kill_s, kind="kill-leader"), Event(at_s=kill_s + 5.0, kind="revive")),
+        jobs=(replace(large, parts=16, pause_s=1.0, cancel_s=cancel_s), other),
+        faults_s=kill_s + 15.0,
+        core=(0, 1, 2),
+        scale=12,
+    )
+
+
 PROFILES: Final[dict[str, Callable[[int, Rng], Case]]] = {
     "soak": _soak,
     "small": _small,
@@ -501,6 +523,7 @@ PROFILES: Final[dict[str, Callable[[int, Rng], Case]]] = {
     "sessions": _sessions,
     "stragglers": _stragglers,
     "liars": _liars,
+    "boards": _boards,
 }
 """soak: 5 to 8 nodes, a minute of every fault; small: 1 to 4 nodes; pair: 2 or 3 without loss; calm: only
 single crashes; handover: only crashes of leaders; lossy: no fault but loss; large: 12 to 24 nodes; apart:
@@ -508,7 +531,7 @@ long cuts, and nobody restarts; ended: cancelled and forgotten jobs; versions: t
 same twice; crowd: many rumours and loss; star: in the end everybody is reached through one host only;
 strict: a mesh of voters, with drift and sleep; lapse: one whose leaders outlive their leases; owners: nodes
 that are held back; sessions: clients that drop futures and submit checkpoints; stragglers: slow nodes, second
-copies and crashes of leaders."""
+copies and crashes of leaders; boards: slow nodes with a large job."""
 RELAYED: Final = ("soak", "large")
 """Profiles of which some cases end like those of star."""
 SUSPENDING: Final = ("small", "large", "owners", "star")

@@ -23,6 +23,7 @@ from sims.checkers.probes import ProbeChecker
 from sims.checkers.records import RecordChecker, StatusChecker
 from sims.checkers.relayed import Unwrapping
 from sims.checkers.repeats import RepeatChecker
+from sims.checkers.steps import StepChecker
 from sims.checkers.strict import ConfigurationChecker, HoldChecker, LeaseChecker, MinorityChecker
 from sims.checkers.traffic import TrafficChecker
 from sims.checkers.validation import ValidationChecker
@@ -93,6 +94,7 @@ class Trial:
             VersionChecker(self.truth),
             self.objects,
             TrafficChecker(self.truth),
+            StepChecker(self.truth),
             self._validation,
         ]
         if case.quorum == STRICT:
@@ -220,7 +222,12 @@ def _settings_of(case: Case) -> NodeSettings:
         scheduler = replace(scheduler, unpacked_tasks_max=0, slice_tasks=3)
     if case.results_ttl_s:
         scheduler = replace(scheduler, results_ttl_s=case.results_ttl_s)
-    return NodeSettings(scheduler=scheduler, quorum=case.quorum, turn_s=case.turn_s)
+    settings = NodeSettings(scheduler=scheduler, quorum=case.quorum, turn_s=case.turn_s)
+    if case.scale == 1:
+        return settings
+    tasks = SchedulerConfig().slice_tasks // case.scale
+    scheduler = replace(scheduler, slice_tasks=tasks, unpacked_tasks_max=tasks)
+    return replace(settings, scheduler=scheduler, work_s=settings.work_s * case.scale)
 
 
 def _submitted_at(plan: JobPlan) -> float:

@@ -15,6 +15,7 @@ from typing import Final, final
 from swarm.core.errors import DecodeError
 from swarm.core.ids import DIGEST_SIZE, NODE_ID_SIZE, NodeId
 from swarm.core.records import Record
+from swarm.core.work import WORK
 from swarm.wire.codec import Body
 
 NO_ROOM_TO_WAIT: Final = "NoRoomToWait"
@@ -229,6 +230,7 @@ def completion_untrusted(fields: list[object]) -> Completion:
     Raises:
         DecodeError: the layout is wrong.
     """
+    WORK.units += 1
     body = Body(fields)
     task, attempt = body.take_index(), body.take_index()
     node = body.take_id(NODE_ID_SIZE)

@@ -34,6 +34,7 @@ from swarm.core.errors import DecodeError
 from swarm.core.ids import DIGEST_SIZE, INDEX_MAX
 from swarm.core.records import Record
 from swarm.core.resources import PROCESS_TAG, Resources, resource_words, resources_untrusted, whole_units
+from swarm.core.work import WORK
 from swarm.wire.checkpoint import Checkpoint, checkpoint_untrusted
 from swarm.wire.codec import Body, pack, split_rows, unpack_untrusted
 from swarm.wire.facts import Output, digest_of
@@ -424,6 +425,7 @@ def job_part_untrusted(blob: bytes) -> JobPart:
     most = TASKS_MAX if len(rows) > TASKS_MAX else INDEX_MAX - 1
     if first_task + len(rows) > most:
         raise DecodeError(f"a job has at most {most} tasks, this one {first_task + len(rows)}")
+    WORK.units += len(rows)
     tasks: list[TaskSpec] = []
     for row in rows:
         task = _task_untrusted(row, first_task + len(tasks), names, options)
