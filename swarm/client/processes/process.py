@@ -12,6 +12,7 @@ from typing import Any, Final, NamedTuple, Protocol, final
 from swarm.client.errors import CODE_NO_MESH, Refused
 from swarm.client.jobs.job import ClientJob, Owner
 from swarm.client.processes.errors import UnknownActor
+from swarm.client.processes.mailbox import Site, process_box
 from swarm.client.processes.pids import Pid
 from swarm.exec.runtime.progress_reporting import step_aside
 from swarm.wire import processes as words
@@ -20,6 +21,8 @@ LOOK_S: Final = 1.0
 """Between questions about a process of which there is no news: losing its node does not end its job."""
 ASK_S: Final = 30.0
 """How long a question is asked again while the mesh has no leader."""
+OUTPUT_S: Final = 3.0
+"""How long output is waited for before its process is ended; a node leaves out part of a flood."""
 BACKLOG_BYTES: Final = 1024 * 1024
 """The newest output that is kept for the first callback; the leader keeps as much."""
 _PEERS_ONLY: Final = ("id", "node_id", "failure", "has_room", "calls")
@@ -71,9 +74,9 @@ class Process:
         pid: its mesh-wide id. Pass that to other processes, not this object.
     """
 
-    def __init__(self, mesh: OpenMesh, job: ClientJob) -> None:
+    def __init__(self, mesh: OpenMesh, job: ClientJob, site: Site) -> None:
         self.pid: Final = Pid(job.job)
-        self._mesh, self._job = mesh, job
+        self._mesh, self._job, self._site = mesh, job, site
         self._status: ExitStatus | None = None
         self._changed = threading.Event()
         self._callbacks: list[Callable[[int, bytes], object]] = []
@@ -121,6 +124,7 @@ class Process:
 
     def kill(self) -> None:
         """End it for good, with all that it has started on its node; harmless when it has ended."""
+        self.wait_heard()
         row = self.wait_for(lambda row: "pid" in row or row["state"] != words.WAITING, ASK_S)
         if row["state"] in (*words.LIVING, words.LOST):  # before its job is at the leader, nothing would end
             with contextlib.suppress(Refused):  # it has ended meanwhile
@@ -142,8 +146,11 @@ class Process:
         self._mesh.run_trio(add)
         self._read_log()  # no news come of a process that has ended
 
-    def wait_heard(self, size: int, deadline: float) -> None:
-        """If its output is shown, wait for `size` bytes of it, at most until a time of `time.monotonic`."""
+    def wait_heard(self, deadline: float = 0.0) -> None:
+        """If its output is shown, wait for what it printed before its last message, or until a deadline."""
+        mailbox = self._site.own or (process_box[0] if process_box else None)
+        size = mailbox.printed.pop(self.pid.bytes, 0) if mailbox else 0
+        deadline = deadline or time.monotonic() + OUTPUT_S
         is_shown = self._callbacks or (self._mesh.shows_output and self._job.builder.task_count())
         while is_shown and self._heard_bytes < size and time.monotonic() < deadline:
             if self._job.is_finished():

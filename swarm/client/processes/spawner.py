@@ -17,10 +17,10 @@ from swarm.client.jobs.unretrieved import UnretrievedErrors
 from swarm.client.processes.calls import CRASH
 from swarm.client.processes.errors import NameTaken, NoCapacity, UnknownActor
 from swarm.client.processes.handles import ActorHandle, Interface, methods_of
-from swarm.client.processes.mailbox import Site, process_box
+from swarm.client.processes.mailbox import Site
 from swarm.client.processes.options import ProcessOptions
 from swarm.client.processes.pids import Pid, pid_bytes
-from swarm.client.processes.process import ASK_S, OpenMesh, Process, ask
+from swarm.client.processes.process import ASK_S, OUTPUT_S, OpenMesh, Process, ask
 from swarm.client.processes.running import run_process
 from swarm.client.processes.serving import async_methods, serve_actor
 from swarm.client.specs.options import signed_by
@@ -33,8 +33,6 @@ from swarm.wire.channel_frames import REPLIES
 
 ASYNC_CONCURRENCY: Final = 1000
 CLOSE_S: Final = 5.0
-OUTPUT_S: Final = 3.0
-"""How long output is waited for before its process is ended; a node leaves out part of a flood."""
 _PAUSE_S: Final = 0.02
 
 
@@ -115,9 +113,7 @@ class Spawner:
     def kill(self, which: object, namespace: str, restart: bool) -> None:
         """End a process or an actor; with `restart`, as a crash would."""
         process, post = self.process(which, namespace), self._site.mailbox().post
-        process.wait_heard(
-            self._site.mailbox().printed.get(process.pid.bytes, 0), time.monotonic() + OUTPUT_S
-        )
+        process.wait_heard()
         if not restart:
             process.kill()
         with post.lock:
@@ -153,11 +149,8 @@ class Spawner:
     def wait_for_output(self) -> None:
         """Wait until what processes printed before their last messages to this session has been shown."""
         deadline = time.monotonic() + OUTPUT_S
-        for mailbox in [self._site.own] if self._site.own else process_box:
-            while mailbox.printed and self._followed:
-                pid, size = mailbox.printed.popitem()
-                if process := self._followed.get(pid):
-                    process.wait_heard(size, deadline)
+        for process in self._followed.copy().values():
+            process.wait_heard(deadline)
 
     def _cancel(self, job: ClientJob) -> None:
         """Cancel a job of this session, which may not have reached the leader yet; TimeoutError soon."""
@@ -223,7 +216,7 @@ class Spawner:
         return process
 
     def _new_process(self, job: ClientJob) -> Process:
-        process = self._followed[job.job] = Process(self._mesh, job)
+        process = self._followed[job.job] = Process(self._mesh, job, self._site)
         job.on_change.append(self._on_change)
         return process
 
