@@ -25,13 +25,7 @@ from swarm.client.jobs.futures import Future, FutureProxy
 from swarm.client.jobs.groups import MEMBERS_MIN, SLICES_MIN, JobGroups
 from swarm.client.jobs.nested_tasks import inner_tasks
 from swarm.client.specs.large_calls import dump_arguments
-from swarm.client.specs.options import (
-    at_level,
-    for_release_0_2,
-    in_environment,
-    make_options,
-    pinned_to_python,
-)
+from swarm.client.specs.options import at_level, in_environment, make_options, pinned_to_python
 from swarm.client.specs.parts import (
     PART_TASKS_MAX,
     PART_UPLOAD_BYTES_MAX,
@@ -62,23 +56,12 @@ from swarm.client.specs.tasks import (
 from swarm.core.errors import GraphError, SwarmError
 from swarm.core.ids import INDEX_MAX
 from swarm.serialization.release_check import has_release_check
-from swarm.serialization.serialize import (
-    PYTHON_VERSION,
-    Reference,
-    dump_plain_call,
-    dump_value,
-)
+from swarm.serialization.serialize import PYTHON_VERSION, Reference, dump_plain_call, dump_value
 from swarm.wire.checkpoint import Scope
 from swarm.wire.facts import Output, digest_of
 from swarm.wire.job_part import TASKS_MAX, JobPart, TaskOptions, TaskSpec, data_payload, digest_of_task
-from swarm.wire.levels import LEVEL_0_3
-from swarm.wire.messages import (
-    INLINE_SIZE_MAX,
-    KIND_DATA,
-    KIND_GROUP,
-    KIND_PYTHON,
-    KIND_SCRIPT,
-)
+from swarm.wire.levels import LEVEL_0_2, LEVEL_0_3
+from swarm.wire.messages import INLINE_SIZE_MAX, KIND_DATA, KIND_GROUP, KIND_PYTHON, KIND_SCRIPT
 from swarm.wire.ranges import MARK
 from swarm.wire.slices import slices_asked, slices_trailer
 
@@ -345,6 +328,9 @@ class JobBuilder:
         Raises:
             GraphError: a future of another job, or a `result_of` outside its graph.
         """
+        if type(reference) is Future and reference.job is self._owner:  # a task may take thousands of these
+            self._owner.unretrieved.dismiss(reference.index)
+            return reference.index, reference.output
         if isinstance(reference, FutureProxy):
             reference = reference.sync
         if isinstance(reference, Future):
@@ -562,7 +548,7 @@ class JobBuilder:
             completed = options
             if self.environment and not options.environment:
                 completed = in_environment(completed, self.environment)
-            completed = for_release_0_2(completed) if is_new else completed
+            completed = at_level(completed, LEVEL_0_2) if is_new else completed
             self._last_completed = (options, is_new, completed)
         options = completed
         flat: list[int] = []

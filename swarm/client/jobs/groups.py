@@ -61,7 +61,12 @@ class JobGroups:
         if not sliced and not may_share:
             flat += chain.from_iterable(sources)
             return False
-        for number, run in groupby(sources, lambda source: source[1] if source[0] in sliced else -1):
+        runs = (
+            groupby(sources, lambda source: source[1] if source[0] in sliced else -1)
+            if sliced
+            else [(-1, sources)]
+        )
+        for number, run in runs:
             same = tuple(run)
             if number >= 0:
                 flat += (self._task_of((True, tuple([(task, 0) for task, _ in same])), is_kept), number)

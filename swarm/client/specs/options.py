@@ -16,7 +16,7 @@ from swarm.core.sizes import size_of
 from swarm.core.tags import tag_of
 from swarm.serialization.serialize import PYTHON_VERSION
 from swarm.wire.job_part import HINT_MAX_S, Hints, TaskOptions
-from swarm.wire.levels import LEVEL_0_1, LEVEL_0_2
+from swarm.wire.levels import LEVEL_0_1
 from swarm.wire.validation import Validation
 
 QUORUM_OPTIONS: Final = (
@@ -296,11 +296,6 @@ def with_tag(options: TaskOptions, tag: str) -> TaskOptions:
 def at_level(options: TaskOptions, level: int) -> TaskOptions:
     """Return the same options for work that needs at least this feature level (`swarm.wire.levels`)."""
     return _changed(options, options.python, options.environment, level=level)
-
-
-def for_release_0_2(options: TaskOptions) -> TaskOptions:
-    """Return the same options for work that a node of release 0.1.0 cannot run."""
-    return at_level(options, LEVEL_0_2)
 
 
 def of_process(options: TaskOptions, retries: int) -> TaskOptions:

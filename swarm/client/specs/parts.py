@@ -122,10 +122,11 @@ class Inputs:
     def add(self, source: tuple[int, int] | Data) -> int:
         """Return the position of a source among the inputs, a new one when it was not there."""
         key = source if isinstance(source, tuple) else (source.key, source.origin)
-        if key not in self._positions:
-            self._positions[key] = len(self.sources)
+        count = len(self.sources)
+        position = self._positions.setdefault(key, count)
+        if position == count:
             self.sources.append(source)
-        return self._positions[key]
+        return position
 
 
 class PendingTask:

@@ -13,8 +13,8 @@ _ATOMS: Final = frozenset([int, float, complex, bool, str, bytes, type(None)])
 
 def may_share(args: tuple[object, ...], kwargs: dict[str, object]) -> bool:
     """Return False if the arguments of a call are sure to have no object in common with anything."""
-    values = (*args, *kwargs.values())
-    return not all([type(value) in _ATOMS or isinstance(value, Reference) for value in values])
+    kinds = set(map(type, (*args, *kwargs.values())))
+    return not all([kind in _ATOMS or issubclass(kind, Reference) for kind in kinds])
 
 
 def sharing_groups(values: Iterable[object]) -> list[list[object]]:
