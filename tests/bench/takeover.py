@@ -81,8 +81,10 @@ def measure(tasks: int, jobs: int, state: str, python: str = sys.executable) -> 
         figures["replica_peak_mib"] = max(board.daemon_peak_bytes() for board in others) // MIB
         if state != "running":
             figures["before_s"] = float(answer_of(other))
+        began = time.monotonic()
         leader.kill()
-        figures["takeover_s"] = float(answer_of(other))
+        answer_of(other)
+        figures["takeover_s"] = round(time.monotonic() - began, 2)
         print(json.dumps(figures), file=sys.stderr)
         began = time.monotonic()
         leader.restart()

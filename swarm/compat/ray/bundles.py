@@ -61,7 +61,7 @@ class Claim(NamedTuple):
     def tell(self, method: str, *args: object) -> None:
         """Do the same where no answer is needed; a group that is gone needs no telling."""
         with contextlib.suppress(SwarmError):
-            self.ask(method, *args)
+            _ = self.ask(method, *args)
 
     def settle(self, holder: dict[str, object] | None) -> None:
         """Tell who holds it, as the arguments of the question "job"; None if nobody does any more."""

@@ -178,7 +178,7 @@ class _Child(ExternalProcess):
             kind, body = _variant(message)
             protocol, found = body.get("protocol"), body.get("executor_type")
         except (TypeError, ValueError, AttributeError, StopIteration):
-            kind = ""
+            kind = protocol = found = ""
         if kind != "register":
             raise self.failure("Executor error: Not registered by first message")
         if protocol != PROTOCOL:
