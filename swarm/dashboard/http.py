@@ -15,7 +15,7 @@ import trio
 import trio_websocket
 
 from swarm.net.streams.http_stream import SEND_SIZE, HttpStream
-from swarm.net.streams.websocket import TlsStream
+from swarm.net.streams.tls import TlsStream
 
 STALL_S: Final = 60.0
 HEAD_TIMEOUT_S: Final = 10.0

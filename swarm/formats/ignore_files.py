@@ -6,7 +6,7 @@ import os
 import re
 from collections.abc import Iterator, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from swarm.core.errors import ConfigError
 from swarm.formats.text import read_text
@@ -45,7 +45,8 @@ def files_to_send(root: Path, excludes: Sequence[str] = (), names: Sequence[str]
         ConfigError: a pattern is invalid, or an ignore file cannot be read.
         OSError: a folder cannot be read.
     """
-    for text in (*excludes, *names):
+    given: tuple[object, ...] = (*excludes, *names)
+    for text in given:
         if not isinstance(text, str) or not text:
             raise ConfigError(
                 f"excludes and ignore_files are lists of texts that are not empty, not {text!r}"
@@ -73,7 +74,7 @@ def _walk(folder: Path, sources: dict[str, _Rules]) -> Iterator[Path]:
 def _parse(lines: Sequence[str], where: str) -> GitIgnoreSpec:
     from pathspec import GitIgnoreSpec  # few programs need it
 
-    patterns = []
+    patterns: list[Any] = []
     for line in [line for line in lines if line.strip(" /!") and line[0] != "#"]:
         try:
             patterns += GitIgnoreSpec.from_lines([_exact(line)]).patterns

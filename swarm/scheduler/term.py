@@ -9,8 +9,8 @@ from swarm.core.effects import Effect
 from swarm.core.ids import JobId, NodeId
 from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.jobs.job import Job
-from swarm.scheduler.placement.workers import Worker
 from swarm.scheduler.records.core import JobRecords
+from swarm.scheduler.workers import Worker
 
 
 @final

@@ -5,6 +5,7 @@ from typing import IO, Any
 
 class Pickler(_Pickler):
     def __init__(self, file: IO[bytes], protocol: int | None = ..., buffer_callback: Any = ...) -> None: ...
+    def _dynamic_function_reduce(self, func: object) -> tuple[Any, ...]: ...
 
 CloudPickler = Pickler
 

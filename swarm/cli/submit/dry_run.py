@@ -70,7 +70,7 @@ def _tasks_of(fill: Callable[[ClientJob], object]) -> list[TaskSpec]:
 
 def _fit(options: TaskOptions, nodes: list[dict[str, Any]]) -> tuple[list[str], list[str]]:
     """Return the names of the nodes that fit, by the scheduler's own rule, and why the others do not."""
-    from swarm.scheduler.placement.workers import Worker
+    from swarm.scheduler.workers import Worker
 
     names: list[str] = []
     reasons: list[str] = []

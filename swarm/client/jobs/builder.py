@@ -247,7 +247,7 @@ class JobBuilder:
         """Add a task that was built before, the tasks among its arguments first, each once."""
         for inner in inner_tasks(task, [self._owner, *self._older]):
             batch = {} if batch is None else batch
-            self._add_built(inner, (), batch)
+            _ = self._add_built(inner, (), batch)
         return self._add_built(task, needs, batch)
 
     def add_script(self, name: str, payload: Mapping[str, object], options: TaskOptions) -> Future[Any]:
@@ -320,7 +320,7 @@ class JobBuilder:
         inputs = Inputs(self)
         for need in needs:
             inputs.add(need)
-        self._add(KIND_PYTHON, name, function, payload, inputs, options, outputs, future)
+        _ = self._add(KIND_PYTHON, name, function, payload, inputs, options, outputs, future)
 
     def source_of(self, reference: Reference) -> tuple[int, int] | Data:
         """Return (task, output) that a reference stands for, adding tasks not submitted yet; or its data.

@@ -673,7 +673,7 @@ def as_completed(futures: Iterable[Future[T]], timeout: float | None = None) -> 
     pending = dict.fromkeys(futures)
     del futures  # it would hold the results that were yielded
     if _has_foreign(pending):
-        yield from concurrent.futures.as_completed(cast(Any, _drained(pending)), timeout)
+        yield from cast(Any, concurrent.futures.as_completed(cast(Any, _drained(pending)), timeout))
         return
     finished: SimpleQueue[Future[T]] = SimpleQueue()
     deadline = None if timeout is None else time.monotonic() + timeout

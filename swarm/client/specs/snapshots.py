@@ -116,7 +116,9 @@ class Definitions:
             snapshot = self._snapshots.take(whole, (), None)
         except SerializationError:
             return None
-        return snapshot.data and Sharing(snapshot, self.parts, {**self._ids, id(self.parts): ALL_PARTS})
+        if snapshot.data is None:
+            return None
+        return Sharing(snapshot, self.parts, {**self._ids, id(self.parts): ALL_PARTS})
 
     def _is_definition(self, item: Any) -> bool:
         if type(item) not in (FunctionType, _CACHED) and not isinstance(item, type):

@@ -84,7 +84,7 @@ def _inlined(key: Hashable, node: Any) -> Graph:
     """Return the nodes of a fused task."""
     inner, last, parameters, *arguments = node.args
     names = {old: _new_key(old) for old in (*inner, *parameters)}
-    added = {names[old]: one.substitute(names, key=names[old]) for old, one in inner.items()}
+    added: Graph = {names[old]: one.substitute(names, key=names[old]) for old, one in inner.items()}
     for old, argument in zip(parameters, arguments, strict=True):
         if isinstance(argument, TaskRef):
             added[names[old]] = Alias(names[old], argument.key)
@@ -100,7 +100,7 @@ def _unnested(key: Hashable, node: Any) -> Graph:
     if type(node) is not Task:
         return {}
     names = [_new_key(key) if isinstance(one, Task) else None for one in node.args]
-    added = {name: one for name, one in zip(names, node.args, strict=True) if name}
+    added: Graph = {name: one for name, one in zip(names, node.args, strict=True) if name}
     arguments = [TaskRef(name) if name else one for name, one in zip(names, node.args, strict=True)]
     return {**added, key: Task(key, node.func, *arguments, **node.kwargs)}
 

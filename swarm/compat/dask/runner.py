@@ -63,7 +63,7 @@ def make_runner() -> Callable[[Callable[[Any], Any], Any], Any]:
 
 def _changes(settings: Mapping[str, Any], defaults: Any) -> dict[str, Any]:
     """Return the settings that are not dask's defaults and can be pickled."""
-    found = {}
+    found: dict[str, Any] = {}
     for name, value in settings.items():
         default = defaults.get(name, found) if isinstance(defaults, dict) else found
         if isinstance(value, dict) and (value or default is not found):

@@ -7,7 +7,7 @@ import io
 import os
 from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
-from typing import IO, Any, final
+from typing import IO, Any, cast, final
 
 import msgpack
 
@@ -43,7 +43,7 @@ def expand_groups(inputs: list[TaskInput]) -> tuple[list[TaskInput], int]:
 @functools.lru_cache(1)
 def _described(packed: bytes) -> list[TaskInput | None]:
     """Return the members whose bytes are in a description, and None for each of the others."""
-    rows = msgpack.unpackb(packed)[2]
+    rows = cast(list[Any], msgpack.unpackb(packed))[2]
     return [None if row[5] is None else TaskInput([row[2], row[4], row[5], None], Path()) for row in rows]
 
 

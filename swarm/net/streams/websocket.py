@@ -80,7 +80,7 @@ class WebSocket:
         self.stream: Final = stream
         self._connection: Final = connection
         self._message_size_max: Final = message_size_max
-        self._parts: list[bytes] = []
+        self._parts: list[bytes | bytearray] = []
         self._size = 0
         self._end: LinkLost | RemoteProtocolError | None = None
         self._is_torn = False
@@ -154,7 +154,7 @@ class WebSocket:
                 else:
                     await self._on_event(event)
                 if self._end is not None:
-                    break
+                    break  # type: ignore[unreachable]  # the handlers set it
             if messages:
                 return messages
             if self._end is None:

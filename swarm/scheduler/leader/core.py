@@ -74,7 +74,6 @@ from swarm.scheduler.leader.timeline import running_of
 from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.placement.quarantine import Quarantine
 from swarm.scheduler.placement.stragglers import Stragglers
-from swarm.scheduler.placement.workers import lowest_level
 from swarm.scheduler.records.core import JobRecords
 from swarm.scheduler.records.job_facts import (
     NEWS_COMPLETION,
@@ -111,6 +110,7 @@ from swarm.scheduler.term import Part, Term
 from swarm.scheduler.validation.ledger import Ledger
 from swarm.scheduler.validation.reputation import Reputation
 from swarm.scheduler.validation.validator import Validator
+from swarm.scheduler.workers import lowest_level
 from swarm.wire.codec import Body
 from swarm.wire.facts import Completion
 from swarm.wire.levels import LEVEL_0_1, LEVEL_0_2

@@ -17,8 +17,8 @@ from swarm.scheduler.jobs.task_states import ASSIGNED, DONE, READY, WAITING, Tas
 from swarm.scheduler.placement import decisions
 from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.placement.node_choice import is_refused_by_all
-from swarm.scheduler.placement.workers import Worker, nearest_miss
 from swarm.scheduler.validation.verdicts import why_of
+from swarm.scheduler.workers import Worker, nearest_miss
 from swarm.wire.job_part import TaskOptions
 
 _PLACED: Final = {

@@ -20,8 +20,8 @@ from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.jobs.job import VERDICT_CANCELLED, VERDICT_DONE, Job
 from swarm.scheduler.jobs.task_states import DONE, FAILED, READY, Task
 from swarm.scheduler.leader.queries import CODE_NO_MESH, CODE_USAGE, find_job
-from swarm.scheduler.placement.workers import RUNS_NOTHING, Worker
 from swarm.scheduler.records.core import JobRecords
+from swarm.scheduler.workers import RUNS_NOTHING, Worker
 from swarm.wire import processes as words
 from swarm.wire.codec import Body
 from swarm.wire.facts import Failure

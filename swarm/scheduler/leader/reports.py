@@ -10,10 +10,10 @@ from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_states import ASSIGNED, Task
 from swarm.scheduler.leader.subscriptions import Watches
 from swarm.scheduler.placement.dispatch import Dispatcher
-from swarm.scheduler.placement.workers import Worker
 from swarm.scheduler.recovery.early_reports import Pending
 from swarm.scheduler.recovery.inventory import Found, attempts_untrusted
 from swarm.scheduler.replication.result_durability import Results
+from swarm.scheduler.workers import Worker
 from swarm.wire.codec import Body
 from swarm.wire.facts import Completion, completion_untrusted
 

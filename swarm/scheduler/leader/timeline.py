@@ -15,7 +15,7 @@ from swarm.scheduler.jobs.history import RUN
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_table import ANY
 from swarm.scheduler.placement.node_deaths import begun_on
-from swarm.scheduler.placement.workers import Worker
+from swarm.scheduler.workers import Worker
 
 TASKS_PAGE: Final = 5000
 """Tasks and inputs in one answer, about; an answer holds up the leader."""

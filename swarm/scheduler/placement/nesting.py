@@ -24,7 +24,7 @@ from swarm.core.ids import AttemptKey, JobId, NodeId
 from swarm.core.resources import waiting_places, whole_cores
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_states import Task
-from swarm.scheduler.placement.workers import Worker
+from swarm.scheduler.workers import Worker
 
 REFUSAL_S: Final = 600.0
 """How long a node's refusal lowers the number of waiting tasks that make it crowded."""

@@ -17,7 +17,7 @@ from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_graph import is_available, producers_of
 from swarm.scheduler.jobs.task_states import ASSIGNED, DONE, READY, WAITING, Task
 from swarm.scheduler.placement.group_orders import missing_group_bytes
-from swarm.scheduler.placement.workers import Worker
+from swarm.scheduler.workers import Worker
 from swarm.wire.job_part import TaskOptions
 from swarm.wire.messages import KIND_DATA, KIND_GROUP, KIND_PROCESS
 from swarm.wire.orders import Assignment, InputRef

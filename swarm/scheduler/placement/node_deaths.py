@@ -15,7 +15,7 @@ from swarm.core.ids import AttemptKey, JobId
 from swarm.core.resources import whole_cores
 from swarm.core.rounding import to_ms
 from swarm.scheduler.jobs.task_states import Task
-from swarm.scheduler.placement.workers import Worker
+from swarm.scheduler.workers import Worker
 
 FREE_DEATHS: Final = 3
 """Lost nodes after which a task is given out again at once."""

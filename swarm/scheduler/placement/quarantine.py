@@ -24,8 +24,8 @@ from swarm.core.ids import JobId, NodeId, short
 from swarm.core.timers import Timers
 from swarm.scheduler.jobs.task_states import Task
 from swarm.scheduler.placement.dispatch import Dispatcher
-from swarm.scheduler.placement.workers import Worker
 from swarm.scheduler.term import Part, Term
+from swarm.scheduler.workers import Worker
 from swarm.wire.messages import ERROR_CANCELLED, ERROR_EXECUTOR_DIED, ERROR_NODE, QUARANTINED
 
 FAILURES_MAX: Final = 1000

@@ -15,8 +15,8 @@ from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.tally import Tally, Vote
 from swarm.scheduler.jobs.task_states import Task
 from swarm.scheduler.placement.node_choice import is_within_reach, make_assignment
-from swarm.scheduler.placement.workers import Worker
 from swarm.scheduler.term import Part
+from swarm.scheduler.workers import Worker
 from swarm.wire.codec import pack
 from swarm.wire.job_part import TaskOptions
 from swarm.wire.messages import KIND_COMPARISON

@@ -17,7 +17,7 @@ from __future__ import annotations
 from typing import Final, final
 
 from swarm.core.ids import AttemptKey, NodeId
-from swarm.scheduler.placement.workers import Worker
+from swarm.scheduler.workers import Worker
 from swarm.wire.job_part import TaskOptions
 
 TURN_FIRST_S: Final = 10.0

@@ -29,7 +29,7 @@ from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.ranking import SPARE_PER_SLOT
 from swarm.scheduler.jobs.task_states import Task
 from swarm.scheduler.placement.reservations import Reservations, needs_much
-from swarm.scheduler.placement.workers import Worker
+from swarm.scheduler.workers import Worker
 from swarm.wire.job_part import TaskOptions
 
 TURN: Final = 32

@@ -22,8 +22,8 @@ from swarm.scheduler.jobs.task_states import Task
 from swarm.scheduler.placement.decisions import WHY_SECOND_COPY
 from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.placement.node_choice import missing_bytes
-from swarm.scheduler.placement.workers import Worker
 from swarm.scheduler.term import Part, Term
+from swarm.scheduler.workers import Worker
 
 LOOK_S: Final = 0.25
 RAN_MIN_S: Final = 1.0

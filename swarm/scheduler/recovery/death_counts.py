@@ -14,9 +14,9 @@ from swarm.core.ids import AttemptKey, JobId, NodeId
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_states import Task
 from swarm.scheduler.placement.node_deaths import FREE_DEATHS, begun_on, pause_after
-from swarm.scheduler.placement.workers import Worker, lowest_level
 from swarm.scheduler.recovery.earlier_winners import CHOOSER
 from swarm.scheduler.term import Part, Term
+from swarm.scheduler.workers import Worker, lowest_level
 from swarm.wire.facts import Completion, Failure
 from swarm.wire.levels import LEVEL_0_3
 from swarm.wire.messages import ERROR_NODE

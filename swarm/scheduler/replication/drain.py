@@ -5,8 +5,8 @@ from __future__ import annotations
 from swarm.core.ids import JobId, NodeId
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_states import DONE
-from swarm.scheduler.placement.workers import Worker
 from swarm.scheduler.records.job_facts import Holding
+from swarm.scheduler.workers import Worker
 from swarm.wire.messages import KIND_DATA
 
 

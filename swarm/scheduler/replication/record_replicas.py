@@ -26,12 +26,12 @@ from swarm.core.ids import JobId, NodeId
 from swarm.core.timers import Timers
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_states import Task
-from swarm.scheduler.placement.workers import Worker
 from swarm.scheduler.records.job_facts import Holding
 from swarm.scheduler.records.pending_writes import fetch_time_s
 from swarm.scheduler.records.replica_selection import Keeper, are_enough, choose_copies
 from swarm.scheduler.replication.record_copy import Copying
 from swarm.scheduler.term import Part, Term
+from swarm.scheduler.workers import Worker
 from swarm.wire.facts import Completion
 from swarm.wire.messages import KIND_DATA
 

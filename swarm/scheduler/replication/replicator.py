@@ -22,10 +22,10 @@ from typing import Final, TypeAlias, final
 
 from swarm.core.effects import Message
 from swarm.core.ids import JobId, NodeId, ObjectName
-from swarm.scheduler.placement.workers import Worker
 from swarm.scheduler.recovery.inventory import Found
 from swarm.scheduler.replication.routes import Route, can_fetch, choose_route
 from swarm.scheduler.term import Part, Term
+from swarm.scheduler.workers import Worker
 from swarm.wire.batches import cut_rows
 from swarm.wire.levels import LEVEL_0_1
 from swarm.wire.messages import OBJECT_KEEP, OBJECT_PUSH, OBJECT_WANTED, RELEASE_OBJECTS

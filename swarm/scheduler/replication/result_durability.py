@@ -26,7 +26,6 @@ from swarm.core.timers import Timers
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_states import DONE, Task
 from swarm.scheduler.placement.node_choice import out_of_reach
-from swarm.scheduler.placement.workers import Worker
 from swarm.scheduler.recovery.inventory import Found
 from swarm.scheduler.replication.replicator import (
     ALL_OUTPUTS,
@@ -38,6 +37,7 @@ from swarm.scheduler.replication.replicator import (
     Replicator,
 )
 from swarm.scheduler.term import Term
+from swarm.scheduler.workers import Worker
 from swarm.wire.messages import KIND_DATA
 from swarm.wire.orders import InputRef
 

@@ -11,7 +11,7 @@ from __future__ import annotations
 from hashlib import blake2b
 from typing import Final, final
 
-from swarm.scheduler.placement.workers import Worker
+from swarm.scheduler.workers import Worker
 from swarm.wire.levels import LEVEL_0_3
 
 

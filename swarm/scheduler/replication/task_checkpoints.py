@@ -13,7 +13,7 @@ from swarm.core.effects import Effect, Erase, Message, Notify, Persist
 from swarm.core.errors import DecodeError
 from swarm.core.ids import JobId, NodeId, short
 from swarm.scheduler.jobs.job import Job
-from swarm.scheduler.placement.workers import Worker
+from swarm.scheduler.workers import Worker
 from swarm.wire.codec import Body, pack, unpack_untrusted
 from swarm.wire.levels import LEVEL_0_2
 from swarm.wire.messages import TASK_CHECKPOINT

@@ -13,9 +13,9 @@ from typing import Final, final
 from swarm.core.effects import Effect, Message
 from swarm.core.ids import JobId, NodeId
 from swarm.scheduler.jobs.job import Job
-from swarm.scheduler.placement.workers import Worker
 from swarm.scheduler.records.job_facts import Holding
 from swarm.scheduler.term import Part, Term
+from swarm.scheduler.workers import Worker
 from swarm.wire.levels import LEVEL_0_2
 from swarm.wire.messages import JOB_TRIM
 

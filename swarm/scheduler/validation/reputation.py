@@ -17,10 +17,10 @@ from typing import Final, final
 from swarm.core.ids import JobId, NodeId
 from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.placement.quarantine import Quarantine
-from swarm.scheduler.placement.workers import Worker
 from swarm.scheduler.term import Part, Term
 from swarm.scheduler.validation.credit import claim
 from swarm.scheduler.validation.ledger import Ledger
+from swarm.scheduler.workers import Worker
 from swarm.wire.facts import Completion, digest_of
 
 STRIKES_MAX: Final = 7

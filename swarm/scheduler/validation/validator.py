@@ -18,12 +18,12 @@ from swarm.scheduler.jobs.task_states import DONE, Task
 from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.placement.node_choice import choose_worker, lacking_data, without_failed_builds
 from swarm.scheduler.placement.redundancy import RunGiver, on_other_machines
-from swarm.scheduler.placement.workers import Worker
 from swarm.scheduler.recovery.earlier_winners import CHOOSER, choice_of
 from swarm.scheduler.term import Term
 from swarm.scheduler.validation.credit import low_average
 from swarm.scheduler.validation.reputation import Reputation
 from swarm.scheduler.validation.verdicts import failure_of, who_answered
+from swarm.scheduler.workers import Worker
 from swarm.wire.facts import Completion, Failure
 from swarm.wire.levels import LEVEL_0_2
 from swarm.wire.messages import ERROR_NODE

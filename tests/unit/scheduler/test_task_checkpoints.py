@@ -3,8 +3,8 @@
 import pytest
 
 from swarm.core.effects import Erase, Persist
-from swarm.scheduler.placement.workers import Worker
 from swarm.scheduler.replication.task_checkpoints import TaskCheckpoints
+from swarm.scheduler.workers import Worker
 from swarm.wire.job_part import TaskOptions
 from swarm.wire.messages import TASK_CHECKPOINT
 from swarm.wire.orders import Assignment, assignment_untrusted

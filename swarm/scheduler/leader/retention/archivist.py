@@ -23,13 +23,13 @@ from swarm.scheduler.leader.retention.archive import PAGE_BYTES, large_objects, 
 from swarm.scheduler.leader.retention.archive_reader import ArchiveReader, Request
 from swarm.scheduler.leader.retention.periods import LARGE_TASKS, keep_of, period_text, ttl_of
 from swarm.scheduler.leader.subscriptions import Watches, summary_of
-from swarm.scheduler.placement.workers import lowest_level
 from swarm.scheduler.records.archived_jobs import ARCHIVE_TASK, pack_objects
 from swarm.scheduler.records.job_facts import JobRecord
 from swarm.scheduler.recovery.inventory import Found
 from swarm.scheduler.recovery.loading import verdict_of
 from swarm.scheduler.replication.replicator import Entry, Owner, Replicator
 from swarm.scheduler.term import Term
+from swarm.scheduler.workers import lowest_level
 from swarm.wire.codec import Body
 from swarm.wire.facts import digest_of
 from swarm.wire.levels import LEVEL_0_2, LEVEL_0_3

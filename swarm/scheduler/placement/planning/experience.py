@@ -16,7 +16,7 @@ from swarm.core.ids import NODE_ID_SIZE, NodeId
 from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.jobs.estimates import PACE_GAIN, Estimates
 from swarm.scheduler.placement.planning.links import Links
-from swarm.scheduler.placement.workers import Worker
+from swarm.scheduler.workers import Worker
 from swarm.wire.batches import cut_rows
 from swarm.wire.codec import Body
 from swarm.wire.levels import LEVEL_0_2

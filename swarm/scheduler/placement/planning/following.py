@@ -14,7 +14,7 @@ from swarm.scheduler.placement.node_choice import is_within_reach
 from swarm.scheduler.placement.planning.forecast import LARGE_BYTES, can_be_planned
 from swarm.scheduler.placement.planning.plan import DRIFT, Lane, Plan, Step
 from swarm.scheduler.placement.planning.transfers import Transfers
-from swarm.scheduler.placement.workers import Worker
+from swarm.scheduler.workers import Worker
 
 LOOK_AHEAD: Final = 32
 """So many steps of a queue are looked at."""

@@ -8,7 +8,7 @@ from swarm.core.resources import whole_cores
 from swarm.scheduler.jobs.estimates import Estimates, Mean
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_states import Task
-from swarm.scheduler.placement.workers import Worker
+from swarm.scheduler.workers import Worker
 from swarm.wire.job_part import TaskOptions
 
 LARGE_BYTES: Final = 256 * 1024

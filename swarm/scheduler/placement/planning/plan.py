@@ -19,7 +19,7 @@ from swarm.scheduler.placement.decisions import WHY_AWAITS_INPUTS, WHY_AWAITS_NO
 from swarm.scheduler.placement.planning.forecast import LARGE_BYTES, Forecast, is_usable
 from swarm.scheduler.placement.planning.list_scheduling import Schedule
 from swarm.scheduler.placement.planning.survey import Survey
-from swarm.scheduler.placement.workers import Worker
+from swarm.scheduler.workers import Worker
 
 DRIFT: Final = 0.03
 """A plan is out of date when something is off by this share of the time that it still covers."""

@@ -39,7 +39,7 @@ from swarm.scheduler.placement.planning.plan import Plan, power_of
 from swarm.scheduler.placement.planning.search import Search, effort_of
 from swarm.scheduler.placement.planning.survey import WHOLE_MAX, Survey
 from swarm.scheduler.placement.planning.transfers import Transfers
-from swarm.scheduler.placement.workers import Worker
+from swarm.scheduler.workers import Worker
 
 LONG_S: Final = 0.25
 """A shorter task is not worth a plan, unless it has large inputs or outputs."""

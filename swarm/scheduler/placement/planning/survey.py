@@ -24,7 +24,7 @@ from swarm.scheduler.placement.planning.forecast import (
 from swarm.scheduler.placement.planning.links import RATE_MIN_BYTES_S
 from swarm.scheduler.placement.planning.model import Copy, Host, Item, Model, Work
 from swarm.scheduler.placement.planning.transfers import Flight, Transfers
-from swarm.scheduler.placement.workers import Worker
+from swarm.scheduler.workers import Worker
 
 WHOLE_MAX: Final = 2_000
 """A job with no more tasks left is planned to its end."""

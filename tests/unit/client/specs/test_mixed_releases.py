@@ -5,7 +5,7 @@ import pytest
 import swarm
 from swarm.client.jobs.job import ClientJob
 from swarm.client.specs.options import at_level
-from swarm.scheduler.placement.workers import Worker
+from swarm.scheduler.workers import Worker
 from swarm.wire.job_part import TaskOptions
 from swarm.wire.levels import LEVEL, LEVEL_0_1, LEVEL_0_2, LEVEL_0_3
 from tests.unit.client.client_harness import FakeOwner, take

@@ -9,7 +9,7 @@ from swarm.client.specs.program_orders import options_of
 from swarm.core.errors import ConfigError
 from swarm.core.machines import CPU, cpu_bits, machine_tags
 from swarm.core.variants import conditions_in, first_met
-from swarm.scheduler.placement.workers import Worker
+from swarm.scheduler.workers import Worker
 
 THREE = {"arch=amd64, avx2": ["./fast"], "arch=arm64 memory>=2G": ["./large"], "arch=arm64": ["./small"]}
 

@@ -14,7 +14,7 @@ from swarm.scheduler.placement.node_choice import (
     make_assignment,
     missing_bytes,
 )
-from swarm.scheduler.placement.workers import CUT_S, Worker
+from swarm.scheduler.workers import CUT_S, Worker
 from swarm.wire.job_part import TaskOptions
 from swarm.wire.messages import COMPLETIONS
 from swarm.wire.orders import InputRef

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from swarm.scheduler.config import SchedulerConfig
-from swarm.scheduler.placement.workers import SCRIPTS_MAX, Worker
+from swarm.scheduler.workers import SCRIPTS_MAX, Worker
 from swarm.wire.job_part import TaskOptions
 from tests.unit.scheduler.scheduler_builder import JOB, ONE
 from tests.unit.scheduler.scheduler_env import facts_of
