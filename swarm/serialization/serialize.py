@@ -357,9 +357,9 @@ class _Ids(NamedTuple):
         if type(item) is FileOf:
             return self.input_of(item.source), item.is_writable
         if isinstance(item, Reference):
-            return self.input_of(item)
-        part_of: Callable[[object], int | None] | None = self.part_of
-        return part_of(item) if part_of else None
+            position: InputId = self.input_of(item)
+            return position
+        return self.part_of(item) if self.part_of else None
 
 
 def _by_value_pickler(file: object, input_of: InputOf, buffers: Buffers | None, parts: PartOf) -> Any:
