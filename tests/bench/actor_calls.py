@@ -2,6 +2,9 @@
 
 Both run two nodes on the loopback interface, with the caller attached to the first and the actor on the
 second. Their rounds are interleaved, and every value is checked. Prints seconds per call as JSON.
+
+With `--beside PYTHON` it compares this swarm with the one that PYTHON has installed, in turns, and prints
+medians and their ratio.
 """
 
 from __future__ import annotations
@@ -9,6 +12,8 @@ from __future__ import annotations
 import contextlib
 import json
 import os
+import statistics
+import subprocess
 import sys
 import time
 
@@ -99,5 +104,21 @@ def measure(names):
     return figures
 
 
+def compare(python):
+    seconds = {shape: ([], []) for shape in SHAPES}
+    for _ in range(ROUNDS):
+        for side, program in enumerate([sys.executable, python]):
+            variables = {**os.environ, "ROUNDS": "2", "PYTHONPATH": ""}
+            printed = subprocess.check_output([program, "-P", __file__, "swarm"], env=variables)
+            for shape, figures in json.loads(printed.splitlines()[-1]).items():
+                seconds[shape][side].extend(figures["swarm"])
+    for shape, sides in seconds.items():
+        ours, theirs = map(statistics.median, sides)
+        print(f"{shape:<24} {ours * 1e6:8.0f} µs  beside {theirs * 1e6:8.0f} µs  ratio {ours / theirs:.2f}")
+
+
 if __name__ == "__main__":
-    print(json.dumps(measure(sys.argv[1:] or ["swarm", "ray"])))
+    if sys.argv[1:2] == ["--beside"]:
+        compare(sys.argv[2])
+    else:
+        print(json.dumps(measure(sys.argv[1:] or ["swarm", "ray"])))
