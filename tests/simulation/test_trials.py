@@ -52,10 +52,18 @@ def test_chains_of_tiny_tasks_do_no_harm(profile: str, seed: int) -> None:
     assert not verdict.checker, f"{verdict.checker}: {verdict.text}"
 
 
-@pytest.mark.parametrize("profile", [name for name in PROFILES if name not in ("soak", "large", "crowd")])
+@pytest.mark.parametrize(
+    "profile", [name for name in PROFILES if name not in ("soak", "large", "crowd", "boards")]
+)
 @pytest.mark.parametrize("seed", range(OTHER_SEEDS))
 def test_other_profiles_do_no_harm(profile: str, seed: int) -> None:
     verdict = run_case(draw(seed, profile))
+    assert not verdict.checker, f"{verdict.checker}: {verdict.text}"
+
+
+@pytest.mark.slow
+def test_no_step_of_a_takeover_on_boards_is_long() -> None:
+    verdict = run_case(draw(0, "boards"))
     assert not verdict.checker, f"{verdict.checker}: {verdict.text}"
 
 

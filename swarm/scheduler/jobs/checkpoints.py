@@ -19,7 +19,7 @@ from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_graph import is_available, producers_of, told_failure
 from swarm.scheduler.jobs.task_pages import KEPT, selector
-from swarm.scheduler.jobs.task_states import DONE, FAILED, Task
+from swarm.scheduler.jobs.task_states import ASSIGNED, CANCELLED, DONE, FAILED, READY, WAITING, Task
 from swarm.wire.checkpoint import NO_PART, Checkpoint, Scope, Settled
 from swarm.wire.facts import Completion
 from swarm.wire.messages import KIND_DATA, KIND_GROUP
@@ -34,10 +34,17 @@ ROWS_COST: Final = 2
 """Bytes that each byte of those has to free: it goes to the client, back, and to every keeper's disk."""
 BROUGHT_BYTES_MAX: Final = 256 * 1024 * 1024
 """Of large results that one checkpoint takes through the client's memory."""
+STAYING_MAX: Final = 10_000
+FORGOTTEN_PER_STAYING: Final = 50
+"""A checkpoint unpacks all tasks that stay, in one step, and no other. So with more than `STAYING_MAX` of
+them it waits until it forgets so many for each."""
 PAUSE_MIN_S: Final = 0.05
 PAUSE_TASK_S: Final = 0.0001
 """The pause between two plans, and what each task of the job adds: planning takes a few percent of it."""
 
+_KEPT_OR_UNFINISHED: Final = bytes(
+    map(max, selector([DONE, FAILED, CANCELLED], KEPT), selector([WAITING, READY, ASSIGNED]))
+)
 _NO_MORE: Final = 0
 _SMALL: Final = 1
 _ALL: Final = 2
@@ -62,7 +69,7 @@ class _Plan:
         self.open: Final[dict[int, bool]] = {}
         self._tainted: Final[dict[int, bool]] = {}
         self.kept_bytes, self.rows_bytes, self.brought_bytes = 0, 0, 0
-        self._mark([task for task in job.tasks.values() if task.is_kept or not task.is_final()])
+        self._mark([job.tasks[index] for index in job.tasks.find(_KEPT_OR_UNFINISHED)])
         self._weigh()
 
     def _mark(self, stack: list[Task]) -> None:
@@ -140,7 +147,6 @@ def _choose(job: Job, config: SchedulerConfig) -> _Plan | None:
     least_bytes = config.checkpoint_bytes
     if not _may_free_enough(job, least_bytes):
         return None
-    total = sum([_bytes_of(task) for task in job.tasks.values()])
     plan = _Plan(job, _SMALL)
     if plan.rows_bytes > ROWS_BYTES_MAX:
         plan = _Plan(job, _NO_MORE)
@@ -154,8 +160,13 @@ def _choose(job: Job, config: SchedulerConfig) -> _Plan | None:
             and whole.brought_bytes <= config.checkpoint_copy_ratio * gain
         ):
             plan = whole
+    total = sum([_bytes_of(task) for task in job.tasks.unpacked()]) + _packed_bytes(job)
     cost = ROWS_COST * plan.rows_bytes + TASK_BYTES * len(plan.needed) // 4
     return plan if total - plan.kept_bytes > max(least_bytes, cost) else None
+
+
+def _packed_bytes(job: Job) -> int:
+    return TASK_BYTES * job.tasks.packed_count + job.tasks.packed_bytes
 
 
 def _may_free_enough(job: Job, least_bytes: int) -> bool:
@@ -170,28 +181,30 @@ def _may_free_enough(job: Job, least_bytes: int) -> bool:
             freed += len(task.spec.payload)
         else:
             freed += _bytes_of(task)
+    if staying > STAYING_MAX and len(job.tasks) < FORGOTTEN_PER_STAYING * staying:
+        return False
     return freed > max(least_bytes, TASK_BYTES * staying // 4)
 
 
 def _checkpoint_of(job: Job, plan: _Plan) -> Checkpoint:
     staying, open_tasks, settled = Spans(), Spans(), Spans()
     rows: list[Settled] = []
-    done, failed, attempts = job.forgotten
-    for index in sorted(job.tasks.indexes()):
+    (_, done, failed, _), attempts = job.counts(), job.attempts  # less what stays, these are forgotten
+    for index in sorted(plan.needed):
         task = job.tasks[index]
+        attempts -= task.attempts
+        if not task.is_data:
+            done -= 1 if task.state == DONE else 0
+            failed -= 1 if task.state == FAILED else 0
         if index in plan.open:
             open_tasks.add(index)
             staying.add(task.part)
-        elif index in plan.needed:
+        else:
             settled.add(index)
             part = task.part if task.is_settled and _stored_bytes(task) else NO_PART
             if part != NO_PART:
                 staying.add(part)
             rows.append(Settled(task.spec.name, task.is_data, task.is_kept, part, _outcome_of(task)))
-        elif not task.is_data:
-            done += 1 if task.state == DONE else 0
-            failed += 1 if task.state == FAILED else 0
-            attempts += task.attempts
     scope = Scope(job.parts_added, job.task_count, staying, open_tasks, settled)
     numbers = [job.tasks[index].number + 1 for index in sorted(plan.needed)]
     return Checkpoint(scope, job.meta, (done, failed, attempts), rows, job.work_count, numbers)

@@ -14,7 +14,7 @@ from swarm.scheduler.jobs.invalidation import outdate_descendants
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_graph import dependency_failure
 from swarm.scheduler.jobs.task_states import CANCELLED, DONE, FAILED, Task
-from swarm.scheduler.jobs.task_table import TaskTable
+from swarm.scheduler.jobs.task_table import ANY, TaskTable
 from swarm.wire.checkpoint import NO_PART, Checkpoint, Settled
 from swarm.wire.job_part import TaskOptions, TaskSpec
 from swarm.wire.messages import KIND_DATA
@@ -29,8 +29,11 @@ def apply_checkpoint(job: Job, estimates: Estimates) -> bool:
         return False
     scope = checkpoint.scope
     job.scope, job.checkpoint_part, job.next_checkpoint = scope, job.next_checkpoint_part, None
+    staying = [index for spans in (scope.open, scope.settled) for run in spans.lists() for index in run]
+    for index in staying + job.tasks.find(ANY, scope.tasks):
+        job.tasks.get(index)  # unpacks it; what stays packed is forgotten unread
     needed: list[Task] = []
-    for task in job.tasks.values():
+    for task in job.tasks.unpacked():
         if task.running and not scope.may_run(task.index):
             job.take_back(task)
         if scope.needs_task(task.index):

@@ -16,6 +16,7 @@ from typing import Final, final
 from swarm.core.ids import INDEX_MAX
 from swarm.core.work import WORK
 from swarm.scheduler.jobs.task_pages import (
+    KEPT,
     PAGE_BITS,
     PAGE_MASK,
     STATE_MASK,
@@ -123,6 +124,14 @@ class TaskTable:
             task.waiting_count += 1
             task.state = WAITING if is_ready else task.state
         return is_ready
+
+    def unkeep_waiting(self, index: int) -> bool:
+        """Mark a packed task that has not run as unwanted, without unpacking it; return whether it is one."""
+        page, at = self._pages[index >> PAGE_BITS], index & PAGE_MASK
+        is_waiting = page.is_packed(at) and page.flags[at] & STATE_MASK < DONE
+        if is_waiting:
+            page.flags[at] &= ~KEPT
+        return is_waiting
 
     # Many tasks
 

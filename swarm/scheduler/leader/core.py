@@ -95,8 +95,8 @@ from swarm.scheduler.recovery.loading import (
     Load,
     by_task,
     failure_order,
-    is_plain,
     read_meta,
+    split_plain,
     verdict_of,
 )
 from swarm.scheduler.recovery.lost_clients import LostClients
@@ -810,12 +810,11 @@ class Scheduler:
 
     def _load_page(self, job: Job, completions: list[Completion], now: float) -> int:
         for group in by_task(completions):
-            may_win = is_plain(job, group)
-            for completion in group:
-                if may_win and completion.failure is None:
-                    self._apply_completion(job, completion, False, now)
-                else:
-                    self.pending.hold(job.job, completion)
+            plain, waiting = split_plain(job, group)
+            for completion in plain:
+                self._apply_completion(job, completion, False, now)
+            for completion in waiting:
+                self.pending.hold(job.job, completion)
         job.updates = []  # watchers are told the whole state at the end
         self.dispatcher.release_idle(job)
         return COMPLETION_COST * len(completions)

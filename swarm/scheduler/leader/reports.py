@@ -256,7 +256,7 @@ def drop_released(job: Job | None, pending: Pending) -> list[JobId]:
         return []
     dropped = pending.take_released(job.job, job.parts_added)
     for task in dropped:
-        if task in job.tasks:
+        if task in job.tasks and not job.tasks.unkeep_waiting(task):
             mark = job.tasks.mark()
             job.unkeep(job.tasks[task])
             job.tasks.repack(mark)

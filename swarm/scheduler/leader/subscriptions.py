@@ -101,13 +101,15 @@ class Watches:
         end is withheld.
         """
         for job_id, nodes in list(self._owed.items()):
-            job = jobs.get(job_id)
+            job, begun = jobs.get(job_id), len(self.replays)
             if job is not None and (_is_unknown(job) or (job.is_reloaded and job.is_withheld)):
                 continue
             del self._owed[job_id]
             if job is not None:
                 for node in nodes:
                     self.tell_whole(job, node)
+            if len(self.replays) > begun:  # that was a full slice
+                self.replay_at = now + SLICE_PAUSE_S
         if self.replays and self.replay_at <= now:
             key = next(iter(self.replays))
             self._continue_replay(self.replays.pop(key), key[1], False)

@@ -183,13 +183,15 @@ class FactTable:
         """Drop the completions that a checkpoint replaces; return the changed rows, b"" for gone ones."""
         changed: list[ChunkRow] = []
         rows = self.rows()
+        running = {task >> PAGE_BITS: True for tasks in scope.open.lists() for task in tasks}
         self._pages.clear()
         self.digest, self._count, self._last_page, self._cached_page = 0, 0, -1, -1
         self._details = FailureDetails()
         for key, before in rows:
             first = int.from_bytes(key[:3], "big") << PAGE_BITS
             tasks = before[_HEAD_BYTES : _HEAD_BYTES + _head_of(before)[1]]
-            staying = len([low for low in tasks if scope.may_run(first + low)])
+            may_stay = first + _LOW >= scope.tasks or first >> PAGE_BITS in running
+            staying = len([low for low in tasks if scope.may_run(first + low)]) if may_stay else 0
             value = before if staying else b""
             if 0 < staying < len(tasks):
                 value = _chunk_of([one for one in completions_in(before) if scope.may_run(one.task)])

@@ -1,7 +1,8 @@
 """The order in which a new leader reads the record of a job: parts, plain successes by page, then the rest.
 
 Inputs come before their users, so the pages can be read one after the other. Only what needs a view of the
-whole job waits for the end: failures, votes, and results that differ, with all that was built on them.
+whole job waits for the end: failures that affect other tasks, votes, and results that differ, with all that
+was built on them.
 """
 
 from __future__ import annotations
@@ -50,15 +51,17 @@ def by_task(completions: list[Completion]) -> list[list[Completion]]:
     return [groups[index] for index in sorted(groups)]
 
 
-def is_plain(job: Job, completions: list[Completion]) -> bool:
-    """Return whether the successes among the completions of one task can win at once."""
+def split_plain(job: Job, completions: list[Completion]) -> tuple[list[Completion], list[Completion]]:
+    """Return those of one task's completions that count at once, successes first, and those that wait."""
+    task = job.tasks.get(completions[0].task)
+    if task is None or task.spec.options.validation is not None or task.waiting_count:
+        return ([], completions)
     successes = [one for one in completions if one.failure is None]
-    task = job.tasks.get(completions[0].task) if successes else None
-    if task is None or task.spec.options.validation is not None:
-        return False
-    if task.waiting_count:
-        return False
-    return len(successes) == 1 or all([digests_of(one) == digests_of(successes[0]) for one in successes])
+    if any([digests_of(one) != digests_of(successes[0]) for one in successes[1:]]):
+        return ([], completions)
+    failures = sorted([one for one in completions if one.failure is not None], key=failure_order)
+    is_alone = not (task.dependents or job.fails_whole or task.runs_max() > 1)
+    return (successes + failures, []) if is_alone else (successes, failures)
 
 
 def failure_order(completion: Completion) -> tuple[float, int]:

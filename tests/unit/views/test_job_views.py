@@ -156,7 +156,7 @@ def test_a_lost_run_and_its_retry_are_drawn_and_an_archive_keeps_them():
 
     def from_archive(packed):
         jobs = {JOB: Job(JOB, 0, -1.0)}
-        read_head(jobs[JOB], packed)
+        list(read_head(jobs[JOB], packed, []))
         return lambda op, args: answer_question(jobs, env.records, env.core.watches, {}, op, args, 1e6, True)[
             1
         ]

@@ -80,8 +80,8 @@ def read_page(job: Job, data: bytes) -> Iterator[int]:
     return _read_rows(job, body.take_list(), body.take_list())
 
 
-def read_head(job: Job, data: bytes) -> list[object]:
-    """Complete a job, without holders, from the head of its archive; return its log. Raises DecodeError."""
+def read_head(job: Job, data: bytes, log: list[object]) -> Iterator[int]:
+    """Complete a job, without holders, from the head of its archive, like `read_page`; fill in its log."""
     body = Body([unpack_untrusted(data)]).take_body()
     if body.take_int() not in (WHOLE, PAGED):
         raise DecodeError("a later release of swarm wrote it")
@@ -92,14 +92,13 @@ def read_head(job: Job, data: bytes) -> list[object]:
         body.take_text(),
     )
     counters = body.take_body()
-    list(_read_rows(job, parts, body.take_list()))
+    yield from _read_rows(job, parts, body.take_list())
     job.parts_total, job.verdict, job.reason = parts_total, verdict, reason
     job.done, job.failed, job.cancelled = counters.take_int(), counters.take_int(), counters.take_int()
     job.attempts, job.duplicates, job.unsure = counters.take_int(), counters.take_int(), counters.take_int()
-    log = log_rows(body.take_bytes())
+    log.extend(log_rows(body.take_bytes()))
     if body.has_more():
         job.history.restore(body.take_body())
-    return log
 
 
 def _read_rows(job: Job, parts: list[object], tasks: list[object]) -> Iterator[int]:
@@ -118,7 +117,7 @@ def _read_rows(job: Job, parts: list[object], tasks: list[object]) -> Iterator[i
         if task is not None:
             _restore(task, fields)
         job.tasks.repack(mark)
-    yield len(tasks)
+        yield 1
 
 
 def _restore(task: Task, body: Body) -> None:

@@ -100,18 +100,17 @@ class ArchiveReader:
             self._unload(next(iter(self._loaded)))
         job = Job(job_id, 0, -1.0, self._config.slice_tasks, self._config.slice_tasks)
         self._read_at[job_id] = -math.inf
+        log: list[object] = []
         try:
             for ref in pages:
                 while (data := self._take_page(job_id, ref)) is None:
                     yield WAIT
                 self._read_at[job_id] = self._background.now
-                if ref is pages[-1]:
-                    self._watches.restore_output(job_id, read_head(job, data))
-                else:
-                    yield from read_page(job, data)
+                yield from read_head(job, data, log) if ref is pages[-1] else read_page(job, data)
         except DecodeError as error:
             self._refuse(job_id, f"its archive cannot be read ({error})", math.inf)
         else:
+            self._watches.restore_output(job_id, log)
             self._loaded[job_id] = (job, self._background.now)
             for request in self._waiting.pop(job_id, []):
                 self._answer(job, request, self._background.now)

@@ -109,7 +109,7 @@ def test_the_reason_stays_in_the_archive() -> None:
     env.submit(bag(1))
     env.done(*env.take_given(1))
     job = Job(JOB, 0, -1.0)
-    read_head(job, *pack_archive(env.job(), env.records.record(JOB), {}, 0.0))
+    list(read_head(job, *pack_archive(env.job(), env.records.record(JOB), {}, 0.0), []))
     assert details_of(job, 0.0, {})["tasks_detail"][0]["why"] == "the only node that could run it"
 
 

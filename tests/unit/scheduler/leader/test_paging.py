@@ -5,13 +5,15 @@ from dataclasses import replace
 import pytest
 
 from swarm.core.work import WORK
+from swarm.scheduler.jobs import checkpoints
 from swarm.scheduler.leader.subscriptions import Watches
 from swarm.wire.batches import ROWS_MAX
 from swarm.wire.job_part import job_part_untrusted
-from swarm.wire.messages import ANSWER, ASK, CLIENT_REPLY
+from swarm.wire.levels import LEVEL
+from swarm.wire.messages import ANSWER, ASK, CLIENT_REPLY, JOB_RELEASE
 from tests.unit.scheduler.gateway.test_core import GatewayEnv
-from tests.unit.scheduler.scheduler_builder import JOB, ONE, JobBuilder, bag, part, task
-from tests.unit.scheduler.scheduler_env import CONFIG, SchedulerEnv, Update
+from tests.unit.scheduler.scheduler_builder import JOB, ME, ONE, JobBuilder, bag, part, task
+from tests.unit.scheduler.scheduler_env import CONFIG, SchedulerEnv, Update, new_leader
 
 COUNT, SLICE = 150, 5
 STEP_MAX = 12 * SLICE
@@ -31,7 +33,9 @@ class MeteredEnv(SchedulerEnv):
 
 
 def leader_of(specs, is_closed=True, **meta):
-    env = MeteredEnv(2, config=replace(CONFIG, unpacked_tasks_max=4, slice_tasks=SLICE, keep_s=3600.0))
+    env = MeteredEnv(
+        2, config=replace(CONFIG, unpacked_tasks_max=4, slice_tasks=SLICE, keep_s=3600.0, checkpoint_bytes=0)
+    )
     firsts = range(0, len(specs), 25)
     for number, first in enumerate(firsts):
         blob = part(*specs[first : first + 25], first=first, **meta).to_wire()
@@ -161,3 +165,46 @@ def test_a_cancel_reads_neither_the_finished_nor_the_waiting_tasks():
     env.wait(1.0)
     assert (env.job().verdict, env.job().done, env.job().cancelled) == ("cancelled", 99, 100)
     assert env.most <= STEP_MAX
+
+
+def test_a_new_leader_reads_failures_page_by_page():
+    env = leader_of([task(kept=True) for _ in range(20)], is_closed=False, on_error="continue")
+    run(env, failing=range(20))
+    new_leader(env)
+    for node in (ME, ONE):
+        env.report(node)
+    while env.job().is_loading:
+        assert not env.core.pending.has(JOB)
+        env.wait(0.001)
+    assert env.job().failed == 20
+
+
+def test_waiting_tasks_are_released_unread():
+    env = leader_of([task(kept=True) for _ in range(COUNT)], is_closed=False, session=True)
+    env.receive(ONE, JOB_RELEASE, [JOB, list(range(COUNT)), 1])
+    assert env.most <= STEP_MAX
+    assert not any(one.is_kept for one in env.job().tasks.values())
+
+
+def test_a_checkpoint_reads_only_the_tasks_that_stay():
+    env = leader_of([task(kept=index == 3) for index in range(COUNT)], is_closed=False, session=True)
+    run(env, failing=[7])
+    for worker in env.core.dispatcher.workers.values():
+        worker.level = LEVEL
+    counts, attempts, env.most = env.job().counts(), env.job().attempts, 0
+    env.ask("checkpoint", session=JOB, after=-1)
+    ((_, _, answer),) = env.take(ANSWER)
+    env.submit(part(first=COUNT, checkpoint=answer["checkpoint"]), number=COUNT // 25, total=0)
+    assert env.job().tasks.indexes() == [3]
+    assert (env.job().counts(), env.job().attempts) == (counts, attempts)
+    assert env.most <= STEP_MAX
+
+
+def test_no_checkpoint_unpacks_a_long_backlog():
+    staying = checkpoints.STAYING_MAX + 1
+    build = JobBuilder(part(*[task() for _ in range(2 * staying)], session=True), total=0)
+    for index in range(staying):
+        build.accept(index, build.success(index))
+    assert checkpoints.propose(build.job, -1, CONFIG)["checkpoint"] is None
+    build.accept(staying, build.success(staying))
+    assert checkpoints.propose(build.job, -1, CONFIG)["checkpoint"] is not None
