@@ -247,6 +247,12 @@ class RecordChecker(Checker):
         return is_lost or host.disk.is_lying
 
 
+def _state_of(update: list[Any]) -> str:
+    """Return the state that an update tells; a piece of an ended job's results has it in its reason."""
+    pieces = {f"it has ended ({state}); its results are being sent": state for state in FINAL}
+    return pieces.get(update[5], str(update[1]))
+
+
 class StatusChecker(Checker):
     """S9 what a client was shown as done stays done, with the results that it was shown.
 
@@ -288,7 +294,7 @@ class StatusChecker(Checker):
         first_s = self._first_shown.setdefault(job, now)
         before = self._shown.get(job, "")
         is_calm = self.truth.was_calm_since(max(0.0, first_s - UNDER_WAY_S))
-        self._judge(host, job, before, state, is_calm)
+        self._judge(host, job, before, _state_of(body), is_calm)
         if state in FINAL and before != "done":
             self._shown[job] = state
 
@@ -317,7 +323,7 @@ class StatusChecker(Checker):
 
     def _runs_again(self, body: list[Any]) -> bool:
         """Return whether a leader tells that a job runs which a client was shown as ended."""
-        return body[1] not in FINAL and body[0] in self._shown
+        return _state_of(body) not in FINAL and body[0] in self._shown
 
     def _is_held_up(self, leader: Host, job: bytes) -> bool:
         """Return whether a stream held up what a host that knows a job's end had to tell its leader.

@@ -128,7 +128,8 @@ WATCH: Final = 71
 """[job, is_on: bool]: send me JOB_UPDATE for this job"""
 JOB_UPDATE: Final = 72
 """[job, state: str, parts: int, counts: [total, done, failed, running], completions, reason: str, is_whole:
-bool, attempts: int, [number of these news, of this piece of them]]"""
+bool, attempts: int, [number of these news, of this piece of them]]; all pieces but the last say "running",
+and those of an ended job have `sending_reason` of its state for a reason"""
 ASK: Final = 73
 """[request, op: str, args: map]: a query on behalf of a client of the sender"""
 ANSWER: Final = 74
@@ -371,3 +372,8 @@ ERROR_DEPENDENCY_CANCELLED: Final = 8
 
 INLINE_SIZE_MAX: Final = 65536
 """bytes of an object, and of all outputs of a task together, that still ride inside messages"""
+
+
+def sending_reason(state: str) -> str:
+    """Return the reason in a JOB_UPDATE that says "running" only because more results follow."""
+    return f"it has ended ({state}); its results are being sent"

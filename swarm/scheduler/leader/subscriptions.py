@@ -20,7 +20,7 @@ from swarm.scheduler.records.archived_jobs import EXPIRED
 from swarm.wire.batches import ROWS_MAX, cut_rows
 from swarm.wire.facts import Completion, data_bytes, without_data
 from swarm.wire.live import NO_TASK, progress_untrusted
-from swarm.wire.messages import JOB_UPDATE, WATCHED_OUTPUT
+from swarm.wire.messages import JOB_UPDATE, WATCHED_OUTPUT, sending_reason
 
 DATA_BYTES_MAX: Final = 16 * 1024 * 1024
 """Bytes of small results that one update brings along; of the others the client is told, and asks."""
@@ -220,11 +220,11 @@ class Watches:
             is_last = number == len(batches) - 1
             counts = job.counts()
             for node in nodes:
-                state = job.state() if is_last and (job.job, node) not in self.replays else "running"
-                body: list[object] = [job.job, state, job.parts_added, counts, batch, job.told_reason()]
-                body.append(is_whole)
-                body.append(job.attempts)
-                body.append([self._said, number])
+                state, reason = job.state(), job.told_reason()
+                if state != "running" and (not is_last or (job.job, node) in self.replays):
+                    state, reason = "running", sending_reason(state)
+                body: list[object] = [job.job, state, job.parts_added, counts, batch, reason]
+                body.extend([is_whole, job.attempts, [self._said, number]])
                 self._effects.append(Message(node, JOB_UPDATE, body))
             is_whole = False
 

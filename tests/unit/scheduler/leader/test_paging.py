@@ -10,7 +10,7 @@ from swarm.scheduler.leader.subscriptions import Watches
 from swarm.wire.batches import ROWS_MAX
 from swarm.wire.job_part import job_part_untrusted
 from swarm.wire.levels import LEVEL
-from swarm.wire.messages import ANSWER, ASK, CLIENT_REPLY, JOB_RELEASE
+from swarm.wire.messages import ANSWER, ASK, CLIENT_REPLY, JOB_RELEASE, sending_reason
 from tests.unit.scheduler.gateway.test_core import GatewayEnv
 from tests.unit.scheduler.scheduler_builder import JOB, ME, ONE, JobBuilder, bag, part, task
 from tests.unit.scheduler.scheduler_env import CONFIG, SchedulerEnv, Update, new_leader
@@ -127,6 +127,7 @@ def test_a_new_watcher_is_told_all_in_slices_and_the_end_last():
         (False, "running"),
         (False, "done"),
     ]
+    assert [one.reason for one in updates[1:]] == [sending_reason("done"), sending_reason("done"), ""]
 
 
 @pytest.mark.parametrize("shape", ["fan", "chain"])
