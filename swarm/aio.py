@@ -275,9 +275,7 @@ class GraphJob(_Wrapper[graph_job.GraphJob], same="id job state"):
         found = await self.results(timeout)
         return next(iter(found.values())) if len(found) == 1 else found
 
-    async def cancel(self) -> None:
-        """Cancel the job: running tasks are killed, no others start."""
-        await self.sync.mesh.engine.call("cancel", {"job": self.job.job})
+    cancel = _awaited(graph_job.GraphJob.cancel, _unwrapped)
 
 
 @final
@@ -354,6 +352,12 @@ class Mesh(
     actor = _awaited(sync_mesh.Mesh.actor, ActorHandle)
     get_actor = _awaited(sync_mesh.Mesh.get_actor, ActorHandle)
     kill = _awaited(sync_mesh.Mesh.kill, _unwrapped)
+    call = _awaited(sync_mesh.Mesh.call, _unwrapped)
+    status = _awaited(sync_mesh.Mesh.status, _unwrapped)
+    nodes = _awaited(sync_mesh.Mesh.nodes, _unwrapped)
+    slots = _awaited(sync_mesh.Mesh.slots, _unwrapped)
+    jobs = _awaited(sync_mesh.Mesh.jobs, _unwrapped)
+    info = _awaited(sync_mesh.Mesh.info, _unwrapped)
     get_executor = _awaited(sync_mesh.Mesh.get_executor, _unwrapped)
 
     def imap(
@@ -399,30 +403,6 @@ class Mesh(
                     await changed.park()
         finally:
             window.cancel()
-
-    async def call(self, op: str, args: Mapping[str, object] | None = None) -> Any:
-        """Return the mesh's answer to a question of the session protocol."""
-        return await self.engine.call(op, dict(args or {}))
-
-    async def status(self) -> dict[str, Any]:
-        """Return what the attached node says about itself and the mesh."""
-        return dict(await self.call("status"))
-
-    async def nodes(self) -> list[dict[str, Any]]:
-        """Return one mapping for each member of the mesh."""
-        return list(await self.call("nodes"))
-
-    async def slots(self) -> int:
-        """Return how many tasks of one core the living nodes can run at once."""
-        return sync_mesh.slots_in(await self.nodes())
-
-    async def jobs(self) -> list[dict[str, Any]]:
-        """Return one mapping for each job that the mesh knows."""
-        return list(await self.call("jobs"))
-
-    async def info(self, future: Future[Any]) -> dict[str, Any]:
-        """Return what the mesh knows about the run of a task; as :meth:`swarm.Mesh.info`."""
-        return await sync_mesh.task_info(self.engine, future.sync)
 
     def as_completed(self, given: Iterable[Future[T]]) -> AsyncGenerator[Future[T], None]:
         """Yield futures as they end."""

@@ -13,7 +13,6 @@ import os
 import sys
 import threading
 import time
-import types
 from collections.abc import Awaitable, Callable, Collection, Generator, Hashable, Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import Any, Final, Self, TypeVar, cast, overload
@@ -102,7 +101,7 @@ class Mesh:
         self._naming = threading.Lock()  # one thread at a time asks whether a job of some name is there
         self._is_closing, self._closer = False, 0
         self._plain: Final = Submitter(self, {})
-        self._loans = Loans(self, self.engine)
+        self._loans = Loans(self)
         self._site = Site(lambda: (cast(NetTransport, transport).reach, self.engine.addresses()))
         self._spawner = Spawner(self, self._site)
         self._callbacks = CallbackThread()
@@ -232,12 +231,6 @@ class Mesh:
         kwargs = {key: keywords.pop(key) for key in list(keywords) if key in declared}
         return Submitter(self, keywords), kwargs
 
-    def map_with(
-        self, function: Callable[..., Any], iterables: tuple[Iterable[Any], ...], options: Mapping[str, Any]
-    ) -> list[Future[Any]]:
-        """Do what :meth:`map` does, with a mapping of nothing but options."""
-        return Submitter(self, options).map(function, *iterables)
-
     def put(self, value: object) -> Future[Any]:
         """Bring a value into the mesh once, for many tasks to use, and return its future.
 
@@ -331,7 +324,7 @@ class Mesh:
         job = new_job(self, name, is_session=not detached, on_error=on_error, more=more)
         self.start_job(job)
         self._open_jobs[job] = True
-        return OpenJob(job, self.engine.bunch, self._close_open_job, self.wait_accepted)
+        return OpenJob(self, job)
 
     def share(self, future: concurrent.futures.Future[Any]) -> SharedFuture:
         """Return a future in a form that can be pickled, without waiting for it; see :meth:`borrow`.
@@ -494,13 +487,6 @@ class Mesh:
         finally:
             window.cancel()
 
-    def start_job(self, job: ClientJob, with_output: bool = False) -> None:
-        """Send a job and follow it."""
-        with self._lock:
-            if self._is_closing:
-                raise LocalProtocolError(CLOSED)
-        self._start_job(job, with_output)
-
     def status(self) -> dict[str, Any]:
         """Return what the attached node says about itself and the mesh."""
         return dict(self.call("status"))
@@ -511,7 +497,7 @@ class Mesh:
 
     def slots(self) -> int:
         """Return how many tasks of one core the living nodes can run at once."""
-        return slots_in(self.nodes())
+        return sum([math.ceil(node["slots"] or 0) for node in self.nodes() if node["state"] == "alive"])
 
     def jobs(self) -> list[dict[str, Any]]:
         """Return one mapping for each job that the mesh knows."""
@@ -527,9 +513,9 @@ class Mesh:
         Raises:
             Refused: the mesh does not know the job yet, or has forgotten it.
         """
-        if future.running_task() < 0:
+        if (task := future.running_task()) < 0:
             return _info_of_item(future)
-        return self.run_trio(lambda: task_info(self.engine, future))
+        return dict(self.call("job", {"job": future.job.job, "task": task})["tasks_detail"][0])
 
     def call(self, op: str, args: Mapping[str, object] | None = None, timeout: float | None = None) -> Any:
         """Return the mesh's answer to a question of the session protocol.
@@ -694,12 +680,7 @@ class Mesh:
     def __enter__(self) -> Self:
         return self
 
-    def __exit__(
-        self,
-        kind: type[BaseException] | None,
-        error: BaseException | None,
-        traceback: types.TracebackType | None,
-    ) -> None:
+    def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
         try:
             self.close(cancel=error is not None)
         except SwarmError:
@@ -824,7 +805,7 @@ class Mesh:
         """Start a job of the session; a script that runs again finds those that it had before."""
         if not self._script:
             job = new_job(self, self._job_name, is_session=True, more=caller())
-            self._start_job(job)
+            self.start_job(job)
             return job
         if self._rerun is None:
             self._rerun = Rerun(self._script)
@@ -843,7 +824,7 @@ class Mesh:
         else:
             job = new_job(self, self._job_name, is_session=True, more=rerun.meta())
             job.builder.record(rerun.older)
-            self._start_job(job)
+            self.start_job(job)
         return job
 
     def _close_open_job(self, job: ClientJob, cancel: bool) -> None:
@@ -866,20 +847,15 @@ class Mesh:
         """Let a job use groups and slices unasked, while the whole mesh knows them."""
         job.builder.mesh_level = lambda: self.engine.session.mesh_level
 
-    def _start_job(self, job: ClientJob, with_output: bool = False) -> None:
-        """Let the engine follow a new job; with output when somebody else shows it, or this mesh does."""
+    def start_job(self, job: ClientJob, with_output: bool = False) -> None:
+        """Send a job and follow it; with output when somebody else shows it, or this mesh does."""
+        if self._is_closing:
+            raise LocalProtocolError(CLOSED)
         self.allow_groups(job)
         if self.shows_output and not with_output:
             show_output(job)
         if not self._loop.call_soon(lambda: self.engine.add_job(job, with_output or self.shows_output)):
             raise ConnectionLost("this session is closed; open another with swarm.connect()")
-
-
-async def task_info(engine: Engine, future: Future[Any]) -> dict[str, Any]:
-    """Return the row of :meth:`Mesh.info`."""
-    if (task := future.running_task()) < 0:
-        return _info_of_item(future)
-    return dict((await engine.call("job", {"job": future.job.job, "task": task}))["tasks_detail"][0])
 
 
 def _info_of_item(future: Future[Any]) -> dict[str, Any]:
@@ -901,11 +877,6 @@ def _info_of_item(future: Future[Any]) -> dict[str, Any]:
     if isinstance(error := future.failure(), TaskFailed):
         row.update(state="failed", attempts=1, node=error.node, traceback=error.remote_traceback)
     return row
-
-
-def slots_in(nodes: Iterable[Mapping[str, Any]]) -> int:
-    """Return the slots of the living nodes in the mesh's answer to "nodes"."""
-    return sum([math.ceil(node["slots"] or 0) for node in nodes if node["state"] == "alive"])
 
 
 def session_name(name: str) -> str:

@@ -59,7 +59,7 @@ class RemoteFunction(Preset, Generic[P, R]):
         """Submit one call for each item, to the mesh that is open."""
         from swarm.client.mesh import current_mesh
 
-        return current_mesh().map_with(self.function, iterables, self.chosen)
+        return current_mesh().options(**self.chosen).map(self.function, *iterables)
 
     def options(self, **options: Any) -> RemoteFunction[P, R]:
         """Return the same function with some options changed."""

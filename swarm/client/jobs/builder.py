@@ -25,7 +25,7 @@ from swarm.client.jobs.futures import Future, FutureProxy
 from swarm.client.jobs.groups import MEMBERS_MIN, SLICES_MIN, JobGroups
 from swarm.client.jobs.nested_tasks import inner_tasks
 from swarm.client.specs.large_calls import dump_arguments
-from swarm.client.specs.options import at_level, in_environment, make_options, pinned_to_python
+from swarm.client.specs.options import at_level, changed, make_options, pinned_to_python
 from swarm.client.specs.parts import (
     PART_TASKS_MAX,
     PART_UPLOAD_BYTES_MAX,
@@ -133,7 +133,6 @@ class JobBuilder:
         self._evicted: list[int] = []
         self._releases: Final[deque[tuple[int, list[int]]]] = deque()  # each due when so many tasks are taken
         self._output_names: dict[int, tuple[str, ...]] = {}
-        self._last_options = (make_options(), make_options(python=PYTHON_VERSION))
         self._last_completed: tuple[TaskOptions | None, bool, TaskOptions] = (None, False, make_options())
         self._end: SwarmError | None = None
         self._found: list[bytes] | None = None
@@ -286,17 +285,9 @@ class JobBuilder:
         """
         with self._lock:
             for spec in specs:
-                pending = PendingTask(
-                    spec.kind,
-                    spec.name,
-                    spec.function,
-                    spec.payload,
-                    spec.inputs,
-                    spec.output_count,
-                    spec.options,
-                    spec.is_kept,
-                )
-                pending.signature = spec.signature  # signing them anew would vouch for what the mesh has told
+                work = (spec.kind, spec.name, spec.function, spec.payload, spec.inputs, spec.output_count)
+                # Signing them anew would vouch for what the mesh has told.
+                pending = PendingTask(*work, spec.options, spec.is_kept, spec.signature)
                 index = self._append(pending, is_own=False)
                 if index in brought:
                     self._uploads.append(Upload(index, *brought[index]))
@@ -473,16 +464,14 @@ class JobBuilder:
             if self.is_checkpointed or not (self._pending or self._is_recorded):
                 self._data.clear()
             total = number + 1 if is_last and not self._pending else 0
-            size = sum([task.size for task in taken])
+            size = sum([len(task.payload) + task.upload_size for task in taken])
             self._pending_bytes -= size
             # Under the lock: no task that is added later can use a future that is gone by now.
             specs = [task.spec(self._is_kept(task, index, end)) for index, task in enumerate(taken, first)]
         blob = JobPart(first, self._meta if number == 0 else {}, specs).to_wire()
         weight, run_count = size + TASK_WEIGHT * count, sum([spec.kind not in _UNRUN for spec in specs])
         self.weight += weight
-        part = Part(number, blob, uploads, total, weight, run_count)
-        part.may_run_first = self.is_checkpointed
-        return part
+        return Part(number, blob, uploads, total, weight, run_count, self.is_checkpointed)
 
     def take_released(self) -> list[int]:
         """Return the tasks whose results neither a future needs nor a task that has not been taken."""
@@ -547,7 +536,7 @@ class JobBuilder:
         if options is not given or is_new is not was_new:  # the caches below hash all options
             completed = options
             if self.environment and not options.environment:
-                completed = in_environment(completed, self.environment)
+                completed = changed(completed, environment=self.environment)
             completed = at_level(completed, LEVEL_0_2) if is_new else completed
             self._last_completed = (options, is_new, completed)
         options = completed
@@ -622,15 +611,13 @@ class JobBuilder:
         for source in pending.inputs[::2]:
             if self._first_pending <= source < index:
                 self._pending[source - self._first_pending].last_use = index
-        self._pending_bytes += pending.size
+        self._pending_bytes += len(pending.payload) + pending.upload_size
         self._pending.append(pending)  # now it is a task; an interrupt before this leaves none behind
         return index
 
     def _pinned(self, options: TaskOptions, sourceless: str) -> TaskOptions:
         self._owner.standstill.sourceless = sourceless
-        if options is not self._last_options[0]:
-            self._last_options = (options, pinned_to_python(options, PYTHON_VERSION))
-        return self._last_options[1]
+        return pinned_to_python(options, PYTHON_VERSION)
 
     def _append_data(self, data: Data, is_kept: bool | None) -> int:
         if is_kept is False:
@@ -641,12 +628,13 @@ class JobBuilder:
         output = Output(data.key[:-1], len(data.data), data.encoding, data.data if is_inline else None)
         pending = PendingTask(KIND_DATA, data.name, -1, data_payload(output), [], 1, make_options(), is_kept)
         if not is_inline:
-            pending.size += len(data.data)
+            pending.upload_size = len(data.data)
             pending.is_kept = self.is_checkpointed if is_kept is False else is_kept  # while it is cached
         index = self._append(pending)
         if not is_inline and self._found is None:
             self._uploads.append(Upload(index, data.data, data.encoding, output.digest))
-            if self._pending_bytes - pending.size <= PART_UPLOAD_BYTES_MAX < self._pending_bytes:
+            before = self._pending_bytes - len(pending.payload) - len(data.data)
+            if before <= PART_UPLOAD_BYTES_MAX < self._pending_bytes:
                 self.hurry()  # the network works while the rest of a map is pickled
         if is_kept is False and is_inline:
             self._data[data.key] = index

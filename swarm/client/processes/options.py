@@ -6,11 +6,12 @@ import math
 from collections.abc import Mapping
 from typing import Any, Final, final
 
-from swarm.client.specs.options import QUORUM_OPTIONS, of_process
+from swarm.client.specs.options import QUORUM_OPTIONS, changed, with_tag
 from swarm.client.specs.sendable import checked_text, packed
 from swarm.client.specs.tasks import refuse_slices, split_options
 from swarm.core.errors import ConfigError
 from swarm.core.ids import JOB_ID_SIZE, parse_short
+from swarm.core.resources import PROCESS_TAG
 from swarm.wire.processes import RESTARTS_MAX
 
 ACTOR_OPTIONS: Final = frozenset({"call_retries", "max_concurrency"})
@@ -71,7 +72,8 @@ class ProcessOptions:
         rest["cpus"] = max(math.floor(min(cpus, 2**30) * CPU_STEPS), 1) / CPU_STEPS if cpus else 0
         refuse_slices(rest)
         _, self.name, task = split_options(rest)
-        self.task: Final = of_process(task, 2**30 if self.max_restarts < 0 else self.max_restarts)
+        retries = 2**30 if self.max_restarts < 0 else self.max_restarts
+        self.task: Final = changed(with_tag(task, PROCESS_TAG), retries=retries)
         if self.gets_existing and not self.name:
             raise ConfigError("get_if_exists needs a name to look for; add name=...")
 

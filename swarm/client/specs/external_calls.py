@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any, Final, final
 
-from swarm.client.specs.options import OPTION_NAMES, tags_of
+from swarm.client.specs.options import check_option_names, tags_of
 from swarm.client.specs.sendable import checked_text
 from swarm.client.specs.tasks import Program, refuse_slices, split_options
 from swarm.core.errors import ConfigError
@@ -65,9 +65,7 @@ def executor(which: str | Reference, **options: Any) -> OwnExecutor:
     _check_kind(
         which or None, (str, Reference), "an executor is a name in swarm.toml, or a future of its program"
     )
-    unknown = [key for key in options if key not in OPTION_NAMES]
-    if unknown:
-        raise ConfigError(f"unknown option {unknown[0]!r}; known are {', '.join(sorted(OPTION_NAMES))}")
+    check_option_names(options)
     return OwnExecutor(which, options)
 
 

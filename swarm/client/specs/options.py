@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from functools import lru_cache
 from typing import Any, Final
 
@@ -11,13 +11,11 @@ from swarm.client.specs.sendable import INTEGER_MAX, checked_text, shown
 from swarm.core.durations import duration_s
 from swarm.core.errors import ConfigError
 from swarm.core.machines import usual_tag
-from swarm.core.resources import PROCESS_TAG, Resources, resources_of
+from swarm.core.resources import resources_of
 from swarm.core.sizes import size_of
 from swarm.core.tags import tag_of
 from swarm.serialization.serialize import PYTHON_VERSION
 from swarm.wire.job_part import HINT_MAX_S, Hints, TaskOptions
-from swarm.wire.levels import LEVEL_0_1
-from swarm.wire.validation import Validation
 
 QUORUM_OPTIONS: Final = (
     "quorum",
@@ -69,18 +67,12 @@ def size_bytes(text: str | int, what: str = "memory") -> int:
     Raises:
         ConfigError: not a size, negative, or more than any computer has.
     """
-    size = _size_of(text, what)
-    if size > INTEGER_MAX:
-        raise ConfigError(f"{what} {shown(text)} is more than any computer has; write for example 2G")
-    return size
-
-
-def _size_of(text: str | int, what: str) -> int:
-    if isinstance(text, int) and not isinstance(text, bool) and text >= 0:
-        return text
-    size = size_of(text) if isinstance(text, str) else -1.0
+    size = text if type(text) is not bool and isinstance(text, int) else -1.0
+    size = size_of(text) if isinstance(text, str) else size
     if not 0 <= size < math.inf:
         raise ConfigError(f"{what} {text!r} is not a size; write for example 100M or 1.5Gi")
+    if size > INTEGER_MAX:
+        raise ConfigError(f"{what} {shown(text)} is more than any computer has; write for example 2G")
     return int(size)
 
 
@@ -147,41 +139,37 @@ def make_options(
     """
     hints = None if expected_s is None and expected_bytes is None else _hints(expected_s, expected_bytes)
     words = () if tags == () else tags_of(tags)
-    packed = environment_bytes(environment)
+    packed = b""
+    if environment:
+        from swarm.client.specs.environments import packed_environment  # most programs name none
+
+        packed = packed_environment(environment)
     held = () if resources == () else resources_of(resources, "resources", True)
     if not isinstance(speculative, bool):
         raise ConfigError(f"speculative is True or False, not {shown(speculative)}")
-    is_count = type(crash_retries) is int and 0 <= crash_retries <= RETRIES_MAX
-    if crash_retries is not None and not is_count:
-        wanted = f"a whole number from 0 to {RETRIES_MAX}"
-        raise ConfigError(f"crash_retries is {wanted}, not {shown(crash_retries)}")
-    crashes = 0 if crash_retries is None else crash_retries + 1
+    crashes = 0 if crash_retries is None else _count("crash_retries", crash_retries, 0, RETRIES_MAX) + 1
     try:
-        options = _options(
-            cpus,
-            memory,
-            retries,
-            timeout_s,
-            words,
-            python,
-            disk,
-            replicas,
-            packed,
-            held,
-            speculative,
-            crashes,
-            hints,
-        )
+        options = _options(cpus, memory, retries, timeout_s, python, disk, replicas, speculative)
     except TypeError:
         given = (cpus, memory, retries, timeout_s, replicas)
         raise ConfigError(f"options of a task are plain values, not {given}") from None
+    if words or packed or held or crashes or hints:
+        options = changed(
+            options, tags=words, environment=packed, resources=held, crashes_max=crashes, hints=hints
+        )
     return _with_quorum(options, redundancy) if redundancy else options
+
+
+def check_option_names(names: Iterable[str]) -> None:
+    """Raise ConfigError for the first name that is no option of a task."""
+    for name in names:
+        if name not in OPTION_NAMES:
+            raise ConfigError(f"unknown option {name!r}; known are {', '.join(sorted(OPTION_NAMES))}")
 
 
 def _with_quorum(options: TaskOptions, redundancy: Mapping[str, object]) -> TaskOptions:
     chosen = {key: value for key, value in redundancy.items() if value is not None}
-    for key in redundancy.keys() - set(QUORUM_OPTIONS):
-        raise ConfigError(f"unknown option {key!r}; known are {', '.join(sorted(OPTION_NAMES))}")
+    check_option_names(redundancy)
     if not chosen:
         return options
     from swarm.client.specs.quorums import validation_of  # most programs name none
@@ -192,7 +180,7 @@ def _with_quorum(options: TaskOptions, redundancy: Mapping[str, object]) -> Task
             "speculative does not go with a quorum; use deadline_s or copies against slow nodes"
         )
     python = options.python or (PYTHON_VERSION if sourceless else "")
-    return _changed(options, python, options.environment, validation=rules)
+    return changed(options, python=python, validation=rules)
 
 
 @lru_cache(maxsize=256, typed=True)  # else True passes once 1 has
@@ -201,45 +189,37 @@ def _options(
     memory: str | int,
     retries: object,
     timeout_s: object,
-    tags: tuple[str, ...],
     python: object,
     disk: str | int,
     replicas: object,
-    environment: bytes,
-    resources: Resources,
     speculative: bool,
-    crashes_max: int,
-    hints: Hints | None,
 ) -> TaskOptions:
-    if isinstance(retries, bool) or not isinstance(retries, int) or not 0 <= retries <= RETRIES_MAX:
-        raise ConfigError(f"retries is a whole number from 0 to {RETRIES_MAX}, not {retries!r}")
     if not isinstance(python, str) or (python and not all(part.isdecimal() for part in python.split("."))):
         raise ConfigError(f"python is a version such as '3.11', not {python!r}")
-    if isinstance(replicas, bool) or not isinstance(replicas, int) or not 1 <= replicas <= REPLICAS_MAX:
-        raise ConfigError(f"replicas is a whole number from 1 to {REPLICAS_MAX}, not {replicas!r}")
     return TaskOptions(
-        _number("cpus", cpus),
-        size_bytes(memory),
-        retries,
-        duration_s(timeout_s, "timeout_s") if isinstance(timeout_s, str) else _number("timeout_s", timeout_s),
-        tags,
-        python,
-        size_bytes(disk, "disk"),
-        replicas,
-        environment,
-        resources,
-        speculative,
-        crashes_max,
-        hints=hints,
+        retries=_count("retries", retries, 0, RETRIES_MAX),
+        replicas=_count("replicas", replicas, 1, REPLICAS_MAX),
+        cpus=_number("cpus", cpus),
+        memory_bytes=size_bytes(memory),
+        timeout_s=_seconds("timeout_s", timeout_s),
+        python=python,
+        disk_bytes=size_bytes(disk, "disk"),
+        is_speculative=speculative,
     )
 
 
+def _count(name: str, value: object, least: int, most: int) -> int:
+    if isinstance(value, bool) or not isinstance(value, int) or not least <= value <= most:
+        raise ConfigError(f"{name} is a whole number from {least} to {most}, not {shown(value)}")
+    return value
+
+
+def _seconds(name: str, value: object) -> float:
+    return duration_s(value, name) if isinstance(value, str) else _number(name, value)
+
+
 def _hints(expected_s: object, expected_bytes: object) -> Hints:
-    seconds = -1.0
-    if isinstance(expected_s, str):
-        seconds = duration_s(expected_s, "expected_s")
-    elif expected_s is not None:
-        seconds = _number("expected_s", expected_s)
+    seconds = -1.0 if expected_s is None else _seconds("expected_s", expected_s)
     if seconds > HINT_MAX_S:
         raise ConfigError(f"expected_s is at most {HINT_MAX_S:g} seconds, not {shown(expected_s)}")
     if expected_bytes is None:
@@ -252,19 +232,6 @@ def _hints(expected_s: object, expected_bytes: object) -> Hints:
     return Hints(seconds, tuple([size_bytes(one, "expected_bytes") for one in whole]))
 
 
-def environment_bytes(environment: Mapping[str, Any] | None) -> bytes:
-    """Return an environment as `TaskOptions` has it; see `swarm.client.specs.environments`.
-
-    Raises:
-        ConfigError: names the faulty value.
-    """
-    if not environment:
-        return b""
-    from swarm.client.specs.environments import packed_environment  # most programs name none
-
-    return packed_environment(environment)
-
-
 def _number(name: str, value: object) -> float:
     if isinstance(value, bool) or not isinstance(value, (int, float)) or not 0 <= value < math.inf:
         raise ConfigError(f"{name} is a number, at least 0, not {value!r}")
@@ -274,65 +241,23 @@ def _number(name: str, value: object) -> float:
         raise ConfigError(f"{name} is a number that a computer can count, not {shown(value)}") from None
 
 
-@lru_cache(maxsize=256)
 def pinned_to_python(options: TaskOptions, version: str) -> TaskOptions:
     """Return the same options for a node of one minor version of Python, unless they name one already."""
-    return options if options.python else _changed(options, version, options.environment)
+    return options if options.python else changed(options, python=version)
 
 
-@lru_cache(maxsize=256)
-def in_environment(options: TaskOptions, environment: bytes) -> TaskOptions:
-    """Return the same options for an environment."""
-    return _changed(options, options.python, environment)
-
-
-@lru_cache(maxsize=256)
 def with_tag(options: TaskOptions, tag: str) -> TaskOptions:
     """Return the same options with one more tag."""
-    return _changed(options, options.python, options.environment, (tag,))
+    return changed(options, tags=tuple(sorted({*options.tags, tag})))
 
 
-@lru_cache(maxsize=256)
 def at_level(options: TaskOptions, level: int) -> TaskOptions:
     """Return the same options for work that needs at least this feature level (`swarm.wire.levels`)."""
-    return _changed(options, options.python, options.environment, level=level)
+    return changed(options, level=max(level, options.level))
 
 
-def of_process(options: TaskOptions, retries: int) -> TaskOptions:
-    """Return the same options for a long-lived process that may fail so often."""
-    return _changed(options, options.python, options.environment, (PROCESS_TAG,), retries)
-
-
-def signed_by(options: TaskOptions, signer: str) -> TaskOptions:
-    """Return the options of a task that the key with this id has signed."""
-    return _changed(options, options.python, options.environment, signer=signer)
-
-
-def _changed(
-    options: TaskOptions,
-    python: str,
-    environment: bytes,
-    more_tags: tuple[str, ...] = (),
-    retries: int = 0,
-    validation: Validation | None = None,
-    signer: str = "",
-    level: int = LEVEL_0_1,
-) -> TaskOptions:
-    return TaskOptions(
-        options.cpus,
-        options.memory_bytes,
-        retries or options.retries,
-        options.timeout_s,
-        tuple(sorted({*options.tags, *more_tags})),
-        python,
-        options.disk_bytes,
-        options.replicas,
-        environment,
-        options.resources,
-        options.is_speculative,
-        options.crashes_max,
-        hints=options.hints,
-        validation=validation or options.validation,
-        signer=signer,
-        level=max(level, options.level),
-    )
+@lru_cache(maxsize=1024)
+def changed(options: TaskOptions, **changes: Any) -> TaskOptions:
+    """Return the same options with some fields replaced; equal arguments give the same object."""
+    fields = {name: getattr(options, name) for name in TaskOptions.__slots__ if name != "is_process"}
+    return TaskOptions(**fields | changes)

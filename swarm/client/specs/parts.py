@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
-from typing import Any, Final, Protocol
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any, Final
 
 from swarm.client.specs.groups import Members
 from swarm.serialization.serialize import Reference
 from swarm.wire.facts import digest_of
 from swarm.wire.job_part import TaskOptions, TaskSpec
 from swarm.wire.messages import KIND_DATA
+
+if TYPE_CHECKING:
+    from swarm.client.jobs.builder import JobBuilder
 
 PART_TASKS_MAX: Final = 2_500
 """A node reads a part in one step, which has to be short on a small board too."""
@@ -22,19 +26,18 @@ TASK_WEIGHT: Final = 2000
 UNBOUNDED: Final = 2**62
 
 
+@dataclass(slots=True, eq=False, repr=False)
 class Upload:
     """Bytes too large for a message, to be put into the store of the node that gets the part."""
 
-    __slots__ = ("data", "digest", "encoding", "output", "task")
-
-    def __init__(self, task: int, data: bytes, encoding: int, digest: bytes = b"", output: int = 0) -> None:
-        self.digest: Final = digest
-        self.task: Final = task
-        self.output: Final = output
-        self.data: Final = data
-        self.encoding: Final = encoding
+    task: int
+    data: bytes
+    encoding: int
+    digest: bytes = b""
+    output: int = 0
 
 
+@dataclass(slots=True, eq=False, repr=False)
 class Part:
     """A part of a job, ready to be sent and to be sent again.
 
@@ -46,18 +49,13 @@ class Part:
         may_run_first: whether its tasks may run before it is durable; the client sends the same again.
     """
 
-    __slots__ = ("blob", "may_run_first", "number", "run_count", "total", "uploads", "weight")
-
-    def __init__(
-        self, number: int, blob: bytes, uploads: list[Upload], total: int, weight: int = 0, run_count: int = 0
-    ) -> None:
-        self.number: Final = number
-        self.blob: Final = blob
-        self.uploads: Final = uploads
-        self.total: Final = total
-        self.weight: Final = weight
-        self.run_count: Final = run_count
-        self.may_run_first = False
+    number: int
+    blob: bytes
+    uploads: list[Upload]
+    total: int
+    weight: int = 0
+    run_count: int = 0
+    may_run_first: bool = False
 
 
 class Data(Reference):
@@ -78,16 +76,6 @@ class Data(Reference):
         self.key: Final = digest_of(data) + bytes((encoding,))
 
 
-class Sources(Protocol):
-    """Knows what references stand for; a job's builder does."""
-
-    def source_of(self, reference: Reference) -> tuple[int, int] | Data:
-        """Return (task, output) that a reference stands for, or its data."""
-
-    def slice_of(self, reference: Reference, number: int) -> tuple[int, int]:
-        """Return (task, output) of a slice of the task that a reference stands for."""
-
-
 class Inputs:
     """Collects the inputs of one task while its arguments are pickled.
 
@@ -97,7 +85,7 @@ class Inputs:
 
     __slots__ = ("_job", "_positions", "groups", "sources")
 
-    def __init__(self, job: Sources) -> None:
+    def __init__(self, job: JobBuilder) -> None:
         self._job = job
         self._positions: dict[object, int] = {}
         self.sources: list[tuple[int, int] | Data] = []
@@ -129,6 +117,7 @@ class Inputs:
         return position
 
 
+@dataclass(slots=True, eq=False, repr=False)
 class PendingTask:
     """A task added and not taken yet; `is_kept` None means as long as somebody holds a future of it.
 
@@ -138,41 +127,17 @@ class PendingTask:
         last_use: the last task that was added with an output of this one as input, -1 for none.
     """
 
-    __slots__ = (
-        "function",
-        "inputs",
-        "is_kept",
-        "kind",
-        "last_use",
-        "name",
-        "options",
-        "output_count",
-        "payload",
-        "signature",
-        "size",
-    )
-
-    def __init__(
-        self,
-        kind: int,
-        name: str,
-        function: int,
-        payload: bytes,
-        inputs: list[int],
-        output_count: int,
-        options: TaskOptions,
-        is_kept: bool | None,
-    ) -> None:
-        self.kind = kind
-        self.name = name
-        self.function = function
-        self.payload = payload
-        self.inputs = inputs
-        self.output_count = output_count
-        self.options = options
-        self.is_kept = is_kept
-        self.signature = b""
-        self.size, self.last_use = len(payload), -1
+    kind: int
+    name: str
+    function: int
+    payload: bytes
+    inputs: list[int]
+    output_count: int
+    options: TaskOptions
+    is_kept: bool | None
+    signature: bytes = b""
+    last_use: int = -1
+    upload_size: int = 0
 
     def spec(self, is_kept: bool) -> TaskSpec:
         """Return the task as parts carry it."""
@@ -196,9 +161,9 @@ def bounded_count(pending: list[PendingTask], room: int = UNBOUNDED, most: int =
     for count, task in enumerate(pending):
         if uploaded > PART_UPLOAD_BYTES_MAX and pending[count - 1].kind != KIND_DATA:
             return count  # no task begins before all uploads of its part have arrived
-        uploaded += task.size - len(task.payload)
+        uploaded += task.upload_size
         size += len(task.payload) + len(task.signature) + 8 * len(task.inputs)
-        room -= task.size + TASK_WEIGHT
+        room -= len(task.payload) + task.upload_size + TASK_WEIGHT
         if (count and (count >= most or size > PART_BYTES_MAX)) or (room < 0 and has_work):
             return count
         has_work = has_work or task.kind != KIND_DATA or task.is_kept is None

@@ -12,7 +12,7 @@ from cryptography.exceptions import UnsupportedAlgorithm
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
-from swarm.client.specs.options import signed_by
+from swarm.client.specs.options import changed
 from swarm.client.specs.parts import PendingTask
 from swarm.core.errors import ConfigError, StorageError
 from swarm.core.machines import key_id
@@ -108,7 +108,7 @@ class JobSigner:
             self._data[index] = (brought.digest, brought.encoding)
             return
         if self._last is None or self._last[0] is not task.options:
-            self._last = (task.options, signed_by(task.options, self.key.id))
+            self._last = (task.options, changed(task.options, signer=self.key.id))
         options = task.options = self._last[1]
         function = self._data[task.function] if task.function >= 0 else None
         inputs = [self._data.get(source) for source in task.inputs[::2]]

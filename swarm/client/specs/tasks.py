@@ -10,9 +10,17 @@ import functools
 import shlex
 from collections import Counter
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
-from typing import TYPE_CHECKING, Any, Final, TypeAlias, TypeVar, final
+from dataclasses import dataclass, field, replace
+from typing import TYPE_CHECKING, Any, Final, TypeAlias, final
 
-from swarm.client.specs.options import KEYWORD_OPTIONS, OPTION_NAMES, QUORUM_OPTIONS, make_options, tags_of
+from swarm.client.specs.options import (
+    KEYWORD_OPTIONS,
+    OPTION_NAMES,
+    QUORUM_OPTIONS,
+    check_option_names,
+    make_options,
+    tags_of,
+)
 from swarm.client.specs.parts import Data
 from swarm.client.specs.sendable import checked_text
 from swarm.client.specs.signatures import open_parameters
@@ -29,7 +37,6 @@ Content: TypeAlias = "bytes | str | Reference"
 """What a file has in it, or a reference to that."""
 
 OUTPUTS_MAX: Final = 10_000
-_W = TypeVar("_W", bound="Call | Program")
 
 
 class _Work(Reference):
@@ -48,6 +55,7 @@ class _Work(Reference):
         return OutputOf(self, position_of(self.output_names(), which, self.name))
 
 
+@dataclass(slots=True, eq=False, repr=False)
 class Call(_Work):
     """A call of a function that has not been submitted; programs see it as `swarm.client.tasks.Task`.
 
@@ -61,26 +69,14 @@ class Call(_Work):
         future: of the submission, None before; it keeps the result wanted while the task is held.
     """
 
-    __slots__ = ("args", "chosen", "function", "future", "kwargs", "name", "options", "outputs")
-
-    def __init__(
-        self,
-        function: Callable[..., Any],
-        args: tuple[Any, ...],
-        kwargs: dict[str, Any],
-        options: TaskOptions,
-        name: str,
-        outputs: tuple[str, ...] = (),
-        chosen: Mapping[str, Any] | None = None,
-    ) -> None:
-        self.chosen: Final = chosen or {}
-        self.function: Final = function
-        self.args: Final = args
-        self.kwargs: Final = kwargs
-        self.options: Final = options
-        self.name: Final = name
-        self.outputs: Final = outputs
-        self.future: Future[Any] | None = None
+    function: Callable[..., Any]
+    args: tuple[Any, ...]
+    kwargs: dict[str, Any]
+    options: TaskOptions
+    name: str
+    outputs: tuple[str, ...] = ()
+    chosen: Mapping[str, Any] = field(default_factory=dict)
+    future: Future[Any] | None = field(default=None, init=False)
 
     def output_names(self) -> tuple[str, ...]:
         """Return the names of the values that the function returns, () for one result."""
@@ -107,6 +103,7 @@ class Preset:
 
 
 @final
+@dataclass(slots=True, eq=False, repr=False)
 class Program(_Work):
     """A run of a program that has not been submitted; see :func:`program`.
 
@@ -124,53 +121,20 @@ class Program(_Work):
         future: of the submission, None before; it keeps the result wanted while the program is held.
     """
 
-    __slots__ = (
-        "argv",
-        "chosen",
-        "env",
-        "executor",
-        "future",
-        "inputs",
-        "is_streamed",
-        "name",
-        "options",
-        "outputs",
-        "shell",
-        "stdin",
-        "variants",
-        "writable",
-    )
-
-    def __init__(
-        self,
-        argv: Sequence[str | bytes | Reference],
-        inputs: dict[str, bytes | Reference],
-        outputs: dict[str, str],
-        stdin: bytes | Reference | None,
-        env: dict[str, str],
-        shell: bool,
-        is_streamed: bool,
-        options: TaskOptions,
-        name: str,
-        writable: Sequence[str] = (),
-        executor: str | Reference | None = None,
-        variants: Sequence[Variant] = (),
-        chosen: Mapping[str, Any] | None = None,
-    ) -> None:
-        self.chosen: Final = chosen or {}
-        self.variants: Final = variants
-        self.is_streamed: Final = is_streamed
-        self.writable: Final = writable
-        self.executor: Final = executor
-        self.argv: Final = argv
-        self.inputs: Final = inputs
-        self.outputs: Final = outputs
-        self.stdin: Final = stdin
-        self.env: Final = env
-        self.shell: Final = shell
-        self.options: Final = options
-        self.name: Final = name
-        self.future: Future[Any] | None = None
+    argv: Sequence[str | bytes | Reference]
+    inputs: dict[str, bytes | Reference]
+    outputs: dict[str, str]
+    stdin: bytes | Reference | None
+    env: dict[str, str]
+    shell: bool
+    is_streamed: bool
+    options: TaskOptions
+    name: str
+    writable: Sequence[str] = ()
+    executor: str | Reference | None = None
+    variants: Sequence[Variant] = ()
+    chosen: Mapping[str, Any] = field(default_factory=dict)
+    future: Future[Any] | None = field(default=None, init=False)
 
     def __call__(self, /, **inputs: Content | Mapping[str, Any]) -> Program:
         """Return the same program with other inputs, given by the paths that it has them at.
@@ -193,7 +157,7 @@ class Program(_Work):
                 known = ", ".join(content) or "none"
                 raise TypeError(f"program {self.name!r} has no input {path!r}; it has {known}")
         _check_writable(self.writable, content)
-        return _copy(self, inputs=content, stdin=stdin)
+        return replace(self, inputs=content, stdin=stdin)
 
     def output_names(self) -> tuple[str, ...]:
         """Return "stdout", unless it is streamed, and the names of the files."""
@@ -206,6 +170,7 @@ class Program(_Work):
 
 
 @final
+@dataclass(slots=True, eq=False, repr=False)
 class OutputOf(Reference):
     """An output of work that has not been submitted: ``swarm.program(…, outputs=["a.o"])["a.o"]``.
 
@@ -214,11 +179,8 @@ class OutputOf(Reference):
         position: which of its outputs, from 0.
     """
 
-    __slots__ = ("position", "work")
-
-    def __init__(self, work: Call | Program, position: int) -> None:
-        self.work: Final = work
-        self.position: Final = position
+    work: Call | Program
+    position: int
 
     def __repr__(self) -> str:
         return f"<output {self.work.output_names()[self.position]!r} of {self.work!r}>"
@@ -236,7 +198,7 @@ def with_options(work: Call | Program, changes: Mapping[str, Any]) -> Call | Pro
     if isinstance(work, Program) and isinstance(work.executor, str):
         chosen["tags"] = (*tags_of(chosen["tags"]), f"executor={work.executor}")
     _, name, options = split_options(chosen)
-    return _copy(work, options=options, name=name or work.name, chosen=chosen)
+    return replace(work, options=options, name=name or work.name, chosen=chosen)
 
 
 def why_no_more(made: Call | Program, kwargs: dict[str, Any]) -> str:
@@ -245,14 +207,6 @@ def why_no_more(made: Call | Program, kwargs: dict[str, Any]) -> str:
     if options:
         return f"{made!r} has its options already; give {options} to mesh.options()"
     return f"{made!r} has its arguments already; submit it without any"
-
-
-def _copy(work: _W, **changes: object) -> _W:
-    made = object.__new__(type(work))  # `copy` would pickle it
-    changes["future"] = None
-    for name in (Program if isinstance(work, Program) else Call).__slots__:
-        setattr(made, name, changes.get(name, getattr(work, name)))
-    return made
 
 
 def position_of(names: tuple[str, ...], which: str | int, task: str) -> int:
@@ -274,14 +228,12 @@ def position_of(names: tuple[str, ...], which: str | int, task: str) -> int:
 
 
 @final
+@dataclass(slots=True, eq=False, repr=False)
 class ResultOf(Reference):
     """In the arguments of a graph's node: the result of another node; see :func:`result_of`."""
 
-    __slots__ = ("node", "output")
-
-    def __init__(self, node: Hashable, output: str) -> None:
-        self.node: Final = node
-        self.output: Final = output
+    node: Hashable
+    output: str
 
     def __repr__(self) -> str:
         return f"<result of {self.node!r}{'/' if self.output else ''}{self.output}>"
@@ -323,9 +275,7 @@ def split_options(chosen: Mapping[str, Any]) -> tuple[tuple[str, ...], str, Task
     """
     rest = dict(chosen)
     outputs, name, slices = rest.pop("outputs", 1), rest.pop("name", ""), rest.pop("slices", None)
-    unknown = [key for key in rest if key not in OPTION_NAMES]
-    if unknown:
-        raise ConfigError(f"unknown option {unknown[0]!r}; known are {', '.join(sorted(OPTION_NAMES))}")
+    check_option_names(rest)
     names = _output_names(outputs) if slices is None else _slice_names(slices, chosen)
     return names, checked_text(str(name or ""), "the name"), make_options(**rest)
 
