@@ -305,7 +305,7 @@ class OpenJob(_Wrapper[open_job.OpenJob], same="bunch id reason"):
 class Submitter(_Wrapper[submitter.Submitter]):
     """Submits calls with the same options; made by :meth:`Mesh.options`."""
 
-    options = _plain(submitter.Submitter.options, lambda sync: Submitter(sync))  # noqa: PLW0108 - undefined yet
+    options = _plain(submitter.Submitter.options, lambda sync: Submitter(sync))  # type: ignore[arg-type]  # noqa: PLW0108 - undefined yet
     submit = _plain(submitter.Submitter.submit, Future)
     call = _plain(submitter.Submitter.call, Future)
     map = _plain(submitter.Submitter.map, _all_wrapped)
@@ -341,8 +341,8 @@ class Mesh(
     share = _plain(sync_mesh.Mesh.share, _unwrapped)
     borrow = _plain(sync_mesh.Mesh.borrow, Future)
     map = _plain(sync_mesh.Mesh.map, _all_wrapped)
-    options = _plain(sync_mesh.Mesh.options, Submitter)
-    run_graph = _plain(sync_mesh.Mesh.run_graph, GraphJob)
+    options = _plain(sync_mesh.Mesh.options, Submitter)  # type: ignore[arg-type]  # `self` may be a keyword
+    run_graph = _plain(sync_mesh.Mesh.run_graph, GraphJob)  # type: ignore[arg-type]  # as above
     open_job = _plain(sync_mesh.Mesh.open_job, OpenJob)
     cancel = _awaited(sync_mesh.Mesh.cancel, _unwrapped)
     spawn = _awaited(sync_mesh.Mesh.spawn, Process)

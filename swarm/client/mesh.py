@@ -182,7 +182,7 @@ class Mesh:
         chosen = kwargs and take_options(function, len(args), kwargs)
         return (Submitter(self, chosen) if chosen else self._plain).call(function, args, kwargs)
 
-    def options(self, /, **options: Any) -> Submitter:
+    def options(self, **options: Any) -> Submitter:
         """Return an object whose `submit`, `map` and `imap` use these options and pass on all their keywords.
 
         ::
@@ -241,7 +241,6 @@ class Mesh:
 
     def run_graph(
         self,
-        /,
         graph: object,
         *,
         name: str = "",

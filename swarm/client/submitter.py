@@ -53,7 +53,7 @@ class Submitter:
         self._not_for_tasks: Final = sorted(PROCESS_OPTIONS & chosen.keys())
         self._split: Final = split_options({key: chosen[key] for key in chosen if key not in PROCESS_OPTIONS})
 
-    def options(self, /, **options: Any) -> Submitter:
+    def options(self, **options: Any) -> Submitter:
         """Return a submitter with some options changed."""
         return Submitter(self.target, {**self._chosen, **options})
 

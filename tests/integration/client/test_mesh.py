@@ -21,6 +21,7 @@ from swarm.client.jobs.graphs import new_job
 from swarm.client.jobs.job import ClientJob
 from swarm.client.mesh import Mesh, current_mesh
 from swarm.client.specs.options import make_options
+from swarm.client.specs.parts import PART_TASKS_MAX
 from swarm.core.errors import (
     ConfigError,
     ConnectFailed,
@@ -52,12 +53,12 @@ def test_submit_map_put_and_wait() -> None:
     assert len(fake.closed) == 1
 
 
-def test_a_map_is_one_part() -> None:
-    fake = FakeMesh("a")
+def test_a_map_is_as_few_parts_as_hold_it() -> None:
+    fake, count = FakeMesh("a"), 2 * PART_TASKS_MAX - 1  # the function is a task too
     with opened(fake) as mesh:
-        futures = mesh.map(max, range(10_000), range(10_000), timeout_s=60)  # no ranges
+        futures = mesh.map(max, range(count), range(count), timeout_s=60)  # no ranges
         mesh.gather(futures, timeout=30)
-        assert [part for _, part in fake.submissions] == [0]
+        assert [part for _, part in fake.submissions] == [0, 1]
 
 
 def test_a_map_over_results_of_other_tasks() -> None:

@@ -30,7 +30,8 @@ def test_the_leader_and_the_node_agree_on_who_has_a_variant(arch, tags, memory, 
         first_met(conditions_in(options.tags[0]), [*tags, f"arch={arch}"], {"memory": float(memory)})
         == chosen
     )
-    why = Worker(b"", {"cores": 1.0, "arch": arch, "tags": tags, "memory": memory}).why_unfit(options)
+    facts = {"cores": 1.0, "arch": arch, "tags": tags, "memory": memory, "version": "0.2.0"}
+    why = Worker(b"", facts).why_unfit(options)
     assert (f"no variant for it (arch={arch})" in why) if chosen < 0 else why == ""
 
 
