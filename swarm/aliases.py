@@ -64,7 +64,7 @@ MOVED: Final = {
     "swarm.scheduler.custody": "swarm.scheduler.replication.record_replicas",
     "swarm.scheduler.giving_up": "swarm.scheduler.records.replica_eviction",
     "swarm.scheduler.graph_import": "swarm.client.jobs.graph_import",
-    "swarm.scheduler.lost_clients": "swarm.scheduler.recovery.lost_clients",
+    "swarm.scheduler.lost_clients": "swarm.scheduler.leader.lost_clients",
     "swarm.scheduler.node_deaths": "swarm.scheduler.placement.node_deaths",
     "swarm.scheduler.outdated": "swarm.scheduler.jobs.invalidation",
     "swarm.scheduler.quarantine": "swarm.scheduler.placement.quarantine",

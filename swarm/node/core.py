@@ -63,7 +63,6 @@ from swarm.node.views import has_told, mesh_status, node_row, own_capacity, own_
 from swarm.scheduler.gateway.core import Gateway
 from swarm.scheduler.gateway.requests import Question
 from swarm.scheduler.leader.core import Scheduler
-from swarm.scheduler.leader.invariants import check_scheduler
 from swarm.scheduler.records.archived_jobs import ARCHIVE_TASK
 from swarm.scheduler.records.core import JobRecords
 from swarm.scheduler.records.write_path import PartAccepted, PartRefused
@@ -192,10 +191,17 @@ class Node:
         self.election.start(now)
 
     def leave(self, now: float) -> None:
-        """Say goodbye; a `LeaveFinished` effect tells when the driver may stop."""
+        """Lead no more, and say goodbye: at once, or as soon as others do without this node's vote.
+
+        A `LeaveFinished` effect tells when the driver may stop. Who drained leaves for good; who did not may
+        be back in a minute, and stays a voter of a strict mesh.
+        """
         self._advance(now)
         if not self._is_leaving:
-            self._begin_to_leave()
+            self._is_leaving = True
+            self.election.resign(now, self._facts.get("draining") is True)
+            wait_s = self._config.strict.leave_wait_s if self.election.is_needed() else 0.0
+            self._timers.set(TIMER_LEAVE, b"", now + wait_s)
 
     def hold_back(self, reason: str, frozen_s: float, now: float) -> None:
         """Start no more tasks, for a reason, or go on when it is ""; everybody is told.
@@ -206,7 +212,12 @@ class Node:
             now: the time.
         """
         self._advance(now)
-        self._take_holding(reason, frozen_s, self._is_leaving, now)
+        change: dict[str, object] = {"draining": True} if reason == DRAINING else {HELD: reason or None}
+        facts = merged(self._facts, change)
+        if facts != self._facts and not self._is_leaving:
+            self._facts = facts
+            self.gossip.set_facts(fitted(facts, self._config.gossip.facts_size_max_bytes), now)
+        self.exec.hold_back(reason, frozen_s, now)
         self._members_changed = True
 
     def wake(self, now: float) -> None:
@@ -290,9 +301,24 @@ class Node:
         self._members_changed = True
 
     def update_facts(self, changes: dict[str, object], now: float) -> None:
-        """Take what changed about this machine: the mesh is told, at a bounded rate; see `take_facts`."""
+        """Take what changed about this machine: the mesh is told, at a bounded rate.
+
+        `changes` has new values by fact, and None for those that are no more.
+
+        Raises:
+            ConfigError: the facts could not be told any more; nothing changed.
+        """
         self._advance(now)
-        self.take_facts(changes, now)
+        if self.exec.holding.reason and changes.get(REASON) == self.capacity()[REASON]:
+            changes = merged(changes, {REASON: ""})  # `HELD` says it, and is taken back at once
+        facts = merged(self._facts, changes)
+        self.gossip.update_facts(fitted(facts, self._config.gossip.facts_size_max_bytes), now)
+        self._facts = facts
+        self.handover.take(facts.get(STRAIN))
+        self.exec.copies_nothing = facts.get(COPIES_NOTHING) is True
+        share = facts.get(SHARE, 1.0)
+        if isinstance(share, float):
+            self.exec.holding.throttle(share, now)
         self._members_changed = True
 
     def greet(self, places: Sequence[Address], now: float) -> None:
@@ -433,7 +459,13 @@ class Node:
 
     def next_deadline(self) -> float:
         """Return when `handle_deadline` is wanted next, `math.inf` for never."""
-        return min(self._next_parts_deadline(), self._timers.next_deadline(), self._router.next_deadline())
+        # Compiled, `min` of two floats is a comparison, and that of more is a call.
+        mesh = min(self.gossip.next_deadline(), self.election.next_deadline())
+        jobs = min(self.records.next_deadline(), self.scheduler.next_deadline())
+        work = min(self.gateway.next_deadline(), self.exec.next_deadline())
+        own = min(self._timers.next_deadline(), self._router.next_deadline())
+        first, second = min(mesh, jobs), min(work, own)
+        return min(first, second)
 
     def take_effects(self) -> list[Effect]:
         """Finish the batch and return its effects, to be performed in this order."""
@@ -447,7 +479,8 @@ class Node:
                     self.gossip.leave(self._now)
                     continue
                 if self._is_reach_stale and self.election.wants_members():
-                    self._tell_reach()
+                    self._is_reach_stale = False
+                    self.election.on_members(reachable(self.gossip, self._me, self.foreigners.ids), self._now)
                 effects = self._out
                 self._out = []
                 return effects
@@ -494,7 +527,9 @@ class Node:
         if self._own:
             effects.extend(self._own)
             self._own.clear()
-        told = self._serve_gateway() if self.gateway.has_effects() else None
+        told: list[Effect] | None = None
+        if self.gateway.has_effects():
+            told = serve_gateway(self.gateway, self.records, self.exec, self._now)
         self._tell_scheduler_news(self._now)
         if self.records.has_effects():
             effects.extend(self.records.take_effects())
@@ -511,9 +546,6 @@ class Node:
                 tell_fetched(self.gateway, self.exec)
                 effects.extend(self.gateway.take_effects())
         return effects
-
-    def _serve_gateway(self) -> list[Effect]:
-        return serve_gateway(self.gateway, self.records, self.exec, self._now)
 
     def _route_one(self, effect: Effect) -> None:
         if isinstance(effect, Packet):
@@ -656,21 +688,6 @@ class Node:
         self.records.acceptances.on_keepers(view.mine, view.keepers, self._now)
         self.gateway.set_peers(view.peers, view.names, view.free, view.levels)
 
-    def _tell_reach(self) -> None:
-        """Tell the election where everybody is."""
-        self._is_reach_stale = False
-        self.election.on_members(reachable(self.gossip, self._me, self.foreigners.ids), self._now)
-
-    def _begin_to_leave(self) -> None:
-        """Lead no more, and say goodbye: at once, or as soon as others do without this node's vote.
-
-        Who drained leaves for good; who did not may be back in a minute, and stays a voter of a strict mesh.
-        """
-        self._is_leaving = True
-        self.election.resign(self._now, self._facts.get("draining") is True)
-        wait_s = self._config.strict.leave_wait_s if self.election.is_needed() else 0.0
-        self._timers.set(TIMER_LEAVE, b"", self._now + wait_s)
-
     def _is_free_to_leave(self) -> bool:
         """Return whether the goodbye is due: the wait is over, or its reason is."""
         if not self._timers.is_set(TIMER_LEAVE, b"") or self.election.is_needed():
@@ -690,7 +707,7 @@ class Node:
         self.scheduler.ledger.send_all(leader)
         # A leader that believed this node dead has forgotten who watches here, and waits for the inventory.
         self.gateway.say_watches()
-        told = self._serve_gateway()
+        told = serve_gateway(self.gateway, self.records, self.exec, self._now)
         self._own.extend(self.records.take_effects() + told)
         self._own.extend(inventory_of(self.exec, leader, request, self._now))
 
@@ -726,32 +743,6 @@ class Node:
 
     # The parts
 
-    def _take_holding(self, reason: str, frozen_s: float, is_leaving: bool, now: float) -> None:
-        """Let this node start no tasks, or go on; the mesh is told at once unless it has heard a goodbye."""
-        change: dict[str, object] = {"draining": True} if reason == DRAINING else {HELD: reason or None}
-        facts = merged(self._facts, change)
-        if facts != self._facts and not is_leaving:
-            self._facts = facts
-            self.gossip.set_facts(fitted(facts, self._config.gossip.facts_size_max_bytes), now)
-        self.exec.hold_back(reason, frozen_s, now)
-
-    def take_facts(self, changes: dict[str, object], now: float) -> None:
-        """Take what changed about this node: new values by fact, None for those that are no more.
-
-        Raises:
-            ConfigError: the facts could not be told any more; nothing changed.
-        """
-        if self.exec.holding.reason and changes.get(REASON) == self.capacity()[REASON]:
-            changes = merged(changes, {REASON: ""})  # `HELD` says it, and is taken back at once
-        facts = merged(self._facts, changes)
-        self.gossip.update_facts(fitted(facts, self._config.gossip.facts_size_max_bytes), now)
-        self._facts = facts
-        self.handover.take(facts.get(STRAIN))
-        self.exec.copies_nothing = facts.get(COPIES_NOTHING) is True
-        share = facts.get(SHARE, 1.0)
-        if isinstance(share, float):
-            self.exec.holding.throttle(share, now)
-
     def note_sleep(self, slept_s: float, now: float) -> None:
         """The host slept until `now`, and its tasks with it: that counts for none of their time limits."""
         self.exec.holding.note_sleep(slept_s, now)
@@ -772,24 +763,6 @@ class Node:
             self.gateway.handle_deadline(now)
         if self.exec.next_deadline() <= now:
             self.exec.handle_deadline(now)
-
-    def _next_parts_deadline(self) -> float:
-        """Return when a part wants :meth:`_handle_parts_deadline` next, `math.inf` for never."""
-        first = self.gossip.next_deadline()
-        when = self.election.next_deadline()
-        if when < first:
-            first = when
-        when = self.records.next_deadline()
-        if when < first:
-            first = when
-        when = self.scheduler.next_deadline()
-        if when < first:
-            first = when
-        when = self.gateway.next_deadline()
-        if when < first:
-            first = when
-        when = self.exec.next_deadline()
-        return when if when < first else first
 
     def _tell_scheduler_news(self, now: float) -> None:
         """Let the scheduler know what the records know, before it hears anything else.
@@ -842,11 +815,10 @@ class Node:
         }
 
     def check_invariants(self) -> None:
-        """Audit every part; raises AssertionError with the number of the broken invariant."""
+        """Audit all but the scheduler; raises AssertionError with the number of the broken invariant."""
         self.gossip.check_invariants()
         self.election.check_invariants()
         self.records.check_invariants()
-        check_scheduler(self.scheduler)
         self.relays.check_invariants()
         self.exec.check_invariants()
         assert not self.scheduler.is_leading or self.election.is_leader(), "N2: orders without leadership"

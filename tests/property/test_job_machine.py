@@ -11,9 +11,9 @@ from swarm.scheduler.jobs.estimates import Estimates
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_graph import expected_inputs_digest, give_up_outputs
 from swarm.scheduler.jobs.task_states import ASSIGNED, CANCELLED, DONE, FAILED, READY, WAITING, Task
-from swarm.scheduler.leader.invariants import check_job
 from swarm.wire.facts import Completion
 from swarm.wire.job_part import JobPart, TaskSpec
+from tests.audit import check_job
 from tests.effort import examples
 from tests.unit.scheduler.scheduler_builder import JOB, ONE, THREE, TWO, data, failure_of, output_of, task
 

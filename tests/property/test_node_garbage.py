@@ -17,6 +17,7 @@ from swarm.node import Node
 from swarm.node.config import NodeConfig
 from swarm.wire import messages
 from swarm.wire.codec import Stamp, pack, pack_frame, unpack_untrusted
+from tests.audit import check_node
 from tests.effort import examples
 from tests.unit.scheduler.scheduler_builder import JOB, ME, ONE, TWO, bag, chain, data, failed, part, task
 from tests.unit.wire.test_codec import Values
@@ -86,7 +87,7 @@ def settle(node: Node) -> None:
     if deadline < math.inf:
         node.handle_deadline(max(deadline, node._now))
         node.take_effects()
-    node.check_invariants()
+    check_node(node)
 
 
 Ids = st.sampled_from([JOB, ME, ONE, TWO, b"unknown...", bytes(16), b""])

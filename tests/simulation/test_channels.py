@@ -8,6 +8,7 @@ from sims.channels import ChannelWorld
 from sims.cluster import simple_cluster
 from swarm.exec.worker.pause import DRAINING, GOES_ON
 from swarm.wire.processes import FIND, LIST, NODE_LOST
+from tests.audit import check_node
 
 
 def world_of(count, seed):
@@ -144,7 +145,7 @@ def test_sixteen_processes_share_a_core_and_the_next_one_waits():
     assert sorted([row["node"] or "" for row in rows]) == ["", *["n0"] * 16, *["n1"] * 16]
     assert sum([len(world.runs_of(pid)) for pid in pids]) == 32
     for node in world.cluster.running():
-        node.check_invariants()
+        check_node(node)
 
 
 def test_a_program_is_lost_when_it_has_gone_and_not_while_it_is_only_silent():

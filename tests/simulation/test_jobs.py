@@ -9,6 +9,7 @@ from sims.cluster import Cluster, simple_cluster
 from sims.network import NetworkConfig
 from swarm.exec.worker.pause import DRAINING, GOES_ON
 from swarm.wire.job_part import JobPart, TaskOptions
+from tests.audit import check_node
 from tests.simulation.tree_job import LEVELS, result_digest, tree_job, undisturbed_digest
 
 LIMIT_S = 120.0
@@ -26,7 +27,7 @@ def _mesh(count: int, seed: str = "jobs", cores: float = 1.0, loss: float = 0.0)
 def _run(cluster: Cluster, client: SimulatedClient) -> None:
     assert client.wait_final(LIMIT_S), f"{client.state} {client.counts} {client.reason} {client.refused}"
     for node in cluster.running():
-        node.check_invariants()
+        check_node(node)
 
 
 def _bag(count: int, seconds: float = 0.0) -> JobPart:

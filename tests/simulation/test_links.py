@@ -15,6 +15,7 @@ from swarm.core.effects import SendMessage
 from swarm.core.rng import Rng
 from swarm.version import is_compiled
 from swarm.wire.job_part import JobPart, TaskOptions, TaskSpec
+from tests.audit import check_node
 from tests.simulation.tree_job import LEVELS, result_digest, tree_job, undisturbed_digest
 
 
@@ -28,7 +29,7 @@ def mesh(count: int, seed: str = "links") -> Cluster:
 
 def check(cluster: Cluster) -> None:
     for node in cluster.running():
-        node.check_invariants()
+        check_node(node)
 
 
 @pytest.mark.parametrize("is_leader_deaf", [False, True])

@@ -12,6 +12,7 @@ import pytest
 from sims.cluster import Cluster, simple_cluster
 from sims.mesh.trace import Trace
 from sims.network import NetworkConfig
+from tests.audit import check_node
 
 LARGE = 200
 LOST = 20
@@ -28,7 +29,7 @@ def _agree(cluster: Cluster, limit_s: float) -> float:
     seconds = cluster.wait_converged(limit_s)
     assert seconds >= 0, f"no agreement after {limit_s} s; leaders {cluster.leaders()}"
     for node in cluster.running():
-        node.check_invariants()
+        check_node(node)
     return seconds
 
 

@@ -19,6 +19,7 @@ from swarm.core.ids import Address
 from swarm.core.rng import Rng
 from swarm.gossip.paths import CHALLENGES_PER_S
 from swarm.net.security.seal import OVERHEAD_BYTES
+from tests.audit import check_node
 
 COUNT = 5
 HOUR_S = 3600.0
@@ -92,7 +93,7 @@ def test_an_hour_of_recordings_changes_nothing(loss: float) -> None:
     assert beliefs(cluster) == before
     assert cluster.is_converged()
     for node in cluster.running():
-        node.check_invariants()
+        check_node(node)
 
 
 def test_recordings_of_a_dead_member_do_not_keep_it_alive() -> None:

@@ -16,6 +16,7 @@ from swarm.scheduler.records.archived_jobs import ARCHIVE_TASK, SAVE_S, utc_text
 from swarm.wire.codec import Stamp, pack_frame, unpack_frame_untrusted
 from swarm.wire.job_part import JobPart
 from swarm.wire.messages import CLIENT_CALL, CLIENT_REPLY
+from tests.audit import check_node
 from tests.simulation.test_printed_output import say
 
 LARGE = 200_000
@@ -43,7 +44,7 @@ class Mesh:
     def wait(self, seconds):
         self.cluster.run_until(self.cluster.engine.now + seconds)
         for node in self.cluster.running():
-            node.check_invariants()
+            check_node(node)
 
     def hosts(self):
         return [host for host in self.cluster.hosts if host.node is not None]

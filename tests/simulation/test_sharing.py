@@ -7,6 +7,7 @@ import pytest
 from sims.cluster import Cluster, simple_cluster
 from sims.mesh.settings import NodeSettings
 from sims.network import NetworkConfig
+from tests.audit import check_node
 
 
 def run(is_sharing: bool, seed: str) -> Cluster:
@@ -24,7 +25,7 @@ def run(is_sharing: bool, seed: str) -> Cluster:
     cluster.start(7)
     cluster.run_until(30.0)
     for node in cluster.running():
-        node.check_invariants()
+        check_node(node)
     return cluster
 
 
@@ -52,7 +53,7 @@ def test_a_quiet_mesh_holds_one_table() -> None:
         == 1
     )
     for node in cluster.running():
-        node.check_invariants()
+        check_node(node)
 
 
 def test_the_rumours_of_a_crowded_start_end_with_it() -> None:

@@ -7,6 +7,7 @@ import pytest
 from sims.client import SimulatedClient
 from sims.cluster import Cluster, simple_cluster
 from sims.network import NetworkConfig
+from tests.audit import check_node
 from tests.simulation.tree_job import LEVELS, result_digest, tree_job, undisturbed_digest
 
 STUCK_S = 30.0
@@ -43,4 +44,4 @@ def test_jobs_go_on_while_the_disk_of_one_council_member_is_stuck(is_leader: boo
     cluster.run_until(began + STUCK_S)
     assert cluster.wait_converged(20.0) >= 0, "it is one of them again"
     for node in cluster.running():
-        node.check_invariants()
+        check_node(node)

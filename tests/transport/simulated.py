@@ -13,6 +13,7 @@ from sims.mesh.observer import LINK_LOST, MESSAGE, PACKET, PACKET_REFUSED, Obser
 from sims.network import NetworkConfig
 from swarm.core.effects import Effect, FetchObject, SendHello, SendMessage, SendPacket
 from swarm.core.ids import NodeId, ObjectName
+from tests.audit import check_node
 from tests.transport.networks import Heard, Transport, object_name
 from tests.transport.station import content, digest
 
@@ -137,7 +138,7 @@ class SimulatedTransport(Transport):
 
     def close(self) -> None:
         for node in self.cluster.running():
-            node.check_invariants()
+            check_node(node)
 
     def _content(self, seed: str, size: int) -> bytes:
         payload = content(seed, size)

@@ -1,7 +1,7 @@
 """A job as the leader sees it: its task graph, computed from facts, and what may run next.
 
 Everything here is recomputed from parts and completions by whoever leads; nothing is stored. The
-states and their changes are drawn in `task_states`. Invariants, checked by `invariants.py`:
+states and their changes are drawn in `task_states`. Invariants, checked by `tests/audit.py`:
 
 J1 A task's `waiting_count` is the number of its producers that are not DONE, or are still in `backlog`.
 J2 READY means `waiting_count` is 0; a READY task is in its heap, unless it is suspended, delayed or planned.

@@ -198,10 +198,6 @@ class TaskTable:
             yield self[index]
             self.repack(mark)
 
-    def scan(self, first: int = 0, stop: int = INDEX_MAX) -> Iterator[Task]:
-        """Yield the tasks in a range of indexes, as `read` does."""
-        return self.read([index for index in self.find(ANY, first, stop - first) if index < stop])
-
     def skip_unnamed(self, name: str, first: int) -> int:
         """Return the first index from `first` on whose part may have a task of this name."""
         encoded = pack(name)

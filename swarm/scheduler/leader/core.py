@@ -10,8 +10,7 @@ It then reads the record of each job in the background (`swarm.scheduler.recover
 so that the outcome does not depend on the order of facts. Jobs that have been read run meanwhile.
 
 Timers: the end of the collection; reports asked again, each time later; retries whose back-off is over;
-ended jobs that expire, or whose records are compared; sessions whose client is gone. Invariants J1 to J5
-are those of `jobs`, and
+ended jobs that expire. Invariants J1 to J5 are those of `jobs`, and
 
 K1 Only a leader has jobs, workers or watches.
 K2 An attempt counted at a worker runs in its job on that node, and the other way round.
@@ -33,24 +32,17 @@ from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.jobs.checkpoints import propose
 from swarm.scheduler.jobs.compaction import apply_checkpoint, note_brought
 from swarm.scheduler.jobs.job import Job
-from swarm.scheduler.jobs.reruns import (
-    has_caller_finished,
-    is_caller_gone,
-    is_script_cancelled,
-    may_run_again,
-)
 from swarm.scheduler.jobs.task_states import DONE, READY, Task
 from swarm.scheduler.leader.intake import is_coming_back, take_end, take_intent, take_part, take_waiting
 from swarm.scheduler.leader.job_cleanup import ask_for_ends, crowded_out, finish_job, tell_end
+from swarm.scheduler.leader.lost_clients import LostClients
 from swarm.scheduler.leader.outcomes import note_trouble, take_failure, take_success
 from swarm.scheduler.leader.processes import Directory
 from swarm.scheduler.leader.queries import CODE_FAILED, CODE_NO_MESH, answer_question, find_job, why_no_task
 from swarm.scheduler.leader.reports import (
     completions_untrusted,
     drop_released,
-    give_back_all,
-    give_back_lost,
-    give_back_missing,
+    give_back,
     take_beside,
     take_lost,
     take_output,
@@ -99,7 +91,6 @@ from swarm.scheduler.recovery.loading import (
     split_plain,
     verdict_of,
 )
-from swarm.scheduler.recovery.lost_clients import LostClients
 from swarm.scheduler.replication.drain import only_on
 from swarm.scheduler.replication.record_replicas import Custody
 from swarm.scheduler.replication.replicator import Replicator
@@ -148,14 +139,10 @@ TIMER_COLLECT: Final = 1
 TIMER_REPORT: Final = 2
 TIMER_DELAYED: Final = 3
 TIMER_EXPIRE: Final = 4
-TIMER_ORPHAN: Final = 5
 TIMER_DOUBT: Final = 6
-TIMER_COMPARE: Final = 7
 TIMER_SLICE: Final = 20
 TIMER_QUESTIONS: Final = 8
 STILL_READING: Final = "a new leader is still reading the records of jobs; try again in a minute"
-COMPARE_S: Final = 10.0
-"""So often the records of ended jobs of which there was news are compared with those of their keepers."""
 LOSSES_MAX: Final = 10_000
 """So many messages about lost objects are kept while a new leader collects."""
 SILENT_MAX_S: Final = 3.0
@@ -203,7 +190,7 @@ class Scheduler:
         self.dispatcher.relay = self.results.relay_inputs
         self.quarantine: Final = Quarantine(term)
         self.archivist: Final = Archivist(term, self.watches, self.background, self.replicator)
-        self.lost_clients: Final = LostClients(term)
+        self.lost_clients: Final = LostClients(term, self.watches, self.dispatcher, self.pending)
         self._deaths: Final = NodeDeaths(term)
         self._stragglers: Final = Stragglers(term, self.dispatcher)
         self._trimming: Final = Trimming(term)
@@ -225,14 +212,13 @@ class Scheduler:
             self._trimming,
             self.lost_clients,
         ]
-        self._directory: Final = Directory(config, records, self.names)
+        self._directory: Final = Directory(term)
         self.is_leading = False
         self._order = 0
         self._doubtful: dict[JobId, list[Task]] = {}
         self._loads: Final[dict[JobId, Load]] = {}
         self._questions: list[Request] = []
         self._losses: list[tuple[NodeId, list[object]]] = []
-        self._uncompared: dict[JobId, bool] = {}
         self._has_ended = False
         self._timers: Final = Timers()
 
@@ -311,7 +297,7 @@ class Scheduler:
     def _lose(self, node: NodeId, now: float) -> None:
         worker = self.dispatcher.remove_worker(node)
         self._timers.cancel(TIMER_REPORT, node)
-        self._lose_watcher(node, worker is None or worker.has_reported, now)
+        self.lost_clients.lose_watcher(node, worker is None or worker.has_reported, now)
         if worker is None:
             return
         self.pending.drop_node(node)
@@ -319,7 +305,10 @@ class Scheduler:
             part.distrust(node, now)
             part.lose_node(node, now)
         self._deaths.note_death(worker, now)
-        self._touch(give_back_lost(self.jobs, worker))
+        give_back(self.jobs, worker, list(worker.given))
+        for job in self.jobs.values():
+            job.drop_holder(node)
+            self._touched[job.job] = True
         self._note_members(now)
         self._check_collected(now)
 
@@ -408,7 +397,7 @@ class Scheduler:
         if apply_checkpoint(job, self.dispatcher.estimates):
             self._take_checkpoint(job, now)
         drop_released(job, self.pending)
-        self._watch_orphan(item.job, now, is_found=True)
+        self.lost_clients.watch(item.job, now, is_found=True)
 
     def _take_checkpoint(self, job: Job, now: float) -> None:
         """Let the other parts of the scheduler forget the tasks that a checkpoint took out of a job."""
@@ -522,14 +511,14 @@ class Scheduler:
 
         So is what comes when this node leads no more: whoever follows another leader says it to that one.
         """
-        if kind == TASK_CHECKPOINT:
-            self._take_task_checkpoint(body)
-            return
-        if not self.is_leading and kind not in (ESTIMATES, NODE_RECORDS):
+        if not self.is_leading and kind not in (ESTIMATES, NODE_RECORDS, TASK_CHECKPOINT):
             self.counts["late"] += 1
             return
         try:
-            self._receive(sender, kind, Body(body), now)
+            if kind == TASK_CHECKPOINT:
+                self._take_task_checkpoint(body)
+            else:
+                self._receive(sender, kind, Body(body), now)
         except DecodeError:
             self.counts["malformed"] += 1
 
@@ -567,11 +556,7 @@ class Scheduler:
             self._take_losses(sender, body.take_list(), now)
 
     def _take_task_checkpoint(self, body: list[object]) -> None:
-        try:
-            job_id, index, saved = checkpoint_row_untrusted(body)
-        except DecodeError:
-            self.counts["malformed"] += 1
-            return
+        job_id, index, saved = checkpoint_row_untrusted(body)
         is_new = self.checkpoints.take(job_id, index, saved)
         if saved is None or not self.is_leading:
             return
@@ -614,7 +599,7 @@ class Scheduler:
             else:
                 self.counts["duplicates"] += 1
         if sender == self._me and not self.term.is_collecting:
-            self.custody.spread_own(completions, self.jobs, self.dispatcher.workers, now)
+            self.custody.spread_own(completions, now)
 
     def _take_question(self, sender: NodeId, body: Body, now: float) -> None:
         request, op = body.take_int(), body.take_text()
@@ -658,8 +643,7 @@ class Scheduler:
 
     def answer_process(self, asked: Request, now: float) -> Answer:
         """Answer a question about long-lived processes."""
-        workers = list(self.dispatcher.workers.values())
-        return self._directory.answer(asked.node, asked.op, asked.args, self.jobs, workers, now)
+        return self._directory.answer(asked.node, asked.op, asked.args, now)
 
     def answer_cancel(self, asked: Request, now: float) -> Answer:
         """Cancel a job, a task, or the tasks of some futures."""
@@ -710,10 +694,11 @@ class Scheduler:
         if not is_on:
             if node in self.watches.watchers(job_id):
                 self.watches.unwatch(job_id, node)
-                self._watch_orphan(job_id, now)
+                self.lost_clients.watch(job_id, now)
             return
         self.watches.watch(job_id, node)
-        self._find_client(job_id)
+        self.lost_clients.forget_job(job_id)
+        self._touched[job_id] = True
         self._ask_for_load(job_id, False, now)
         job = self.jobs.get(job_id)
         verdict = self._records.verdict(job_id)
@@ -744,8 +729,12 @@ class Scheduler:
         self._reputation.want_look(now)
         self.custody.want_spread(now)
         self._timers.cancel(TIMER_REPORT, sender)
-        running = [row.key() for row in attempts]
-        self._touch(give_back_missing(self.jobs, self.dispatcher, self.pending, sender, running))
+        worker.retract_open = False
+        if worker.silent_since:  # what an earlier report named, it may have given back on the broken stream
+            self.pending.drop_attempts(sender)
+        # Nothing was given to it since its report was asked for, so what it does not name never arrived.
+        running = {row.key(): True for row in attempts}
+        self._touch(give_back(self.jobs, worker, [key for key in worker.given if key not in running]))
         self._note_found(attempts + copies, now)
         self._note_members(now)
         if not self.term.is_collecting:
@@ -826,7 +815,7 @@ class Scheduler:
         self._touched[job.job] = True
         self._take_orders(job, now)  # before questions are answered, and losses: what ended stays so
         self.watches.owe(job.job, self.watches.watchers(job.job))
-        self._watch_orphan(job.job, now, is_found=True)
+        self.lost_clients.watch(job.job, now, is_found=True)
         if self._questions or self._losses:
             self._timers.set(TIMER_QUESTIONS, b"", now)
 
@@ -838,12 +827,13 @@ class Scheduler:
         """
         rest: list[Completion] = []
         last: list[Completion] = []
-        for completion in self._take_held(job):
+        has_ended, held = verdict_of(self._records.record(job.job)) != "", self.pending.take_held(job.job)
+        for completion in winners_first(job.tasks, held, self.pending.found(job.job), has_ended):
             task = job.tasks.get(completion.task) if completion.failure is not None else None
             if completion.failure is None or (task is not None and _is_vote(task, completion)):
                 self._apply_completion(job, completion, False, self.dispatcher.now)
                 yield COMPLETION_COST
-            elif task is not None and task.runs_max() > 1 and not self._has_ended_before(job):
+            elif task is not None and task.runs_max() > 1 and not has_ended:
                 last.append(completion)
             else:
                 rest.append(completion)
@@ -867,7 +857,7 @@ class Scheduler:
         take_suspension(job, self._records, self.lost_clients.has_stopped(job.job))
         if META_KEY in job.meta:
             may_return = self.lost_clients.is_any_lost() or not self.dispatcher.has_all_reports()
-            self._directory.steer(job, self.dispatcher.workers, may_return)
+            self._directory.steer(job, may_return)
 
     # Time
 
@@ -893,16 +883,14 @@ class Scheduler:
                 worker = self.dispatcher.workers[subject]
                 if now - worker.silent_since >= SILENT_MAX_S:
                     self._deaths.note_death(worker, now)
-                    self._touch(give_back_all(self.jobs, worker, is_member=True))
+                    # Not its processes: they would lose their state.
+                    tasks = [key for key, given in worker.given.items() if not given.options.is_process]
+                    self._touch(give_back(self.jobs, worker, tasks))
                 self._ask_report(subject, now)
             elif kind == TIMER_EXPIRE and subject in self.jobs:
                 self._let_go(self.jobs[subject], now)
-            elif kind == TIMER_ORPHAN:
-                self._end_orphan(subject, now)
             elif kind == TIMER_DOUBT:
                 self._settle_doubts(now, False)
-            elif kind == TIMER_COMPARE:
-                self._compare_records(now)
             elif kind == TIMER_QUESTIONS:
                 self._take_early_losses(now)
                 self._answer_waiting(now)
@@ -946,7 +934,6 @@ class Scheduler:
             self.watches.drop_job(job_id)
         elif job is not None:
             self.watches.drop_output(job_id)
-        self._timers.cancel(TIMER_ORPHAN, job_id)
         self._timers.cancel(TIMER_EXPIRE, job_id)
 
     # Passes
@@ -973,10 +960,10 @@ class Scheduler:
         self.dispatcher.place(jobs, now)
         self._stragglers.look(now)
         if self._deaths.record_suspects(now):
-            self.custody.spread(self.jobs, self.dispatcher.workers, now)
+            self.custody.spread(now)
         self.dispatcher.experience.look(now)
         for job in jobs:
-            self._end_uncalled(job, now)
+            self.lost_clients.end_uncalled(job, now)
             if job.changed:
                 earliest = min(earliest, self.watches.tell_news(job, now))
         self.dispatcher.steal(now)
@@ -1001,10 +988,6 @@ class Scheduler:
                 self._take_orders(job, now)
 
     def _settle_jobs(self, now: float) -> None:
-        for job_id in self.custody.take_tellable():
-            if job_id in self.jobs:
-                self.jobs[job_id].is_withheld = False
-                self.jobs[job_id].changed = True
         touched = list(self._touched)
         self._touched.clear()
         for job_id in touched:
@@ -1013,7 +996,7 @@ class Scheduler:
                 continue
             self.dispatcher.cancel_stopped(job)
             if self._may_end(job, now):
-                self.custody.spread(self.jobs, self.dispatcher.workers, now)
+                self.custody.spread(now)
                 self._logs.write(job)
                 self.archivist.note_end(job, len(self.watches.watchers(job_id)) > 0)
                 keepers = self.custody.new_keepers(job_id)
@@ -1025,7 +1008,7 @@ class Scheduler:
                 self._let_expire(job, now)
                 self.results.note_job(job, now)
             if job.verdict:
-                self._want_comparison(job_id, now)
+                self.custody.want_comparison(job_id, now)
             self._tidy(job, now)
             if job_id in self.checkpoints.jobs:
                 self.checkpoints.drop_ended(job_id, job, self.dispatcher.workers)
@@ -1104,59 +1087,10 @@ class Scheduler:
             self._take_completion(job.job, completion, False, now)
         return {"needed": needed}
 
-    def _want_comparison(self, job_id: JobId, now: float) -> None:
-        self._uncompared[job_id] = True
-        if not self._timers.is_set(TIMER_COMPARE, b""):
-            self._timers.set(TIMER_COMPARE, b"", now + COMPARE_S)
-
-    def _compare_records(self, now: float) -> None:
-        """Have the keepers of ended jobs see that they have what is here, whatever went astray before."""
-        self.custody.spread(self.jobs, self.dispatcher.workers, now)
-        uncompared, self._uncompared = self._uncompared, {}
-        kept: dict[NodeId, list[JobId]] = {}
-        for job_id in uncompared:
-            job = self.jobs.get(job_id)
-            if job is None or self._records.record(job_id) is None:
-                continue
-            if not self.custody.is_at_rest(job):
-                self._want_comparison(job_id, now)
-                continue
-            for node in job.records:
-                if node != self._me:
-                    kept.setdefault(node, []).append(job_id)
-        for node, jobs in kept.items():
-            self._records.compare(node, jobs)
-
-    def _watch_orphan(self, job_id: JobId, now: float, is_found: bool = False) -> None:
-        """Cancel a job in a while that nobody watches, if only its client can bring it to an end.
-
-        `is_found`: it was just heard of.
-        """
-        job = self.jobs.get(job_id)
-        if job is not None and _needs_client(job) and not self.watches.watchers(job_id):
-            wait_s = self._config.orphan_s if job.is_session else self._config.results_ttl_s
-            self._timers.set(TIMER_ORPHAN, job_id, now + wait_s)
-            if is_found:
-                self.lost_clients.doubt(job_id)
-
-    def _lose_watcher(self, node: NodeId, has_reported: bool, now: float) -> None:
-        """Take that a node went; one that never reported may have clients of which nobody here knows."""
-        for job_id in self.watches.drop_node(node):
-            self.lost_clients.miss(job_id, node)
-            self._watch_orphan(job_id, now)
-        for job in [] if has_reported else list(self.jobs.values()):
-            if _needs_client(job) and not self.watches.watchers(job.job):
-                self.lost_clients.miss(job.job, node)
-
     def on_goodbye(self, node: NodeId) -> None:
         """Take that a member leaves of its own accord; to be told before it is gone."""
         if node in self.dispatcher.workers:
             self.dispatcher.workers[node].has_left = True
-
-    def _find_client(self, job_id: JobId) -> None:
-        self._timers.cancel(TIMER_ORPHAN, job_id)
-        self.lost_clients.forget_job(job_id)
-        self._touched[job_id] = True
 
     def _let_expire(self, job: Job, now: float) -> None:
         """Have an ended job forgotten in a while; where nobody knows when it ended, that counts from now."""
@@ -1176,45 +1110,6 @@ class Scheduler:
                     job.is_crowded_out = True
                     when = max(now, job.ended_at + self._config.session_ttl_s)
                     self._timers.set(TIMER_EXPIRE, job.job, when)
-
-    def _end_orphan(self, job_id: JobId, now: float) -> None:
-        job = self.jobs.get(job_id)
-        if job is None or not _needs_client(job):
-            return
-        # Nobody knows who watches at a node that has not reported.
-        if job.is_loading or may_run_again(self.jobs, job) or not self.dispatcher.has_all_reports():
-            self._watch_orphan(job_id, now)
-            return
-        self._end_unwanted(job_id, now)
-
-    def _end_uncalled(self, job: Job, now: float) -> None:
-        """Cancel a job that a function submitted whose run is over, or a script that was cancelled."""
-        if job.verdict or job.is_cancelled:
-            return
-        owner = self.jobs.get(job.owner)
-        is_disowned = (self._records.verdict(job.owner) if owner is None else owner.verdict) != ""
-        if is_disowned or (job.life[0] and is_script_cancelled(self.jobs, job)):
-            self._end_unwanted(job.job, now, True)
-            return
-        if job.caller is None or job.caller[0] in self._loads or not self.dispatcher.has_all_reports():
-            return
-        if is_caller_gone(self.jobs, job.caller) and not self.pending.has(job.caller[0]):
-            if job.owner and has_caller_finished(self.jobs, job.caller):
-                return
-            caller = self.jobs[job.caller[0]].tasks.get(job.caller[1])
-            self._end_unwanted(job.job, now, caller is None or caller.state == DONE)
-
-    def _end_unwanted(self, job_id: JobId, now: float, is_sure: bool = False) -> None:
-        """Cancel a session whose client is gone, or let it stand still while that is not known."""
-        if is_sure or not self.lost_clients.may_return(job_id):
-            self._effects.append(Notify("session_orphaned", {"job": short(job_id)}))
-            self._records.intend(job_id, INTENT_CANCEL, 0, now)
-            return
-        if self.lost_clients.stop(job_id):
-            self._effects.append(Notify("session_stopped", {"job": short(job_id)}))
-            self._touched[job_id] = True
-        if not self._timers.is_set(TIMER_ORPHAN, job_id):
-            self._watch_orphan(job_id, now)
 
     def _is_in_doubt(self, job: Job) -> bool:
         """Return whether results may have to be made again; which of a session's, only its client knows."""
@@ -1304,15 +1199,6 @@ class Scheduler:
         unknown = [job for job in dict.fromkeys(jobs) if job not in self.jobs and self.pending.has(job)]
         self._effects.extend(ask_for_ends(unknown, list(self.dispatcher.workers), self._me))
 
-    def _take_held(self, job: Job) -> list[Completion]:
-        """Remove and return the completions that waited for a job, those first that are to win."""
-        held = self.pending.take_held(job.job)
-        return winners_first(job.tasks, held, self.pending.found(job.job), self._has_ended_before(job))
-
-    def _has_ended_before(self, job: Job) -> bool:
-        record = self._records.record(job.job)
-        return record is not None and record.ended > 0
-
     def _adopt(self, job_id: JobId) -> None:
         job = self.jobs.get(job_id)
         if job is None or job.is_loading or not job.task_count:
@@ -1369,11 +1255,6 @@ def _is_vote(task: Task, completion: Completion) -> bool:
     """Return whether a completion belongs into the tally of its task."""
     failure = completion.failure
     return task.spec.options.validation is not None and (failure is None or failure.kind != ERROR_CANCELLED)
-
-
-def _needs_client(job: Job) -> bool:
-    """Return whether a job is a session, or of another one parts are still to be brought."""
-    return not job.verdict and job.parts_added > 0 and (job.is_session or not job.has_all_parts())
 
 
 def _is_brought(job: Job, row: Found) -> bool:

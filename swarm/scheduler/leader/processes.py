@@ -15,12 +15,11 @@ import math
 from typing import Final, final
 
 from swarm.core.errors import DecodeError
-from swarm.core.ids import JOB_ID_SIZE, NO_NODE, JobId, NodeId, short
-from swarm.scheduler.config import SchedulerConfig
+from swarm.core.ids import JOB_ID_SIZE, NO_NODE, NodeId, short
 from swarm.scheduler.jobs.job import VERDICT_CANCELLED, VERDICT_DONE, Job
 from swarm.scheduler.jobs.task_states import DONE, FAILED, READY, Task
 from swarm.scheduler.leader.queries import CODE_NO_MESH, CODE_USAGE, find_job
-from swarm.scheduler.records.core import JobRecords
+from swarm.scheduler.term import Term
 from swarm.scheduler.workers import RUNS_NOTHING, Worker
 from swarm.wire import processes as words
 from swarm.wire.codec import Body
@@ -40,48 +39,36 @@ SOFT_MAX: Final = 100_000
 
 @final
 class Directory:
-    """The answers of one leader.
+    """The answers of one leader."""
 
-    Args:
-        config: settings.
-        records: the facts that this node holds.
-        names: of the nodes; the scheduler's own table.
-    """
-
-    def __init__(self, config: SchedulerConfig, records: JobRecords, names: dict[NodeId, str]) -> None:
-        self._config: Final = config
-        self._records: Final = records
-        self._names: Final = names
+    def __init__(self, term: Term) -> None:
+        self._config: Final = term.config
+        self._records: Final = term.records
+        self._names: Final = term.names
+        self._jobs: Final = term.jobs
+        self._workers: Final = term.workers
         self._programs: dict[bytes, tuple[NodeId, float, str]] = {}  # node, until when, state
         self._claims: dict[tuple[object, object], tuple[bytes, float]] = {}
         self._expected: dict[bytes, float] = {}  # admitted, and perhaps not here yet -> until when
         self._swept_at = 0.0
         self._is_sure = False  # whether all nodes have said what they run
 
-    def answer(
-        self,
-        sender: NodeId,
-        op: str,
-        args: dict[str, object],
-        jobs: dict[JobId, Job],
-        workers: list[Worker],
-        now: float,
-    ) -> tuple[bool, object]:
+    def answer(self, sender: NodeId, op: str, args: dict[str, object], now: float) -> tuple[bool, object]:
         """Return (ok, value) for one of `PROCESS_OPS`; when not ok the value is a map of code and message."""
         self._sweep(now)
-        self._is_sure = all([worker.has_reported for worker in workers])
+        self._is_sure = all([worker.has_reported for worker in self._workers.values()])
         if op == words.LIST:
-            return True, [self._row(job, now) for job in jobs.values() if task_of(job) is not None]
+            return True, [self._row(job, now) for job in self._jobs.values() if task_of(job) is not None]
         if not self._is_sure and args.get("name"):
             return False, {"code": CODE_NO_MESH, "message": "a new leader does not know all names yet"}
         try:
             if op == words.FIND:
-                return True, self._find(args, jobs, workers, now)
+                return True, self._find(args, now)
             pid = Body([args.get("pid")]).take_id(JOB_ID_SIZE)
             if op == words.ADMIT:
-                return True, self._admit(pid, args, jobs, workers, now)
+                return True, self._admit(pid, args, now)
             if op == words.BEGIN:
-                return True, self._begin(jobs.get(pid), sender, Body([args.get("token")]).take_index())
+                return True, self._begin(self._jobs.get(pid), sender, Body([args.get("token")]).take_index())
         except DecodeError as error:
             return False, {"code": CODE_USAGE, "message": f"the question {op!r} is malformed: {error}"}
         if pid in self._programs or len(self._programs) < SOFT_MAX:
@@ -89,15 +76,14 @@ class Directory:
             self._programs[pid] = (sender, now + PROGRAM_S, state)
         return True, None
 
-    def steer(self, job: Job, workers: dict[NodeId, Worker], may_return: bool) -> None:
+    def steer(self, job: Job, may_return: bool) -> None:
         """Move a process off a node that leaves, if it may restart; else never give it out again.
 
         Args:
             job: any.
-            workers: the nodes that are there.
             may_return: whether a node that is out of sight may still run it; if not, it has failed.
         """
-        task = task_of(job)
+        task, workers = task_of(job), self._workers
         if task is None or job.verdict:
             return
         if not self._is_spent(job):
@@ -115,11 +101,9 @@ class Directory:
             self._claims = {name: known for name, known in self._claims.items() if known[1] > now}
             self._expected = {pid: until for pid, until in self._expected.items() if until > now}
 
-    def _admit(
-        self, pid: bytes, args: dict[str, object], jobs: dict[JobId, Job], workers: list[Worker], now: float
-    ) -> dict[str, object]:
+    def _admit(self, pid: bytes, args: dict[str, object], now: float) -> dict[str, object]:
         """Return why no node could ever run a process, and who has its name: itself, if that was free."""
-        holder = self._holder(args, jobs) or pid
+        holder, workers = self._holder(args) or pid, list(self._workers.values())
         unfit = _why_none_fits(options_untrusted(args.get("options")), workers) if holder == pid else ""
         if holder == pid and not unfit and len(self._expected) < SOFT_MAX:
             self._expected[pid] = now + CLAIM_S
@@ -127,11 +111,11 @@ class Directory:
                 self._claims[_name_in(args)] = (pid, now + CLAIM_S)
         return {"unfit": unfit, "holder": holder}
 
-    def _holder(self, args: dict[str, object], jobs: dict[JobId, Job]) -> bytes:
+    def _holder(self, args: dict[str, object]) -> bytes:
         """Return the living process of a name, b"" for none; the oldest where partitions have made two."""
         if not args.get("name"):
             return b""
-        name = _name_in(args)
+        name, jobs = _name_in(args), self._jobs
         found: list[tuple[float, bytes]] = []
         for job in jobs.values():
             about = _about(job)
@@ -159,16 +143,14 @@ class Directory:
         self._records.intend_for_tasks(job.job, {key: number})
         return number
 
-    def _find(
-        self, args: dict[str, object], jobs: dict[JobId, Job], workers: list[Worker], now: float
-    ) -> dict[str, object]:
+    def _find(self, args: dict[str, object], now: float) -> dict[str, object]:
         """Return the row of a process, by pid, its beginning or name, with what only its peers need."""
-        wanted = self._holder(args, jobs) or args.get("pid")
-        job = find_job(jobs, wanted)
+        wanted = self._holder(args) or args.get("pid")
+        job = find_job(self._jobs, wanted)
         task = None if isinstance(job, str) else task_of(job)
         if isinstance(job, str) or task is None:
             row = self._find_other(wanted if isinstance(wanted, bytes) else b"")
-            members = [worker.node for worker in workers]
+            members = list(self._workers)
             if row["node_id"] not in members:
                 row["node_id"] = NO_NODE
             if row["state"] == words.UNKNOWN and args.get("node") in members:
@@ -176,7 +158,7 @@ class Directory:
             return row
         row = self._row(job, now)
         options = task.spec.options
-        able = [worker for worker in workers if worker.could_run(options)]
+        able = [worker for worker in self._workers.values() if worker.could_run(options)]
         row["has_room"] = any([worker.has_room(options, 0.0, False, self._config) for worker in able])
         row["id"], row["node_id"] = job.job, _node_of(task)
         row["failure"] = task.failure.to_wire() if task.failure is not None else None

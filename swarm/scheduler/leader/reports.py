@@ -71,55 +71,13 @@ def _pause_if_often_back(task: Task, now: float) -> None:
         task.not_before = max(task.not_before, now + pause_s)
 
 
-def give_back_all(jobs: dict[JobId, Job], worker: Worker, is_member: bool = False) -> list[JobId]:
-    """Give back all that a node was given, which is gone or silent for long; return the jobs concerned.
-
-    One that is still a member keeps its processes: they would lose their state.
-    """
+def give_back(jobs: dict[JobId, Job], worker: Worker, attempts: list[AttemptKey]) -> list[JobId]:
+    """Give back attempts that a node was given and will not end; return the jobs concerned."""
     touched: list[JobId] = []
-    for key in list(worker.given):
-        if is_member and worker.given[key].options.is_process:
-            continue
+    for key in attempts:
         worker.take_back(key)
         job = jobs.get(key[0])
         if job is not None and job.tasks[key[1]].running.get(key[2]) == worker.node:
-            job.give_back(job.tasks[key[1]], key[2])
-            touched.append(key[0])
-    return touched
-
-
-def give_back_lost(jobs: dict[JobId, Job], worker: Worker) -> list[JobId]:
-    """Give back what a node that is gone was given, and forget what it held; return the jobs concerned."""
-    give_back_all(jobs, worker)
-    for job in jobs.values():
-        job.drop_holder(worker.node)
-    return list(jobs)
-
-
-def give_back_missing(
-    jobs: dict[JobId, Job],
-    dispatcher: Dispatcher,
-    pending: Pending,
-    sender: NodeId,
-    running: list[AttemptKey],
-) -> list[JobId]:
-    """Give back the attempts that a node was given and does not have: the orders were lost on the way.
-
-    Nothing was given to it since its report was asked for, so what it does not name never arrived. What an
-    earlier report of it named, and waits to be adopted, it may have given back on the stream that broke.
-    """
-    worker = dispatcher.workers[sender]
-    worker.retract_open = False
-    if worker.silent_since:
-        pending.drop_attempts(sender)
-    present = dict.fromkeys(running, True)
-    touched: list[JobId] = []
-    for key in list(worker.given):
-        if key in present:
-            continue
-        worker.take_back(key)
-        job = jobs.get(key[0])
-        if job is not None and job.tasks[key[1]].running.get(key[2]) == sender:
             job.give_back(job.tasks[key[1]], key[2])
             touched.append(key[0])
     return touched

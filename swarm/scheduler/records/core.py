@@ -148,7 +148,7 @@ class JobRecords:
         }
         self._fresh: dict[JobId, list[Completion]] = {}
         self._astray: dict[JobId, list[Completion]] = {}
-        self.acceptances = Acceptances(config, node_id)
+        self.acceptances = Acceptances(config, node_id, self._effects)
         self._giving_up = GivingUp(config.replicas)
         self._behind: Final = WriteBehind()
         self._offers_due: dict[JobId, bool] | None = None  # while the parts of one sync are confirmed
@@ -246,7 +246,6 @@ class JobRecords:
         parts_total = self._records[job].parts_total
         fetch_s = fetch_time_s([output for _, _, output in part.stored_objects()])
         asked = self.acceptances.begin(token, job, number, parts_total, blob, fetch_s, now)
-        self._effects.extend(self.acceptances.take_effects())
         self._tell_leader(job, number, asked, now)
 
     def _why_refused(self, job: JobId, number: int, blob: bytes) -> str:
@@ -388,17 +387,14 @@ class JobRecords:
 
     def next_deadline(self) -> float:
         """Return when `handle_deadline` is wanted next."""
-        first, second = (
-            self.acceptances.next_deadline(),
-            min(self._timers.next_deadline(), self.archived.save_at, self.pulls.due_at),
-        )
-        return first if first < second else second
+        first = min(self.acceptances.next_deadline(), self._timers.next_deadline())
+        return min(first, self.archived.save_at, self.pulls.due_at)
 
     # Outputs
 
     def has_effects(self) -> bool:
         """Return whether `take_effects` would return any."""
-        return len(self._effects) > 0 or self.acceptances.has_effects()
+        return len(self._effects) > 0
 
     def has_news(self) -> bool:
         """Return whether there is news for the scheduler."""
@@ -408,7 +404,6 @@ class JobRecords:
         """Return and clear the effects, oldest first."""
         effects = self._effects.copy()
         self._effects.clear()
-        effects.extend(self.acceptances.take_effects())
         sync = self._behind.take_sync()
         if sync:
             effects.append(Sync(sync))
@@ -424,7 +419,7 @@ class JobRecords:
         """Audit R1 to R3."""
         self.acceptances.check_invariants(self._me)
         own = [one for one in self._effects if isinstance(one, PartAccepted) and one.job not in self._tombs]
-        for accepted in own + self.acceptances.untold():
+        for accepted in own:
             record, number = self._records.get(accepted.job), accepted.number
             assert record is not None, "R1: accepted a part of an unknown job"
             assert number in record.parts or not record.needs_part(number), (

@@ -87,11 +87,6 @@ class GivingUp:
         del self._open[job]
         return digest_of_record(record) == question.digest
 
-    def forget_job(self, job: JobId) -> None:
-        """Forget a job."""
-        self._open.pop(job, None)
-        self._pledged.pop(job, None)
-
     def _expire(self, now: float) -> None:
         """Forget what is over; all wait equally long, so the oldest come first."""
         while self._open:

@@ -66,9 +66,9 @@ class Acceptance:
 
 @final
 class Acceptances:
-    """All parts that this node is having kept."""
+    """All parts that this node is having kept; `effects` takes the messages and the acceptances."""
 
-    def __init__(self, config: SchedulerConfig, node_id: NodeId) -> None:
+    def __init__(self, config: SchedulerConfig, node_id: NodeId, effects: list[Effect]) -> None:
         self._config: Final = config
         self._me = Keeper(node_id, b"", 0)
         self._others: list[Keeper] = []
@@ -76,7 +76,7 @@ class Acceptances:
         self._requests: dict[int, Acceptance] = {}
         self._next_request = 1
         self._timers = Timers()
-        self._effects: list[Effect] = []
+        self._effects: Final = effects
 
     def on_keepers(self, me: Keeper, others: list[Keeper], now: float) -> None:
         """Take the members that could keep copies now: `others` without this node."""
@@ -142,27 +142,13 @@ class Acceptances:
         """Return when `handle_deadline` is wanted next."""
         return self._timers.next_deadline()
 
-    def has_effects(self) -> bool:
-        """Return whether `take_effects` would return any."""
-        return len(self._effects) > 0
-
     def has_open(self) -> bool:
         """Return whether a part waits for its keepers."""
         return len(self._open) > 0
 
-    def untold(self) -> list[PartAccepted]:
-        """Return the acceptances among the effects that were not taken yet."""
-        return [effect for effect in self._effects if isinstance(effect, PartAccepted)]
-
-    def take_effects(self) -> list[Effect]:
-        """Return and clear the effects, oldest first."""
-        effects = self._effects
-        self._effects = []
-        return effects
-
     def check_invariants(self, me: NodeId) -> None:
         """Audit R1: what is announced has an own copy, what is open is found by its request."""
-        for accepted in self.untold():
+        for accepted in [one for one in self._effects if isinstance(one, PartAccepted)]:
             assert me in accepted.holders, "R1: accepted without an own copy"
         for key, acceptance in self._open.items():
             assert key == (acceptance.job, acceptance.part), "R1: an acceptance under another key"

@@ -26,12 +26,11 @@ from swarm.core.ids import JobId, NodeId
 from swarm.core.timers import Timers
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_states import Task
-from swarm.scheduler.records.job_facts import Holding
+from swarm.scheduler.records.job_facts import Holding, JobRecord
 from swarm.scheduler.records.pending_writes import fetch_time_s
 from swarm.scheduler.records.replica_selection import Keeper, are_enough, choose_copies
 from swarm.scheduler.replication.record_copy import Copying
 from swarm.scheduler.term import Part, Term
-from swarm.scheduler.workers import Worker
 from swarm.wire.facts import Completion
 from swarm.wire.messages import KIND_DATA
 
@@ -41,6 +40,8 @@ OWN_FLUSH_S: Final = 0.01
 SEND_PAUSE_S: Final = 0.25
 SLOWEST_BYTES_S: Final = 20_000
 """What a new keeper takes in at the least, before it is asked no more for a while."""
+COMPARE_S: Final = 10.0
+"""So often the records of ended jobs of which there was news are compared with those of their keepers."""
 COPYINGS_MAX: Final = 16
 SOURCES_MAX: Final = 16
 """So many nodes are named to a new keeper that has to fetch what a part refers to."""
@@ -59,16 +60,12 @@ _TIMER_SEND: Final = 3
 _TIMER_END: Final = 4
 _TIMER_SPARE: Final = 5
 _TIMER_SLOT: Final = 6
+_TIMER_COMPARE: Final = 7
 
 
 @final
 class Custody(Part):
-    """Who keeps the records of a leader's jobs; see the module's text.
-
-    Attributes:
-        tellable: jobs whose ends may be told now, for the scheduler to take.
-        counts: copies asked for and made since this node leads.
-    """
+    """Who keeps the records of a leader's jobs; see the module's text."""
 
     def __init__(self, term: Term) -> None:
         super().__init__(term)
@@ -78,15 +75,13 @@ class Custody(Part):
         self._told: dict[JobId, dict[NodeId, bool]] = {}
         self._dirty: dict[JobId, bool] = {}
         self._queued: dict[JobId, bool] = {}
-        self._has_members_changed = False
         self._copyings: dict[tuple[JobId, NodeId], Copying] = {}
         self._refused: dict[tuple[JobId, NodeId], tuple[float, float]] = {}
         self._withheld: dict[JobId, dict[NodeId, int]] = {}
         self._laggards: dict[NodeId, bool] = {}
         self._free_at = 0.0
         self._timers: Final = Timers()
-        self.tellable: list[JobId] = []
-        self.counts: Final[dict[str, int]] = {"copies_asked": 0, "copies_made": 0, "unconfirmed_ends": 0}
+        self._uncompared: dict[JobId, bool] = {}
         self._spread_at = -math.inf
 
     # What changes
@@ -115,7 +110,6 @@ class Custody(Part):
         record = self._records.record(job.job)
         known = {} if record is None else record.parts
         if copying is not None and copying.is_sent() and copying.is_held(holding, known):
-            self.counts["copies_made"] += 1 if copying.has_parts() else 0
             del self._copyings[(job.job, node)]
             self._refused.pop((job.job, node), None)
             self._free_slot(now)
@@ -131,7 +125,7 @@ class Custody(Part):
 
     def note_members(self, now: float) -> None:
         """Take that a member came, or does not take copies any more."""
-        self._has_members_changed = True
+        self._dirty.update(dict.fromkeys(self.term.jobs, True))
         self._want_look(now)
 
     def want_spread(self, now: float) -> None:
@@ -139,19 +133,13 @@ class Custody(Part):
         if not self._timers.is_set(_TIMER_FACTS, b""):
             self._timers.set(_TIMER_FACTS, b"", now + FACTS_FLUSH_S)
 
-    def spread_own(
-        self,
-        own: list[tuple[JobId, Completion]],
-        jobs: dict[JobId, Job],
-        workers: dict[NodeId, Worker],
-        now: float,
-    ) -> None:
+    def spread_own(self, own: list[tuple[JobId, Completion]], now: float) -> None:
         """Let the keepers have what this very node has computed: it would be lost with its leader.
 
         It leaves before any client is told, unless it took less time than the pause for tiny tasks.
         """
         if any([completion.duration_s > OWN_FLUSH_S for _, completion in own]):
-            self.spread(jobs, workers, now)
+            self.spread(now)
         else:
             self._timers.set(_TIMER_FACTS, b"", max(now, self._spread_at + OWN_FLUSH_S))
 
@@ -192,6 +180,7 @@ class Custody(Part):
         """Forget a job."""
         self._told.pop(job, None)
         self._dirty.pop(job, None)
+        self._uncompared.pop(job, None)
         self._withheld.pop(job, None)
         self._timers.cancel(_TIMER_END, job)
         self._timers.cancel(_TIMER_SPARE, job)
@@ -240,20 +229,14 @@ class Custody(Part):
     def _stop_withholding(self, job: JobId) -> None:
         del self._withheld[job]
         self._timers.cancel(_TIMER_END, job)
-        self.tellable.append(job)
-
-    def take_tellable(self) -> list[JobId]:
-        """Return and clear the jobs whose ends may be told now."""
-        tellable = self.tellable
-        self.tellable = []
-        return tellable
+        self.term.jobs[job].is_withheld, self.term.jobs[job].changed = False, True
 
     # Completions
 
-    def spread(self, jobs: dict[JobId, Job], workers: dict[NodeId, Worker], now: float) -> None:
+    def spread(self, now: float) -> None:
         """Send what keepers were not sent yet: the news to the told, all that they lack to the others."""
         self._timers.cancel(_TIMER_FACTS, b"")
-        self._spread_at = now
+        self._spread_at, jobs = now, self.term.jobs
         for job_id, completions in self._records.take_fresh().items():
             if job_id not in jobs:
                 continue
@@ -264,7 +247,7 @@ class Custody(Part):
             if len(told) >= len(job.records):
                 continue
             for node in job.records:
-                worker = workers.get(node)
+                worker = self.term.workers.get(node)
                 if node in told or (job.job, node) in self._copyings:
                     continue
                 is_heard = worker is not None and worker.has_reported
@@ -274,11 +257,8 @@ class Custody(Part):
 
     def _listeners(self, job: JobId) -> list[NodeId]:
         """Return who is sent news of a job: the told keepers and those who are about to be keepers."""
-        nodes = [node for node in self._told.get(job, {}) if node != self._me]
-        for copied, node in self._copyings:
-            if copied == job and node != self._me and node not in nodes:
-                nodes.append(node)
-        return nodes
+        nodes = dict.fromkeys([*self._told.get(job, {}), *self.new_keepers(job)])
+        return [node for node in nodes if node != self._me]
 
     def _catch_up(self, job: Job, node: NodeId, now: float) -> None:
         """Send a keeper what it has not told that it has."""
@@ -288,45 +268,44 @@ class Custody(Part):
             if pages or record.has_intents():
                 self._begin(Copying(job.job, node, pages, [], []), now)
 
+    def want_comparison(self, job: JobId, now: float) -> None:
+        """Have the keepers of an ended job see soon that they have what is here, whatever went astray."""
+        self._uncompared[job] = True
+        if not self._timers.is_set(_TIMER_COMPARE, b""):
+            self._timers.set(_TIMER_COMPARE, b"", now + COMPARE_S)
+
+    def _compare(self, now: float) -> None:
+        self.spread(now)
+        uncompared, self._uncompared = self._uncompared, {}
+        kept: dict[NodeId, list[JobId]] = {}
+        for job in [self.term.jobs[one] for one in uncompared if self._records.record(one) is not None]:
+            if len(self._told.get(job.job, {})) < len(job.records) or self.new_keepers(job.job):
+                self.want_comparison(job.job, now)  # they are known to lack something yet
+                continue
+            for node in [node for node in job.records if node != self._me]:
+                kept.setdefault(node, []).append(job.job)
+        for node, jobs in kept.items():
+            self._records.compare(node, jobs)
+
     # Copies
 
     def _want_look(self, now: float) -> None:
         if not self._timers.is_set(_TIMER_LOOK, b""):
             self._timers.set(_TIMER_LOOK, b"", now + self._config.recopy_delay_s)
 
-    def _look(self, jobs: dict[JobId, Job], workers: dict[NodeId, Worker], now: float) -> None:
-        """See which jobs have too few copies, and begin to make some."""
+    def _look(self, wanted: dict[JobId, bool], now: float) -> None:
+        """See which of some jobs have too few copies, and begin to make some."""
         self._queued = {}
-        if self._has_members_changed:
-            self._has_members_changed = False
-            self._dirty = dict.fromkeys(jobs, True)
-        dirty = self._dirty
-        self._dirty = {}
-        self._look_at_all(dirty, jobs, workers, now)
-
-    def _look_at_queued(self, jobs: dict[JobId, Job], workers: dict[NodeId, Worker], now: float) -> None:
-        """Begin copies that had to wait for others; who may come back soon has gone before that wait."""
-        queued = self._queued
-        self._queued = {}
-        self._look_at_all(queued, jobs, workers, now)
-
-    def _look_at_all(
-        self, wanted: dict[JobId, bool], jobs: dict[JobId, Job], workers: dict[NodeId, Worker], now: float
-    ) -> None:
-        live: list[Keeper] = []
-        for worker in workers.values():
-            if not worker.is_draining:
-                live.append(Keeper(worker.node, worker.host, worker.fitness))
+        staying = [one for one in self.term.workers.values() if not one.is_draining]
+        live = [Keeper(one.node, one.host, one.fitness) for one in staying]
         for job_id in wanted:
-            job = jobs.get(job_id)
-            if job is not None and self._records.record(job_id) is not None:
-                self._look_at(job, live, workers, now)
+            job, record = self.term.jobs.get(job_id), self._records.record(job_id)
+            if job is not None and record is not None:
+                self._look_at(job, record, live, now)
         if self._dirty:
             self._want_look(now)
 
-    def _look_at(self, job: Job, live: list[Keeper], workers: dict[NodeId, Worker], now: float) -> None:
-        record = self._records.record(job.job)
-        assert record is not None, "only known jobs are looked at"
+    def _look_at(self, job: Job, record: JobRecord, live: list[Keeper], now: float) -> None:
         if len(self._copyings) >= COPYINGS_MAX:
             self._dirty[job.job] = True
             self._queued[job.job] = True
@@ -341,7 +320,7 @@ class Custody(Part):
                 whole.append(keeper.node)
                 continue
             until_s, _ = self._refused.get((job.job, keeper.node), (now, 0.0))
-            if until_s > now or not workers[keeper.node].has_reported:
+            if until_s > now or not self.term.workers[keeper.node].has_reported:
                 without.append(keeper.node)
             elif holding is not None:
                 partial.append(keeper.node)
@@ -363,7 +342,6 @@ class Custody(Part):
             copying.fact_count = len(record.facts)
             copying.patience_s = fetch_time_s([one for task in _brought(job) for one in task.outputs or []])
             self._begin(copying, now)
-            self.counts["copies_asked"] += 1
         self._see_spare(job, live, whole, len(partial) + len(chosen), now)
         if without and not are_enough(live, copies, whole + chosen):
             self._dirty[job.job] = True
@@ -371,7 +349,7 @@ class Custody(Part):
     def _see_spare(self, job: Job, live: list[Keeper], whole: list[NodeId], others: int, now: float) -> None:
         """Name a spare copy to the node that has it, and look again after a while."""
         copies = self._config.replicas
-        if others or len(whole) <= copies or self._is_copied(job.job) or job.job in self._withheld:
+        if others or len(whole) <= copies or self.new_keepers(job.job) or job.job in self._withheld:
             return
         keepers = [keeper for keeper in live if keeper.node in whole]
         stay = choose_copies(job.job, keepers, copies, [], [])
@@ -382,13 +360,6 @@ class Custody(Part):
     def new_keepers(self, job: JobId) -> list[NodeId]:
         """Return who is asked to keep a record at present, or what it lacks of it."""
         return [node for copied, node in self._copyings if copied == job]
-
-    def is_at_rest(self, job: Job) -> bool:
-        """Return whether all keepers of a job were sent all that they are known to lack."""
-        return len(self._told.get(job.job, {})) >= len(job.records) and not self._is_copied(job.job)
-
-    def _is_copied(self, job: JobId) -> bool:
-        return any([copied == job for copied, _ in self._copyings])
 
     def _begin(self, copying: Copying, now: float) -> None:
         copying.patience_s = max(copying.patience_s, 3 * self._config.record_retry_s)
@@ -433,20 +404,19 @@ class Custody(Part):
 
     def handle_deadline(self, now: float) -> None:
         """Let everything that is due happen; nobody is sent anything while the leader still collects."""
-        jobs, workers = self.term.jobs, self.term.workers
-        while True:
-            due = self._timers.pop_due(now)
-            if due is None:
-                return
+        while (due := self._timers.pop_due(now)) is not None:
             kind, subject = due
             if self.term.is_collecting and kind != _TIMER_END:
                 self._timers.set(kind, subject, now + FACTS_FLUSH_S)
             elif kind == _TIMER_FACTS:
-                self.spread(jobs, workers, now)
+                self.spread(now)
             elif kind == _TIMER_LOOK:
-                self._look(jobs, workers, now)
-            elif kind == _TIMER_SLOT:
-                self._look_at_queued(jobs, workers, now)
+                dirty, self._dirty = self._dirty, {}
+                self._look(dirty, now)
+            elif kind == _TIMER_SLOT:  # who may come back soon has gone before these had to wait
+                self._look(self._queued, now)
+            elif kind == _TIMER_COMPARE:
+                self._compare(now)
             elif kind == _TIMER_SPARE:
                 self.note_job(subject, now)
             elif kind == _TIMER_SEND:
@@ -455,15 +425,15 @@ class Custody(Part):
                 for node in self._withheld[subject]:
                     if node != _NOBODY:
                         self._laggards[node] = True
-                self.counts["unconfirmed_ends"] += 1
                 self._stop_withholding(subject)
 
     def next_deadline(self) -> float:
         """Return when :meth:`handle_deadline` is wanted next."""
         return self._timers.next_deadline()
 
-    def check_invariants(self, jobs: dict[JobId, Job]) -> None:
-        """Audit C1 and C2; `jobs` are the leader's."""
+    def check_invariants(self) -> None:
+        """Audit C1 and C2."""
+        jobs = self.term.jobs
         for job_id, told in self._told.items():
             for node in told:
                 assert job_id in jobs, "C1: somebody is told of a job that is not here"

@@ -60,17 +60,12 @@ class TaskCheckpoints:
                 if saved is not None:
                     self._put(job, task, saved)
 
-    def find(self, job: JobId, task: int) -> TaskCheckpoint | None:
-        """Return the newest checkpoint of a task, None if there is none."""
-        tasks = self.jobs.get(job)
-        return None if tasks is None else tasks.get(task)
-
     def take(self, job: JobId, task: int, saved: TaskCheckpoint | None) -> bool:
         """Keep a checkpoint unless a newer one is here, or drop the task's for None; return if it is new."""
         if saved is None:
             self._drop(job, task)
             return False
-        known = self.find(job, task)
+        known = self.jobs.get(job, {}).get(task)
         if known is not None and known.serial >= saved.serial:
             return False
         self._put(job, task, saved)

@@ -41,6 +41,7 @@ from swarm.wire.messages import (
     RETRACTED,
     WATCH,
 )
+from tests.audit import check_node
 from tests.unit.gossip.gossip_builder import alive
 from tests.unit.scheduler.scheduler_builder import JOB, ME, ONE, TWO, bag, data, part, task
 
@@ -82,7 +83,7 @@ class NodeEnv:
 
     def pump(self) -> None:
         self.effects += self.node.take_effects()
-        self.node.check_invariants()
+        check_node(self.node)
 
     def receive(
         self, kind: int, body: list[object], sender: NodeId = ONE, ballot: Ballot = BALLOT, beat: int = 6

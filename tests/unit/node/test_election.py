@@ -16,6 +16,7 @@ from swarm.exec.worker.pause import DRAINING, GOES_ON
 from swarm.node import Node
 from swarm.node.config import NodeConfig
 from swarm.node.election import QUORUM
+from tests.audit import check_node
 
 A, B, C = b"a" * 16, b"b" * 16, b"c" * 16
 STEP_S = 0.05
@@ -119,7 +120,7 @@ def test_strict_nodes_make_one_mesh_whose_voters_everybody_knows() -> None:
             "reason": "",
         }
         assert node.election.leader() == A
-        node.check_invariants()
+        check_node(node)
     assert sorted(leader.scheduler.dispatcher.workers) == [A, B, C]
 
 

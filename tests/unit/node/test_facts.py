@@ -21,6 +21,7 @@ from swarm.node.facts import (
     merged,
 )
 from swarm.wire.codec import pack
+from tests.audit import check_node
 
 names = st.lists(st.text("abcdefgäß:-", min_size=1, max_size=62), max_size=60, unique=True)
 
@@ -87,7 +88,7 @@ def test_a_node_tells_as_many_services_as_it_has_room_for() -> None:
     assert facts["cores"] == 2.0
     made.update_facts({SERVICES: None}, 2.0)
     assert SERVICES not in made.gossip.members()[0].facts
-    made.check_invariants()
+    check_node(made)
 
 
 def test_services_are_still_told_by_a_node_that_drains() -> None:

@@ -24,6 +24,7 @@ from swarm.wire.messages import (
     REPORT_WANTED,
     VOTE_REQUEST,
 )
+from tests.audit import check_node
 from tests.unit.gossip.gossip_builder import alive
 from tests.unit.node.test_core import OTHER, config
 from tests.unit.scheduler.scheduler_builder import JOB, ME, ONE, OPTIONS, TWO, bag, chain, output_of
@@ -63,7 +64,7 @@ class Leading:
         effects = [
             one for one in self.node.take_effects() if isinstance(one, SendMessage) and one.peer == ONE
         ]
-        self.node.check_invariants()
+        check_node(self.node)
         frames = [unpack_frame_untrusted(one.payload) for one in effects]
         return [(frame.kind, frame.body) for frame in frames]
 

@@ -7,7 +7,6 @@ from swarm.scheduler.jobs.estimates import Estimates
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_graph import expected_inputs_digest
 from swarm.scheduler.jobs.task_states import STATE_NAMES, Task
-from swarm.scheduler.leader.invariants import check_job
 from swarm.wire.facts import Completion, Failure, Output, digest_of, digest_of_inputs
 from swarm.wire.job_part import JobPart, TaskOptions, TaskSpec, data_payload
 from swarm.wire.messages import (
@@ -18,6 +17,7 @@ from swarm.wire.messages import (
     KIND_PROGRAM,
     KIND_PYTHON,
 )
+from tests.audit import check_job
 
 JOB = b"job-000000"
 OTHER_JOB = b"job-111111"

@@ -13,7 +13,6 @@ from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_states import STATE_NAMES, Task
 from swarm.scheduler.leader.core import Scheduler
-from swarm.scheduler.leader.invariants import check_scheduler
 from swarm.scheduler.records.core import JobRecords
 from swarm.scheduler.records.write_path import PartAccepted
 from swarm.wire.codec import Body
@@ -40,6 +39,7 @@ from swarm.wire.messages import (
     WATCH,
 )
 from swarm.wire.orders import Assignment, assignment_untrusted
+from tests.audit import check_scheduler
 from tests.unit.scheduler.scheduler_builder import JOB, ME, ONE, failure_of, output_of
 
 CONFIG = SchedulerConfig(replicas=1)

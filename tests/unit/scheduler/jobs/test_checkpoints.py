@@ -8,9 +8,9 @@ from swarm.scheduler.jobs.checkpoints import propose
 from swarm.scheduler.jobs.compaction import apply_checkpoint
 from swarm.scheduler.jobs.estimates import Estimates
 from swarm.scheduler.jobs.job import Job
-from swarm.scheduler.leader.invariants import check_job
 from swarm.wire.checkpoint import checkpoint_untrusted
 from swarm.wire.codec import pack, unpack_untrusted
+from tests.audit import check_job
 from tests.unit.scheduler.scheduler_builder import JOB, JobBuilder, data, part, task
 
 ESTIMATES = Estimates(1.0, 0.0)

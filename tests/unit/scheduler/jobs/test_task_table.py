@@ -9,7 +9,7 @@ from msgpack import unpackb
 
 from swarm.scheduler.jobs.task_pages import EDGES_MAX, Page, is_packable
 from swarm.scheduler.jobs.task_states import CANCELLED, Task
-from swarm.scheduler.jobs.task_table import TaskTable
+from swarm.scheduler.jobs.task_table import ANY, TaskTable
 from swarm.wire.job_part import Hints, PartRows, TaskOptions, TaskSpec, job_part_untrusted
 from swarm.wire.messages import JOB_RELEASE, KIND_PROGRAM, RELEASE_OBJECTS
 from tests.unit.scheduler.scheduler_builder import JOB, ONE, call, data, part, task
@@ -103,7 +103,7 @@ def test_a_question_and_a_cancel_do_not_read_all_packed_tasks(shape, monkeypatch
     env.ask("cancel", job=JOB)
     assert len(reads) < 10 < packed_count - 10 < job.tasks.packed_count
     assert (job.verdict, job.ready_count) == ("cancelled", 0)
-    assert {(one.state, one.consumers_left) for one in job.tasks.scan()} == {(CANCELLED, 0)}
+    assert {(one.state, one.consumers_left) for one in job.tasks.values()} == {(CANCELLED, 0)}
 
 
 def test_a_new_leader_packs_what_it_reads_from_the_record():
@@ -154,8 +154,7 @@ def test_a_table_with_gaps_is_read_like_a_dict():
     assert table.indexes() == [one.index for one in table.values()] == indexes
     assert [index for index in range(-1, 30) if index in table] == indexes
     assert [index for index in range(-1, 30) if table.get(index) is not None] == indexes
-    assert [one.index for one in table.scan(8)] == [8, 20, 21]
-    assert [[one.index for one in table.scan(at, at + 1)] for at in (7, 9, 20)] == [[7], [], [20]]
+    assert [table.find(ANY, at, 1) for at in (7, 9, 20)] == [[7], [20], [20]]
     for index in (-1, 9, 22):
         with pytest.raises(KeyError):
             table[index]

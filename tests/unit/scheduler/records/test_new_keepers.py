@@ -74,6 +74,7 @@ def test_a_keeper_that_lacks_parts_and_completions_gets_both() -> None:
     env = SchedulerEnv(3, cores=float(tasks), config=SchedulerConfig(replicas=3, recopy_bytes_s=50_000.0))
     env.submit(bag(tasks), total=2)
     env.submit(part(task(), first=tasks), number=1, total=2)
+    env.wait(0.01)  # so large a part is added in slices
     offer(env, ONE, [0, 1])
     env.done(*env.take_given(tasks + 1)[:tasks])
     env.wait(1.0)

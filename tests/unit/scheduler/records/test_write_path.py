@@ -22,7 +22,7 @@ class AcceptanceEnv:
     def __init__(self, others: int, replicas: int = 3) -> None:
         self.now = 0.0
         self.outbox = []
-        self.core = Acceptances(SchedulerConfig(replicas=replicas), ME)
+        self.core = Acceptances(SchedulerConfig(replicas=replicas), ME, self.outbox)
         self.set_others(NODES[1 : others + 1])
 
     def set_others(self, nodes: list[NodeId]) -> None:
@@ -56,8 +56,8 @@ class AcceptanceEnv:
         self.core.handle_deadline(self.now)
 
     def _take(self, accepted):
-        effects = self.outbox + self.core.take_effects()
-        self.outbox = [one for one in effects if isinstance(one, PartAccepted) != accepted]
+        effects = self.outbox[:]
+        self.outbox[:] = [one for one in effects if isinstance(one, PartAccepted) != accepted]
         return [one for one in effects if isinstance(one, PartAccepted) == accepted]
 
     def take_others(self):

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from swarm.core.effects import Message
 from swarm.scheduler.config import SchedulerConfig
-from swarm.scheduler.leader.core import COMPARE_S
 from swarm.scheduler.records.core import JobRecords
+from swarm.scheduler.replication.record_replicas import COMPARE_S
 from swarm.wire.messages import FACTS, RECORD_COMPARE, RECORD_STORE
 from tests.unit.scheduler.records_env import success
 from tests.unit.scheduler.scheduler_builder import JOB, ME, ONE, TWO, bag

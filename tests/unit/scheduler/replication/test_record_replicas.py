@@ -88,7 +88,7 @@ def test_the_copy_of_a_keeper_that_dies_is_made_again() -> None:
     offer(env, THREE, [0])
     env.wait(60.0)
     assert asked(env) == []
-    assert env.core.custody.counts["copies_made"] == 1
+    assert env.core.custody.new_keepers(JOB) == []
 
 
 def test_a_keeper_that_comes_back_soon_needs_no_replacement() -> None:

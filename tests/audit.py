@@ -1,11 +1,18 @@
-"""Full audit of the leader's view: J1 to J5 of `jobs`, K1 to K3 of `core`, C1 and C2 of `custody`."""
+"""Full audit of a node, and of the leader's view: J1 to J5 of `Job`, K1 to K3 of `Scheduler`."""
 
 from __future__ import annotations
 
+from swarm.node import Node
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_graph import producers_of
 from swarm.scheduler.jobs.task_states import ASSIGNED, CANCELLED, DONE, FAILED, READY, WAITING, Task
 from swarm.scheduler.leader.core import Scheduler
+
+
+def check_node(node: Node) -> None:
+    """Audit every part of a node."""
+    node.check_invariants()
+    check_scheduler(node.scheduler)
 
 
 def check_scheduler(scheduler: Scheduler) -> None:
@@ -17,7 +24,7 @@ def check_scheduler(scheduler: Scheduler) -> None:
         return
     for job in scheduler.jobs.values():
         check_job(job)
-    scheduler.custody.check_invariants(scheduler.jobs)
+    scheduler.custody.check_invariants()
     for node, worker in workers.items():
         assert worker.loose_count == len(worker.loose()), "K2: loose attempts are miscounted"
         taken = dict.fromkeys(worker.taken, 0.0)
@@ -30,7 +37,7 @@ def check_scheduler(scheduler: Scheduler) -> None:
             assert held is not None, "K2: a given attempt of an unknown job"
             assert held.tasks[index].running.get(attempt) == node, "K2: given, but not running there"
     for job in scheduler.jobs.values():
-        for task in job.tasks.scan():
+        for task in job.tasks.read(job.tasks.indexes()):
             for attempt, node in task.running.items():
                 known = workers.get(node)
                 assert known is not None, "K2: running on an unknown node"
@@ -45,7 +52,7 @@ def check_job(job: Job) -> None:
     for fanout in job.backlog:
         for index in fanout.dependents[fanout.position :]:
             untold[index] = untold.get(index, 0) + (1 if fanout.failure is None else 0)
-    for task in job.tasks.scan():
+    for task in job.tasks.read(job.tasks.indexes()):
         attempts += task.attempts
         counts[task.state] += 0 if task.index in job.groups else 1
         running += 1 if task.running else 0

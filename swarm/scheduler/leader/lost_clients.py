@@ -1,0 +1,138 @@
+"""Sessions that nobody watches: their clients are gone, or the nodes that they are attached to are lost.
+
+A session ends when its client is gone for good, and what a function submitted ends with the function's run.
+Of what is on a lost node nobody knows that. It may be back in a minute or in a day, and meanwhile client and
+session may go on behind a cut, under another leader. A cancel is a fact, and would end the session there too
+as soon as both sides meet. So such a session stands still here, until the node is back and has said what it
+watches, has left, or is forgotten.
+
+A new leader was not told who watched. It takes every lost node for one at which the client may be.
+"""
+
+from __future__ import annotations
+
+from typing import Final, final
+
+from swarm.core.effects import Notify
+from swarm.core.ids import JobId, NodeId, short
+from swarm.core.timers import Timers
+from swarm.scheduler.jobs.job import Job
+from swarm.scheduler.jobs.reruns import (
+    has_caller_finished,
+    is_caller_gone,
+    is_script_cancelled,
+    may_run_again,
+)
+from swarm.scheduler.jobs.task_states import DONE
+from swarm.scheduler.leader.subscriptions import Watches
+from swarm.scheduler.placement.dispatch import Dispatcher
+from swarm.scheduler.recovery.early_reports import Pending
+from swarm.scheduler.term import Part, Term
+from swarm.wire.messages import INTENT_CANCEL
+
+_TIMER_ORPHAN: Final = 1
+
+
+@final
+class LostClients(Part):
+    """Which nodes are lost, and which sessions may have their clients there; see the module's text."""
+
+    def __init__(self, term: Term, watches: Watches, dispatcher: Dispatcher, pending: Pending) -> None:
+        super().__init__(term)
+        self._watches: Final = watches
+        self._dispatcher: Final = dispatcher
+        self._pending: Final = pending
+        self._timers: Final = Timers()
+        self._lost: Final[dict[NodeId, bool]] = {}
+        self._places: Final[dict[JobId, dict[NodeId, bool]]] = {}
+        self._stopped: Final[dict[JobId, bool]] = {}
+
+    def lose(self, node: NodeId) -> None:
+        """Take that a member is believed dead."""
+        self._lost[node] = True
+
+    def find(self, node: NodeId) -> None:
+        """Take that a lost member has reported, has left or is forgotten: it has said all it had to."""
+        self._lost.pop(node, None)
+
+    def is_any_lost(self) -> bool:
+        """Return whether a member is believed dead that may come back."""
+        return len(self._lost) > 0
+
+    def watch(self, job_id: JobId, now: float, is_found: bool = False) -> None:
+        """Cancel a job in a while that nobody watches, if only its client can bring it to an end.
+
+        `is_found`: it was just heard of.
+        """
+        job, config = self.term.jobs.get(job_id), self.term.config
+        if job is not None and self._is_orphan(job):
+            wait_s = config.orphan_s if job.is_session else config.results_ttl_s
+            self._timers.set(_TIMER_ORPHAN, job_id, now + wait_s)
+            if is_found and self._lost:
+                self._places[job_id] = self._lost.copy()
+
+    def lose_watcher(self, node: NodeId, has_reported: bool, now: float) -> None:
+        """Take that a node went; one that never reported may have clients of which nobody here knows."""
+        for job_id in self._watches.drop_node(node):
+            self._places.setdefault(job_id, {})[node] = True
+            self.watch(job_id, now)
+        for job in [] if has_reported else list(self.term.jobs.values()):
+            if self._is_orphan(job):
+                self._places.setdefault(job.job, {})[node] = True
+
+    def _is_orphan(self, job: Job) -> bool:
+        """Return whether nobody watches a session, or another job of which parts are still to be brought."""
+        needs_client = not job.verdict and job.parts_added > 0 and (job.is_session or not job.has_all_parts())
+        return needs_client and not self._watches.watchers(job.job)
+
+    def next_deadline(self) -> float:
+        """Return when :meth:`handle_deadline` is wanted next."""
+        return self._timers.next_deadline()
+
+    def handle_deadline(self, now: float) -> None:
+        """End the jobs that nobody has watched for long."""
+        jobs = self.term.jobs
+        while (due := self._timers.pop_due(now)) is not None:
+            job = jobs[due[1]]
+            # Nobody knows who watches at a node that has not reported.
+            if job.is_loading or may_run_again(jobs, job) or not self._dispatcher.has_all_reports():
+                self.watch(job.job, now)
+            elif self._is_orphan(job):
+                self._end(job.job, now, False)
+
+    def end_uncalled(self, job: Job, now: float) -> None:
+        """Cancel a job that a function submitted whose run is over, or a script that was cancelled."""
+        if job.verdict or job.is_cancelled:
+            return
+        jobs, caller = self.term.jobs, job.caller
+        owner = jobs.get(job.owner)
+        is_disowned = (self.term.records.verdict(job.owner) if owner is None else owner.verdict) != ""
+        if is_disowned or (job.life[0] and is_script_cancelled(jobs, job)):
+            self._end(job.job, now, True)
+        elif caller is not None and self._dispatcher.has_all_reports() and is_caller_gone(jobs, caller):
+            is_unread = jobs[caller[0]].is_loading or self._pending.has(caller[0])
+            if not is_unread and not (job.owner and has_caller_finished(jobs, caller)):
+                task = jobs[caller[0]].tasks.get(caller[1])
+                self._end(job.job, now, task is None or task.state == DONE)
+
+    def _end(self, job: JobId, now: float, is_sure: bool) -> None:
+        """Cancel a session whose client is gone, or let it stand still while that may be at a lost node."""
+        if is_sure or not any([node in self._lost for node in self._places.get(job, {})]):
+            self.term.effects.append(Notify("session_orphaned", {"job": short(job)}))
+            self.term.records.intend(job, INTENT_CANCEL, 0, now)
+            return
+        if job not in self._stopped:
+            self.term.effects.append(Notify("session_stopped", {"job": short(job)}))
+            self._stopped[job] = self.term.touched[job] = True
+        if not self._timers.is_set(_TIMER_ORPHAN, job):
+            self.watch(job, now)
+
+    def has_stopped(self, job: JobId) -> bool:
+        """Return whether a session is to stand still."""
+        return job in self._stopped
+
+    def forget_job(self, job: JobId) -> None:
+        """Take that somebody watches a session, or that it is gone."""
+        self._timers.cancel(_TIMER_ORPHAN, job)
+        self._places.pop(job, None)
+        self._stopped.pop(job, None)
