@@ -76,7 +76,7 @@ def test_a_keeper_that_lacks_parts_and_completions_gets_both() -> None:
     env.submit(part(task(), first=tasks), number=1, total=2)
     env.wait(0.01)  # so large a part is added in slices
     offer(env, ONE, [0, 1])
-    env.done(*env.take_given(tasks + 1)[:tasks])
+    env.done(*[one for one in env.take_given(tasks + 1) if one.order.task < tasks])
     env.wait(1.0)
     env.outbox.clear()
     offer(env, TWO, [0])
