@@ -26,6 +26,7 @@ from swarm.wire.facts import completion_untrusted, outputs_untrusted
 from swarm.wire.job_part import GROUP_TAG
 from swarm.wire.levels import LEVEL_TAG
 from swarm.wire.live import TEXT_STREAM_MAX
+from swarm.wire.messages import sending_reason
 
 if TYPE_CHECKING:
     from swarm.client.mesh import Mesh
@@ -258,7 +259,7 @@ class ClientJob(FutureSource):
 
     def needs_whole(self) -> bool:
         """Return whether the job is done and yet the results of some futures did not come."""
-        if self.state != "done" or self._is_ended:
+        if self.state != "done" or self._is_ended or self._is_whole_coming:
             return False  # looking at all futures takes long, and this is asked at all news
         return self.table.remembers or self.table.unsettled_count() > 0
 
@@ -299,7 +300,8 @@ class ClientJob(FutureSource):
             self._is_whole_coming = True
         if LEVEL_TAG in reason or GROUP_TAG in reason:  # only a leader that does not know them names them
             reason += "; the leader runs an older swarm: upgrade it, or stop it so that another node leads"
-        self.state, self.reason = state, reason
+        if reason != sending_reason(self.state):  # else a new leader repeats the results of an ended job
+            self.state, self.reason = state, reason
         if state in ("failed", "cancelled"):
             self.end(TaskCancelled(f"the job is {state}{': ' if reason else ''}{reason}"))
         elif state == "done" and self._is_whole_coming:

@@ -40,6 +40,7 @@ from swarm.wire.messages import (
     KIND_PROGRAM,
     KIND_PYTHON,
     KIND_SCRIPT,
+    sending_reason,
 )
 from tests.unit.client.client_harness import NODE, FakeOwner, arguments, call, failure, success, take, tell
 
@@ -372,6 +373,16 @@ def test_a_job_that_is_done_asks_for_results_that_did_not_come(job: ClientJob) -
     tell(job, success(1, 5), state="done", whole=True)
     assert future.result() == 5
     assert not job.needs_whole()
+
+
+def test_a_job_stays_done_while_its_results_come_in_pieces(job: ClientJob) -> None:
+    future = call(job, max, 1, 2)
+    take(job)
+    tell(job, state="done")
+    tell(job, reason=sending_reason("done"), whole=True)
+    assert (job.state, job.needs_whole(), future.done()) == ("done", False, False)
+    tell(job, success(1, 5), state="done")
+    assert future.result() == 5
 
 
 def test_a_job_whose_session_gave_up(job: ClientJob) -> None:
