@@ -23,16 +23,12 @@ from swarm.net.fsync import full_fsync, sync_folder
 from swarm.net.new_files import name_new_file
 
 READ_SIZE: Final = 1024 * 1024
-_PLAIN_FILES_ONLY: Final[int] = getattr(os, "O_NOFOLLOW", 0) | getattr(os, "O_NONBLOCK", 0)
+PLAIN_FILES_ONLY: Final[int] = getattr(os, "O_NOFOLLOW", 0) | getattr(os, "O_NONBLOCK", 0)
 """Opening a pipe may wait for ever. Windows has neither flag, and no store that tasks write into."""
 
 
 class ObjectConflict(StorageError):
     """An object of this name exists with other bytes; nothing changed."""
-
-
-class QuotaReached(StorageError):
-    """The store may not grow by this much; nothing changed."""
 
 
 class IncomingObject:
@@ -42,62 +38,49 @@ class IncomingObject:
         """Begin a file that will become `path`; `number` tells it from other beginnings."""
         self._path: Final = path
         self._draft: Final = path.with_name(f".put-{os.getpid()}-{number}-{path.name}")
-        self._file: Final[BinaryIO] = self._draft.open("xb", buffering=0)
+        self._file: BinaryIO | None = None
         self._hash: Final = blake2b(digest_size=DIGEST_SIZE)
 
-    def write(self, data: bytes | memoryview) -> None:
-        """Append; OSError when the disk is full."""
+    def write(self, data: bytes | memoryview) -> BinaryIO:
+        """Append to the file and return it; OSError when the disk is full."""
+        file = self._file = self._file or self._draft.open("xb", buffering=0)
         self._hash.update(data)
         left = memoryview(data)
         while left:
-            left = left[self._file.write(left) :]
+            left = left[file.write(left) :]
+        return file
 
     def digest(self) -> bytes:
         """Return the digest of what was written so far."""
         return self._hash.digest()
 
-    def finish(self) -> None:
-        """Move the file into place; it is on disk then.
+    def sync(self) -> None:
+        """Bring the bytes onto the disk: its client will be told that the job is safe."""
+        descriptor = self.write(b"").fileno()
+        seal_file(descriptor)
+        full_fsync(descriptor)
+
+    def place(self) -> None:
+        """Give the synced file its name, unless the same object has it; the caller syncs the folder.
 
         Raises:
             ObjectConflict: another object has this name.
         """
-        self.sync()
-        self.place()
-        sync_folder(self._path.parent)
-
-    def sync(self) -> None:
-        """Bring the bytes onto the disk: the first step of :meth:`finish`."""
-        seal_file(self._file.fileno())
-        full_fsync(self._file.fileno())  # its client will be told that the job is safe
-
-    def place(self) -> None:
-        """Give the synced file its name, and leave it to the caller to sync the folder."""
         try:
-            place_draft(self._draft, self._path, self.digest())
+            name_new_file(self._draft, self._path)
+        except FileExistsError:
+            if digest_file(self._path) != self.digest():
+                raise ObjectConflict(f"the object {self._path.name} exists with other content") from None
         finally:
             self.abandon()
 
     def abandon(self) -> None:
         """Remove what was written, unless it is in place already."""
-        if not self._file.closed:
+        if self._file is not None and not self._file.closed:
             try:
                 self._file.close()
             finally:
                 self._draft.unlink(missing_ok=True)
-
-
-def place_draft(draft: Path, path: Path, digest: bytes) -> None:
-    """Give a finished file its name, unless the same object has it; the draft may still be there then.
-
-    Raises:
-        ObjectConflict: another object has this name.
-    """
-    try:
-        name_new_file(draft, path)
-    except FileExistsError:
-        if digest_file(path) != digest:
-            raise ObjectConflict(f"the object {path.name} exists with other content") from None
 
 
 def open_in_store(path: Path, mode: str = "rb") -> BinaryIO:
@@ -108,7 +91,7 @@ def open_in_store(path: Path, mode: str = "rb") -> BinaryIO:
 def open_no_link(path: str | Path, flags: int) -> int:
     """Return a descriptor as `os.open` does, of a plain file only; raises as :func:`open_in_store`."""
     try:
-        descriptor = os.open(path, flags | _PLAIN_FILES_ONLY, 0o644)
+        descriptor = os.open(path, flags | PLAIN_FILES_ONLY, 0o644)
     except OSError as error:
         if error.errno in (errno.ELOOP, errno.ENXIO):
             raise FileNotFoundError(errno.ENOENT, "this is no file", str(path)) from None

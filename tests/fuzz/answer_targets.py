@@ -8,7 +8,6 @@ from collections.abc import Awaitable, Callable
 from typing import Any
 from unittest.mock import patch
 
-import h11
 import trio
 
 from swarm.core.errors import ConnectionLost, DecodeError, RemoteProtocolError, StorageError
@@ -17,7 +16,6 @@ from swarm.exec.ipc import external_frames
 from swarm.exec.ipc.external_frames import OwnFrameReader, pack_own_frame
 from swarm.net.security.identity import NodeKey
 from swarm.net.security.tls_ring import TlsRing
-from swarm.net.streams.http_stream import HttpStream
 from swarm.net.transfer import block_fetch, blocks, object_client
 from swarm.net.transfer.hard_links import HEADER_FILE
 from swarm.net.transfer.object_client import FetchFailed, ObjectClient
@@ -59,9 +57,8 @@ class _Client(ObjectClient):
         super().__init__(ring, lambda node: [("10.0.0.3", 7117)] if node == ME else [])
         self._answers = answers
 
-    async def _connection(self, node: NodeId, addresses: tuple[Address, ...]) -> HttpStream:
-        stream: Any = _Holder(self._answers)
-        return HttpStream(stream, h11.CLIENT)
+    async def _connection(self, node: NodeId, addresses: tuple[Address, ...]) -> Any:
+        return _Holder(self._answers)
 
 
 def _asking(ask: Callable[[ObjectClient], Awaitable[object]]) -> Callable[[], Act]:
@@ -93,7 +90,7 @@ async def _fetch_blocks(client: ObjectClient) -> None:
     """Fetch an object of three tiny blocks from a node of this host, which is first asked for a link."""
     with (
         patch.object(blocks, "BLOCK_SIZE", STEP),
-        patch.object(object_client, "BLOCKS_MIN", STEP),
+        patch.object(object_client, "LINKS_MIN", STEP),
         patch.object(block_fetch, "BUSY_PAUSE_S", 1e-6),
     ):
         await _fetch(client, (("127.0.0.1", 7117),))

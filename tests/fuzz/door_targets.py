@@ -38,7 +38,6 @@ from swarm.net.streams.websocket import (
 from swarm.net.transfer.batches import announced_untrusted, names_untrusted, sizes_untrusted
 from swarm.net.transfer.blocks import Blocks
 from swarm.net.transfer.hard_links import link_untrusted, write_place
-from swarm.net.transfer.local_batches import digests_untrusted, own_store_untrusted
 from swarm.net.transfer.object_server import ObjectServer
 from swarm.wire.codec import Stamp, pack_frame, unpack_frame_untrusted
 from swarm.wire.messages import CLIENT_REPLY
@@ -393,13 +392,6 @@ DOOR_TARGETS = [
         lambda _: [b"aaaaaaaaaaaaaaaa.1.0:70000:1"],
         errors=(ValueError,),
     ),
-    Target(
-        "batch-digests",
-        plain(lambda data: digests_untrusted(data, 2)),
-        lambda _: [b"ab" * 16 + b"," + b"01" * 16],
-        errors=(ValueError,),
-    ),
-    Target("batch-store", plain(own_store_untrusted), _places),
     Target(
         "batch-sizes",
         plain(lambda data: sizes_untrusted(data, 3)),

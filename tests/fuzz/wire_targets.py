@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import base64
 import io
 from collections.abc import Callable
 from hashlib import blake2b
@@ -24,7 +25,7 @@ from swarm.gossip.config import GossipConfig
 from swarm.gossip.table.rumours import unpack_rumour_untrusted
 from swarm.home.json_text import to_json
 from swarm.net.streams.websocket import split_batch_untrusted
-from swarm.net.transfer.slices import SliceReceiver, request_untrusted
+from swarm.net.transfer.slices import SliceReceiver, entries_untrusted, request_untrusted
 from swarm.node import Node
 from swarm.node.config import NodeConfig
 from swarm.scheduler.validation.ledger import node_record_untrusted
@@ -149,10 +150,11 @@ def _split_request(data: bytes) -> tuple[str, bytes]:
 
 def _receive_slices(data: bytes) -> None:
     file = io.BytesIO()
-    receiver = SliceReceiver(file)
-    receiver.expect([((bytes(10), member, 0), bytes(16)) for member in range(2)])
-    for start in range(0, len(data), 7):
-        receiver.feed(data[start : start + 7])
+    receiver = SliceReceiver(file, 0)
+    header, _, body = data.partition(b" ")
+    entries = entries_untrusted(header, 2)
+    with receiver.receiving([((bytes(10), member, 0), bytes(16)) for member in range(2)], entries) as write:
+        write(memoryview(body)[: sum([entry.size for entry in entries])])
     for entry in receiver.entries.values():
         piece = file.getvalue()[entry.offset : entry.offset + entry.size]
         assert blake2b(piece, digest_size=16, salt=bytes([entry.encoding])).digest() == entry.digest
@@ -491,7 +493,7 @@ WIRE_TARGETS = [
     Target(
         "slices-answer",
         plain(_receive_slices),
-        lambda _: [2 * (_slice_entry().to_wire() + b"slice")],
+        lambda _: [base64.b64encode(2 * _slice_entry().to_wire()) + b" sliceslice"],
         errors=(RemoteProtocolError,),
     ),
     Target("items", plain(_read_items), lambda _: [b"".join(pack_item(0, 0, b"item"))]),

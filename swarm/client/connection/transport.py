@@ -13,7 +13,7 @@ from typing import Final, Protocol, TypeAlias, final
 import trio
 
 from swarm.client.connection.locate import Reach
-from swarm.core.errors import ConnectFailed, DecodeError, RemoteProtocolError
+from swarm.core.errors import ConnectFailed, DecodeError
 from swarm.core.ids import NO_BALLOT, Address, NodeId, ObjectName
 from swarm.net.dial import dial
 from swarm.net.security.keys import ALPN_SWARM, MeshKeys
@@ -159,10 +159,7 @@ class NetTransport:
         self, node: NodeId, address: Address, wanted: Mapping[ObjectName, bytes]
     ) -> dict[ObjectName, bytes]:
         """See :class:`Transport`."""
-        try:
-            return await self._objects.fetch_batch(node, address, wanted)
-        except RemoteProtocolError:
-            return {}
+        return await self._objects.fetch_batch(node, address, wanted)
 
     async def get_json(self, node: NodeId, address: Address, target: str, size_max: int) -> object:
         """See :class:`Transport`."""

@@ -18,13 +18,14 @@ import contextlib
 import os
 import selectors
 import socket
-from collections.abc import Callable
-from typing import Final, TypeAlias, final
+from collections import deque
+from collections.abc import Awaitable, Callable, Sequence
+from typing import Final, NamedTuple, TypeAlias, final
 
 import trio
 
 from swarm.core.errors import ConnectionLost
-from swarm.net.object_files import read_at
+from swarm.net.object_files import PLAIN_FILES_ONLY, read_at
 from swarm.net.streams.rates import Pace, RateLimit
 from swarm.net.streams.tls import BUFFER_SIZE, TlsStream, count_unacknowledged
 
@@ -36,129 +37,138 @@ THREAD_COUNT_MAX: Final = 32
 PATIENCE_S: Final = 1.0
 """How long a thread waits for the other side before trio does."""
 
-Sink: TypeAlias = Callable[[memoryview], None]
+Sink: TypeAlias = Callable[[memoryview], object]
 """Takes the next bytes, in any thread; they are overwritten when it has returned."""
-Source: TypeAlias = int | list[bytes]
-"""The descriptor of a file, or pieces in memory: joining megabytes costs more than encrypting them."""
 
 _RECORD_SIZE: Final = 16 * 1024
 _Selector: Final = getattr(selectors, "PollSelector", selectors.SelectSelector)
 _threads: Final = trio.CapacityLimiter(THREAD_COUNT_MAX)
 
 
-async def receive_file(
+class Span(NamedTuple):
+    """Bytes that are to be sent; joining megabytes would cost more than encrypting them.
+
+    Attributes:
+        source: memory, an open descriptor, or the path of a file. What cannot be read at a path is sent as
+            zeroes: the receiver finds that by the digest, and keeps the other spans.
+        start, size: which bytes.
+    """
+
+    source: bytes | int | str
+    start: int
+    size: int
+
+
+@final
+class SpanReader:
+    """Reads spans one after the other.
+
+    Attributes:
+        left: bytes that have not been read.
+    """
+
+    def __init__(self, spans: Sequence[Span]) -> None:
+        self._spans = deque(spans)
+        self._buffer = memoryview(b"")
+        self.left = sum([span.size for span in spans])
+
+    def read(self, size_max: int = PIECE_SIZE) -> memoryview:
+        """Return the next bytes, which the next call overwrites; blocks. Raises ConnectionLost or OSError."""
+        self._buffer = self._buffer or memoryview(bytearray(min(PIECE_SIZE, self.left)))
+        space = rest = self._buffer[: min(size_max, self.left)]
+        while rest:
+            source, start, size = self._spans.popleft()
+            count = _read(source, rest[:size], start) if size else 0
+            if count < size:
+                self._spans.appendleft(Span(source, start + count, size - count))
+            rest = rest[count:]
+        self.left -= len(space)
+        return space
+
+
+def _read(source: bytes | int | str, space: memoryview, start: int) -> int:
+    """Fill the beginning of `space` with bytes from `start` on; return how many, at least one."""
+    if isinstance(source, int):
+        if count := read_at(source, space, start):
+            return count
+        raise ConnectionLost("an object became shorter while it was sent")
+    if isinstance(source, str):
+        with contextlib.suppress(OSError, ConnectionLost):
+            descriptor = os.open(source, os.O_RDONLY | PLAIN_FILES_ONLY)
+            try:
+                return _read(descriptor, space, start)
+            finally:
+                os.close(descriptor)
+        source, start = bytes(len(space)), 0
+    space[:] = memoryview(source)[start : start + len(space)]
+    return len(space)
+
+
+async def send(
+    stream: TlsStream,
+    spans: Sequence[Span],
+    stall_s: float,
+    limit: RateLimit,
+    note_silence: Callable[[bool], None] | None = None,
+) -> None:
+    """Send spans.
+
+    Args:
+        stream: open, and used by nobody else.
+        spans: the bytes.
+        stall_s: how long none may leave.
+        limit: how fast they may leave.
+        note_silence: is told when the other side takes nothing for a while, and when it does again.
+
+    Raises:
+        ConnectionLost: the stream broke or stalled.
+        OSError: a descriptor cannot be read.
+    """
+    sender = _Sender(stream, SpanReader(spans), stall_s, Pace(limit))
+    note_silence = note_silence or (lambda _is_silent: None)
+    while not await _run_thread(sender):
+        if sender.is_held:
+            sender.is_held = False
+            await sender.pace.wait(sender.left())
+        else:
+            note_silence(True)
+            await _wait_for_other_side(sender)
+            note_silence(False)
+
+
+async def receive(
     stream: TlsStream,
     first: bytes,
     size: int,
-    descriptor: int,
-    start: int,
+    write: Sink,
     stall_s: float,
     limit: RateLimit,
-    note_written: Callable[[int], None] = lambda _end: None,
+    on_held: Callable[[], Awaitable[None]] = trio.lowlevel.checkpoint,
 ) -> None:
-    """Write the next `size` bytes of a stream into a file.
+    """Hand the next `size` bytes of a stream to `write`.
 
     Args:
         stream: open, and used by nobody else.
         first: those of the bytes that have been read already, at most `size`.
-        size: how many, > 0.
-        descriptor: of the file.
-        start: where in it they go.
+        size: how many.
+        write: takes them.
         stall_s: how long no byte may come.
         limit: how fast they may come.
-        note_written: is told up to which byte the file is written, from any thread.
+        on_held: is awaited whenever the limit holds them back; it may use the stream.
 
     Raises:
         ConnectionLost: the stream ended, broke or stalled.
-        OSError: the file cannot be written.
+        OSError: of `write`.
     """
-    await receive(stream, first, size, _FileSink(descriptor, start, note_written).write, stall_s, limit)
-
-
-async def receive_bytes(
-    stream: TlsStream, first: bytes, size: int, stall_s: float, limit: RateLimit
-) -> bytes:
-    """Return the next `size` bytes of a stream; as :func:`receive_file`."""
-    pieces: list[bytes] = []
-    await receive(stream, first, size, lambda piece: pieces.append(bytes(piece)), stall_s, limit)
-    return b"".join(pieces)
-
-
-async def receive(
-    stream: TlsStream, first: bytes, size: int, write: Sink, stall_s: float, limit: RateLimit
-) -> None:
-    """Hand the next `size` bytes of a stream to `write`; as :func:`receive_file`."""
-    pace = Pace(limit)
-    await _run(_Taker(stream, first, size, write, stall_s, pace))
-    await pace.wait(0)
-
-
-@final
-class FilePiece:
-    """Bytes that are to be sent: stands for them in an `h11.Data`, which asks for the length only.
-
-    Args:
-        source: where they are; a file stays open until they are sent.
-        start, size: which bytes.
-        stall_s: how long none may leave.
-        limit: how fast they may leave.
-        note_silence: is told when the other side takes nothing for a while, and when it does again.
-    """
-
-    def __init__(
-        self,
-        source: Source,
-        start: int,
-        size: int,
-        stall_s: float,
-        limit: RateLimit,
-        note_silence: Callable[[bool], None] = lambda _is_silent: None,
-    ) -> None:
-        self._source = source
-        self._start = start
-        self._size = size
-        self._stall_s = stall_s
-        self._pace = Pace(limit)
-        self._note_silence = note_silence
-
-    def __len__(self) -> int:
-        return self._size
-
-    async def send(self, stream: TlsStream) -> None:
-        """Send them; raises trio.BrokenResourceError when the connection breaks or stalls."""
-        sender = _Sender(stream, self._source, self._start, self._size, self._stall_s, self._pace)
-        try:
-            await _run(sender, self._note_silence)
-        except ConnectionLost as error:
-            raise trio.BrokenResourceError(str(error)) from None
-
-
-def _read(source: Source, space: memoryview, start: int) -> int:
-    """Fill the beginning of `space` with bytes from `start` on; return how many, 0 at the end."""
-    if isinstance(source, int):
-        return read_at(source, space, start)
-    filled = 0
-    for piece in source:
-        if start < len(piece) and filled < len(space):
-            taken = memoryview(piece)[start : start + len(space) - filled]
-            space[filled : filled + len(taken)] = taken
-            filled += len(taken)
-        start = max(start - len(piece), 0)
-    return filled
-
-
-async def _run(
-    mover: _Taker | _Sender, note_silence: Callable[[bool], None] = lambda _is_silent: None
-) -> None:
-    """Let a thread move everything; without one, wait for a turn, or for a silent other side."""
-    while not await _run_thread(mover):
-        if mover.is_held:
-            mover.is_held = False
-            await mover.pace.wait(mover.left())
-            continue
-        note_silence(True)
-        await _wait_for_other_side(mover)
-        note_silence(False)
+    taker = _Taker(stream, first, size, write, stall_s, Pace(limit))
+    while not await _run_thread(taker):
+        if taker.is_held:
+            taker.is_held = False
+            await taker.pace.wait(taker.left())
+            await on_held()
+        else:
+            await _wait_for_other_side(taker)
+    await taker.pace.wait(0)
 
 
 async def _wait_for_other_side(mover: _Taker | _Sender) -> None:
@@ -196,20 +206,6 @@ async def _run_thread(mover: _Taker | _Sender) -> bool:
     return end
 
 
-class _FileSink:
-    def __init__(self, descriptor: int, start: int, note_written: Callable[[int], None]) -> None:
-        self._descriptor = descriptor
-        self._at = start
-        self._note_written = note_written
-
-    def write(self, piece: memoryview) -> None:
-        while piece:
-            count = os.pwrite(self._descriptor, piece, self._at)
-            self._at += count
-            piece = piece[count:]
-        self._note_written(self._at)
-
-
 class _Mover:
     """What runs in the thread."""
 
@@ -244,13 +240,9 @@ class _Mover:
 class _Sender(_Mover):
     """Sends bytes of a file, or of memory."""
 
-    def __init__(
-        self, stream: TlsStream, source: Source, start: int, size: int, stall_s: float, pace: Pace
-    ) -> None:
+    def __init__(self, stream: TlsStream, reader: SpanReader, stall_s: float, pace: Pace) -> None:
         super().__init__(stream, selectors.EVENT_WRITE, stall_s, pace)
-        self._source = source
-        self._at = start
-        self._left = size
+        self._reader = reader
 
     async def wait(self) -> None:
         """Wait until the other side takes something."""
@@ -258,7 +250,7 @@ class _Sender(_Mover):
 
     def left(self) -> int:
         """Return how many bytes are still to be read from the source."""
-        return self._left
+        return self._reader.left
 
     def count_untaken(self) -> int:
         """Return how many bytes have left for the other side, which has not taken them; 0 when unknown."""
@@ -266,21 +258,16 @@ class _Sender(_Mover):
 
     def move(self) -> bool:
         """Move on; return whether everything has left. Raises ConnectionLost or OSError."""
-        space = memoryview(bytearray(min(PIECE_SIZE, self._left)))
         while self._send():
-            if not self._left:
+            if not self._reader.left:
                 return True
-            room = self.pace.room(min(len(space), self._left))
+            room = self.pace.room(PIECE_SIZE)
             if not room:
                 self.is_held = True
                 return False
-            count = _read(self._source, space[:room], self._at)
-            if not count:
-                raise ConnectionLost("an object became shorter while it was sent")
-            self._at += count
-            self._left -= count
-            self.pace.note(count)
-            self._stream.write(space[:count])
+            piece = self._reader.read(room)
+            self.pace.note(len(piece))
+            self._stream.write(piece)
         return False
 
     def _send(self) -> bool:

@@ -1,24 +1,30 @@
-"""HTTP/1.1 on a TLS stream: h11 does the protocol, this moves its bytes."""
+"""HTTP/1.1 on a TLS stream: h11 does the protocol, this moves its bytes.
+
+Between nodes and clients every body has a Content-Length. So h11 handles only the heads of an `Exchange`, and
+bodies pass it by, uncopied and in worker threads (`swarm.net.streams.bulk`).
+"""
 
 from __future__ import annotations
 
 import json
-from collections.abc import Sequence
-from typing import Any, Final, TypeAlias, cast
+from collections.abc import Callable, Sequence
+from typing import Final, TypeAlias, final
 
 import h11
 import trio
 
-from swarm.net.streams.bulk import FilePiece, Sink, receive
-from swarm.net.streams.rates import Pace, RateLimit
+from swarm.core.errors import ConnectionLost
+from swarm.net.streams import bulk
+from swarm.net.streams.bulk import Sink, Span
+from swarm.net.streams.rates import Rates
 from swarm.net.streams.tls import TlsStream
 
 HEADER_SIZE_MAX: Final = 16 * 1024
-RECEIVE_SIZE: Final = 64 * 1024
 SEND_SIZE: Final = 256 * 1024
 """Bytes of a body that are sent at once; a connection that takes too long for them has stalled."""
+SIGN_OF_LIFE_S: Final = 5.0
+"""How often who gives an object hears that it is still being taken in, while the owner's limit slows that."""
 
-NO_LIMIT: Final = RateLimit()
 Headers: TypeAlias = Sequence[tuple[bytes, bytes]]
 
 
@@ -29,18 +35,6 @@ def is_same_host(stream: TlsStream) -> bool:
         return bool(sock.getpeername()[0] == sock.getsockname()[0])
     except OSError:  # it is gone
         return False
-
-
-def note_bytes(counts: dict[str, int], counter: str, size: int, stream: TlsStream) -> None:
-    """Count bytes of an object that were sent or received; under "bytes_far", too, where hosts differ."""
-    counts[counter] += size
-    if not is_same_host(stream):
-        counts["bytes_far"] += size
-
-
-def limit_on(stream: TlsStream, limit: RateLimit) -> RateLimit:
-    """Return the limit that holds for a connection: none within a host."""
-    return NO_LIMIT if is_same_host(stream) else limit
 
 
 class HttpStream:
@@ -68,65 +62,141 @@ class HttpStream:
                 await self.send(h11.InformationalResponse(status_code=100, headers=[]))
             self.connection.receive_data(await self.stream.receive_some())
 
-    async def receive_body(self, size: int, write: Sink, stall_s: float, limit: RateLimit) -> None:
-        """Hand to `write` the whole body of a message whose head has just come with this Content-Length.
-
-        Raises:
-            ConnectionLost: the connection ended, or no byte came for `stall_s`.
-            h11.RemoteProtocolError: the body has another length.
-        """
-        if self.connection.they_are_waiting_for_100_continue:
-            await self.send(h11.InformationalResponse(status_code=100, headers=[]))
-        first = self.connection.trailing_data[0][:size]
-        if size:
-            await receive(self.stream, first, size, write, stall_s, limit)
-        filler = bytes(RECEIVE_SIZE)  # h11 only counts; it copies small pieces fastest
-        for start in range(len(first), size + 1, RECEIVE_SIZE):
-            if start < size:
-                self.connection.receive_data(filler[: size - start])
-            while isinstance(event := self.connection.next_event(), h11.Data):
-                continue
-            if isinstance(event, h11.EndOfMessage):
-                return
-        raise h11.RemoteProtocolError(f"the body does not have {size} bytes")
-
     async def send(self, event: h11.Event) -> None:
         """Send an event; bodies go out uncopied."""
-        parts: list[Any] = self.connection.send_with_data_passthrough(event) or []
-        for part in parts:
-            if isinstance(part, FilePiece):
-                await part.send(self.stream)
-            elif len(part):
+        for part in self.connection.send_with_data_passthrough(event) or []:
+            if part:
                 await self.stream.send_all(part)
 
-    async def send_body(self, data: bytes, pace: Pace, stall_s: float) -> None:
-        """Send bytes of a body.
 
-        Args:
-            data: the bytes.
-            pace: how fast.
-            stall_s: how long `SEND_SIZE` of them may take, without the time for which `pace` holds them back.
+@final
+class Exchange:
+    """One request and its response, on either side.
 
-        Raises:
-            trio.TooSlowError: they take longer.
-            trio.BrokenResourceError: the connection broke.
-        """
-        at = 0
-        while at < len(data):
-            await pace.wait(len(data) - at)
-            piece = memoryview(data)[at : at + pace.room(SEND_SIZE)]
-            with trio.fail_after(stall_s):
-                await self.send(h11.Data(data=cast(bytes, piece)))
-            pace.note(len(piece))
-            at += len(piece)
+    Its methods raise ConnectionLost, trio.BrokenResourceError, trio.TooSlowError or h11.ProtocolError.
 
-    async def answer_json(
-        self, status: int, value: object, extra: Headers = (), *, is_head: bool = False
+    Args:
+        http: a connection on which h11 has seen no message yet.
+        stall_s: how long nothing may move.
+        rates: how fast bodies may move between hosts.
+        counts: gets the bytes of objects, under "bytes_in" or "bytes_out", and between hosts "bytes_far".
+
+    Attributes:
+        status: of the response that has come.
+        headers: of the message that has come.
+        size: of its body, bytes; None when it has no Content-Length.
+        rest: what has been received behind all that was read.
+    """
+
+    def __init__(self, http: HttpStream, stall_s: float, rates: Rates, counts: dict[str, int]) -> None:
+        self.stream: Final = http.stream
+        self.is_near: Final = is_same_host(http.stream)
+        self.rates: Final = Rates() if self.is_near else rates
+        self._http = http
+        self._stall_s = stall_s
+        self._counts = counts
+        self.status = 0
+        self.headers: dict[bytes, bytes] = {}
+        self.size: int | None = None
+        self.rest = b""
+        self._unread = 0
+        self._is_head = self._is_last = False
+        self._told_at = trio.current_time()
+
+    def is_reusable(self) -> bool:
+        """Return whether another request may follow on the connection."""
+        return not self._unread and not self._is_last
+
+    async def receive_head(
+        self, wait_s: float = 0.0
+    ) -> h11.Request | h11.Response | h11.InformationalResponse:
+        """Return the next head, which may take `wait_s` longer than other things."""
+        with trio.fail_after(self._stall_s + wait_s):
+            head = await self._http.next_event()
+        if not isinstance(head, (h11.Request, h11.Response, h11.InformationalResponse)):
+            raise ConnectionLost("the node gave no answer")
+        if isinstance(head, h11.Request):
+            self._is_head = head.method == b"HEAD"
+        else:
+            self.status = head.status_code
+        self.headers, self.rest = dict(head.headers), self._http.connection.trailing_data[0]
+        is_chunked = b"transfer-encoding" in self.headers
+        length = None if is_chunked else self.headers.get(b"content-length")
+        self.size = None if length is None else int(length)  # h11 has checked that it is a number
+        self._unread = 0 if self._is_head and self.status else self.size or 0
+        is_closing = self.headers.get(b"connection", b"").lower() == b"close" or head.http_version != b"1.1"
+        self._is_last = self._is_last or is_chunked or is_closing
+        return head
+
+    async def send_head(self, head: h11.Request | h11.Response, short_body: bytes = b"") -> None:
+        """Send a head, and a body that is no object."""
+        self._is_head = self._is_head or (isinstance(head, h11.Request) and head.method == b"HEAD")
+        with trio.fail_after(self._stall_s):
+            await self.stream.send_all(self._http.connection.send(head) + short_body)
+
+    async def send_body(
+        self, spans: Sequence[Span], note_silence: Callable[[bool], None] | None = None
     ) -> None:
+        """Send the bytes of objects; see `swarm.net.streams.bulk.send`."""
+        await bulk.send(self.stream, spans, self._stall_s, self.rates.up, note_silence)
+        self._count("bytes_out", sum([span.size for span in spans]))
+
+    async def receive_body(self, write: Sink, size: int) -> None:
+        """Hand `write` the next `size` bytes of objects, in a thread; raises what it does, too."""
+        if size > self._unread:
+            raise h11.RemoteProtocolError(f"the body has {self._unread} bytes, not {size}")
+        if self._http.connection.they_are_waiting_for_100_continue:
+            await self._inform(100)
+        first, self.rest = self.rest[:size], self.rest[size:]
+        await bulk.receive(self.stream, first, size, write, self._stall_s, self.rates.down, self._show_life)
+        self._unread -= size
+        self._count("bytes_in", size)
+
+    async def receive_short(self, size_max: int) -> bytes:
+        """Return a body that is no object; one of more than `size_max` bytes is cut."""
+        size, data = min(self._unread, size_max), bytearray(self.rest)
+        while len(data) < size:
+            with trio.fail_after(self._stall_s):
+                data += await self.stream.receive_some()
+            if self.stream.is_over and len(data) < size:
+                raise ConnectionLost("the node ended the connection in the middle of an answer")
+        self.rest, self._unread = bytes(data[size:]), self._unread - size
+        return bytes(data[:size])
+
+    async def answer(
+        self,
+        status: int,
+        headers: Headers,
+        spans: Sequence[Span],
+        note_silence: Callable[[bool], None] | None = None,
+    ) -> None:
+        """Answer the request with the bytes of objects."""
+        await self.send_head(h11.Response(status_code=status, headers=[*headers, length_header(spans)]))
+        if not self._is_head:
+            await self.send_body(spans, note_silence)
+
+    async def answer_json(self, status: int, value: object, extra: Headers = ()) -> None:
         """Answer the request with a JSON body."""
         body = json.dumps(value).encode()
         headers = [(b"content-type", b"application/json"), (b"content-length", b"%d" % len(body)), *extra]
-        await self.send(h11.Response(status_code=status, headers=headers))
-        if not is_head:
-            await self.send(h11.Data(data=body))
-        await self.send(h11.EndOfMessage())
+        await self.send_head(
+            h11.Response(status_code=status, headers=headers), b"" if self._is_head else body
+        )
+
+    async def _show_life(self) -> None:
+        if not self.status and trio.current_time() - self._told_at >= SIGN_OF_LIFE_S:
+            await self._inform(102)
+
+    async def _inform(self, status: int) -> None:
+        self._told_at = trio.current_time()
+        with trio.fail_after(self._stall_s):
+            await self._http.send(h11.InformationalResponse(status_code=status, headers=[]))
+
+    def _count(self, counter: str, size: int) -> None:
+        self._counts[counter] += size
+        self._counts["bytes_far"] += 0 if self.is_near else size
+
+
+def length_header(spans: Sequence[Span]) -> tuple[bytes, bytes]:
+    """Return the Content-Length of a body."""
+    return b"content-length", b"%d" % sum([span.size for span in spans])

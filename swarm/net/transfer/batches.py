@@ -10,19 +10,19 @@ from __future__ import annotations
 
 import contextlib
 import os
+import stat
 from collections import deque
 from collections.abc import Callable, Sequence
 from pathlib import Path
-from typing import Final, NamedTuple, TypeVar, final
+from typing import Final, NamedTuple
 
 import trio
 
 from swarm.core.ids import ObjectName, object_path, parse_object_path
 from swarm.net.fsync import sync_folder
-from swarm.net.object_files import IncomingObject, open_in_store
+from swarm.net.object_files import IncomingObject
+from swarm.net.streams.bulk import Sink, Span
 from swarm.wire.messages import ENCODINGS
-
-T = TypeVar("T")
 
 BATCH_PATH: Final = "/batch"
 HEADER_OBJECTS: Final = b"x-swarm-objects"
@@ -52,10 +52,6 @@ class Announced(NamedTuple):
     size: int
     encoding: int
 
-    def to_header(self) -> bytes:
-        """Return its entry in the list."""
-        return f"{object_path(self.name)}:{self.size}:{self.encoding}".encode()
-
 
 def names_untrusted(header: bytes) -> list[ObjectName]:
     """Return the objects that a GET asks for; ValueError for anything else."""
@@ -75,11 +71,10 @@ def announced_untrusted(header: bytes) -> list[Announced]:
     return found
 
 
-def sizes_untrusted(header: bytes, count: int) -> list[int | None]:
+def sizes_untrusted(header: bytes, count: int) -> list[int]:
     """Return the sizes in the answer to a GET of `count` objects; ValueError for anything else."""
-    sizes = [None if word == "-" else int(word) for word in _words(header)]
-    given = [size for size in sizes if size is not None]
-    if len(sizes) != count or min(given, default=0) < 0 or sum(given) > BATCH_BYTES_MAX:
+    sizes = [0 if word == "-" else int(word) for word in _words(header)]
+    if len(sizes) != count or min(sizes) < 0 or sum(sizes) > BATCH_BYTES_MAX:
         raise ValueError("the sizes are not those of the batch")
     return sizes
 
@@ -91,48 +86,56 @@ def _words(header: bytes) -> list[str]:
     return words
 
 
-def read_batch(store: Path, names: Sequence[ObjectName]) -> tuple[bytes, list[bytes]]:
+def locate_batch(store: Path, names: Sequence[ObjectName]) -> tuple[bytes, list[Span]]:
     """Return the header of sizes and the body for those objects that are here, until the batch is full."""
-    pieces: list[bytes] = []
+    spans: list[Span] = []
     sizes = [b"-"] * len(names)
     room = BATCH_BYTES_MAX
     for number, name in enumerate(names):
-        with contextlib.suppress(OSError), open_in_store(store / object_path(name)) as file:
-            size = os.fstat(file.fileno()).st_size
-            if size > room:
-                break
-            pieces.append(file.read(size))
-            sizes[number] = b"%d" % len(pieces[-1])
-            room -= size
-    return b",".join(sizes), pieces
+        path = f"{store}/{object_path(name)}"
+        with contextlib.suppress(OSError):
+            if stat.S_ISREG((about := os.lstat(path)).st_mode):
+                room -= about.st_size
+                if room < 0:
+                    break
+                spans.append(Span(path, 0, about.st_size))
+                sizes[number] = b"%d" % about.st_size
+    return b",".join(sizes), spans
 
 
-async def sync_together(sync: Callable[[T], None], items: Sequence[T]) -> None:
-    """Call `sync` for each item in several threads, so that file system and disk commit them together.
+async def keep_together(store: Path, files: Sequence[IncomingObject]) -> None:
+    """Bring files onto the disk under their names; several threads let the disk commit them together.
 
     Raises:
-        OSError: the first that a call has raised.
+        ObjectConflict: another object has one of the names.
+        OSError: the store cannot be written.
     """
-    waiting = deque(items)
+    waiting = deque(files)
     errors: list[OSError] = []
 
-    def work() -> None:
+    def sync() -> None:
         try:
             while not errors:
-                sync(waiting.popleft())
+                waiting.popleft().sync()
         except IndexError:
             return
         except OSError as error:
             errors.append(error)
 
+    def place() -> None:
+        for file in files:
+            file.place()
+        sync_folder(store)
+
     async with trio.open_nursery() as nursery:
-        for _ in items[:SYNC_THREADS]:
-            nursery.start_soon(trio.to_thread.run_sync, work)
+        for _ in files[:SYNC_THREADS]:
+            nursery.start_soon(trio.to_thread.run_sync, sync)
     if errors:
         raise errors[0]
+    await trio.to_thread.run_sync(place)
 
 
-def cutter(sizes: Sequence[int], write: Callable[[int, memoryview], object]) -> Callable[[memoryview], None]:
+def cutter(sizes: Sequence[int], write: Callable[[int, memoryview], object]) -> Sink:
     """Return a function that takes a body piece by piece, and calls `write(number of the object, bytes)`."""
     lacking = deque([[number, size] for number, size in enumerate(sizes) if size])
 
@@ -146,46 +149,3 @@ def cutter(sizes: Sequence[int], write: Callable[[int, memoryview], object]) -> 
             piece = piece[size:]
 
     return cut
-
-
-@final
-class IncomingBatch:
-    """The files of a PUT; as `IncomingObject`, whose arguments it takes for each."""
-
-    def __init__(self, store: Path, objects: Sequence[Announced], number: int) -> None:
-        self._store = store
-        self._objects = objects
-        self._number = number
-        self._files: dict[int, IncomingObject] = {}
-
-    def write(self, position: int, data: memoryview) -> None:
-        """Append to one of the objects."""
-        self._file(position).write(data)
-
-    async def finish(self) -> list[bytes]:
-        """Bring the objects onto the disk and return their digests.
-
-        Raises:
-            ObjectConflict: another object has one of the names.
-            OSError: the store cannot be written.
-        """
-        files = [self._file(position) for position in range(len(self._objects))]
-        await sync_together(IncomingObject.sync, files)
-        await trio.to_thread.run_sync(self._place)
-        return [file.digest() for file in files]
-
-    def _place(self) -> None:
-        for file in self._files.values():
-            file.place()
-        sync_folder(self._store)
-
-    def abandon(self) -> None:
-        """Remove what is not in place."""
-        for file in self._files.values():
-            file.abandon()
-
-    def _file(self, position: int) -> IncomingObject:
-        if position not in self._files:
-            path = self._store / object_path(self._objects[position].name)
-            self._files[position] = IncomingObject(path, self._number)
-        return self._files[position]

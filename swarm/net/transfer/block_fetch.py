@@ -1,11 +1,12 @@
-"""Receiving a large object block by block, from several holders at once.
+"""Receiving an object block by block, from several holders at once.
 
 A few *lanes* each ask one source for one block at a time: any that is still missing, and the source chooses
 (`swarm.net.transfer.block_sender`). A source that is busy, or has nothing new, is left alone for a moment,
 and names others who were given blocks of the object; those become sources, too. So when many nodes want one
 object, its holder sends each block about once, and they pass the blocks on among themselves. A source that
 fails is not asked again; what it gave stays. When the last holder dies, those who are left may lack the same
-blocks: then they give up, for otherwise they would ask each other for ever.
+blocks: then they give up, for otherwise they would ask each other for ever. An object of one block is asked
+for as a whole, of one source after the other, and so does not wait for its turn behind large ones.
 """
 
 from __future__ import annotations
@@ -13,24 +14,20 @@ from __future__ import annotations
 import math
 import zlib
 from collections.abc import Callable, Sequence
-from contextlib import AbstractAsyncContextManager, closing
-from typing import Final, Protocol, final
+from contextlib import AbstractAsyncContextManager
+from typing import Final, final
 
-import h11
 import trio
 
 from swarm.core.errors import ConnectionLost, RemoteProtocolError, TransportError
 from swarm.core.ids import NODE_ID_SIZE, Address, NodeId
-from swarm.net.streams.bulk import receive_bytes, receive_file
-from swarm.net.streams.http_stream import HttpStream, limit_on, note_bytes
+from swarm.net.streams.http_stream import Exchange, Headers
 from swarm.net.streams.rates import RateLimit
 from swarm.net.streams.websocket import message_in_untrusted
 from swarm.net.transfer.blocks import every_other, write_blocks
 from swarm.net.transfer.partial_downloads import Draft, Drafts
 
 LANE_COUNT_MAX: Final = 4
-LANES_PER_SOURCE: Final = 1
-"""The next block is decrypted while the last one is written, and no time is lost between two questions."""
 BUSY_PAUSE_S: Final = 0.05
 LATE_S: Final = 2.0
 """A block that is on its way for longer is asked of another source, too, when nothing else is left to ask."""
@@ -47,35 +44,26 @@ STATUS_BLOCKS: Final = 425
 HEADER_WANTED: Final = b"x-swarm-wanted"
 HEADER_RATE: Final = b"x-swarm-rate"
 HEADER_OTHERS: Final = b"x-swarm-others"
+ANSWER_SIZE_MAX: Final = 16 * 1024
+"""Bytes of an answer that is no object: a refusal, or the digests of a batch."""
 _SPAN_SIZE_MAX: Final = 40
 """Bytes of the two numbers of a range; Python refuses to read numbers of thousands of digits."""
 
 FindAddresses = Callable[[NodeId], Sequence[Address]]
-
-
-class Connections(Protocol):
-    """Where connections to nodes come from, and are kept."""
-
-    def lend(
-        self, node: NodeId, addresses: Sequence[Address]
-    ) -> AbstractAsyncContextManager[list[HttpStream]]:
-        """Give a connection in a list; what is in the list in the end is kept for others.
-
-        Raises:
-            TransportError, RemoteProtocolError: there is none, or the body of the `with` met such a thing.
-        """
-        ...
+Source = tuple[NodeId, Sequence[Address]]
+"""A node and where to reach it; an id of b"" is any node."""
+Request = Callable[[Source, str, str, Headers], AbstractAsyncContextManager[Exchange]]
+"""`ObjectClient.request`."""
 
 
 @final
 class _Source:
-    __slots__ = ("addresses", "is_empty", "is_failed", "lane_count", "node", "rate", "rests_until")
+    __slots__ = ("addresses", "is_asked", "is_empty", "is_failed", "node", "rate", "rests_until")
 
     def __init__(self, node: NodeId, addresses: Sequence[Address]) -> None:
         self.node = node
         self.addresses = addresses
-        self.lane_count = 0
-        self.is_failed = False
+        self.is_asked = self.is_failed = False
         self.is_empty = False  # it said last that it has nothing which is missing here
         self.rests_until = -math.inf
         self.rate = 0.0
@@ -117,7 +105,7 @@ class BlockFetch:
     """One object on its way.
 
     Args:
-        connections: to the sources.
+        request: asks a source.
         drafts: where the draft is; it is told of every block.
         draft: takes the blocks.
         file_name: of the object in every store.
@@ -127,23 +115,22 @@ class BlockFetch:
         limit: how fast bytes may come from other hosts.
 
     Attributes:
-        failed: sources that did not give what was asked.
-        reasons: why.
-        counts: bytes of the object received here, "bytes_in", and those of other hosts, "bytes_far".
+        failed: sources that did not give what was asked, and why.
+        givers: sources of what is in the draft; None stands for an earlier attempt.
     """
 
     def __init__(
         self,
-        connections: Connections,
+        request: Request,
         drafts: Drafts,
         draft: Draft,
         file_name: str,
-        sources: Sequence[tuple[NodeId, Sequence[Address]]],
+        sources: Sequence[Source],
         find_addresses: FindAddresses,
         stall_s: float,
         limit: RateLimit,
     ) -> None:
-        self._connections = connections
+        self._request = request
         self._drafts = drafts
         self._draft = draft
         self._file_name = file_name
@@ -151,15 +138,13 @@ class BlockFetch:
         self._find_addresses = find_addresses
         self._stall_s = stall_s
         self._limit = limit
-        self._asked: dict[int, _Asked] = {}  # by lane
+        self._asked: dict[_Source, _Asked] = {}
         self._lane_count = 0
-        self._lanes_opened = 0
         self._nursery: trio.Nursery | None = None
         self._error: OSError | None = None
         self._moved_at = trio.current_time()
-        self.failed: list[NodeId] = []
-        self.reasons: list[str] = []
-        self.counts: Final = {"bytes_in": 0, "bytes_far": 0}
+        self.failed: Final[list[tuple[NodeId, str]]] = []
+        self.givers: Final[set[NodeId | None]] = {None} if draft.here else set()
 
     async def receive(self) -> bool | None:
         """Receive what is missing, and give the object its name in the store.
@@ -185,7 +170,7 @@ class BlockFetch:
             self._drafts.close(self._file_name, is_kept and self._draft.here > 0)
 
     async def _receive_blocks(self) -> bool:
-        if not self._draft.is_whole():
+        if self._sources and not self._draft.is_whole():
             async with trio.open_nursery() as nursery:
                 self._nursery = nursery
                 nursery.start_soon(self._hash)
@@ -197,10 +182,9 @@ class BlockFetch:
     def _open_lanes(self) -> None:
         assert self._nursery is not None, "lanes are opened while it runs"
         usable = sum([not source.is_failed for source in self._sources])
-        while self._lane_count < min(usable * LANES_PER_SOURCE, LANE_COUNT_MAX):
+        while self._lane_count < min(usable, LANE_COUNT_MAX, self._draft.blocks.count):
             self._lane_count += 1
-            self._lanes_opened += 1
-            self._nursery.start_soon(self._run_lane, self._lanes_opened)
+            self._nursery.start_soon(self._run_lane)
 
     async def _hash(self) -> None:
         """Digest what has come while the rest is on its way."""
@@ -218,7 +202,7 @@ class BlockFetch:
         self._error = self._error or error
         self._nursery.cancel_scope.cancel()
 
-    async def _run_lane(self, lane: int) -> None:
+    async def _run_lane(self) -> None:
         while not self._draft.is_whole():
             source = self._choose_source()
             if source is None:
@@ -231,17 +215,17 @@ class BlockFetch:
                     await self._drafts.wait_change()
                 self._give_up_if_hopeless()
                 continue
-            source.lane_count += 1
+            source.is_asked = True
             try:
-                await self._take_from(source, lane)
+                await self._take_from(source)
             except (TransportError, RemoteProtocolError) as error:
                 self._blame(source, str(error))
             except OSError as error:
                 self._stop(error)
                 await trio.lowlevel.checkpoint()
             finally:
-                source.lane_count -= 1
-                self._asked.pop(lane, None)
+                source.is_asked = False
+                self._asked.pop(source, None)
         self._lane_count -= 1
         if self._draft.is_whole() or not self._lane_count:
             self._stop(None)
@@ -249,8 +233,7 @@ class BlockFetch:
     def _blame(self, source: _Source, reason: str) -> None:
         if not source.is_failed:
             source.is_failed = True
-            self.reasons.append(reason)
-            self.failed.append(source.node)
+            self.failed.append((source.node, reason))
 
     def _give_up_if_hopeless(self) -> None:
         left = [source for source in self._sources if not source.is_failed]
@@ -260,15 +243,10 @@ class BlockFetch:
                 self._blame(source, "it lacks the same blocks as this node")
 
     def _choose_source(self) -> _Source | None:
-        """Return whom to ask: who rests least and has the fewest lanes, then the first; None for nobody."""
+        """Return whom to ask: the first of those who rest least; None for nobody."""
         now = trio.current_time()
-        best: _Source | None = None
-        best_rank = (math.inf, 0)
-        for source in self._sources:
-            rank = (max(source.rests_until, now), source.lane_count)
-            if not source.is_failed and source.lane_count < LANES_PER_SOURCE and rank < best_rank:
-                best, best_rank = source, rank
-        return best
+        free = [source for source in self._sources if not source.is_failed and not source.is_asked]
+        return min(free, key=lambda source: max(source.rests_until, now), default=None)
 
     def _wanted(self, source: _Source) -> int:
         """Return what to ask a source for: blocks that no lane is asking for, or only one that is late."""
@@ -279,83 +257,65 @@ class BlockFetch:
                 wanted &= ~asked.blocks
         return wanted
 
-    async def _take_from(self, source: _Source, lane: int) -> None:
+    async def _take_from(self, source: _Source) -> None:
         """Ask one source for blocks, as long as it gives some.
 
         Raises:
             TransportError, RemoteProtocolError: it failed.
             OSError: the store cannot be written.
         """
-        async with self._connections.lend(source.node, source.addresses) as lent:
-            while wanted := self._wanted(source):
-                if self._lane_count > 1 and not source.is_empty:
-                    wanted = every_other(wanted)
-                self._asked[lane] = _Asked(wanted, source, self._draft.blocks.step)
-                http = lent.pop()
-                headers = [(b"host", b"swarm"), (HEADER_WANTED, write_blocks(wanted))]
-                if source.rate:
-                    headers.append((HEADER_RATE, b"%d" % source.rate))
-                target = f"/objects/{self._file_name}"
-                with trio.fail_after(self._stall_s):
-                    await http.send(h11.Request(method="GET", target=target, headers=headers))
-                    await http.send(h11.EndOfMessage())
-                    response = await http.next_event()
-                if not isinstance(response, h11.Response):
-                    raise ConnectionLost("the node gave no answer")
-                self._learn(dict(response.headers).get(HEADER_OTHERS, b""))
-                source.is_empty = response.status_code == STATUS_BLOCKS
-                if response.status_code in (200, 206):
-                    await self._take_range(source, lane, http, response)
-                    lent.append(HttpStream(http.stream, h11.CLIENT))
-                    if self._limit.bytes_s:
-                        return  # it may have been closed while the last bytes waited here for their turn
+        blocks, target = self._draft.blocks, f"/objects/{self._file_name}"
+        while wanted := self._wanted(source):
+            if self._lane_count > 1 and not source.is_empty:
+                wanted = every_other(wanted)
+            self._asked[source] = _Asked(wanted, source, blocks.step)
+            headers = [(HEADER_WANTED, write_blocks(wanted))] if blocks.count > 1 else []
+            if source.rate:
+                headers.append((HEADER_RATE, b"%d" % source.rate))
+            async with self._request((source.node, source.addresses), "GET", target, headers) as http:
+                self._learn(http.headers.get(HEADER_OTHERS, b""))
+                source.is_empty = http.status == STATUS_BLOCKS
+                if http.status in (200, 206):
+                    await self._take_range(source, http)
                     continue
-                with trio.fail_after(self._stall_s):
-                    event = await http.next_event()
-                    told = bytes(event.data) if isinstance(event, h11.Data) else b""
-                    is_over = isinstance(await http.next_event(), h11.EndOfMessage)
-                if response.status_code not in (STATUS_TURN, STATUS_BLOCKS):
-                    raise ConnectionLost(f"the holder answers: {message_in_untrusted(told)}")
-                if is_over:
-                    lent.append(HttpStream(http.stream, h11.CLIENT))
-                source.rests_until = trio.current_time() + BUSY_PAUSE_S
-                return
+                told = await http.receive_short(ANSWER_SIZE_MAX)
+            if http.status not in (STATUS_TURN, STATUS_BLOCKS):
+                raise ConnectionLost(f"the holder answers: {message_in_untrusted(told)}")
+            source.rests_until = trio.current_time() + BUSY_PAUSE_S
+            return
 
-    async def _take_range(self, source: _Source, lane: int, http: HttpStream, response: h11.Response) -> None:
-        start, end, size, is_packed = _range_untrusted(response, self._draft.blocks.size)
-        blocks = self._draft.blocks.within(start, end)
-        if not blocks & self._asked[lane].blocks:
+    async def _take_range(self, source: _Source, http: Exchange) -> None:
+        blocks = self._draft.blocks
+        start, end, size, is_packed = _range_untrusted(http.status, http.headers, blocks.size)
+        if not blocks.within(start, end) & self._asked[source].blocks:
             raise RemoteProtocolError("the holder gave what it was not asked for")
         self._draft.begin(start, end)
-        first = http.connection.trailing_data[0][:size]
+        self.givers.add(source.node)
         began_s = trio.current_time()
-        self._asked[lane] = _Asked(blocks, source, self._draft.blocks.step)
-        limit = limit_on(http.stream, self._limit)
+        self._asked[source] = _Asked(blocks.within(start, end), source, blocks.step)
         if is_packed:
-            packed = await receive_bytes(http.stream, first, size, self._stall_s, limit)
+            packed = bytearray()
+            await http.receive_body(packed.extend, size)
             await trio.to_thread.run_sync(self._write_unpacked, packed, start, end)
+            self._arrive(source, start, end)
         else:
-            progress = _Progress(self, lane, start, end, self._draft.blocks.step)
-            descriptor = self._draft.descriptor
-            with closing(progress):
-                await receive_file(
-                    http.stream, first, size, descriptor, start, self._stall_s, limit, progress.note
-                )
+            for at in range(start, end, blocks.step):  # each block can be passed on at once
+                with self._draft.open_at(at) as file:
+                    await http.receive_body(file.write, min(blocks.step, end - at))
+                self._arrive(source, start, min(at + blocks.step, end))
         source.rate = size / max(trio.current_time() - began_s, 1e-6)
-        note_bytes(self.counts, "bytes_in", size, http.stream)
-        self.arrive(lane, start, end)
-        del self._asked[lane]
+        del self._asked[source]
 
-    def arrive(self, lane: int, start: int, end: int) -> None:
-        """Take that a lane has written what lies between two bytes."""
+    def _arrive(self, source: _Source, start: int, end: int) -> None:
+        """Take that what lies between two bytes has been written."""
         blocks = self._draft.blocks.within(start, end)
         self._moved_at = trio.current_time()
-        asked = self._asked[lane]
+        asked = self._asked[source]
         asked.blocks, asked.since = asked.blocks & ~blocks, self._moved_at
         self._draft.add(blocks)
         self._drafts.note_change()
 
-    def _write_unpacked(self, packed: bytes, start: int, end: int) -> None:
+    def _write_unpacked(self, packed: bytearray, start: int, end: int) -> None:
         unpacking = zlib.decompressobj()
         try:
             data = unpacking.decompress(packed, end - start + 1)
@@ -382,45 +342,15 @@ class BlockFetch:
                 self._open_lanes()
 
 
-@final
-class _Progress:
-    """Tells a fetch of every block of a range that has been written, so that it can be passed on at once."""
-
-    def __init__(self, fetch: BlockFetch, lane: int, start: int, end: int, step: int) -> None:
-        self._fetch = fetch
-        self._lane = lane
-        self._start = start
-        self._end = end
-        self._step = step
-        self._next = start + step
-        self._is_closed = False
-        self._token = trio.lowlevel.current_trio_token()
-
-    def note(self, end: int) -> None:
-        """Take up to which byte the range is written; from any thread, while the range is received."""
-        if self._next <= end < self._end:
-            self._next += self._step
-            self._token.run_sync_soon(self._tell, end)
-
-    def close(self) -> None:
-        """Drop notes that are still on their way: the lane, and even the draft, may be gone by then."""
-        self._is_closed = True
-
-    def _tell(self, end: int) -> None:
-        if not self._is_closed:
-            self._fetch.arrive(self._lane, self._start, end)
-
-
-def _range_untrusted(response: h11.Response, size: int) -> tuple[int, int, int, bool]:
+def _range_untrusted(status: int, headers: dict[bytes, bytes], size: int) -> tuple[int, int, int, bool]:
     """Return (first byte, end, bytes on the way, whether they are packed) of an answer with a range.
 
     Raises:
         RemoteProtocolError: it is none, or not one of this object.
     """
-    headers = dict(response.headers)
     length = headers.get(b"content-length", b"")
     start, end = 0, size
-    if response.status_code == 206:
+    if status == 206:
         unit, _, rest = headers.get(b"content-range", b"").partition(b" ")
         span, _, total = rest.partition(b"/")
         first, _, last = span.partition(b"-")

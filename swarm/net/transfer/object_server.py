@@ -10,12 +10,11 @@ indexed objects (`swarm.net.transfer.slices`).
 
 from __future__ import annotations
 
-import contextlib
 import os
-from collections.abc import Awaitable, Callable, Iterator, Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from functools import partial
 from pathlib import Path
-from typing import BinaryIO, Final, cast
+from typing import Final, TypeVar
 from urllib.parse import unquote
 
 import h11
@@ -26,11 +25,11 @@ from swarm.core.ids import ObjectName, object_path, original_name, parse_object_
 from swarm.exec.ipc.store_quota import bound_of, store_size
 from swarm.net.object_files import IncomingObject, ObjectConflict, is_disk_full, open_in_store, parse_range
 from swarm.net.security.keys import ROLE_NODE, peer_identity
-from swarm.net.streams.bulk import FilePiece
-from swarm.net.streams.http_stream import HttpStream, is_same_host, limit_on, note_bytes
-from swarm.net.streams.rates import Pace, RateLimit, Rates
+from swarm.net.streams.bulk import Span
+from swarm.net.streams.http_stream import Exchange, HttpStream
+from swarm.net.streams.rates import Rates
 from swarm.net.streams.tls import TlsStream
-from swarm.net.transfer import batches, local_batches, slices
+from swarm.net.transfer import batches, slices
 from swarm.net.transfer.block_fetch import (
     HEADER_OTHERS,
     HEADER_RATE,
@@ -38,21 +37,18 @@ from swarm.net.transfer.block_fetch import (
     STATUS_BLOCKS,
     STATUS_TURN,
 )
-from swarm.net.transfer.block_sender import BlockGiver, Gift, Wait, pack_if_worth
+from swarm.net.transfer.block_sender import BlockGiver, Wait, pack_if_worth
 from swarm.net.transfer.hard_links import HEADER_FILE, write_place
 from swarm.net.transfer.partial_downloads import Drafts
 from swarm.wire.messages import ENCODINGS
 
-IDLE_TIMEOUT_S: Final = 60.0
-"""A connection without a request for so long is closed."""
+S = TypeVar("S")
+T = TypeVar("T")
+
 STALL_TIMEOUT_S: Final = 60.0
-"""A transfer without progress for so long is given up."""
-SIGN_OF_LIFE_S: Final = 5.0
-"""How often who gives an object hears that it is still being taken in, while the owner's limit slows that."""
+"""A connection without a request, or a transfer without progress, for so long is given up."""
 LINGER_S: Final = 5.0
 """How long the rest of a refused body is taken in and thrown away."""
-WRITE_SIZE: Final = 1024 * 1024
-"""Bytes of a PUT gathered before they go to the disk."""
 ROOMY_S: Final = 1.0
 ROOMY_SHARE: Final = 0.01
 """For so long after a look at the store, this share of its free room is given out without another."""
@@ -145,10 +141,13 @@ class ObjectServer:
 
     async def serve(self, stream: TlsStream) -> None:
         """Answer the requests of one connection until it ends."""
-        http = HttpStream(stream, h11.SERVER)
+        rest: bytes | None = b""
         try:
-            while await self._serve_request(http):
-                http.connection.start_next_cycle()
+            while rest is not None:
+                http = HttpStream(stream, h11.SERVER)
+                if rest:
+                    http.connection.receive_data(rest)
+                rest = await self._serve_request(Exchange(http, STALL_TIMEOUT_S, self._rates, self._counts))
         except (h11.RemoteProtocolError, h11.LocalProtocolError):
             self._counts["garbage"] += 1
         except (trio.BrokenResourceError, trio.ClosedResourceError, ConnectionLost):
@@ -158,300 +157,170 @@ class ObjectServer:
         except OSError:  # the disk failed in the middle of an object
             self._counts["store_failed"] += 1
 
-    async def _serve_request(self, http: HttpStream) -> bool:
-        """Answer one request; return whether another may follow."""
-        with trio.move_on_after(IDLE_TIMEOUT_S) as waiting:
-            event = await http.next_event()
-        if waiting.cancelled_caught or not isinstance(event, h11.Request):
-            return False
-        self._counts["requests"] += 1
-        is_head = event.method == b"HEAD"
+    async def _serve_request(self, http: Exchange) -> bytes | None:
+        """Answer one request; return what has come of the next one, None when none may follow."""
         try:
-            await self._answer(http, event, is_head=is_head)
+            request = await http.receive_head()
+        except (ConnectionLost, trio.TooSlowError):
+            return None
+        assert isinstance(request, h11.Request), "a server receives requests"
+        self._counts["requests"] += 1
+        try:
+            await self._answer(http, request.method, request.target.decode("ascii", "replace"))
         except _Refused as refusal:
             self._counts[refusal.counter] += 1
             close = [(b"connection", b"close"), *refusal.headers]
-            answer = {"message": str(refusal)}
-            with trio.fail_after(STALL_TIMEOUT_S):
-                await http.answer_json(refusal.status, answer, close, is_head=is_head)
+            await http.answer_json(refusal.status, {"message": str(refusal)}, close)
             # Closing on a body that is still coming would reset the connection, and the answer with it.
             with trio.move_on_after(LINGER_S):
-                while isinstance(await http.next_event(), h11.Data):
+                while not http.is_reusable() and await http.stream.receive_some():
                     continue
-            return False
-        if http.connection.their_state is h11.SEND_BODY:  # else it is over, or must be
-            with trio.fail_after(STALL_TIMEOUT_S):
-                await http.next_event()
-        return http.connection.states == {h11.CLIENT: h11.DONE, h11.SERVER: h11.DONE}
+            return None
+        return http.rest if http.is_reusable() else None
 
-    async def _answer(self, http: HttpStream, request: h11.Request, *, is_head: bool) -> None:
-        path = request.target.decode("ascii", "replace")
-        if path == "/health" and request.method in (b"GET", b"HEAD"):
-            await http.answer_json(200, self._health(), is_head=is_head)
-            return
+    async def _answer(self, http: Exchange, method: bytes, path: str) -> None:
         first, _, rest = path.removeprefix("/").partition("/")
-        if first in self._answers and request.method in (b"GET", b"HEAD"):
+        is_reading, listed = method in (b"GET", b"HEAD"), http.headers.get(batches.HEADER_OBJECTS, b"")
+        if path == "/health" and is_reading:
+            await http.answer_json(200, self._health())
+        elif first in self._answers and is_reading:
             self._counts["questions"] += 1
-            await http.answer_json(200, await self._answers[first](unquote(rest)), is_head=is_head)
-            return
-        batched = {b"GET": self._get_batch, b"PUT": self._put_batch, b"HEAD": self._tell_store}
-        if path == batches.BATCH_PATH and request.method in batched:
-            await batched[request.method](http, dict(request.headers))
-            return
-        if path.startswith(slices.SLICES_PATH) and request.method == b"GET":
-            await self._get_slices(http, rest, dict(request.headers))
-            return
-        if not path.startswith(_PREFIX):
+            await http.answer_json(200, await self._answers[first](unquote(rest)))
+        elif path == batches.BATCH_PATH and method == b"GET":
+            names = _parsed(batches.names_untrusted, listed)
+            await self._get_batch(
+                http, batches.HEADER_SIZES, partial(batches.locate_batch, self._store, names)
+            )
+        elif path.startswith(slices.SLICES_PATH) and method == b"GET":
+            wanted = _parsed(partial(slices.request_untrusted, rest), listed)
+            await self._get_batch(http, slices.HEADER_ENTRIES, partial(slices.locate, self._store, *wanted))
+        elif path == batches.BATCH_PATH and method == b"PUT":
+            digests = await self._put(http, _parsed(batches.announced_untrusted, listed))
+            await http.answer_json(201, {"digests": digests})
+        elif not path.startswith(_PREFIX):
             raise _Refused(404, f"there is nothing at {path[:100]}", "not_found")
-        try:
-            name = parse_object_path(path.removeprefix(_PREFIX))
-        except ValueError as error:
-            raise _Refused(400, str(error)[:200], "bad_requests") from None
-        if request.method in (b"GET", b"HEAD"):
-            await self._get(http, request, object_path(original_name(name)), is_head=is_head)
-        elif request.method == b"PUT":
-            await self._put(http, request, name, path.removeprefix(_PREFIX).lower())
+        elif is_reading:
+            name = original_name(_parsed(parse_object_path, rest))
+            await self._get(http, object_path(name), is_head=method == b"HEAD")
+        elif method == b"PUT":
+            await self._put_one(http, _parsed(parse_object_path, rest))
         else:
             allow = (b"allow", b"GET, HEAD, PUT")
             raise _Refused(405, "objects are read with GET and written with PUT", "bad_requests", allow)
 
-    async def _get(self, http: HttpStream, request: h11.Request, file_name: str, *, is_head: bool) -> None:
+    def _begin_get(self, http: Exchange) -> None:
         self._counts["gets"] += 1
-        self._check_open(http)
-        wanted = dict(request.headers).get(HEADER_WANTED)
-        if wanted is not None and not is_head:
-            await self._give_block(http, request, file_name, wanted)
-            return
-        try:
-            file, size = await trio.to_thread.run_sync(_open, self._store / file_name)
-        except OSError:
-            raise _Refused(404, f"this node does not hold the object {file_name}", "not_found") from None
-        try:
-            await self._send_file(http, request, file, size, is_head=is_head)
-        finally:
-            file.close()
-
-    def _check_open(self, http: HttpStream) -> None:
-        refusal = self._why_closed()
-        if refusal and not is_same_host(http.stream):
+        if not http.is_near and (refusal := self._why_closed()):
             raise _Refused(503, f"the owner of this node lets it send no objects now: {refusal}", "closed")
 
-    async def _get_batch(self, http: HttpStream, headers: dict[bytes, bytes]) -> None:
-        self._counts["gets"] += 1
-        self._check_open(http)
-        try:
-            names = batches.names_untrusted(headers.get(batches.HEADER_OBJECTS, b""))
-        except ValueError as error:
-            raise _Refused(400, str(error)[:200], "bad_requests") from None
-        sizes, body = await trio.to_thread.run_sync(batches.read_batch, self._store, names)
-        size = sum(map(len, body))
-        told = [(batches.HEADER_SIZES, sizes), (b"content-length", b"%d" % size)]
-        piece = FilePiece(body, 0, size, STALL_TIMEOUT_S, limit_on(http.stream, self._rates.up))
-        await self._send_range(http, h11.Response(status_code=200, headers=told), piece)
-
-    async def _get_slices(self, http: HttpStream, number: str, headers: dict[bytes, bytes]) -> None:
-        self._counts["gets"] += 1
-        self._check_open(http)
-        try:
-            position, wanted = slices.request_untrusted(number, headers.get(batches.HEADER_OBJECTS, b""))
-        except ValueError as error:
-            raise _Refused(400, str(error)[:200], "bad_requests") from None
-        pace = Pace(limit_on(http.stream, self._rates.up))
-
-        async def send(chunk: bytes) -> None:
-            await http.send_body(chunk, pace, STALL_TIMEOUT_S)
-            note_bytes(self._counts, "bytes_out", len(chunk), http.stream)
-
-        with trio.fail_after(STALL_TIMEOUT_S):
-            await http.send(h11.Response(status_code=200, headers=[]))
-        await slices.read_slices(self._store, wanted, position, send)
-        with trio.fail_after(STALL_TIMEOUT_S):
-            await http.send(h11.EndOfMessage())
-
-    async def _put_batch(self, http: HttpStream, headers: dict[bytes, bytes]) -> None:
-        self._counts["puts"] += 1
-        limit = limit_on(http.stream, self._rates.down)
-        if limit.bytes_s:  # the sender would hear nothing for too long, and batches gain nothing then
-            raise _Refused(404, "this node takes objects one by one at present", "not_found")
-        try:
-            objects = batches.announced_untrusted(headers.get(batches.HEADER_OBJECTS, b""))
-        except ValueError as error:
-            raise _Refused(400, str(error)[:200], "bad_requests") from None
-        is_local = local_batches.HEADER_DRAFTS in headers
-        size = sum([item.size for item in objects])
-        length = 0 if is_local else size
-        if headers.get(b"content-length") != b"%d" % length:
-            raise _Refused(400, f"the Content-Length of this batch has to be {length}", "bad_requests")
-        await self._check_quota(size)
-        with self._taking_in(size):
-            if is_local:
-                digests = await self._adopt_batch(http, objects, headers)
-            else:
-                digests = await self._receive_batch(http, objects, limit)
-        for item, digest in zip(objects, digests, strict=True):
-            self._on_put(item.name, digest, item.size, item.encoding)
-        await http.answer_json(201, {"digests": [digest.hex() for digest in digests]})
-
-    async def _receive_batch(
-        self, http: HttpStream, objects: list[batches.Announced], limit: RateLimit
-    ) -> list[bytes]:
-        self._put_count += 1
-        self._store.mkdir(parents=True, exist_ok=True)
-        incoming = batches.IncomingBatch(self._store, objects, self._put_count)
-        sizes = [item.size for item in objects]
-        try:
-            await http.receive_body(sum(sizes), batches.cutter(sizes, incoming.write), STALL_TIMEOUT_S, limit)
-            note_bytes(self._counts, "bytes_in", sum(sizes), http.stream)
-            return await incoming.finish()
-        finally:
-            incoming.abandon()
-
-    async def _adopt_batch(
-        self, http: HttpStream, objects: list[batches.Announced], headers: dict[bytes, bytes]
-    ) -> list[bytes]:
-        if not is_same_host(http.stream):
-            raise _Refused(400, "only a client of this host can bring drafts", "bad_requests")
-        try:
-            process = int(headers[local_batches.HEADER_DRAFTS])
-            listed = headers.get(local_batches.HEADER_DIGESTS, b"")
-            digests = local_batches.digests_untrusted(listed, len(objects))
-        except ValueError as error:
-            raise _Refused(400, str(error)[:200], "bad_requests") from None
-        await trio.to_thread.run_sync(local_batches.adopt_drafts, self._store, objects, digests, process)
-        return digests
-
-    async def _tell_store(self, http: HttpStream, _headers: dict[bytes, bytes]) -> None:
-        told = [(local_batches.HEADER_STORE, write_place(self._store))] if is_same_host(http.stream) else []
-        await http.answer_json(200, {}, told, is_head=True)
-
-    async def _send_file(
-        self, http: HttpStream, request: h11.Request, file: BinaryIO, size: int, *, is_head: bool
+    async def _get_batch(
+        self, http: Exchange, header: bytes, locate: Callable[[], tuple[bytes, list[Span]]]
     ) -> None:
-        start, end, status = 0, size, 200
-        headers = [(b"content-type", b"application/octet-stream"), (b"accept-ranges", b"bytes")]
-        asked = dict(request.headers)
-        wanted = asked.get(b"range")
-        # RFC 9110: ranges are for GET only, and no If-Range can match, since objects have no validators.
-        if wanted is not None and not is_head and b"if-range" not in asked:
+        self._begin_get(http)
+        listed, spans = await trio.to_thread.run_sync(locate)
+        await http.answer(200, [(header, listed)], spans)
+
+    async def _get(self, http: Exchange, file_name: str, *, is_head: bool) -> None:
+        self._begin_get(http)
+        missing = _Refused(404, f"this node does not hold the object {file_name}", "not_found")
+        if HEADER_WANTED in http.headers and not is_head:
             try:
-                found = parse_range(wanted, size)
+                return await self._give_block(http, file_name)
+            except FileNotFoundError:
+                raise missing from None
+            except ValueError as error:
+                raise _Refused(416, str(error), "bad_ranges") from None
+        try:
+            file = await trio.to_thread.run_sync(open_in_store, self._store / file_name)
+        except OSError:
+            raise missing from None
+        with file:
+            size = os.fstat(file.fileno()).st_size
+            headers = [(b"content-type", b"application/octet-stream"), (b"accept-ranges", b"bytes")]
+            if is_head and http.is_near:
+                headers.append((HEADER_FILE, write_place(self._store / file_name)))
+            # RFC 9110: ranges are for GET only, and no If-Range can match, since objects have no validators.
+            asked = b"" if is_head or b"if-range" in http.headers else http.headers.get(b"range", b"")
+            try:
+                found = parse_range(asked, size)
             except ValueError as error:
                 whole = (b"content-range", b"bytes */%d" % size)
                 raise _Refused(416, f"{error} of {size} bytes", "bad_ranges", whole) from None
-            if found is not None:
-                start, end = found
-                status = 206
+            start, end = found or (0, size)
+            if found:
                 headers.append((b"content-range", b"bytes %d-%d/%d" % (start, end - 1, size)))
-        headers.append((b"content-length", b"%d" % (end - start)))
-        if is_head and is_same_host(http.stream):
-            headers.append((HEADER_FILE, write_place(Path(file.name))))
-        response = h11.Response(status_code=status, headers=headers)
-        if is_head:
-            with trio.fail_after(STALL_TIMEOUT_S):
-                await http.send(response)
-                await http.send(h11.EndOfMessage())
-        else:
-            limit = limit_on(http.stream, self._rates.up)
-            piece = FilePiece(file.fileno(), start, end - start, STALL_TIMEOUT_S, limit)
-            await self._send_range(http, response, piece)
+            return await http.answer(
+                206 if found else 200, headers, [Span(file.fileno(), start, end - start)]
+            )
 
-    async def _send_range(self, http: HttpStream, response: h11.Response, piece: FilePiece) -> None:
-        with trio.fail_after(STALL_TIMEOUT_S):
-            await http.send(response)
-        if len(piece):
-            await http.send(h11.Data(data=cast(bytes, piece)))
-            note_bytes(self._counts, "bytes_out", len(piece), http.stream)
-        with trio.fail_after(STALL_TIMEOUT_S):
-            await http.send(h11.EndOfMessage())
-
-    async def _give_block(
-        self, http: HttpStream, request: h11.Request, file_name: str, wanted: bytes
-    ) -> None:
+    async def _give_block(self, http: Exchange, file_name: str) -> None:
         """Give one block of those that are wanted, or say that there is none at present."""
         role, identity = peer_identity(http.stream.tls)
         taker = identity if role == ROLE_NODE else b""
-        rate = dict(request.headers).get(HEADER_RATE, b"")
+        rate = http.headers.get(HEADER_RATE, b"")
         rate_bytes_s = int(rate) if rate.isdigit() and len(rate) <= _RATE_DIGITS_MAX else 0
-        is_fast = rate_bytes_s >= PACKED_RATE_MAX and not limit_on(http.stream, self._rates.up).bytes_s
-        run_rate = rate_bytes_s if is_fast else 0
-        try:
-            async with self._giver.give(file_name, wanted, taker, run_rate) as gift:
-                named = b",".join([node.hex().encode() for node in self._giver.others(file_name, taker)])
-                others = [(HEADER_OTHERS, named)] if named else []
-                if isinstance(gift, Wait):
-                    status = STATUS_TURN if gift is Wait.TURN else STATUS_BLOCKS
-                    message = "no block that you lack can be had here at present; ask again"
-                    with trio.fail_after(STALL_TIMEOUT_S):
-                        await http.answer_json(status, {"message": message}, others)
-                else:
-                    await self._send_gift(http, gift, others, rate_bytes_s)
-        except FileNotFoundError:
-            message = f"this node does not hold the object {file_name}"
-            raise _Refused(404, message, "not_found") from None
-        except ValueError as error:
-            raise _Refused(416, str(error), "bad_ranges") from None
+        run_rate = rate_bytes_s if rate_bytes_s >= PACKED_RATE_MAX and not http.rates.up.bytes_s else 0
+        async with self._giver.give(file_name, http.headers[HEADER_WANTED], taker, run_rate) as gift:
+            named = b",".join([node.hex().encode() for node in self._giver.others(file_name, taker)])
+            headers = [(HEADER_OTHERS, named)] if named else []
+            if isinstance(gift, Wait):
+                message = "no block that you lack can be had here at present; ask again"
+                status = STATUS_TURN if gift is Wait.TURN else STATUS_BLOCKS
+                await http.answer_json(status, {"message": message}, headers)
+                return
+            start, end = gift.start, gift.end
+            headers.append((b"content-range", b"bytes %d-%d/%d" % (start, end - 1, gift.size)))
+            span = Span(gift.file.fileno(), start, end - start)
+            if 0 < rate_bytes_s < PACKED_RATE_MAX:
+                if packed := await trio.to_thread.run_sync(
+                    pack_if_worth, gift.file, start, end, rate_bytes_s
+                ):
+                    self._giver.counts["packed"] += 1
+                    headers.append((b"content-encoding", b"deflate"))
+                    span = Span(packed, 0, len(packed))
+            await http.answer(206, headers, [span], partial(self._giver.note_silence, gift))
 
-    async def _send_gift(
-        self, http: HttpStream, gift: Gift, others: list[tuple[bytes, bytes]], rate_bytes_s: int
-    ) -> None:
-        start, end = gift.start, gift.end
-        headers = [(b"content-range", b"bytes %d-%d/%d" % (start, end - 1, gift.size)), *others]
-        limit = limit_on(http.stream, self._rates.up)
-        packed: bytes | None = None
-        if 0 < rate_bytes_s < PACKED_RATE_MAX:
-            packed = await trio.to_thread.run_sync(pack_if_worth, gift.file, start, end, rate_bytes_s)
-        if packed is not None:
-            self._giver.counts["packed"] += 1
-            headers += [(b"content-encoding", b"deflate"), (b"content-length", b"%d" % len(packed))]
-            with trio.fail_after(STALL_TIMEOUT_S):
-                await http.send(h11.Response(status_code=206, headers=headers))
-            await http.send_body(packed, Pace(limit), STALL_TIMEOUT_S)
-            with trio.fail_after(STALL_TIMEOUT_S):
-                await http.send(h11.EndOfMessage())
-            note_bytes(self._counts, "bytes_out", len(packed), http.stream)
-            return
-        headers.append((b"content-length", b"%d" % (end - start)))
-        response = h11.Response(status_code=206, headers=headers)
-        note_silence = partial(self._giver.note_silence, gift)
-        piece = FilePiece(gift.file.fileno(), start, end - start, STALL_TIMEOUT_S, limit, note_silence)
-        await self._send_range(http, response, piece)
-
-    async def _put(self, http: HttpStream, request: h11.Request, name: ObjectName, file_name: str) -> None:
-        self._counts["puts"] += 1
-        headers = dict(request.headers)
-        encoding = _ENCODINGS.get(headers.get(b"x-swarm-encoding", b""))
+    async def _put_one(self, http: Exchange, name: ObjectName) -> None:
+        encoding = _ENCODINGS.get(http.headers.get(b"x-swarm-encoding", b""))
         if encoding is None:
             raise _Refused(400, "a PUT needs the header X-Swarm-Encoding: 0, 1, 2 or 3", "bad_requests")
-        length = headers.get(b"content-length", b"")
-        if not length:
+        if http.size is None:
             raise _Refused(411, "a PUT needs a Content-Length", "bad_requests")
-        size = int(length)  # h11 has checked that it is a number
-        await self._check_quota(size)
-        with self._taking_in(size):
-            digest = await self._receive_file(http, self._store / file_name, size)
-        expected = headers.get(b"x-swarm-replica")
-        if expected is None:  # else another node pushes it, and the leader tells this one to look for it
-            self._on_put(name, digest, size, encoding)
-        elif expected != digest.hex().encode():
-            (self._store / file_name).unlink(missing_ok=True)
-            raise _Refused(422, f"the object has the digest {digest.hex()}", "bad_requests")
-        await http.answer_json(201, {"digest": digest.hex(), "size": size})
+        (digest,) = await self._put(http, [batches.Announced(name, http.size, encoding)])
+        await http.answer_json(201, {"digest": digest, "size": http.size})
 
-    @contextlib.contextmanager
-    def _taking_in(self, size: int) -> Iterator[None]:
-        """Count bytes as under way, and refuse the request if the store does not take them."""
+    async def _put(self, http: Exchange, objects: list[batches.Announced]) -> list[str]:
+        """Bring the objects in the body of a PUT onto the disk; return their digests, hexadecimal."""
+        self._counts["puts"] += 1
+        sizes = [item.size for item in objects]
+        if http.size != (size := sum(sizes)):
+            raise _Refused(400, f"the Content-Length of this batch has to be {size}", "bad_requests")
+        await self._check_quota(size)
+        self._put_count += 1
+        files = [IncomingObject(self._store / object_path(item.name), self._put_count) for item in objects]
+        # Another node pushes a replica, and the leader tells this one to look for it.
+        replica = http.headers.get(b"x-swarm-replica")
         self._incoming_bytes += size
         try:
-            yield
+            self._store.mkdir(parents=True, exist_ok=True)
+            await http.receive_body(batches.cutter(sizes, lambda at, piece: files[at].write(piece)), size)
+            digests = [file.digest().hex() for file in files]
+            if replica not in (None, digests[0].encode()):
+                raise _Refused(422, f"the object has the digest {digests[0]}", "bad_requests")
+            await batches.keep_together(self._store, files)
         except ObjectConflict as error:
             raise _Refused(409, str(error), "conflicts") from None
         except OSError as error:
-            status = 507 if is_disk_full(error) else 500
-            raise _Refused(
-                status, f"the store cannot be written: {error.strerror}", "quota_reached"
-            ) from None
+            message = f"the store cannot be written: {error.strerror}"
+            raise _Refused(507 if is_disk_full(error) else 500, message, "quota_reached") from None
         finally:
             self._incoming_bytes -= size
+            for file in files:
+                file.abandon()
+        if replica is None:
+            for item, file in zip(objects, files, strict=True):
+                self._on_put(item.name, file.digest(), item.size, item.encoding)
+        return digests
 
     async def _check_quota(self, size: int) -> None:
         """Refuse what does not fit; PUTs under way count in full, and what they wrote a second time."""
@@ -470,45 +339,10 @@ class ObjectServer:
         used = store_size(self._store)
         return bound_of(self._store, self._store_bytes_max, used, self._free_bytes_min) - used
 
-    async def _receive_file(self, http: HttpStream, path: Path, size: int) -> bytes:
-        """Write the body of a PUT; return its digest."""
-        self._put_count += 1
-        self._store.mkdir(parents=True, exist_ok=True)
-        incoming = IncomingObject(path, self._put_count)
-        pace = Pace(limit_on(http.stream, self._rates.down))
-        told_at = trio.current_time()
-        try:
-            gathered: list[bytes] = []
-            gathered_bytes = received = 0
-            while received < size:
-                with trio.fail_after(STALL_TIMEOUT_S):
-                    event = await http.next_event()
-                if not isinstance(event, h11.Data):
-                    break
-                gathered.append(bytes(event.data))
-                gathered_bytes += len(event.data)
-                received += len(event.data)
-                pace.note(len(event.data))
-                if pace.is_held(0):
-                    await pace.wait(0)
-                    if trio.current_time() - told_at > SIGN_OF_LIFE_S:
-                        told_at = trio.current_time()
-                        await http.send(h11.InformationalResponse(status_code=102, headers=[]))
-                if gathered_bytes >= WRITE_SIZE or received == size:
-                    await trio.to_thread.run_sync(incoming.write, b"".join(gathered))
-                    note_bytes(self._counts, "bytes_in", gathered_bytes, http.stream)
-                    gathered, gathered_bytes = [], 0
-            if received != size:  # sent in chunks, which need not add up
-                raise _Refused(400, f"the object has {received} bytes, not {size}", "bad_requests")
-            digest = incoming.digest()
-            await trio.to_thread.run_sync(incoming.finish)
-        except BaseException:
-            incoming.abandon()
-            raise
-        return digest
 
-
-def _open(path: Path) -> tuple[BinaryIO, int]:
-    """Return an object's file and its size in bytes."""
-    file = open_in_store(path)
-    return file, os.fstat(file.fileno()).st_size
+def _parsed(parse: Callable[[S], T], text: S) -> T:
+    """Return what a part of a request says, or refuse the request."""
+    try:
+        return parse(text)
+    except ValueError as error:
+        raise _Refused(400, str(error)[:200], "bad_requests") from None

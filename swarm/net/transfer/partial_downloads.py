@@ -1,4 +1,4 @@
-"""Large objects on their way into a store: files with holes, from which others can be served already.
+"""Objects on their way into a store: files with holes, from which others can be served already.
 
 Beside each draft lies a note that says which blocks are in it. A node that was killed in the middle goes on
 where it was; the digest, taken of the whole in the end, finds whatever a power loss did to that.
@@ -7,16 +7,17 @@ where it was; the digest, taken of the whole in the end, finds whatever a power 
 from __future__ import annotations
 
 import contextlib
+import io
 import os
 import time
 from hashlib import blake2b
 from pathlib import Path
-from typing import Final, final
+from typing import BinaryIO, Final, cast, final
 
 import trio
 
 from swarm.core.ids import DIGEST_SIZE
-from swarm.net.object_files import open_no_link, read_at, seal_file
+from swarm.net.object_files import open_in_store, open_no_link, seal_file
 from swarm.net.transfer.blocks import BLOCK_COUNT_MAX, Blocks, write_blocks
 
 DRAFT_PREFIX: Final = ".part-"
@@ -24,6 +25,8 @@ DRAFT_AGE_MAX_S: Final = 900.0
 """What nobody has gone on with for so long is deleted."""
 _NOTE_ENDING: Final = ".blocks"
 _NOTE_SIZE: Final = BLOCK_COUNT_MAX // 4
+_NOTE_FLAGS: Final = os.O_WRONLY | os.O_CREAT
+"""The note is overwritten, not emptied first: its node may be killed in between."""
 _HASHED_SIZE: Final = 1024 * 1024
 """Bytes digested at a time: the digest is slower than any cache, and each piece waits for the interpreter."""
 
@@ -31,6 +34,8 @@ _HASHED_SIZE: Final = 1024 * 1024
 @final
 class Draft:
     """One object that is being received; only its fetch writes into it.
+
+    Each writer and reader opens the file for itself: Windows has no `pwrite`, and renames no open file.
 
     Attributes:
         blocks: how it is cut.
@@ -45,17 +50,11 @@ class Draft:
         self._digest: Final = digest
         self._target: Final = store / file_name
         self._note_path: Final = self.path.with_name(self.path.name + _NOTE_ENDING)
-        self.descriptor: Final = open_no_link(self.path, os.O_RDWR | os.O_CREAT)
-        try:
-            self._note: Final = open_no_link(self._note_path, os.O_RDWR | os.O_CREAT)
-        except OSError:
-            os.close(self.descriptor)
-            raise
-        self.here = self._noted() if os.fstat(self.descriptor).st_size == size else 0
-        os.truncate(self.descriptor, size)
+        with open_in_store(self.path, "ab") as file:
+            self.here = self._noted() if file.tell() == size else 0
+            file.truncate(size)
         self._hash = blake2b(digest_size=DIGEST_SIZE)
         self._hashed = 0
-        self._space = memoryview(b"")
         self._begun = self.here
         self._is_rewritten = False
 
@@ -69,18 +68,26 @@ class Draft:
         self._is_rewritten = self._is_rewritten or bool(touched & self._begun)
         self._begun |= touched
 
+    def open_at(self, start: int) -> BinaryIO:
+        """Return the file, for reading or writing from a byte on; raises OSError."""
+        file = open_in_store(self.path, "r+b")
+        file.seek(start)
+        return file
+
     def write(self, data: bytes, start: int) -> None:
         """Write bytes where they belong; OSError when the disk is full."""
-        piece = memoryview(data)
-        while piece:
-            count = os.pwrite(self.descriptor, piece, start)
-            piece, start = piece[count:], start + count
+        with self.open_at(start) as file:
+            file.write(data)
 
     def add(self, blocks: int) -> None:
         """Take that blocks have been written; a note that finds no room only spoils going on later."""
         self.here |= blocks
-        with contextlib.suppress(OSError):
-            os.pwrite(self._note, write_blocks(self.here).rjust(_NOTE_SIZE, b"0"), 0)
+        if not self.is_whole():
+            with (
+                contextlib.suppress(OSError),
+                os.fdopen(open_no_link(self._note_path, _NOTE_FLAGS), "wb") as note,
+            ):
+                note.write(write_blocks(self.here).rjust(_NOTE_SIZE, b"0"))
 
     def is_whole(self) -> bool:
         """Return whether every block has arrived."""
@@ -89,14 +96,14 @@ class Draft:
     def hash_some(self) -> None:
         """Take in, for the digest, what is here without a gap; blocks, for a thread."""
         end = self.blocks.prefix_bytes(self.here)
-        self._space = self._space or memoryview(bytearray(_HASHED_SIZE))
-        while self._hashed < end:
-            wanted = self._space[: min(_HASHED_SIZE, end - self._hashed)]
-            count = read_at(self.descriptor, wanted, self._hashed)
-            if not count:
-                raise OSError(f"{self.path.name} became shorter while it was received")
-            self._hash.update(wanted[:count])
-            self._hashed += count
+        space = memoryview(bytearray(min(_HASHED_SIZE, end - self._hashed)))
+        with cast(io.BufferedRandom, self.open_at(self._hashed)) as file:
+            while self._hashed < end:
+                count = file.readinto(space[: end - self._hashed])
+                if not count:
+                    raise OSError(f"{self.path.name} became shorter while it was received")
+                self._hash.update(space[:count])
+                self._hashed += count
 
     def is_hashed(self) -> bool:
         """Return whether the digest has seen all that it can at present."""
@@ -110,24 +117,20 @@ class Draft:
         self.hash_some()
         if self._hash.digest() != self._digest:
             return False
-        seal_file(self.descriptor)
+        with self.open_at(0) as file:  # by its path, a link that a task has put there would be followed
+            seal_file(file.fileno() if os.chmod in os.supports_fd else self.path)
         self.path.replace(self._target)
         return True
 
-    def close(self, keep: bool) -> None:
-        """Close the files, and delete them unless somebody may go on with them."""
-        os.close(self.descriptor)
-        os.close(self._note)
-        if not keep:
-            self.path.unlink(missing_ok=True)
-            self._note_path.unlink(missing_ok=True)
-
     def _noted(self) -> int:
-        text = os.pread(self._note, _NOTE_SIZE, 0)
-        try:
-            return self.blocks.read_untrusted(text) if text else 0
-        except ValueError:
-            return 0
+        with contextlib.suppress(OSError, ValueError), open_in_store(self._note_path) as note:
+            return self.blocks.read_untrusted(note.read(_NOTE_SIZE))
+        return 0
+
+    def close(self, keep: bool) -> None:
+        """Delete the files unless somebody may go on with them."""
+        if not keep:
+            delete_draft(self.path.parent, self._target.name, self._digest)
 
 
 @final

@@ -1,40 +1,35 @@
 """Slices of indexed objects (`swarm.wire.slices`) on their way from holders to a reader.
 
-``GET /slices/<job>.0.<number>`` lists ``task:digest`` in ``X-Swarm-Objects``. The chunked answer has, for the
-object of each, the entry of that slice and then its bytes. An entry of zeroes stands for an object that the
-holder lacks, or has with another digest. The reader checks each slice against the digest in its entry.
+``GET /slices/<job>.0.<number>`` lists ``task:digest`` in ``X-Swarm-Objects``. The answer is a batch: its
+``X-Swarm-Entries`` has the index entry of that slice of each object, together in Base64, and its body their
+bytes. An entry of zeroes stands for an object that the holder lacks, or has with another digest. The reader
+checks each slice against the digest in its entry.
 """
 
 from __future__ import annotations
 
+import base64
 import contextlib
 import errno
 import functools
 import io
 import os
 import time
-from collections import deque
-from collections.abc import Awaitable, Callable, Generator, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Sequence
 from hashlib import blake2b
 from pathlib import Path
-from typing import TYPE_CHECKING, BinaryIO, Final, TypeVar, final
+from typing import BinaryIO, Final, final
 
 import trio
 
 from swarm.core.effects import GatherSlices
 from swarm.core.errors import ConnectionLost, DecodeError, RemoteProtocolError, TransportError
-from swarm.core.ids import (
-    DIGEST_ATTRIBUTE,
-    DIGEST_SIZE,
-    GATHERED,
-    Address,
-    NodeId,
-    ObjectName,
-    object_path,
-    parse_object_path,
-)
+from swarm.core.ids import DIGEST_ATTRIBUTE, DIGEST_SIZE, GATHERED, ObjectName, object_path, parse_object_path
 from swarm.net.object_files import digest_file, open_in_store
-from swarm.net.transfer.batches import BATCH_COUNT_MAX, HEADER_OBJECTS
+from swarm.net.streams.bulk import Sink, Span, SpanReader
+from swarm.net.transfer.batches import BATCH_COUNT_MAX, HEADER_OBJECTS, cutter
+from swarm.net.transfer.block_fetch import Source
+from swarm.net.transfer.object_client import ObjectClient
 from swarm.wire.slices import (
     COUNT_SIZE,
     ENTRY_SIZE,
@@ -45,20 +40,17 @@ from swarm.wire.slices import (
     slices_untrusted,
 )
 
-if TYPE_CHECKING:
-    from swarm.net.transfer.object_client import ObjectClient
-
 SLICES_PATH: Final = "/slices/"
-CHUNK_SIZE: Final = 256 * 1024
+HEADER_ENTRIES: Final = b"x-swarm-entries"
 _PAGE_ENTRIES: Final = 64
 _PAGE_AGE_S: Final = 10.0
 """Pages of indexes are cached for so long at most: a damaged one must not outlive its file."""
-_LIMITER: Final[trio.lowlevel.RunVar[trio.CapacityLimiter | None]] = trio.lowlevel.RunVar("slices")
-T = TypeVar("T")
 _MISSING: Final = bytes(ENTRY_SIZE)
 
 Wanted = tuple[ObjectName, bytes]
 """An object and its digest."""
+Reserve = Callable[[int], Awaitable[None]]
+"""Makes room for so many bytes, or raises OSError."""
 
 
 def request_untrusted(target: str, header: bytes) -> tuple[int, list[Wanted]]:
@@ -68,66 +60,28 @@ def request_untrusted(target: str, header: bytes) -> tuple[int, list[Wanted]]:
     return number, [((job, int(task), 0), bytes.fromhex(digest)) for task, digest in pairs]
 
 
-async def _in_thread(function: Callable[..., T], *arguments: object) -> T:
-    """Call a function in a worker thread, one at a time: threads with many small reads fight for the GIL."""
-    limiter = _LIMITER.get(None)
-    if limiter is None:
-        _LIMITER.set(limiter := trio.CapacityLimiter(1))
-    return await trio.to_thread.run_sync(function, *arguments, limiter=limiter)
-
-
-async def read_slices(
-    store: Path, wanted: Sequence[Wanted], number: int, take: Callable[[bytes], Awaitable[None]]
-) -> None:
-    """Hand `take` one slice of each object of a store, in the form of an answer."""
-    with contextlib.closing(_chunks(store, wanted, number)) as chunks:
-        is_last = False
-        while not is_last:
-            chunk, is_last = await _in_thread(next, chunks)
-            if chunk:
-                await take(chunk)
-
-
-def _chunks(store: Path, wanted: Sequence[Wanted], number: int) -> Generator[tuple[bytes, bool]]:
-    """Yield an answer in chunks, each with whether it is the last."""
-    pieces: list[bytes] = []
-    folder = os.fspath(store)
-    gathered, era = 0, time.monotonic() // _PAGE_AGE_S
-    for name, digest in wanted:
-        path = f"{folder}/{object_path(name)}"
-        try:
+def locate(store: Path, number: int, wanted: Sequence[Wanted]) -> tuple[bytes, list[Span]]:
+    """Return the header of entries and the body for one slice of each object of a store; blocks."""
+    listed, spans = [_MISSING] * len(wanted), []
+    era = time.monotonic() // _PAGE_AGE_S
+    for position, (name, digest) in enumerate(wanted):
+        path = f"{store}/{object_path(name)}"
+        with contextlib.suppress(OSError, DecodeError):
             entries, size = _index_page(path, digest, number // _PAGE_ENTRIES, era)
             end = max(len(entries) - number % _PAGE_ENTRIES * ENTRY_SIZE, 0)
             entry = entry_untrusted(entries[end - ENTRY_SIZE : end])
-            if entry.offset + entry.size > size:
-                raise DecodeError(f"the index of {path} is damaged")
-            pieces += [entries[end - ENTRY_SIZE : end], _read(path, entry, 0)]
-        except (OSError, DecodeError):
-            pieces.append(_MISSING)
-            continue
-        for start in range(0, entry.size, CHUNK_SIZE):
-            if start:
-                try:
-                    pieces.append(_read(path, entry, start))
-                except OSError:  # the reader misses this slice alone, by its digest
-                    pieces.append(bytes(min(CHUNK_SIZE, entry.size - start)))
-            gathered += len(pieces[-1])
-            if gathered >= CHUNK_SIZE:
-                yield b"".join(pieces), False
-                pieces, gathered = [], 0
-    yield b"".join(pieces), True
+            if entry.offset + entry.size <= size:
+                listed[position] = entries[end - ENTRY_SIZE : end]
+                spans.append(Span(path, entry.offset, entry.size))
+    return base64.b64encode(b"".join(listed)), spans
 
 
-def _read(path: str, entry: SliceEntry, start: int) -> bytes:
-    """Return a chunk of a slice, padded if its file is cut; raises OSError."""
-    size, file = (
-        min(CHUNK_SIZE, entry.size - start),
-        os.open(path, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK),
-    )
-    try:
-        return os.pread(file, size, entry.offset + start).ljust(size, b"\0")
-    finally:
-        os.close(file)
+def entries_untrusted(header: bytes, count: int) -> list[SliceEntry]:
+    """Return the entries in the answer about `count` objects; RemoteProtocolError for anything else."""
+    with contextlib.suppress(ValueError):
+        if len(data := base64.b64decode(header)) == count * ENTRY_SIZE:
+            return [entry_untrusted(data[at : at + ENTRY_SIZE]) for at in range(0, len(data), ENTRY_SIZE)]
+    raise RemoteProtocolError("the holder gave no slices")
 
 
 @functools.lru_cache(2048)
@@ -159,84 +113,79 @@ def _digest_of_file(path: str, _version: tuple[int, int, int]) -> bytes:
 
 @final
 class SliceReceiver:
-    """Appends answers to a file as they are, and finds the slices in them.
+    """Appends slices to a file.
+
+    Args:
+        file: empty.
+        number: which slice of each object.
+        reserve: is awaited before bytes are appended.
 
     Attributes:
         entries: of the slices that came with the right digest, by object.
     """
 
-    def __init__(self, file: BinaryIO) -> None:
+    def __init__(self, file: BinaryIO, number: int, reserve: Reserve | None = None) -> None:
         self.entries: Final[dict[ObjectName, SliceEntry]] = {}
         self._file = file
-        self._end = 0
-        self.expect([])
-
-    def expect(self, wanted: Iterable[Wanted]) -> None:
-        """Begin with the answer about these objects."""
-        self._names = deque([name for name, _ in wanted])
-        self._head = b""
+        self._number = number
+        self._reserve = reserve
 
     def add(self, name: ObjectName, data: bytes, encoding: int) -> None:
         """Append a slice that is at hand."""
-        self.entries[name] = SliceEntry(self._end, len(data), encoding, b"")
-        self._end += self._file.write(data)
+        self.entries[name] = SliceEntry(self._file.tell(), len(data), encoding, b"")
+        self._file.write(data)
 
-    def feed(self, chunk: bytes) -> None:
-        """Take the next bytes of the answer; RemoteProtocolError when there are too many."""
-        rest = memoryview(chunk)
-        self._end += self._file.write(chunk)
-        while rest:
-            if not self._names:
-                raise RemoteProtocolError("the holder gave more slices than were asked for")
-            if lacking := ENTRY_SIZE - len(self._head):
-                self._head, rest = self._head + rest[:lacking], rest[lacking:]
-                if len(self._head) < ENTRY_SIZE:
-                    return
-                self._entry, self._start = entry_untrusted(self._head), self._end - len(rest)
-                self._hash = blake2b(digest_size=DIGEST_SIZE, salt=bytes([self._entry.encoding]))
-            entry = self._entry
-            piece = rest[: min(self._start + entry.size - self._end + len(rest), len(rest))]
-            rest = rest[len(piece) :]
-            self._hash.update(piece)
-            if self._end - len(rest) == self._start + entry.size:
-                name, self._head = self._names.popleft(), b""
-                if self._hash.digest() == entry.digest:
-                    self.entries[name] = SliceEntry(self._start, entry.size, entry.encoding, entry.digest)
+    @contextlib.contextmanager
+    def receiving(self, wanted: Sequence[Wanted], entries: list[SliceEntry]) -> Iterator[Sink]:
+        """Give what takes the body of an answer; if that breaks off, the slices before count."""
+        hashes = [blake2b(digest_size=DIGEST_SIZE, salt=bytes([entry.encoding])) for entry in entries]
+        cut = cutter([entry.size for entry in entries], lambda at, piece: hashes[at].update(piece))
+        start = self._file.tell()
+        try:
+            yield lambda piece: (self._file.write(piece), cut(piece))
+        finally:
+            for (name, _), entry, found in zip(wanted, entries, hashes, strict=True):
+                if found.digest() == entry.digest:
+                    self.entries[name] = SliceEntry(start, entry.size, entry.encoding, entry.digest)
+                start += entry.size
 
-    async def fetch(
-        self,
-        client: ObjectClient,
-        source: tuple[NodeId, Sequence[Address]],
-        wanted: Sequence[Wanted],
-        number: int,
-        take: Callable[[bytes], Awaitable[None]] | None = None,
-    ) -> None:
-        """Ask a holder for one slice of each object; `take` has to call :meth:`feed`. Failures leave gaps."""
-        take = take or functools.partial(_in_thread, self.feed)
+    async def copy(self, store: Path, wanted: Sequence[Wanted]) -> None:
+        """Append the slices of objects in the own store. Failures to read leave gaps."""
+        header, spans = await trio.to_thread.run_sync(locate, store, self._number, wanted)
+        reader = SpanReader(spans)
+        if self._reserve:
+            await self._reserve(reader.left)
+        with self.receiving(wanted, entries_untrusted(header, len(wanted))) as write:
+            while reader.left:
+                await trio.to_thread.run_sync(lambda: write(reader.read()))
+
+    async def fetch(self, client: ObjectClient, source: Source, wanted: Sequence[Wanted]) -> None:
+        """Append the slices of objects that a holder has. Its failures leave gaps."""
         with contextlib.suppress(TransportError, RemoteProtocolError):
             for start in range(0, len(wanted), BATCH_COUNT_MAX):
                 batch = wanted[start : start + BATCH_COUNT_MAX]
                 listed = ",".join([f"{name[1]}:{digest.hex()}" for name, digest in batch])
-                self.expect(batch)
-                await client.get_chunks(
-                    *source,
-                    SLICES_PATH + object_path((batch[0][0][0], 0, number)),
-                    [(HEADER_OBJECTS, listed.encode())],
-                    take,
-                )
+                target = SLICES_PATH + object_path((batch[0][0][0], 0, self._number))
+                async with client.request(source, "GET", target, [(HEADER_OBJECTS, listed.encode())]) as http:
+                    entries = entries_untrusted(http.headers.get(HEADER_ENTRIES, b""), len(batch))
+                    size = sum([entry.size for entry in entries])
+                    if self._reserve and size == http.size:
+                        await self._reserve(size)
+                    with self.receiving(batch, entries) as write:
+                        await http.receive_body(write, size)
 
 
 async def fetch_slice(
-    client: ObjectClient, name: ObjectName, digest: bytes, sources: Sequence[tuple[NodeId, Sequence[Address]]]
+    client: ObjectClient, name: ObjectName, digest: bytes, sources: Sequence[Source]
 ) -> bytes:
     """Return a slice behind a byte with its encoding; ConnectionLost when no source gives it."""
     whole = (name[0], name[1], 0)
     for source in sources:
         file = io.BytesIO()
-        receiver = SliceReceiver(file)
-        await receiver.fetch(client, source, [(whole, digest)], name[2] - GATHERED)
+        receiver = SliceReceiver(file, name[2] - GATHERED)
+        await receiver.fetch(client, source, [(whole, digest)])
         if entry := receiver.entries.get(whole):
-            return bytes([entry.encoding]) + file.getbuffer()[entry.offset :]
+            return bytes([entry.encoding]) + file.getbuffer()
     raise ConnectionLost(f"no holder gave slice {name[2] - GATHERED} of {object_path(whole)}")
 
 
@@ -251,24 +200,22 @@ async def gather_slices(
     path, number = store / object_path(effect.name), effect.name[2] - GATHERED
     draft = path.with_name(f".{path.name}.{os.getpid()}")
 
-    async def take(chunk: bytes) -> None:
-        if not await make_room(len(chunk)):
+    async def reserve(size: int) -> None:
+        if not await make_room(size):
             raise OSError(errno.ENOSPC, "it has no room")
-        await _in_thread(receiver.feed, chunk)
 
     try:
         with open_in_store(draft, "wb") as file:
-            receiver = SliceReceiver(file)
+            receiver = SliceReceiver(file, number, reserve)
             for name, data in effect.inline:
                 with contextlib.suppress(DecodeError, IndexError):
                     receiver.add(name, *slices_untrusted(data)[number])
             for node, addresses, held in effect.sources:
                 wanted = [one for one in held if one[0] not in receiver.entries]
                 if addresses:
-                    await receiver.fetch(client, (node, addresses), wanted, number, take)
+                    await receiver.fetch(client, (node, addresses), wanted)
                 else:
-                    receiver.expect(wanted)
-                    await read_slices(store, wanted, number, take)
+                    await receiver.copy(store, wanted)
             missing = [name for name in effect.members if name not in receiver.entries]
             if missing:
                 return missing

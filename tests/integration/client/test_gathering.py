@@ -13,11 +13,17 @@ from swarm.net.security.identity import NodeKey
 from swarm.net.security.invitation import new_secret
 from swarm.net.security.keys import ALPN_HTTP, MeshKeys
 from swarm.net.streams import bulk
-from swarm.net.streams.http_stream import NO_LIMIT
+from swarm.net.streams.rates import RateLimit
 from swarm.net.streams.tls import TlsStream
 
 DATA = os.urandom(3 * bulk.GATHER_SIZE + 5)
 LONG_S = 20.0
+
+
+async def receive(stream: TlsStream, stall_s: float) -> bytearray:
+    data = bytearray()
+    await bulk.receive(stream, b"", len(DATA), data.extend, stall_s, RateLimit())
+    return data
 
 
 async def connected() -> tuple[TlsStream, TlsStream]:
@@ -49,7 +55,7 @@ def test_nobody_waits_for_more_than_is_left(monkeypatch: pytest.MonkeyPatch, tai
         async with giving, taking, trio.open_nursery() as nursery:
             nursery.start_soon(give, giving)
             with trio.fail_after(LONG_S / 2):
-                assert await bulk.receive_bytes(taking, b"", len(DATA), LONG_S, NO_LIMIT) == DATA
+                assert await receive(taking, LONG_S) == DATA
             assert taking.socket.getsockopt(socket.SOL_SOCKET, socket.SO_RCVLOWAT) == 1
 
     trio.run(main)
@@ -69,7 +75,7 @@ def test_a_taker_that_waits_asks_to_be_woken_for_many_bytes(monkeypatch: pytest.
         giving, taking = await connected()
         async with giving, taking, trio.open_nursery() as nursery:
             nursery.start_soon(give, giving, taking)
-            assert await bulk.receive_bytes(taking, b"", len(DATA), LONG_S, NO_LIMIT) == DATA
+            assert await receive(taking, LONG_S) == DATA
 
     trio.run(main)
 
@@ -90,7 +96,7 @@ def test_a_trickle_is_no_silence_and_silence_is_noticed() -> None:
         async with giving, taking, trio.open_nursery() as nursery:
             nursery.start_soon(give, giving)
             with pytest.raises(ConnectionLost, match="no progress"):
-                await bulk.receive_bytes(taking, b"", len(DATA), stall_s, NO_LIMIT)
+                await receive(taking, stall_s)
             assert len(dropped) == drop_count
 
     trio.run(main)

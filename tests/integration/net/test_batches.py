@@ -4,11 +4,9 @@ from __future__ import annotations
 
 import os
 
-import pytest
 import trio
 
 from swarm.core.ids import object_path
-from swarm.net.transfer import object_client, object_server
 from swarm.net.transfer.batches import BATCH_BYTES_MAX, Outgoing
 from swarm.net.transfer.object_client import ObjectClient
 from swarm.wire.facts import digest_of
@@ -33,14 +31,7 @@ def run(body, path):
     trio.run(main)
 
 
-@pytest.fixture(params=["this host", "another host"])
-def is_far(request, monkeypatch):
-    if request.param == "another host":
-        monkeypatch.setattr(object_server, "is_same_host", lambda _: False)
-    return request.param == "another host"
-
-
-def test_a_batch_goes_there_and_back_on_one_connection(tmp_path, is_far):
+def test_a_batch_goes_there_and_back_on_one_connection(tmp_path):
     async def body(node, client):
         items = objects(100_000, 0, 65_536, 1, 131_071)
         assert await client.put_batch(node.address, items)
@@ -53,13 +44,10 @@ def test_a_batch_goes_there_and_back_on_one_connection(tmp_path, is_far):
                 item.name: item.data for item in some
             }
         assert client.statistics()["idle"] == 1
-        sent = node.objects.statistics()
-        assert (sent["bytes_in"] > 0, sent["bytes_out"] > 0) == (is_far, is_far)
 
     run(body, tmp_path)
 
 
-@pytest.mark.usefixtures("is_far")
 def test_what_is_missing_differs_or_does_not_fit_is_left_out(tmp_path):
     async def body(node, client):
         missing, other, good, large, beyond = items = objects(10, 10, 10, BATCH_BYTES_MAX - 20, 10)
@@ -72,7 +60,6 @@ def test_what_is_missing_differs_or_does_not_fit_is_left_out(tmp_path):
     run(body, tmp_path)
 
 
-@pytest.mark.usefixtures("is_far")
 def test_a_batch_that_the_store_does_not_take_leaves_no_drafts(tmp_path):
     async def body(node, client):
         assert await client.put_batch(node.address, objects(4_000_000))
@@ -84,37 +71,12 @@ def test_a_batch_that_the_store_does_not_take_leaves_no_drafts(tmp_path):
     run(body, tmp_path)
 
 
-@pytest.mark.parametrize("folder", ["other", "other/unwritable"])
-def test_a_client_that_sees_another_folder_uses_the_network(tmp_path, monkeypatch, folder):
-    (tmp_path / "other").mkdir()
-    monkeypatch.setattr(object_client.local_batches, "own_store_untrusted", lambda _: tmp_path / folder)
-
-    async def body(node, client):
-        items = objects(70_000, 80_000)
-        assert await client.put_batch(node.address, items)
-        assert await client.fetch_batch(b"", node.address, digests(items)) == {
-            item.name: item.data for item in items
-        }
-        assert not list((tmp_path / "other").iterdir())
-
-    run(body, tmp_path)
-
-
-def test_only_plain_drafts_of_the_announced_size_are_taken(tmp_path):
+def test_a_client_of_0_2_is_offered_no_folder_and_its_drafts_are_not_taken(tmp_path):
     async def body(node, _client):
-        (tmp_path / "secret").write_bytes(b"x" * len(str(tmp_path / "secret")))
-        (node.store / f".{FILE}.1").symlink_to(tmp_path / "secret")
-        (node.store / f".{FILE}.2").write_bytes(b"short")
-        for process, digest in [("1", "00" * 16), ("2", "00" * 16), ("../1", "00" * 16), ("2", "00")]:
-            headers = [
-                ("x-swarm-objects", f"{FILE}:{len(str(tmp_path / 'secret'))}:0"),
-                ("x-swarm-drafts", process),
-                ("x-swarm-digests", digest),
-                ("content-length", "0"),
-            ]
-            assert (await _request(node, "PUT", "/batch", headers, b""))[0] in (400, 500)
+        assert b"x-swarm-store" not in (await _request(node, "HEAD", "/batch", []))[1]
+        headers = [("x-swarm-objects", f"{FILE}:5:0"), ("x-swarm-drafts", "2"), ("content-length", "0")]
+        assert (await _request(node, "PUT", "/batch", headers))[0] == 400
         assert node.puts == []
-        assert not (node.store / FILE).exists()
 
     run(body, tmp_path)
 

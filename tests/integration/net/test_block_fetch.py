@@ -8,7 +8,6 @@ from contextlib import AsyncExitStack
 from functools import partial
 from pathlib import Path
 
-import h11
 import pytest
 import trio
 
@@ -229,7 +228,7 @@ def test_a_range_of_thousands_of_digits_is_refused() -> None:
     span = b"bytes 0-" + b"9" * 5000 + b"/4"
     headers = [(b"content-range", span), (b"content-length", b"4")]
     with pytest.raises(RemoteProtocolError, match="a part of something else"):
-        block_fetch._range_untrusted(h11.Response(status_code=206, headers=headers), 4)
+        block_fetch._range_untrusted(206, dict(headers), 4)
 
 
 async def _other_version(path: Path, data: bytes) -> None:

@@ -143,9 +143,9 @@ async def _short(path: Path) -> None:
     async with stations(path, 1) as (a,):
         headers = [("x-swarm-encoding", "0"), ("content-length", "9"), ("transfer-encoding", "chunked")]
         status, _, body = await _request(a, "PUT", f"/objects/{FILE}", headers, b"short")
-        assert (status, json.loads(body)["message"]) == (400, "the object has 5 bytes, not 9")
+        assert (status, json.loads(body)["message"]) == (411, "a PUT needs a Content-Length")
         assert a.puts == []
-        assert list(a.store.iterdir()) == []
+        assert not list(a.store.glob("*"))
 
 
 def test_an_object_is_as_long_as_it_was_said_to_be(tmp_path: Path) -> None:
@@ -221,6 +221,20 @@ def test_an_object_is_copied_and_connections_are_kept(tmp_path: Path) -> None:
     trio.run(_fetch, tmp_path)
 
 
+def test_an_empty_object_and_one_that_two_want_at_once_are_copied(tmp_path: Path) -> None:
+    async def main() -> None:
+        async with stations(tmp_path, 2) as (a, b), ObjectClient(b.credentials) as client:
+            for data in (b"", DATA):
+                _hold(a, data)
+                fetch = partial(client.fetch_object, NAME, digest_of(data), len(data), [(b"", [a.address])])
+                async with trio.open_nursery() as nursery:
+                    for folder in "xy":
+                        nursery.start_soon(fetch, tmp_path / folder)
+                assert [(tmp_path / folder / FILE).read_bytes() for folder in "xy"] == [data, data]
+
+    trio.run(main)
+
+
 async def _fallback(path: Path) -> None:
     async with stations(path, 4) as (empty, wrong, right, b), ObjectClient(b.credentials) as client:
         _hold(wrong, bytes(len(DATA)))
@@ -272,11 +286,8 @@ async def _resume(path: Path) -> None:
         sources = [(station.node_id, [station.address]) for station in (short, right)]
         await client.fetch_object(NAME, digest_of(DATA), len(DATA), sources, b.store)
         assert (b.store / FILE).read_bytes() == DATA
-        assert client.statistics()["resumed"] == 1
-        await until(lambda: right.objects.statistics()["bytes_out"] == 2_000_000)
-        # A first part that was wrong does not spoil the second source for good.
         (b.store / FILE).unlink()
-        _hold(wrong, bytes(1_000_000))
+        _hold(wrong, bytes(len(DATA)))
         sources = [(station.node_id, [station.address]) for station in (wrong, right)]
         await client.fetch_object(NAME, digest_of(DATA), len(DATA), sources, b.store)
         assert (b.store / FILE).read_bytes() == DATA
@@ -292,7 +303,7 @@ async def _server_restarts(path: Path) -> None:
         _hold(a)
         await client.fetch_object(NAME, digest_of(DATA), len(DATA), [(a.node_id, [a.address])], path / "one")
         # The server closes the idle connection; the client notices before it uses it.
-        kept = client._idle[0][2].stream
+        kept = client._idle[0][2]
         kept.socket.shutdown(trio.socket.SHUT_WR)
         await trio.lowlevel.wait_readable(kept.socket)
         await client.fetch_object(NAME, digest_of(DATA), len(DATA), [(a.node_id, [a.address])], path / "two")
@@ -312,13 +323,15 @@ async def _server_restarts_under_several(path: Path) -> None:
             nonlocal number
             number += 1
             sources = [(a.node_id, [a.address])]
-            await client.fetch_object(NAME, digest_of(DATA), len(DATA), sources, path / str(number))
+            name = (JOB, number, 0)
+            (a.store / object_path(name)).write_bytes(DATA)
+            await client.fetch_object(name, digest_of(DATA), len(DATA), sources, b.store)
 
         for _ in range(2):
             async with trio.open_nursery() as nursery:
                 for _ in range(4):
                     nursery.start_soon(fetch)
-            kept = [http.stream for _, _, http in client._idle]
+            kept = [stream for _, _, stream in client._idle]
             assert len(kept) == 4
             for stream in kept:
                 stream.socket.shutdown(trio.socket.SHUT_WR)
@@ -332,19 +345,17 @@ def test_several_fetches_that_find_their_kept_connections_ended_do_not_meet(tmp_
 
 async def _put(path: Path) -> None:
     async with stations(path, 1) as (a,), ObjectClient(a.keys.client_credentials()) as client:
-        assert await client.put_object(a.address, NAME, DATA, 1) == digest_of(DATA)
+        await client.put_object(a.address, NAME, DATA, 1)
         assert a.puts == [(NAME, digest_of(DATA), len(DATA), 1)]
         assert (a.store / FILE).read_bytes() == DATA
         assert [file.name for file in a.store.iterdir()] == [FILE]
         # The same again is fine, other bytes under the name are not.
-        assert await client.put_object(a.address, NAME, DATA, 1) == digest_of(DATA)
+        await client.put_object(a.address, NAME, DATA, 1)
         with pytest.raises(StorageError, match="other content"):
             await client.put_object(a.address, NAME, DATA[:-1] + b"?", 1)
         assert (a.store / FILE).read_bytes() == DATA
-        source = path / "source"
-        source.write_bytes(DATA[:1000])
-        assert await client.put_object(a.address, (JOB, 4, 0), source, 0) == digest_of(DATA[:1000])
-        assert await client.put_object(a.address, (JOB, 5, 0), b"", 0) == digest_of(b"")
+        await client.put_object(a.address, (JOB, 4, 0), DATA[:1000], 0)
+        await client.put_object(a.address, (JOB, 5, 0), b"", 0)
         assert len(a.puts) == 4
         with pytest.raises(StorageError, match="room for"):
             await client.put_object(a.address, (JOB, 6, 0), bytes(8_000_000), 0)
@@ -375,7 +386,7 @@ async def _cut_put(path: Path) -> None:
         await http.send(h11.Request(method="PUT", target=f"/objects/{FILE}", headers=headers))
         await http.send(h11.Data(data=bytes(3000)))
         await http.stream.transport_stream.send_eof()
-        await until(lambda: a.objects.statistics()["garbage"])
+        await until(lambda: a.objects.statistics()["broken"])
         assert a.puts == []
         assert list(a.store.iterdir()) == []
         await trio.aclose_forcefully(http.stream)
@@ -466,7 +477,7 @@ async def _part_of_nothing(stream: trio.SSLStream[trio.SocketStream]) -> None:
         ([_stop_in_the_body], "no progress"),
         ([None], "no answer within 0.2 s"),
         ([_refuse_for_ever], "the holder answers"),
-        ([_part_of_nothing], "gave 5 of 3000000 bytes"),
+        ([_part_of_nothing], "a part of something else"),
         ([None, _say_nothing, _stop_in_the_body, _part_of_nothing, _stop_in_the_header], "no progress"),
     ],
 )

@@ -14,7 +14,7 @@ from swarm.core.ids import JOB_ID_SIZE, ObjectName, object_path
 from swarm.net import dial
 from swarm.net.streams import bulk, http_stream
 from swarm.net.streams.rates import SLICE_S, RateLimit
-from swarm.net.transfer import object_client, object_server
+from swarm.net.transfer import object_client
 from swarm.net.transfer.object_client import ObjectClient
 from swarm.wire.facts import digest_of
 from tests.integration.net.mesh_sockets import OwnTime, Station, stations, until
@@ -92,12 +92,13 @@ def test_transfers_under_way_feel_a_change(tmp_path: Path, taken: Taken) -> None
 def test_what_is_put_is_limited_and_its_giver_hears_of_it(
     tmp_path: Path, taken: Taken, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(object_server, "SIGN_OF_LIFE_S", 0.0)
+    monkeypatch.setattr(http_stream, "SIGN_OF_LIFE_S", 0.0)
 
     async def main() -> None:
         async with stations(tmp_path, 1) as (a,), ObjectClient(a.credentials) as client:
             a.rates.change(0, RATE)
-            assert await client.put_object(a.address, NAME, SMALL, 0) == digest_of(SMALL)
+            await client.put_object(a.address, NAME, SMALL, 0)
+            assert (a.store / object_path(NAME)).read_bytes() == SMALL
             assert taken.bytes == {a.rates.down: len(SMALL)}
 
     trio.run(main)
@@ -107,7 +108,7 @@ def test_who_takes_what_is_put_slowly_has_not_stalled(
     tmp_path: Path, taken: Taken, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """As long as some bytes leave now and then; the node's own word is heard behind the last of them."""
-    monkeypatch.setattr(object_server, "SIGN_OF_LIFE_S", 0.0)
+    monkeypatch.setattr(http_stream, "SIGN_OF_LIFE_S", 0.0)
     monkeypatch.setattr(object_client, "STALL_TIMEOUT_S", 0.6)
     monkeypatch.setattr(bulk, "PATIENCE_S", 0.1)
     monkeypatch.setattr(dial, "keep_alive", make_buffer_small)
@@ -118,7 +119,8 @@ def test_who_takes_what_is_put_slowly_has_not_stalled(
                 sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 16_384)
             a.rates.change(0, 300_000)
             data = SMALL[:400_000]
-            assert await client.put_object(a.address, NAME, data, 0) == digest_of(data)
+            await client.put_object(a.address, NAME, data, 0)
+            assert (a.store / object_path(NAME)).read_bytes() == data
 
     trio.run(main, clock=OwnTime())
 

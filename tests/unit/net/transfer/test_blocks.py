@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import errno
-import os
 from pathlib import Path
 
 import pytest
@@ -95,17 +93,13 @@ def test_a_draft_goes_on_where_it_was_left(tmp_path: Path) -> None:
     assert [file.name for file in tmp_path.iterdir()] == ["name"]
 
 
-def test_no_room_for_the_note_does_not_stop_a_transfer(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    draft = Draft(tmp_path, "name", digest_of(b"good"), 4)
-    draft.write(b"good", 0)
-
-    def refuse(_descriptor: int, _data: bytes, _start: int) -> int:
-        raise OSError(errno.ENOSPC, "No space left on device")
-
-    monkeypatch.setattr(os, "pwrite", refuse)
-    draft.add(1)  # called from a thread by way of trio, where an error ends the whole node
+def test_no_room_for_the_note_does_not_stop_a_transfer(tmp_path: Path) -> None:
+    data = bytes(BLOCK_SIZE + 1)
+    draft = Draft(tmp_path, "name", digest_of(data), len(data))
+    draft.write(data, 0)
+    draft.path.with_name(draft.path.name + ".blocks").mkdir()
+    draft.add(1)
+    draft.add(2)
     assert draft.publish()
     draft.close(keep=False)
 
