@@ -30,7 +30,7 @@ autodoc_typehints = "none"
 autodoc_default_options = {"members": True, "inherited-members": "BaseException"}
 
 PLUMBING = """
-    allow_groups check close_in_session dismiss for_each imap_starter items_until_done load_item
+    allow_groups close_in_session dismiss for_each imap_starter items_until_done load_item
     result_in_session serve subscribe
     add_waker add_work call_back fetch fetch_blocking fetch_output follow follow_job
     in_session is_running leave_behind node_name open remove_waker

@@ -267,8 +267,7 @@ class GraphJob(_Wrapper[graph_job.GraphJob], same="id job state"):
     async def results(self, timeout: float | None = None) -> dict[Hashable, Any]:
         """Return the results of the kept nodes, waiting for the job; raises the first failure."""
         await self.wait(timeout)
-        self.sync.check()
-        return {key: await future for key, future in self.futures.items()}
+        return await _in_thread(self.sync.results)
 
     async def result(self, timeout: float | None = None) -> Any:
         """Return the result of the only kept node; of several, a mapping as :meth:`results`."""

@@ -60,13 +60,9 @@ class GraphJob:
             TimeoutError: not done in time.
         """
         self.wait(timeout)
-        self.check()
-        return {key: self._value(future) for key, future in self.futures.items()}
-
-    def check(self) -> None:
-        """Raise the first failure of a job that has ended badly."""
         if self.job.failures and self.job.state != "done":
             raise fresh(next(iter(self.job.failures.values())))
+        return {key: self._value(future) for key, future in self.futures.items()}
 
     def result(self, timeout: float | None = None) -> Any:
         """Return the result of the only kept node; of several, a mapping as :meth:`results`."""

@@ -47,10 +47,10 @@ def explain(value: object, what: str, dump: Dump) -> str:
         path += label
         seen.add(id(part))
     if not path:
-        return f"{what} (a {_type_name(value)}) cannot travel: {error}"
+        return f"{what} (a {type_name_of(value)}) cannot travel: {error}"
     where = path.lstrip(" ,")
-    whole = "" if what.startswith("function ") else f" (a {_type_name(value)})"
-    return f"{what}{whole} cannot travel because of its {where}, a {_type_name(part)}: {error}"
+    whole = "" if what.startswith("function ") else f" (a {type_name_of(value)})"
+    return f"{what}{whole} cannot travel because of its {where}, a {type_name_of(part)}: {error}"
 
 
 def _failing_part(value: object, seen: set[int], dump: Dump) -> tuple[str, object, str] | None:
@@ -132,7 +132,8 @@ def _names_used(code: CodeType) -> list[str]:
     return names
 
 
-def _type_name(value: object) -> str:
+def type_name_of(value: object) -> str:
+    """Return the name of a value's class, with its module unless that goes without saying."""
     kind = type(value)
     is_plain = kind.__module__ in ("builtins", "__main__")
     return kind.__qualname__ if is_plain else f"{kind.__module__}.{kind.__qualname__}"

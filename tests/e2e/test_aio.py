@@ -3,6 +3,7 @@
 import inspect
 import threading
 
+import networkx
 import pytest
 import trio
 
@@ -41,7 +42,7 @@ def run(reach):
             swarm.Mesh,
             {"open", "serve", "close_in_session", "for_each", "fetch", "fetch_blocking", "is_running"},
         ),
-        (aio.GraphJob, swarm.GraphJob, {"check"}),
+        (aio.GraphJob, swarm.GraphJob, set()),
         (aio.OpenJob, OpenJob, set()),
         (aio.Submitter, Submitter, {"imap_starter"}),
     ],
@@ -54,6 +55,16 @@ def test_no_method_is_missing(wrapper, wrapped, internal):
     }
     missing = {name for name in methods - internal if not hasattr(wrapper, name)}
     assert {name for name in missing if not recorder.PLUMBING.fullmatch(name)} == set()
+
+
+def test_a_graph_gives_all_outputs_of_a_node(run):
+    graph = networkx.DiGraph()
+    graph.add_node("both", task=swarm.task(divmod, 7, 2, outputs=2))
+
+    async def body(mesh):
+        return await mesh.run_graph(graph).results()
+
+    assert run(body) == {"both": [3, 1]}
 
 
 def test_actors(run):

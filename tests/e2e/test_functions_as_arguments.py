@@ -36,6 +36,19 @@ def test_it_keeps_its_cache_until_what_it_uses_changes(mesh, monkeypatch):
     assert mesh.submit(apply, predict, 2).result()[1] == 6
 
 
+class Predictor:
+    def predict(self, number):
+        return predict(number)
+
+
+def test_a_partial_and_a_bound_method_keep_the_cache_of_their_function(mesh):
+    first, second = [mesh.submit(functools.partial(predict, number=number)).result() for number in (1, 2)]
+    assert second == (first[0], 2)
+    assert mesh.submit(functools.partial(predict, number=1), number=3).result() == (first[0], 3)
+    first, second = [mesh.submit(apply, Predictor().predict, number).result() for number in (1, 2)]
+    assert second == (first[0], 2)
+
+
 def script(text, **variables):
     space = {"__name__": "__main__", **variables}
     exec(text, space)

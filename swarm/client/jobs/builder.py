@@ -11,6 +11,7 @@ and a task is released only behind the last part that refers to it.
 
 from __future__ import annotations
 
+import functools
 import itertools
 import operator
 import threading
@@ -203,6 +204,8 @@ class JobBuilder:
         if isinstance(function, Preset):
             function = function.function
         check_call(function, args, kwargs)
+        if batch is None and type(function) is functools.partial:  # made for this call: cache what is inside
+            function, args, kwargs = function.func, (*function.args, *args), function.keywords | kwargs
         data, sourceless, is_constant, has_functions = self.snapshots.take(function, outputs, batch)
         if data is None:  # as an argument it may have futures, in its closure or wherever
             return self.add_call(

@@ -95,10 +95,6 @@ class TaskNews:
         if not feeds:
             self._feeds.pop(feed.task, None)
 
-    def early_bytes(self) -> int:
-        """Return how many bytes are kept for whoever may ask for them."""
-        return self._early_bytes
-
     def _keep_early(self, task: int, attempt: int, data: bytes) -> None:
         self._early.append((task, attempt, data))
         self._early_bytes += len(data)

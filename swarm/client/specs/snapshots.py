@@ -108,7 +108,11 @@ class Definitions:
         from swarm.serialization.shared_parts import WithParts, candidates_of, objects_in  # need cloudpickle
 
         candidates = candidates_of(tuple(self.parts))
-        inner = candidates.keys() - self._ids.keys()
+        # A bound method among the arguments finds its function in its class again.
+        inner = {
+            key for key, item in candidates.items() if type(item) is not FunctionType or _is_closure(item)
+        }
+        inner -= self._ids.keys()
         if inner and not inner.isdisjoint(objects_in(arguments)):
             return None
         whole = WithParts(_labelled(self._function, self._outputs), self.parts)
@@ -128,7 +132,7 @@ class Definitions:
             return False
         if isinstance(item, type):  # else a function would load its model once for each class of argument
             return not LOCAL_MODULES.are_named_in(self._data)
-        return type(item) is _CACHED or item.__qualname__.isidentifier()  # closures differ from call to call
+        return type(item) is _CACHED or not _is_closure(item)
 
 
 @final
@@ -220,6 +224,11 @@ class Snapshots:
             else:
                 self._recent[before, outputs, levels] = snapshot
         return snapshot
+
+
+def _is_closure(function: Any) -> bool:
+    """Return whether a function is a lambda or a nested one, which may differ from call to call."""
+    return "<" in function.__qualname__
 
 
 def _constancy(function: object) -> tuple[bool, bool]:

@@ -6,6 +6,7 @@ takes every scheduler that it does not know for the threaded one, and its locks 
 
 from __future__ import annotations
 
+import contextlib
 import sys
 from collections.abc import Hashable
 from typing import Any, Final
@@ -13,7 +14,9 @@ from typing import Any, Final
 from dask._task_spec import Task
 from dask.core import reverse_dict
 
+from swarm.adapter import reducing
 from swarm.compat.dask.graphs import Graph, expose_calls, source_of
+from swarm.errors import SerializationError
 
 _LOCAL_PROTOCOLS: Final = frozenset(["file", "local", "memory"])
 
@@ -36,6 +39,23 @@ def local_keys(graph: Graph) -> set[Hashable]:
         found |= following
         waiting += following
     return found
+
+
+def refusing_memory_files() -> contextlib.AbstractContextManager[None]:
+    """Return a block in which fsspec's ``memory://`` cannot be sent: a node would use its own, empty one."""
+    module = sys.modules.get("fsspec.implementations.memory")
+    if module is None:
+        return contextlib.nullcontext()
+
+    def refuse(item: object) -> Any:
+        if type(item) is module.MemoryFileSystem:
+            raise SerializationError(
+                "files in memory:// exist only in this process, so the nodes cannot use them; "
+                "use a shared folder or a URL, or compute this collection with scheduler='threads'"
+            )
+        return NotImplemented
+
+    return reducing(refuse)
 
 
 def _is_shared(target: Any) -> bool:

@@ -12,6 +12,7 @@ from types import TracebackType
 from typing import Any, Final
 
 from swarm.core.errors import SwarmError
+from swarm.serialization.pickle_errors import type_name_of
 from swarm.serialization.serialize import dump_value
 from swarm.wire.facts import Failure
 from swarm.wire.messages import ERROR_NODE, ERROR_TASK
@@ -48,7 +49,7 @@ def failure_of(
         text = f"{prefix}{type(error).__name__}: {text}" if text else f"{prefix}{type(error).__name__}"
     return Failure(
         kind,
-        sendable(_type_name(error)),
+        sendable(type_name_of(error)),
         sendable(text[:MESSAGE_SIZE_MAX]),
         sendable(_traceback_text(error)),
         _pickled_error(error, kind),
@@ -97,17 +98,11 @@ def _text_of(error: BaseException) -> str:
         return ""
 
 
-def _type_name(error: BaseException) -> str:
-    kind = type(error)
-    is_plain = kind.__module__ in ("builtins", "__main__")
-    return kind.__qualname__ if is_plain else f"{kind.__module__}.{kind.__qualname__}"
-
-
 def _traceback_text(error: BaseException) -> str:
     try:
         lines = traceback.format_exception(type(error), error, _user_frames(error.__traceback__))
     except Exception:  # likewise, of any error in the chain
-        return f"{_type_name(error)}: its traceback cannot be printed\n"
+        return f"{type_name_of(error)}: its traceback cannot be printed\n"
     return _ends("".join(lines), TRACEBACK_SIZE_MAX)
 
 

@@ -6,7 +6,7 @@ the generator does with it later changes neither.
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator, Callable, Generator
+from collections.abc import AsyncGenerator, Callable
 from contextlib import suppress
 from types import AsyncGeneratorType, CoroutineType, GeneratorType
 from typing import Any, Final
@@ -40,7 +40,10 @@ def unfold(result: Any, name: str, tell_item: TellItem | None) -> Any:
     if isinstance(result, AsyncGeneratorType):
         return run_coroutine(_run_through_slowly(result, name, tell_item), result)
     if isinstance(result, GeneratorType) and tell_item is not None:
-        return _run_through(result, name, tell_item)
+        items = _Items(name, tell_item)
+        for item in result:
+            items.add(item)
+        return items.found
     return result
 
 
@@ -55,13 +58,6 @@ class _Items:
         data, encoding, _ = dump_value(item, f"item {number} of {self._name!r}")
         self._tell_item(number, encoding, data)
         self.found.append(item if type(item) in _UNCHANGING else load_value(data, encoding))
-
-
-def _run_through(generator: Generator[Any], name: str, tell_item: TellItem) -> list[Any]:
-    items = _Items(name, tell_item)
-    for item in generator:
-        items.add(item)
-    return items.found
 
 
 async def _run_through_slowly(

@@ -26,6 +26,7 @@ from dask.utils_test import GetFunctionTestMixin
 
 import swarm
 from swarm.compat.dask import get
+from swarm.errors import SerializationError
 from tests.mesh_processes import wait_for
 
 pytestmark = pytest.mark.usefixtures("mesh")
@@ -272,6 +273,18 @@ def test_a_store_writes_into_the_target_of_the_caller(tmp_path, way, size):
         else:
             da.store(source, dask.delayed(target) if way == "delayed" else target)
     assert target.sum() == size
+
+
+def test_files_in_the_memory_of_the_caller_are_refused():
+    import dask.bag
+
+    lines = dask.bag.from_sequence(["a", "b"], npartitions=2)
+    with pytest.raises(SerializationError, match="memory://"):
+        lines.to_textfiles("memory://lines/*.txt", scheduler=get)
+    lines.to_textfiles("memory://lines/*.txt", scheduler="threads")
+    with pytest.raises(SerializationError, match="memory://"):
+        dask.bag.read_text("memory://lines/*.txt").compute(scheduler=get)
+    assert lines.compute(scheduler=get) == ["a", "b"]
 
 
 @pytest.mark.parametrize("is_delayed", [False, True])

@@ -99,7 +99,7 @@ def test_what_nobody_asks_for_is_bounded(job: ClientJob) -> None:
     size = EARLY_BYTES_MAX // 100
     for number in range(200):
         made(job, future, number, b"x" * size)
-    assert job.news.early_bytes() <= EARLY_BYTES_MAX
+    assert job.news._early_bytes <= EARLY_BYTES_MAX
 
 
 def test_progress(job: ClientJob, owner: FakeOwner) -> None:
