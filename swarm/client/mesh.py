@@ -26,7 +26,7 @@ from swarm.client.connection.locate import find_reach
 from swarm.client.connection.script_restart import start_again, submitted_before
 from swarm.client.connection.session import Session
 from swarm.client.connection.session_loop import SessionLoop
-from swarm.client.connection.transport import NetTransport, Transport
+from swarm.client.connection.transport import NetTransport
 from swarm.client.errors import Diverged, Refused
 from swarm.client.executor import Executor
 from swarm.client.graph_job import GraphJob
@@ -84,7 +84,7 @@ class Mesh:
         signing_key: signs what is submitted, None for unsigned work.
     """
 
-    def __init__(self, transport: Transport, addresses: list[Address], name: str, job_name: str) -> None:
+    def __init__(self, transport: NetTransport, addresses: list[Address], name: str, job_name: str) -> None:
         self.name: Final = name
         self.environment = b""
         self.shows_output = self.is_private = False
@@ -102,7 +102,7 @@ class Mesh:
         self._is_closing, self._closer = False, 0
         self._plain: Final = Submitter(self, {})
         self._loans = Loans(self)
-        self._site = Site(lambda: (cast(NetTransport, transport).reach, self.engine.addresses()))
+        self._site = Site(lambda: (transport.reach, self.engine.addresses()))
         self._spawner = Spawner(self, self._site)
         self._callbacks = CallbackThread()
         self._loop = SessionLoop(self.engine)

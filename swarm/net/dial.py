@@ -3,15 +3,16 @@
 from __future__ import annotations
 
 import errno
+import functools
 import math
 import socket
 import ssl
-from collections.abc import Sequence
-from typing import Final, TypeAlias
+from collections.abc import Awaitable, Callable, Sequence
+from typing import Final, TypeAlias, TypeVar
 
 import trio
 
-from swarm.core.errors import ConnectFailed, RemoteProtocolError
+from swarm.core.errors import ConnectFailed, RemoteProtocolError, TransportError
 from swarm.core.hosts import is_link_local
 from swarm.core.ids import Address, NodeId, short
 from swarm.net import interfaces
@@ -19,10 +20,14 @@ from swarm.net.security.keys import ROLE_NODE, KeyContext, peer_identity
 from swarm.net.streams.tls import TlsStream
 from swarm.net.streams.websocket import WebSocket, request_upgrade
 
+T = TypeVar("T")
+
 DIAL_TIMEOUT_S: Final = 5.0
 """For one node, whatever the number of its addresses; a Pi Zero on Wi-Fi may need 2 s for a handshake."""
 STAGGER_S: Final = 0.15
 """After which the next address is tried beside the ones before (RFC 8305)."""
+STAGGER_COUNT: Final = 10
+"""So many addresses are tried `STAGGER_S` apart, and the others ten times as fast."""
 REFUSED_GRACE_S: Final = 1.0
 """What the other addresses still get after one refused: the process is probably gone."""
 ADDRESS_COUNT_MAX: Final = 16
@@ -117,6 +122,38 @@ async def _open_tls(
     return stream, identity
 
 
+async def race(
+    addresses: Sequence[Address],
+    connect: Callable[[Address], Awaitable[T]],
+    close: Callable[[T], Awaitable[None]],
+    on_failure: Callable[[TransportError], object],
+) -> T | None:
+    """Return the first connection that works, None if none does; the others are closed."""
+    opened: list[T] = []
+    failed = [trio.Event() for _ in addresses]
+
+    async def attempt(number: int) -> None:
+        if number:
+            with trio.move_on_after(STAGGER_S * min(number, STAGGER_COUNT + number / 10)):
+                await failed[number - 1].wait()
+        try:
+            opened.append(await connect(addresses[number]))
+            nursery.cancel_scope.cancel()
+        except TransportError as error:
+            on_failure(error)
+            failed[number].set()
+
+    try:
+        async with trio.open_nursery() as nursery:
+            for number in range(len(addresses)):
+                nursery.start_soon(attempt, number)
+        return opened.pop(0) if opened else None
+    finally:
+        with trio.CancelScope(shield=True):
+            for loser in opened:
+                await close(loser)
+
+
 async def race_tls(
     addresses: Sequence[Address], contexts: Contexts, peer: NodeId | None = None
 ) -> tuple[TlsStream, NodeId]:
@@ -125,36 +162,19 @@ async def race_tls(
     Raises:
         DialError: none did within `DIAL_TIMEOUT_S`; `was_refused` when any of them was.
     """
-    winner: list[tuple[TlsStream, NodeId]] = []
-    failures: list[DialError] = []
-    targets = _expand(addresses)
-    failed = [trio.Event() for _ in targets]
+    failures: list[TransportError] = []
+    targets, was_refused = _expand(addresses), False
 
-    async def attempt(number: int, target: Address) -> None:
-        if number:
-            with trio.move_on_after(STAGGER_S * number):
-                await failed[number - 1].wait()
-        try:
-            result = await open_tls(target, contexts, peer)
-        except DialError as error:
-            failures.append(error)
-            failed[number].set()
-            if error.was_refused:
-                scope.deadline = min(scope.deadline, trio.current_time() + REFUSED_GRACE_S)
-            return
-        if winner:
-            await trio.aclose_forcefully(result[0])
-        else:
-            winner.append(result)
-            scope.cancel()
+    def on_failure(error: TransportError) -> None:
+        nonlocal was_refused
+        failures.append(error)
+        if isinstance(error, DialError) and error.was_refused:
+            was_refused, scope.deadline = True, min(scope.deadline, trio.current_time() + REFUSED_GRACE_S)
 
     with trio.move_on_after(DIAL_TIMEOUT_S) as scope:
-        async with trio.open_nursery() as nursery:
-            for number, target in enumerate(targets):
-                nursery.start_soon(attempt, number, target)
-    if winner:
-        return winner[0]
-    was_refused = any(failure.was_refused for failure in failures)
+        connect = functools.partial(open_tls, contexts=contexts, peer=peer)
+        if winner := await race(targets, connect, lambda loser: loser[0].aclose(), on_failure):
+            return winner
     reasons = [str(failure) for failure in failures]
     if scope.cancelled_caught or not reasons:
         reasons.append(f"no answer within {DIAL_TIMEOUT_S:g} s" if targets else "no address is known")

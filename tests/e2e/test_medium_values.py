@@ -16,9 +16,9 @@ def test_medium_values_travel_together_and_arrive_right():
 
     expected = [make(number) for number in range(COUNT)]
     with swarm.local(nodes=2, cores=1) as mesh:
-        transport = mesh.engine._transport
+        transport = mesh.engine._transport.objects
         requests = []
-        for name in ("put", "put_batch", "fetch", "fetch_batch"):
+        for name in ("put_object", "put_batch", "fetch_object", "fetch_batch"):
             method = getattr(transport, name)
             setattr(
                 transport,
@@ -42,7 +42,7 @@ def test_gather_fetches_results_while_it_waits_for_others(tmp_path):
             time.sleep(0.01)
 
     with swarm.local(nodes=1, cores=2) as mesh:
-        transport = mesh.engine._transport
+        transport = mesh.engine._transport.objects
         fetch_batch = transport.fetch_batch
         transport.fetch_batch = lambda *args: (tmp_path / "go").touch() or fetch_batch(*args)
         last = mesh.options(timeout_s=120).submit(wait_for, tmp_path / "go")

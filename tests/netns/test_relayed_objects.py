@@ -60,7 +60,7 @@ def test_without_a_relay_the_client_and_the_list_of_jobs_say_why(boards: Boards)
     why = "needs an input that is on n1, and no node was found that reaches both that node and n2"
     assert why in client.stderr.readline()
     assert why in boards.command("jobs", "--wide")
-    finished_well(hub.host.swarm("resume", home))
+    finished_well(hub.host.swarm("resume", "--network", home))
     assert finished_well(client) == "1000000\n"
     assert boards[1].node.count("node", "exec", "done") == before + 1
 

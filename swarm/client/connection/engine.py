@@ -25,7 +25,7 @@ from swarm.client.connection.cancels import Cancels
 from swarm.client.connection.checkpoints import CODE_FAILED, LOOK_S, Checkpoints
 from swarm.client.connection.large_results import LargeResults
 from swarm.client.connection.session import Outgoing, Peer, Session, is_welcome
-from swarm.client.connection.transport import Link, Transport
+from swarm.client.connection.transport import NetTransport
 from swarm.client.connection.uploads import object_of, send_with_uploads
 from swarm.client.errors import Refused
 from swarm.client.jobs.job import ClientJob
@@ -36,17 +36,15 @@ from swarm.core.errors import (
     ConnectionLost,
     StorageError,
     SwarmError,
-    TransportError,
 )
 from swarm.core.ids import Address, JobId, NodeId
+from swarm.net.dial import race
 from swarm.net.streams.activity import Activity
+from swarm.net.streams.websocket import WebSocket
 
 WELCOME_TIMEOUT_S: Final = 5.0
 GIVE_UP_S: Final = 120.0
 """How long an attached client looks for any node of its mesh before its futures fail."""
-STAGGER_S: Final = 0.2
-STAGGER_COUNT: Final = 10
-"""So many candidates are dialled `STAGGER_S` apart, and the others ten times as fast."""
 RETRY_MAX_S: Final = 2.0
 RELEASE_PAUSE_S: Final = 0.025
 """Between releases: else each awaited task costs a message for the one before it."""
@@ -68,7 +66,7 @@ NO_REPLICA: Final = "waiting: all nodes that hold a replica of this job are away
 class _Opened(NamedTuple):
     """A connection and its first frames, which begin with a welcome."""
 
-    link: Link
+    link: WebSocket
     address: Address
     frames: list[bytes]
 
@@ -88,7 +86,7 @@ class Engine:
     def __init__(
         self,
         session: Session,
-        transport: Transport,
+        transport: NetTransport,
         addresses: Sequence[Address],
         mesh: str,
         give_up_s: float = GIVE_UP_S,
@@ -168,7 +166,7 @@ class Engine:
             with trio.CancelScope(shield=True):
                 if self._successor is not None:
                     await self._successor.link.aclose()
-                await self._transport.aclose()
+                await self._transport.objects.aclose()
 
     def wake(self) -> None:
         """Have jobs looked at soon; from any thread, cheap when that is under way already."""
@@ -272,7 +270,7 @@ class Engine:
     async def get_json(self, peer: Peer, target: str, size_max: int) -> object:
         """Return the JSON that any node answers a GET with; TransportError when it does not."""
         address = self._address if peer.node == self.session.node else peer.address
-        return await self._transport.get_json(peer.node, address, target, size_max)
+        return await self._transport.objects.get_json(peer.node, [address], target, size_max)
 
     def _is_going_on(self, job: JobId) -> bool:
         """Return whether a job is followed here and has not ended."""
@@ -325,7 +323,7 @@ class Engine:
 
     async def _say_why(self, failures: list[str]) -> None:
         """Tell the jobs that wait why they do; adds to `failures` what the own node says about itself."""
-        away = await self._transport.why_own_node_is_away()
+        away = await self._transport.reach.why_own_node_is_away()
         if away:
             failures.insert(0, away)
         for job in self._jobs.values():
@@ -361,42 +359,18 @@ class Engine:
         """
         peers = [peer.address for peer in self.session.peers]
         random.shuffle(peers)
-        candidates = dict.fromkeys([*peers, *self._transport.node_addresses(), *self._known])
+        candidates = dict.fromkeys([*peers, *self._transport.reach.node_addresses(), *self._known])
         candidates.pop(dead, None)
         return [*candidates, dead] if dead[0] else list(candidates)
 
     async def _race(self, candidates: Sequence[Address], failures: list[str]) -> _Opened | None:
-        """Return the first connection that works, dialling one more candidate every `STAGGER_S`."""
-        winner: list[_Opened] = []
-        ended = [trio.Event() for _ in candidates]
-
-        async def attempt(number: int, address: Address) -> None:
-            if number:
-                with trio.move_on_after(STAGGER_S * min(number, STAGGER_COUNT + number / 10)):
-                    await ended[number - 1].wait()
-            try:
-                opened = await self._open(address)
-            except TransportError as error:
-                failures.append(str(error))
-                ended[number].set()
-                return
-            if winner:
-                await opened.link.aclose()
-            else:
-                winner.append(opened)
-                scope.cancel()
-
-        try:
-            async with trio.open_nursery() as nursery:
-                scope = nursery.cancel_scope
-                for number, address in enumerate(candidates):
-                    nursery.start_soon(attempt, number, address)
-        except BaseException:
-            if winner:
-                with trio.CancelScope(shield=True):
-                    await winner[0].link.aclose()
-            raise
-        return winner[0] if winner else None
+        """Return the first connection that works; adds to `failures` why others do not."""
+        return await race(
+            candidates,
+            self._open,
+            lambda loser: loser.link.aclose(),
+            lambda error: failures.append(str(error)),
+        )
 
     async def _open(self, address: Address) -> _Opened:
         link, _ = await self._transport.dial(address)
@@ -413,7 +387,7 @@ class Engine:
                 await link.aclose()
             raise
 
-    async def _serve(self, link: Link) -> None:
+    async def _serve(self, link: WebSocket) -> None:
         """Read and write until the connection ends."""
         try:
             async with trio.open_nursery() as nursery:
@@ -422,13 +396,15 @@ class Engine:
                 nursery.start_soon(self._tick, nursery.cancel_scope)
                 nursery.start_soon(self._watch, link, nursery.cancel_scope)
                 nursery.start_soon(self._make_checkpoints)
-                with trio.CancelScope(shield=True):  # also for a command that ends at once
-                    await self._transport.remember([self._address, *[p.address for p in self.session.peers]])
+                if (known := self._transport.reach.known_nodes) is not None:
+                    seen = [self._address, *[peer.address for peer in self.session.peers]]
+                    with trio.CancelScope(shield=True):  # also for a command that ends at once
+                        await trio.to_thread.run_sync(known.add, seen)
         finally:
             with trio.CancelScope(shield=True):
                 await link.aclose()
 
-    async def _read(self, link: Link, scope: trio.CancelScope) -> None:
+    async def _read(self, link: WebSocket, scope: trio.CancelScope) -> None:
         try:
             while True:
                 frames = await link.receive_messages()
@@ -446,7 +422,7 @@ class Engine:
         except SwarmError:
             scope.cancel()
 
-    async def _write(self, link: Link, scope: trio.CancelScope) -> None:
+    async def _write(self, link: WebSocket, scope: trio.CancelScope) -> None:
         try:
             while True:
                 self._is_writer_idle = False
@@ -463,10 +439,10 @@ class Engine:
         except* SwarmError:  # a broken upload may come in one group with the cancellation by `_read`
             scope.cancel()
 
-    async def _upload_all(self, link: Link, outgoing: list[Outgoing]) -> None:
+    async def _upload_all(self, link: WebSocket, outgoing: list[Outgoing]) -> None:
         self._is_uploading = True
         try:
-            put_batch = functools.partial(self._transport.put_batch, self._address)
+            put_batch = functools.partial(self._transport.objects.put_batch, self._address)
             await send_with_uploads(link, outgoing, put_batch, self._upload)
         finally:
             self._is_uploading = False
@@ -484,7 +460,7 @@ class Engine:
             self._notify()
 
     async def _put(self, job: JobId, upload: Upload) -> None:
-        await self._transport.put(self._address, object_of(job, upload))
+        await self._transport.objects.put_object(self._address, *object_of(job, upload))
 
     async def _wait_for_news(self) -> None:
         with trio.move_on_after(TICK_S):
@@ -510,7 +486,7 @@ class Engine:
             self._tell_standstills()
             self._work.set()
 
-    async def _watch(self, link: Link, scope: trio.CancelScope) -> None:
+    async def _watch(self, link: WebSocket, scope: trio.CancelScope) -> None:
         """Go over to another node when this one is silent. Silence is counted in this task's own turns."""
         self._left = [left for left in self._left if trio.current_time() - left[1] < FORGIVE_S]
         node = self.session.node

@@ -15,7 +15,7 @@ from typing import Any, Final, NamedTuple, TypeAlias, final
 import trio
 
 from swarm.client.connection.session import Session
-from swarm.client.connection.transport import Sources, Transport
+from swarm.client.connection.transport import NetTransport, Sources
 from swarm.client.errors import CODE_NO_MESH, Refused
 from swarm.client.jobs.futures import Future
 from swarm.core.errors import ConnectionLost, TransportError
@@ -61,7 +61,7 @@ class LargeResults:
     def __init__(
         self,
         session: Session,
-        transport: Transport,
+        transport: NetTransport,
         ask: Ask,
         attached: Callable[[], Address],
         is_coming: Callable[[JobId], bool],
@@ -128,14 +128,12 @@ class LargeResults:
         self, sources: Sources, name: ObjectName, found: _Found, nearby: Sequence[Future[Any]]
     ) -> bytes:
         """Return a result from its holders; TransportError when none gives it."""
-        if name[2] >= GATHERED:
-            return await self._transport.fetch_slice(name, found.digest, sources)
-        if found.size <= MEDIUM_BYTES_MAX:
+        if found.size <= MEDIUM_BYTES_MAX and name[2] < GATHERED:
             others = self._chosen(name, nearby)
             wanted = {name: found.digest} | {other: output.digest for other, _, output in others}
             node, (address,) = sources[0]
             try:
-                brought = await self._transport.fetch_batch(node, address, wanted)
+                brought = await self._transport.objects.fetch_batch(node, address, wanted)
             except TransportError:
                 if len(sources) == 1:
                     raise
@@ -186,9 +184,7 @@ class LargeResults:
             return found.data, found.encoding
         sources = [(self._session.node, [self._attached()])]
         try:
-            if name[2] >= GATHERED:
-                return await self._transport.fetch_slice(name, found.digest, sources), found.encoding
-            return await self._transport.fetch(name, found.digest, found.size, sources), found.encoding
+            return await self._fetch_from(sources, name, found, ()), found.encoding
         except TransportError as error:
             raise Refused(f"the result of task {name[1]} cannot be fetched: {error}", CODE_NO_MESH) from error
 

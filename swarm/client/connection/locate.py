@@ -6,9 +6,12 @@ a mesh runs, that mesh; the mesh of the node in the home directory; the invitati
 
 from __future__ import annotations
 
+import functools
 import os
 from pathlib import Path
 from typing import Final, final
+
+import trio
 
 from swarm.client.connection.known_nodes import KnownNodes
 from swarm.core.errors import ConfigError, ConnectFailed, SwarmError
@@ -81,12 +84,13 @@ class Reach:
 
         return [] if self.file is None else read_members_file(Home(self.file.parent).members)
 
-    def why_own_node_is_away(self) -> str:
-        """Return why the node of this home stands aside, "" when it does not or says nothing; blocks."""
+    async def why_own_node_is_away(self) -> str:
+        """Return why the node of this home stands aside, "" when it does not or says nothing."""
         if self.file is None:
             return ""
+        ask = functools.partial(call_local, Home(self.file.parent), "status", timeout_s=OWN_NODE_TIMEOUT_S)
         try:
-            status = call_local(Home(self.file.parent), "status", timeout_s=OWN_NODE_TIMEOUT_S)
+            status = await trio.to_thread.run_sync(ask, abandon_on_cancel=True)
         except SwarmError:
             return ""
         away = isinstance(status, dict) and status.get("stands_aside")

@@ -13,9 +13,9 @@ from typing import Final, TypeAlias
 import trio
 
 from swarm.client.connection.session import Outgoing
-from swarm.client.connection.transport import Link
 from swarm.client.specs.parts import Upload
 from swarm.core.ids import JobId
+from swarm.net.streams.websocket import WebSocket
 from swarm.net.transfer import batches
 
 LANES: Final = 3
@@ -30,7 +30,7 @@ def object_of(job: JobId, upload: Upload) -> batches.Outgoing:
 
 
 async def send_with_uploads(
-    link: Link,
+    link: WebSocket,
     outgoing: Sequence[Outgoing],
     put_batch: Callable[[list[batches.Outgoing]], Awaitable[bool]],
     put: Callable[[JobId, Upload], Awaitable[None]],

@@ -78,6 +78,7 @@ class ObjectClient:
     Attributes:
         drafts: objects that are being received; others can be served from them.
         rates: how fast objects may leave and come, any speed at first.
+        idle_count_max: how many connections are kept.
     """
 
     def __init__(
@@ -90,6 +91,7 @@ class ObjectClient:
         self.drafts: Final = drafts or Drafts()
         self._find_addresses: Final = find_addresses
         self.rates: Final = Rates()
+        self.idle_count_max = IDLE_COUNT_MAX
         self._idle: Final[list[tuple[tuple[Address, ...], float, TlsStream]]] = []
         self._counts: Final[dict[str, int]] = dict.fromkeys(_COUNTERS, 0)
         self._unbatched: Final[set[Address]] = set()
@@ -350,7 +352,7 @@ class ObjectClient:
                 await trio.aclose_forcefully(stream)
         if is_good:
             self._idle.append((key, time.time(), stream))  # a clock that goes on while this host sleeps
-            if len(self._idle) > IDLE_COUNT_MAX:
+            if len(self._idle) > self.idle_count_max:
                 await trio.aclose_forcefully(self._idle.pop(0)[2])
 
     async def _connection(self, node: NodeId, addresses: tuple[Address, ...]) -> TlsStream:

@@ -10,7 +10,7 @@ import trio
 import trio.testing
 
 from swarm import Mesh, aio
-from swarm.client.connection.transport import Link, Sources
+from swarm.client.connection.transport import Sources
 from swarm.core.errors import (
     ConnectFailed,
     ConnectionLost,
@@ -213,11 +213,13 @@ class FakeTransport:
     def __init__(self, mesh: FakeMesh, found: Sequence[str] = ()) -> None:
         self.mesh = mesh
         self.found = found
+        self.objects = self.reach = self
+        self.known_nodes = None
         self.own_node: list[Address] = []
         self.dialled: list[str] = []
         self.is_closed = False
 
-    async def dial(self, address: Address) -> tuple[Link, NodeId]:
+    async def dial(self, address: Address) -> tuple[FakeLink, NodeId]:
         name = address[0]
         self.dialled.append(name)
         await trio.sleep(0.01)
@@ -227,11 +229,11 @@ class FakeTransport:
         self.mesh.links.append(link)
         return link, self.mesh.node(name)
 
-    async def put(self, address: Address, item) -> None:
+    async def put_object(self, address: Address, name, *_item) -> None:
         await trio.lowlevel.checkpoint()
         if self.mesh.store_is_full:
             raise StorageError("the store is full")
-        self.mesh.puts.append((address[0], item.name[1]))
+        self.mesh.puts.append((address[0], name[1]))
 
     async def fetch(self, name: ObjectName, digest: bytes, size: int, sources: Sources) -> bytes:
         await trio.lowlevel.checkpoint()
@@ -253,9 +255,6 @@ class FakeTransport:
 
     def node_addresses(self) -> list[Address]:
         return self.own_node
-
-    async def remember(self, addresses: Sequence[Address]) -> None:
-        pass
 
     async def why_own_node_is_away(self) -> str:
         await trio.lowlevel.checkpoint()

@@ -137,9 +137,9 @@ def test_a_node_that_has_no_news_for_long_is_kept() -> None:
 @pytest.mark.parametrize(("upload_s", "count"), [(3 * MUTE_S, 1), (1.0, 40)])
 def test_a_node_that_takes_long_uploads_is_kept(upload_s: float, count: int) -> None:
     class SlowTransport(FakeTransport):
-        async def put(self, address: Address, item) -> None:
+        async def put_object(self, address: Address, *item) -> None:
             await trio.sleep(upload_s)
-            await super().put(address, item)
+            await super().put_object(address, *item)
 
     async def body(mesh: aio.Mesh, fake: FakeMesh) -> None:
         await mesh.gather(mesh.map(len, [bytes([number]) * 200_000 for number in range(count)]), 300)

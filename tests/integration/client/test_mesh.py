@@ -15,7 +15,6 @@ import trio
 
 import swarm
 from swarm.client.connection import engine
-from swarm.client.connection.transport import Link
 from swarm.client.jobs import stall_notice
 from swarm.client.jobs.graphs import new_job
 from swarm.client.jobs.job import ClientJob
@@ -30,7 +29,7 @@ from swarm.core.errors import (
     StorageError,
     TaskCancelled,
 )
-from swarm.core.ids import Address, NodeId
+from swarm.core.ids import Address
 from tests.integration.client.client_fakes import FakeMesh, FakeTransport
 from tests.mesh_processes import wait_for
 
@@ -289,7 +288,7 @@ def test_closing_in_two_threads(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def test_closing_waits_until_the_mesh_has_a_graph(monkeypatch: pytest.MonkeyPatch) -> None:
     class SlowTransport(FakeTransport):
-        async def dial(self, address: Address) -> tuple[Link, NodeId]:
+        async def dial(self, address: Address):
             link, node = await super().dial(address)
             send = link.send_messages
 
@@ -312,7 +311,7 @@ def test_closing_after_an_argument_was_refused() -> None:
     begun, is_more_there = threading.Event(), threading.Event()
 
     class FullTransport(FakeTransport):
-        async def put(self, address: Address, item) -> None:
+        async def put_object(self, address: Address, *item) -> None:
             begun.set()
             await trio.to_thread.run_sync(is_more_there.wait)
             raise StorageError("the store is full")
