@@ -166,7 +166,7 @@ def _choose(job: Job, config: SchedulerConfig) -> _Plan | None:
 
 
 def _packed_bytes(job: Job) -> int:
-    return TASK_BYTES * job.tasks.packed_count + job.tasks.packed_bytes
+    return TASK_BYTES * job.tasks.packed_count + job.tasks.packed_payload_bytes
 
 
 def _may_free_enough(job: Job, least_bytes: int) -> bool:

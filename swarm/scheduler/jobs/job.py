@@ -82,7 +82,7 @@ class Job:
         slice_tasks: how many tasks one step of a long operation handles.
         backlog: what did not fit into the step in which a task ended; `work_off` continues it.
         slots: of the mesh, as of the last pass in which the job had ready tasks to spare.
-        retry_plan: see `resubmit`.
+        retry_plan, digests: see `resubmit` and `reruns.submitted`.
         groups: the tasks that are groups (see `groups`) -> bytes that a reader lacks, by node, once asked.
         task_count, work_count: how many it has had, and how many of those are not data.
         meta: that of its first part.
@@ -145,6 +145,7 @@ class Job:
         self.slice_tasks, self.slots = slice_tasks, 1.0
         self.backlog: list[Fanout] = []
         self.retry_plan: object = None
+        self.digests: list[bytes] = []
         self.groups: dict[int, dict[NodeId, int]] = {}
         self._ready_groups: list[Task] = []
         self._is_linking = False

@@ -57,7 +57,7 @@ def is_script_cancelled(jobs: dict[JobId, Job], job: Job) -> bool:
     return any([failure is not None and failure.kind == ERROR_CANCELLED for failure in failures])
 
 
-def submitted(jobs: dict[JobId, Job], args: dict[str, object]) -> list[object]:
+def submitted(jobs: dict[JobId, Job], args: dict[str, object]) -> list[object] | None:
     """Return what a session of a script submitted in its earlier lives, the oldest first.
 
     Args:
@@ -66,6 +66,7 @@ def submitted(jobs: dict[JobId, Job], args: dict[str, object]) -> list[object]:
 
     Returns:
         One map for each job: its id, its number of parts, and the digests of its tasks in one text of bytes.
+        None when there is more to read than one step may: the next call goes on.
     """
     found: list[tuple[int, JobId]] = []
     for job in jobs.values():
@@ -76,7 +77,11 @@ def submitted(jobs: dict[JobId, Job], args: dict[str, object]) -> list[object]:
     rows: list[object] = []
     for _, job_id in sorted(found):
         job = jobs[job_id]
-        digests = [digest_of_task(task.spec) for task in job.tasks.read(job.tasks.find(ANY, 0, DIGESTS_MAX))]
+        digests = job.digests  # such a session has no checkpoints, so its tasks stay
+        unread = job.tasks.find(ANY, 0, DIGESTS_MAX)[len(digests) :]
+        digests.extend([digest_of_task(task.spec) for task in job.tasks.read(unread[: job.slice_tasks])])
+        if len(unread) > job.slice_tasks:
+            return None
         rows.append({"job": job_id, "parts": job.parts_added, "digests": b"".join(digests)})
     return rows
 

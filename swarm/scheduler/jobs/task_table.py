@@ -46,6 +46,7 @@ class TaskTable:
         parts: number -> (first index, last index + 1, bytes) of the parts from which specs are read again.
         packed_count, packed_unfinished: how many tasks are packed, and how many of those are not final.
         packed_bytes: inline outputs of packed tasks that were not released.
+        packed_payload_bytes: the payloads and inline outputs of all packed tasks, which the record holds.
         finished: tasks that ended or were unpacked, and that `take_finished` has not seen, oldest first.
     """
 
@@ -60,6 +61,7 @@ class TaskTable:
         self._packable: Final[list[Task]] = []  # in the order in which they were unpacked
         self._count = 0
         self.packed_count, self.packed_unfinished, self.packed_bytes = 0, 0, 0
+        self.packed_payload_bytes = 0
         self.finished: list[int] = []
         for task in tasks:
             self.put(task)
@@ -259,6 +261,7 @@ class TaskTable:
     def _count_packed(self, task: Task, sign: int) -> None:
         WORK.units += 1
         self.packed_count += sign
+        self.packed_payload_bytes += sign * (len(task.spec.payload) + inline_bytes(task))
         if not task.is_final():
             self.packed_unfinished += sign
             return

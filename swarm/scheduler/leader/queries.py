@@ -43,7 +43,13 @@ def answer_question(
         rows = [_row_of(job, records, now) for job in jobs.values() if job.parts_added or job.meta]
         return (True, rows)
     if op == "submitted":
-        return (True, submitted(jobs, args))
+        earlier = submitted(jobs, args)
+        later = {
+            "code": CODE_NO_MESH,
+            "message": "its earlier work is being read",
+            "again": True,
+        }
+        return (False, later) if earlier is None else (True, earlier)
     found = find_job(jobs, args.get("job"))
     if isinstance(found, str):
         forgotten = _forgotten(jobs, records, args.get("job"))

@@ -46,6 +46,13 @@ def test_what_was_submitted_is_told_in_the_order_of_its_lives() -> None:
     assert submitted(jobs, {}) == []
 
 
+def test_a_long_session_is_read_in_slices() -> None:
+    job, asked = session().job, {"parent": PARENT, "session": 0}
+    job.slice_tasks = 1
+    assert submitted({JOB: job}, asked) is None
+    assert submitted({JOB: job}, asked)[0]["digests"] == digest_of_task(job.tasks[0].spec) * 2
+
+
 def renamed(job: Job, job_id: bytes) -> Job:
     """A job of the same content under another id."""
     again = Job(job_id, 1, 0.0)
