@@ -60,6 +60,7 @@ from swarm.wire.signed_work import Signature, signature_untrusted
 from swarm.wire.slices import SliceEntry, entry_untrusted, index_untrusted, pack_index, slices_untrusted
 from swarm.wire.task_checkpoints import checkpoint_row_untrusted
 from swarm.wire.validation import Validation, validation_untrusted, verdict_untrusted
+from tests.audit import check_node
 from tests.fuzz.gathering import ROWS, SESSION
 from tests.fuzz.mutation import MSGPACK
 from tests.fuzz.target import Act, Target, Traffic, plain
@@ -221,7 +222,7 @@ def prepare_node(is_leading: bool) -> Act:
                 node.take_effects()
         node.handle_deadline(max(node._now, min(node.next_deadline(), node._now + 5.0)))
         node.take_effects()
-        node.check_invariants()
+        check_node(node)
         check_sayable(node)
 
     return act
@@ -297,7 +298,7 @@ def _restore(payload: bytes) -> None:
     node.take_effects()
     node.handle_deadline(node.next_deadline())
     node.take_effects()
-    node.check_invariants()
+    check_node(node)
 
 
 def _row_sets(traffic: Traffic) -> list[bytes]:
