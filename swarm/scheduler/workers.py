@@ -229,6 +229,10 @@ class Worker:
         """Take that it could not fetch an object from another member, or push one to it."""
         (self.cut_to if is_push else self.cut_from)[other] = now + CUT_S
 
+    def reaches(self, holder: NodeId, now: float) -> bool:
+        """Return whether it gets objects from another node, as far as is known."""
+        return not self.copies_nothing and self.cut_from.get(holder, now) <= now
+
     def takes_replicas(self) -> bool:
         """Return whether it may be asked to keep an object."""
         return self.has_reported and not (self.is_draining or self.copies_nothing)
@@ -317,6 +321,10 @@ class Worker:
         """Take that this node could not build an environment, and is not to try again for a while."""
         self.failed_builds = {other: end for other, end in self.failed_builds.items() if end > now}
         self.failed_builds[environment] = until
+
+    def may_build(self, environment: bytes, now: float) -> bool:
+        """Return whether it has not lately failed to build an environment."""
+        return self.failed_builds.get(environment, now) <= now
 
     def takes(self, can_be_retried: bool) -> bool:
         """Return whether a task may be given to it as far as quarantine goes; a probe may fail."""

@@ -125,11 +125,9 @@ class Explainer:
         if task.refusals is not None and is_refused_by_all(task, list(self._workers.values())):
             node = next(iter(task.refusals))
             return f"no node accepts it; {self._name(node)}: {task.refusals[node]}"
-        relayed = {} if self._dispatcher is None else self._dispatcher.relayed.get(self._job.job, {})
-        if task.index in relayed:
-            return relayed[task.index].removeprefix("waiting: ")
-        if task.index in self._job.lacking:
-            return "no node has an input that the client uploaded"
+        put_off = {} if self._dispatcher is None else self._dispatcher.put_off.get(self._job.job, {})
+        if task.index in put_off:
+            return put_off[task.index].removeprefix("waiting: ")
         if task.why == decisions.WHY_AWAITS_NODE:
             start = f", in about {_duration(task.why_s - self._now)}" if task.why_s > self._now else ""
             return f"waits for {self._name(task.why_node)}, where it would finish first{start}"

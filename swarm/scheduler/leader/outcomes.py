@@ -54,7 +54,7 @@ def take_success(
         dispatcher.planner.note_done(job, winner, 1.0 if worker is None else worker.speed, dispatcher.now)
         if winner.is_replaced:
             outdate_descendants(job, winner)
-        dispatcher.recall_stray(job, winner, maker if winner is task else b"")
+        dispatcher.recall_ahead(job, winner, (*winner.holders, maker if winner is task else b""))
         if not is_available(winner):
             doubtful.append(winner)
     return doubtful

@@ -7,8 +7,6 @@ from __future__ import annotations
 
 from typing import Final
 
-WHY_UNKNOWN: Final = 0
-
 WHY_ONLY_FIT: Final = 1
 """Given: no other node could run it."""
 WHY_EARLIEST: Final = 2

@@ -29,7 +29,6 @@ from swarm.scheduler.placement.node_choice import (
     is_refused_by_all,
     lacking_data,
     make_assignment,
-    why_lacking,
     without_avoided,
     without_failed_builds,
 )
@@ -51,10 +50,10 @@ QUEUED_BYTES_MAX: Final = 4e6
 """Intermediate results of this size fill the queue of a slot, however quickly they are made."""
 RETRACTIONS_MAX: Final = 2
 RETRACT_PAUSE_S: Final = 0.1
-BROUGHT_RETRY_S: Final = 0.5
-BROUGHT_TASKS_S: Final = 10_000
-"""How long tasks wait whose client's bytes no node has: at least the one, and a second for so many tasks of
-the job. Their node may be away for a day, and to look at 100,000 of them takes half a second."""
+RETRY_S: Final = 0.5
+RETRIED_TASKS_S: Final = 10_000
+"""How long tasks wait that no node accepts, or whose client's bytes no node has: at least the one, and a
+second for so many tasks of the job. That may last a day, and to look at 100,000 takes half a second."""
 RELAYED_RETRY_S: Final = 0.1
 RELAYED_TASKS_S: Final = 200
 """The same for tasks whose inputs are being relayed."""
@@ -75,17 +74,14 @@ class Dispatcher:
         self.planner: Final = Planner(config, self.estimates, self.experience.links)
         self.delayed: list[tuple[float, Job, Task]] = []
         self.checkpoints: dict[JobId, dict[int, TaskCheckpoint]] = {}  # those of the scheduler
-        self.given = 0
         self.now = 0.0
         self._fitting: dict[TaskOptions, list[Worker]] = {}
         self._assign: dict[NodeId, list[object]] = {}
         self._bring: dict[NodeId, list[object]] = {}
         self._cancel: dict[NodeId, list[object]] = {}
         self._release: dict[NodeId, list[object]] = {}
-        self._spared: dict[JobId, Task] = {}
-        self._refused: dict[JobId, Task] = {}
         self.relay: Callable[[Job, Task, list[Worker], float], str] | None = None  # `Results.relay_inputs`
-        self.relayed: Final[dict[JobId, dict[int, str]]] = {}  # tasks that wait for a relay -> why
+        self.put_off: Final[dict[JobId, dict[int, str]]] = {}  # tasks that no node can run now -> why
         self._cuts_until = -math.inf
         self.shares: Final = Shares(config, self.estimates)
         self.nesting: Final = Nesting()
@@ -146,10 +142,6 @@ class Dispatcher:
         if worker is not None:
             worker.take_back(attempt)
             worker.ended_count += 1
-
-    def expected_s(self, task: Task, worker: Worker) -> float:
-        """Return how long a task is expected to run on a node; a guess unless `Estimates.is_measured`."""
-        return self.estimates.task_s(task) / worker.speed
 
     def observe(self, job: Job, task: Task, completion: Completion) -> None:
         """Learn from a success."""
@@ -223,8 +215,7 @@ class Dispatcher:
             if task is not None:
                 job.push_back(task)
                 stall = too_few or self._why_nothing_fits(task)
-        stall = stall or job.disagreement or self._why_refused(job) or self._why_cut_off(job)
-        self._note_stall(job, stall or why_lacking(job) or self._why_spared(job, now) or _why_suspended(job))
+        self._note_stall(job, stall or job.disagreement or self._why_put_off(job) or _why_suspended(job))
         return placed
 
     def _place_class(self, course: Course, klass: int, workers: list[Worker], most: int, now: float) -> int:
@@ -247,9 +238,7 @@ class Dispatcher:
             able = planner.measuring(course, task, able, now)
             if job.has_validation:
                 able = self.redundancy.for_first_run(job, task, able, now)
-            admitting = self.nesting.admitting(job, task, able)
-            worker = choose_worker(job, task, admitting, self.estimates, self._config, now)
-            worker = worker or self.nesting.lender(job, task, able)
+            worker = self.choose(job, task, able, now)
             if worker is not None:
                 task.why = WHY_EARLIEST if len(workers) > 1 else WHY_ONLY_FIT
                 self._start(job, task, worker, False)
@@ -264,6 +253,12 @@ class Dispatcher:
                 break
         return placed
 
+    def choose(self, job: Job, task: Task, able: list[Worker], now: float) -> Worker | None:
+        """Return the one of these nodes that is to run a task now, None if none admits it and has room."""
+        admitting = self.nesting.admitting(job, task, able)
+        worker = choose_worker(job, task, admitting, self.estimates, self._config, now)
+        return worker or self.nesting.lender(job, task, able)
+
     def _is_put_off(self, job: Job, task: Task, workers: list[Worker], now: float) -> bool:
         """Let a task wait outside its heap that cannot run anywhere now; return whether it does."""
         if job.suspended_tasks and task.index in job.suspended_tasks:
@@ -271,61 +266,48 @@ class Dispatcher:
         if task.tally is not None:
             self.redundancy.begin(job, task)
             return True
+        until = self.ready_at(job, task, workers, now)
+        if until > now:
+            self.delayed.append((until, job, task))
+        return until > now
+
+    def ready_at(self, job: Job, task: Task, workers: list[Worker], now: float) -> float:
+        """Return when to look again at a task that none of these nodes can run, and note why; else `now`.
+
+        A reason that begins with "waiting:" is also that of the job.
+        """
+        why, until = "", now + max(RETRY_S, len(job.tasks) / RETRIED_TASKS_S)
+        reasons = self.put_off.get(job.job)
         if task.not_before > now:
-            if task.node_deaths:
-                self._spared[job.job] = task
-            self.delayed.append((task.not_before, job, task))
-            return True
-        if task.refusals is not None and is_refused_by_all(task, workers):
-            self._refused[job.job] = task
-            self.delayed.append((now + max(BROUGHT_RETRY_S, len(job.tasks) / BROUGHT_TASKS_S), job, task))
-            return True
-        if job.has_brought and self._lacks_data(job, task, now):
-            return True
-        return (now < self._cuts_until or job.job in self.relayed) and self._awaits_relay(
-            job, task, workers, now
-        )
+            why, until = why_spared(task), task.not_before
+        elif task.refusals and workers and is_refused_by_all(task, workers):
+            why = f"waiting: no node accepts task {task.spec.name!r}: {next(iter(task.refusals.values()))}"
+        elif job.has_brought and lacking_data(job, task) >= 0:
+            why = f"waiting: no node has an input of task {task.spec.name!r} that the client uploaded"
+        elif (now < self._cuts_until or reasons) and self.relay is not None:
+            why = self.relay(job, task, without_avoided(task, workers), now)
+            pause_s = RETRY_S if why.startswith("waiting:") else RELAYED_RETRY_S
+            until = now + max(pause_s, len(reasons or ()) / RELAYED_TASKS_S)
+        if why:
+            self.put_off.setdefault(job.job, {})[task.index] = why
+            return until
+        if reasons:
+            reasons.pop(task.index, None)
+        return max(task.not_before, now)
 
-    def _awaits_relay(self, job: Job, task: Task, workers: list[Worker], now: float) -> bool:
-        """Let a task wait whose inputs none of its nodes can fetch; return whether it does."""
-        why = "" if self.relay is None else self.relay(job, task, without_avoided(task, workers), now)
-        if not why:
-            self.relayed.get(job.job, {}).pop(task.index, None)
-            return False
-        waiting = self.relayed.setdefault(job.job, {})
-        waiting[task.index] = why
-        pause_s = BROUGHT_RETRY_S if why.startswith("waiting:") else RELAYED_RETRY_S
-        self.delayed.append((now + max(pause_s, len(waiting) / RELAYED_TASKS_S), job, task))
-        return True
-
-    def _why_cut_off(self, job: Job) -> str:
-        for index, why in self.relayed.get(job.job, {}).items():
-            if why.startswith("waiting:") and index in job.tasks and job.tasks.state_of(index) == READY:
-                return why
+    def _why_put_off(self, job: Job) -> str:
+        reasons = self.put_off.get(job.job, {})
+        for index in list(reasons):
+            if index not in job.tasks or job.tasks.state_of(index) != READY:
+                del reasons[index]
+            elif reasons[index].startswith("waiting:"):
+                return reasons[index]
         return ""
 
     def _start(self, job: Job, task: Task, worker: Worker, is_planned: bool) -> None:
         self.shares.note_given(task.spec.options)
         self.give(job, task, worker, False, is_planned)  # a plan may leave other nodes idle on purpose
         self._run_ahead(job, task, worker)
-
-    def _why_spared(self, job: Job, now: float) -> str:
-        task = self._spared.get(job.job)
-        if task is None:
-            return ""
-        if task.state == READY and task.not_before > now:
-            return why_spared(task)
-        del self._spared[job.job]
-        return ""
-
-    def _why_refused(self, job: Job) -> str:
-        task = self._refused.get(job.job)
-        if task is None:
-            return ""
-        if task.state == READY and task.refusals and is_refused_by_all(task, list(self.workers.values())):
-            return f"waiting: no node accepts task {task.spec.name!r}: {next(iter(task.refusals.values()))}"
-        del self._refused[job.job]
-        return ""
 
     def _has_room(self, task: Task, workers: list[Worker]) -> bool:
         """Return whether some node would take a task of this kind."""
@@ -335,17 +317,6 @@ class Dispatcher:
             if worker.has_room(task.spec.options, estimate_s, is_known, self._config):
                 return True
         return False
-
-    def _lacks_data(self, job: Job, task: Task, now: float) -> bool:
-        """Let a task wait whose client's bytes no node has at present; return whether it does."""
-        lacking = lacking_data(job, task)
-        if lacking < 0:
-            job.lacking.pop(task.index, None)
-            return False
-        job.lacking[task.index] = lacking
-        pause_s = max(BROUGHT_RETRY_S, len(job.tasks) / BROUGHT_TASKS_S)
-        self.delayed.append((now + pause_s, job, task))
-        return True
 
     def _why_nothing_fits(self, task: Task) -> str:
         options = task.spec.options
@@ -401,7 +372,6 @@ class Dispatcher:
             self._bring.setdefault(worker.node, []).extend(brought_rows(order))
             row = make_assignment(job, task, attempt, worker.node, is_lent, saved).to_wire()
         self._assign.setdefault(worker.node, []).append(row)
-        self.given += 1
 
     def give_comparison(self, job: Job, task: Task, worker: Worker, votes: list[Vote]) -> int:
         """Order a node to compare two results of a task; return the number of that attempt."""
@@ -444,9 +414,7 @@ class Dispatcher:
             for attempt, node in list(task.running.items()):
                 self.cancel(job, task.index, attempt, node)
         self.delayed = [entry for entry in self.delayed if entry[1] is not job]
-        self._spared.pop(job.job, None)
-        self._refused.pop(job.job, None)
-        self.relayed.pop(job.job, None)
+        self.put_off.pop(job.job, None)
         self.planner.forget_job(job.job, self.now)
 
     def wake_delayed(self, now: float) -> float:
@@ -488,8 +456,13 @@ class Dispatcher:
         for task, holders in job.pack_finished():
             self.release(job, task.index, task.spec.output_count, holders)
 
-    def recall_ahead(self, job: Job, task: Task) -> None:
-        """Take back the attempts that were given out ahead of `task`, which did not succeed."""
+    def recall_ahead(self, job: Job, task: Task, makers: tuple[NodeId, ...] = ()) -> None:
+        """Take back the attempts that were given out ahead of `task`, except on nodes that have its outputs.
+
+        Args:
+            job, task: what has ended, or was taken back.
+            makers: those nodes; none unless it has succeeded.
+        """
         stack = [task]
         while stack:
             source = stack.pop()
@@ -497,26 +470,10 @@ class Dispatcher:
                 if job.tasks.state_of(index) == ASSIGNED and job.tasks[index].ahead:
                     dependent = job.tasks[index]
                     for attempt, node in list(dependent.running.items()):
-                        self.cancel(job, index, attempt, node)
-                        job.give_back(dependent, attempt)
-                    stack.append(dependent)
-
-    def recall_stray(self, job: Job, task: Task, maker: NodeId) -> None:
-        """Take back what was given ahead of `task` to other nodes than those that have its outputs now.
-
-        Args:
-            job, task: what is done now.
-            maker: the node whose run that was, b"" for a run that this leader did not count on.
-        """
-        for index in task.dependents:
-            if job.tasks.state_of(index) != ASSIGNED or not job.tasks[index].ahead:
-                continue
-            dependent = job.tasks[index]
-            for attempt, node in list(dependent.running.items()):
-                if node not in task.holders and node != maker:
-                    self.cancel(job, index, attempt, node)
-                    job.give_back(dependent, attempt)
-                    self.recall_ahead(job, dependent)
+                        if source is not task or node not in makers:
+                            self.cancel(job, index, attempt, node)
+                            job.give_back(dependent, attempt)
+                            stack.append(dependent)
 
     def retract(self, node: NodeId, attempts: list[AttemptKey]) -> None:
         """Ask a node to give back those of the attempts that it has not started."""

@@ -15,7 +15,7 @@ from swarm.scheduler.jobs.estimates import Estimates
 from swarm.scheduler.jobs.groups import leaf_inputs
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_graph import is_available, producers_of
-from swarm.scheduler.jobs.task_states import ASSIGNED, DONE, READY, WAITING, Task
+from swarm.scheduler.jobs.task_states import ASSIGNED, DONE, WAITING, Task
 from swarm.scheduler.placement.group_orders import missing_group_bytes
 from swarm.scheduler.workers import Worker
 from swarm.wire.job_part import TaskOptions
@@ -83,29 +83,21 @@ def is_refused_by_all(task: Task, workers: list[Worker]) -> bool:
 def without_failed_builds(task: Task, workers: list[Worker], now: float) -> list[Worker]:
     """Return the nodes that have not failed to build the task's environment; all when no other fits."""
     options, tried = task.spec.options, task.failed_builds or []
-    others = [
-        worker
-        for worker in workers
-        if worker.node not in tried and worker.failed_builds.get(options.environment, now) <= now
-    ]
-    for worker in others:
-        if worker.could_run(options):
-            return others
-    return workers
+    others = [one for one in workers if one.node not in tried and one.may_build(options.environment, now)]
+    return _or_all(others, workers, task)
+
+
+def _or_all(preferred: list[Worker], workers: list[Worker], task: Task) -> list[Worker]:
+    """Return the preferred nodes if one of them could run a task, else all."""
+    return preferred if any([worker.could_run(task.spec.options) for worker in preferred]) else workers
 
 
 def _without_quarantined(task: Task, workers: list[Worker]) -> list[Worker]:
     """Return the nodes that are not quarantined, or may have this task as a probe; all when no other fits."""
-    has_quarantined = False
     for worker in workers:
-        has_quarantined = has_quarantined or worker.quarantine != ""
-    if not has_quarantined:
-        return workers
-    options = task.spec.options
-    if not _has_fitting(workers, options):
-        return workers
-    can_be_retried = task.failures < options.retries
-    return [worker for worker in workers if worker.takes(can_be_retried)]
+        if worker.quarantine and _has_fitting(workers, task.spec.options):
+            return [one for one in workers if one.takes(task.failures < task.spec.options.retries)]
+    return workers
 
 
 def _has_fitting(workers: list[Worker], options: TaskOptions) -> bool:
@@ -149,18 +141,14 @@ def _earliest(
 def without_avoided(task: Task, workers: list[Worker]) -> list[Worker]:
     """Return the nodes except those from which nobody got the task's outputs; all when no other fits."""
     avoided = task.avoided
-    if avoided is None:
-        return workers
-    others = [worker for worker in workers if worker.node not in avoided]
-    return others if any([worker.could_run(task.spec.options) for worker in others]) else workers
+    return _or_all([one for one in workers if one.node not in avoided], workers, task) if avoided else workers
 
 
 def _within_reach(job: Job, task: Task, workers: list[Worker], now: float) -> list[Worker]:
     """Return the nodes that get all inputs of a task, as far as is known; all if none does."""
     for worker in workers:
         if worker.copies_nothing or worker.cut_from:
-            able = [one for one in workers if not out_of_reach(job, task, one, now)]
-            return able if any([one.could_run(task.spec.options) for one in able]) else workers
+            return _or_all([one for one in workers if not out_of_reach(job, task, one, now)], workers, task)
     return workers
 
 
@@ -184,11 +172,7 @@ def out_of_reach(job: Job, task: Task, worker: Worker, now: float) -> list[Task]
         output = inputs[position + 1]
         if source.has_data() or not source.holders or source.is_at(worker.node, output):
             continue
-        is_reached = False
-        for holder in source.holders:
-            if not worker.copies_nothing and worker.cut_from.get(holder, now) <= now:
-                is_reached = True
-        if not is_reached:
+        if not any([worker.reaches(holder, now) for holder in source.holders]):
             found.append(source)
     return found
 
@@ -210,16 +194,6 @@ def lacking_data(job: Job, task: Task) -> int:
             if lacking >= 0:
                 return lacking
     return -1
-
-
-def why_lacking(job: Job) -> str:
-    """Return what people are told of READY tasks that wait for the client's bytes, "" when there are none."""
-    for index in list(job.lacking):
-        if job.tasks[index].state == READY:
-            name = job.tasks[index].spec.name
-            return f"waiting: no node has an input of task {name!r} that the client uploaded"
-        del job.lacking[index]
-    return ""
 
 
 def missing_bytes(job: Job, task: Task, node: NodeId) -> int:

@@ -21,7 +21,6 @@ from typing import Final, final
 
 from swarm.core.effects import Message, Notify
 from swarm.core.ids import JobId, NodeId, short
-from swarm.core.timers import Timers
 from swarm.scheduler.jobs.task_states import Task
 from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.term import Part, Term
@@ -30,8 +29,6 @@ from swarm.wire.messages import ERROR_CANCELLED, ERROR_EXECUTOR_DIED, ERROR_NODE
 
 FAILURES_MAX: Final = 1000
 """Failed tasks that are remembered of a node."""
-
-_TIMER_PROBE: Final = 1
 
 
 @final
@@ -42,8 +39,7 @@ class Quarantine(Part):
         super().__init__(term)
         self._config: Final = term.config
         self._failed: dict[NodeId, dict[tuple[JobId, int], bool]] = {}
-        self._pauses_s: dict[NodeId, float] = {}
-        self._timers: Final = Timers()
+        self._pauses: dict[NodeId, tuple[float, float]] = {}  # -> how long, and until when
         self._effects: Final = term.effects
 
     def on_success(self, job: JobId, task: Task, node: NodeId, dispatcher: Dispatcher, now: float) -> None:
@@ -85,7 +81,7 @@ class Quarantine(Part):
         """Quarantine a node for wrong results, until `acquit`; a success alone does not let it out."""
         is_news = worker.quarantine != reason
         worker.quarantine, worker.suspect_pause_s, worker.is_probed = reason, pause_s, False
-        self._timers.cancel(_TIMER_PROBE, worker.node)
+        self._pauses.pop(worker.node, None)
         if is_news:
             dispatcher.retract(worker.node, worker.loose())
             self._tell(worker, pause_s)
@@ -98,8 +94,7 @@ class Quarantine(Part):
     def lose_node(self, node: NodeId, now: float) -> None:
         """Take that a node is gone; when it comes back it is another run of it."""
         self._failed.pop(node, None)
-        self._pauses_s.pop(node, None)
-        self._timers.cancel(_TIMER_PROBE, node)
+        self._pauses.pop(node, None)
 
     def forget_job(self, job: JobId) -> None:
         """Forget the failures of a job that is gone."""
@@ -109,28 +104,25 @@ class Quarantine(Part):
 
     def _judge(self, node: NodeId, dispatcher: Dispatcher, now: float) -> None:
         worker = dispatcher.workers.get(node)
-        proven = 0
-        for is_proven in self._failed[node].values():
-            proven += 1 if is_proven else 0
+        proven = list(self._failed[node].values()).count(True)
         if worker is not None and not worker.quarantine and proven >= self._config.quarantine_tasks:
             self._put_in(worker, proven, dispatcher, now)
 
     def _put_in(self, worker: Worker, count: int, dispatcher: Dispatcher, now: float) -> None:
         node = worker.node
-        pause_s = self._pauses_s.get(node, self._config.quarantine_s / 2) * 2
+        pause_s = 2 * self._pauses[node][0] if node in self._pauses else self._config.quarantine_s
         pause_s = min(pause_s, self._config.quarantine_max_s)
-        self._pauses_s[node] = pause_s
+        self._pauses[node] = (pause_s, now + pause_s)
         worker.quarantine = f"quarantined: {count} tasks failed here and not elsewhere"
         worker.is_probed = False
-        self._timers.set(_TIMER_PROBE, node, now + pause_s)
+        self.wake_at(now + pause_s)
         dispatcher.retract(node, worker.loose())
         self._tell(worker, pause_s)
 
     def _let_out(self, worker: Worker) -> None:
         worker.quarantine = ""
         worker.is_probed = False
-        self._pauses_s.pop(worker.node, None)
-        self._timers.cancel(_TIMER_PROBE, worker.node)
+        self._pauses.pop(worker.node, None)
         self._tell(worker, 0.0)
 
     def _tell(self, worker: Worker, pause_s: float) -> None:
@@ -144,14 +136,8 @@ class Quarantine(Part):
 
     def handle_deadline(self, now: float) -> None:
         """Let nodes be probed whose pause is over."""
-        while True:
-            due = self._timers.pop_due(now)
-            if due is None:
-                return
-            worker = self.term.workers.get(due[1])
-            if worker is not None:
-                worker.is_probed = True
-
-    def next_deadline(self) -> float:
-        """Return when :meth:`handle_deadline` is wanted next."""
-        return self._timers.next_deadline()
+        for node, (_, until) in self._pauses.items():
+            if until > now:
+                self.wake_at(until)
+            else:
+                self.term.workers[node].is_probed = True

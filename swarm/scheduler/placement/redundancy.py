@@ -6,6 +6,7 @@ The first run of such a task is given out like any other task. From then on the 
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Final, final
 
 from swarm.core.ids import JobId, NodeId, borrowed_output
@@ -15,7 +16,6 @@ from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.tally import Tally, Vote
 from swarm.scheduler.jobs.task_states import Task
 from swarm.scheduler.placement.node_choice import is_within_reach, make_assignment
-from swarm.scheduler.term import Part
 from swarm.scheduler.workers import Worker
 from swarm.wire.codec import pack
 from swarm.wire.job_part import TaskOptions
@@ -27,14 +27,6 @@ UNSERVED_MAX: Final = 256
 """No task of a job is begun while so many of its open tasks wait for a node: each pass looks at them all."""
 
 
-class RunGiver(Part):
-    """The part of the leader that knows what open tasks lack."""
-
-    def give_next(self, job: Job, task: Task, now: float) -> bool:
-        """Give out one run or comparison of an open task; return False if none is lacking or finds a node."""
-        raise NotImplementedError
-
-
 @final
 class Redundancy:
     """The open tasks, and the nodes that they may go to.
@@ -43,7 +35,7 @@ class Redundancy:
         open: by job, the tasks that are begun and have no accepted result.
         unserved: by job, how many of them got no node for a run in this pass.
         due: by job, those that may still get a run in this pass.
-        giver: the validator.
+        giver: `Validator.give_next`.
     """
 
     def __init__(self, config: SchedulerConfig) -> None:
@@ -51,7 +43,7 @@ class Redundancy:
         self.open: Final[dict[JobId, dict[int, Task]]] = {}
         self.unserved: Final[dict[JobId, int]] = {}
         self.due: Final[dict[JobId, dict[int, Task]]] = {}
-        self.giver: RunGiver | None = None
+        self.giver: Callable[[Job, Task, float], bool] | None = None
         self._platforms: Final[dict[NodeId, str]] = {}
 
     def begin(self, job: Job, task: Task) -> Tally:
@@ -75,7 +67,7 @@ class Redundancy:
         placed = 0
         while due and giver is not None and placed < most:
             index = next(iter(due))
-            if giver.give_next(job, due[index], now):
+            if giver(job, due[index], now):
                 placed += 1
             else:
                 del due[index]

@@ -21,7 +21,7 @@ from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_states import Task
 from swarm.scheduler.placement.decisions import WHY_SECOND_COPY
 from swarm.scheduler.placement.dispatch import Dispatcher
-from swarm.scheduler.placement.node_choice import missing_bytes
+from swarm.scheduler.placement.node_choice import missing_bytes, out_of_reach
 from swarm.scheduler.term import Part, Term
 from swarm.scheduler.workers import Worker
 
@@ -135,14 +135,14 @@ class Stragglers(Part):
         best: Worker | None = None
         best_s = run.left_s / MARGIN
         for worker in free:
-            if self._is_free_for(worker, run.task, now):
+            if self._is_free_for(worker, run.job, run.task, now):
                 needs_s = run.work_s / worker.next_speed(run.task.spec.options.cpus)
                 needs_s += missing_bytes(run.job, run.task, worker.node) / self._config.bandwidth_bytes_s
                 if needs_s < best_s:
                     best, best_s = worker, needs_s
         return best
 
-    def _is_free_for(self, worker: Worker, task: Task, now: float) -> bool:
+    def _is_free_for(self, worker: Worker, job: Job, task: Task, now: float) -> bool:
         """Return whether a copy would start on a node at once, and nothing speaks against that node."""
         options, node = task.spec.options, worker.node
         if worker.cpus + whole_cores(options.cpus) > worker.slots or node in task.running.values():
@@ -151,7 +151,7 @@ class Stragglers(Part):
             return False
         if node in (task.failed_on or {}) or node in (task.avoided or {}):
             return False
-        if max([worker.failed_builds.get(options.environment, now), *worker.cut_from.values()]) > now:
+        if not worker.may_build(options.environment, now) or out_of_reach(job, task, worker, now):
             return False
         return worker.could_run(options) and worker.has_room(options, 0.0, True, self._config)
 

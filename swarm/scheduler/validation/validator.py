@@ -16,10 +16,10 @@ from swarm.scheduler.jobs.tally import ACCEPT, COMPARE, NO_AGREEMENT, RUN, TOO_M
 from swarm.scheduler.jobs.task_graph import expected_inputs_digest
 from swarm.scheduler.jobs.task_states import DONE, Task
 from swarm.scheduler.placement.dispatch import Dispatcher
-from swarm.scheduler.placement.node_choice import choose_worker, lacking_data, without_failed_builds
-from swarm.scheduler.placement.redundancy import RunGiver, on_other_machines
+from swarm.scheduler.placement.node_choice import without_failed_builds
+from swarm.scheduler.placement.redundancy import on_other_machines
 from swarm.scheduler.recovery.earlier_winners import CHOOSER, choice_of
-from swarm.scheduler.term import Term
+from swarm.scheduler.term import Part, Term
 from swarm.scheduler.validation.credit import low_average
 from swarm.scheduler.validation.reputation import Reputation
 from swarm.scheduler.validation.verdicts import failure_of, who_answered
@@ -31,11 +31,10 @@ from swarm.wire.validation import DIFFERENT, EQUAL
 
 FAULT_PAUSE_S: Final = 0.5
 """Before the next run, for each one that has failed because of its node."""
-LACKING_PAUSE_S: Final = 0.5
 
 
 @final
-class Validator(RunGiver):
+class Validator(Part):
     """Serves the open tasks of `swarm.scheduler.placement.redundancy`.
 
     Attributes:
@@ -50,7 +49,7 @@ class Validator(RunGiver):
         self._records: Final = term.records
         self._reputation: Final = reputation
         self._names: Final = term.names
-        self._redundancy.giver = self
+        self._redundancy.giver = self.give_next
 
     # Facts
 
@@ -219,6 +218,7 @@ class Validator(RunGiver):
                     job.wanted_runs[options] = step.kind == COMPARE or len(unused) > 0
 
     def give_next(self, job: Job, task: Task, now: float) -> bool:
+        """Give out one run or comparison of an open task; return False if none is lacking or finds a node."""
         tally, step = task.tally, self._lacking_step(job, task, now)
         if tally is None or step is None:
             return False
@@ -244,11 +244,9 @@ class Validator(RunGiver):
         is_comparing = step.kind == COMPARE
         if self._count_timely(job, task, tally, is_comparing, now) >= (1 if is_comparing else step.runs):
             return None
-        if job.has_brought and not is_comparing and lacking_data(job, task) >= 0:
-            job.lacking[task.index] = lacking_data(job, task)
-            task.not_before = max(task.not_before, now + LACKING_PAUSE_S)
-        if task.not_before > now:
-            self.due_at = min(self.due_at, task.not_before)
+        ready_at = task.not_before if is_comparing else self._dispatcher.ready_at(job, task, [], now)
+        if ready_at > now:
+            self.due_at = min(self.due_at, ready_at)
             return None
         return step
 
@@ -277,9 +275,7 @@ class Validator(RunGiver):
         able = without_failed_builds(task, unused, now)
         able = on_other_machines(job, task, tally, able, dispatcher.workers, now)
         able = self._redundancy.preferred(task, able, now)
-        admitting = dispatcher.nesting.admitting(job, task, able)
-        worker = choose_worker(job, task, admitting, dispatcher.estimates, self._config, now)
-        worker = worker or dispatcher.nesting.lender(job, task, able)
+        worker = dispatcher.choose(job, task, able, now)
         if worker is not None:
             dispatcher.give(job, task, worker, False)
         return worker is not None
@@ -325,7 +321,4 @@ class Validator(RunGiver):
 
 def _reaches(worker: Worker, holders: list[NodeId], now: float) -> bool:
     """Return whether a node gets objects from all these, as far as is known."""
-    for holder in holders:
-        if holder != worker.node and (worker.copies_nothing or worker.cut_from.get(holder, now) > now):
-            return False
-    return True
+    return all([holder == worker.node or worker.reaches(holder, now) for holder in holders])

@@ -133,11 +133,8 @@ class Fetcher:
 
 def _may_fetch(plan: Plan, lane: Lane, source: Task, now: float) -> bool:
     """Return whether nothing is known that would make a fetch from the first holder fail."""
-    worker = lane.worker
-    if not source.holders or source.is_released or worker.copies_nothing:
-        return False
-    holder = next(iter(source.holders))
-    return holder in plan.lane_of and worker.cut_from.get(holder, now) <= now
+    holder = next(iter(source.holders), b"")
+    return holder in plan.lane_of and not source.is_released and lane.worker.reaches(holder, now)
 
 
 def _urgency(lane: Lane) -> float:

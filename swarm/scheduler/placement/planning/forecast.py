@@ -152,5 +152,4 @@ def width_on(options: TaskOptions, worker: Worker, now: float) -> float:
     if not is_usable(worker) or worker.why_unfit(options):
         return 0.0
     width = width_of(options, worker)
-    has_failed = worker.failed_builds.get(options.environment, now) > now
-    return 0.0 if has_failed or width > worker.slots else width
+    return width if width <= worker.slots and worker.may_build(options.environment, now) else 0.0
