@@ -26,7 +26,6 @@ _PLACED: Final = {
     decisions.WHY_EARLIEST: "the node with room that would finish it first",
     decisions.WHY_FOLLOWS: "its input was made there",
     decisions.WHY_SECOND_COPY: "its second copy finished first",
-    decisions.WHY_IDLE_NODE: "this node was idle, and the planned one was behind",
 }
 
 

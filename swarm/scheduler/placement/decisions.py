@@ -19,8 +19,6 @@ WHY_PLANNED: Final = 5
 """Given: the job was expected to end soonest with it there; `why_s` is its expected run time."""
 WHY_INPUTS_THERE: Final = 6
 """The same, and `why_bytes` of its inputs were made there."""
-WHY_IDLE_NODE: Final = 7
-"""Given: an idle node took it over from the one that was planned, which was behind."""
 
 WHY_AWAITS_NODE: Final = 10
 """Held for the busy `why_node`, where it is expected to start at the leader's time `why_s`."""

@@ -20,8 +20,6 @@ GUESS_MAX_S: Final = 30.0
 former goes on growing, so in the end nothing waits for them."""
 DOUBT_WEIGHT: Final = 0.05
 """Of the latest run in the mean error of the estimates."""
-PILOTS: Final = 2
-PILOT_FAMILIES_MAX: Final = 16
 RETRACTIONS_MAX: Final = 2
 
 
@@ -31,7 +29,6 @@ class Forecast:
 
     Attributes:
         count: tasks that have ended.
-        has_erred: whether a plan of the job has proved wrong.
     """
 
     def __init__(self, job: Job, estimates: Estimates) -> None:
@@ -41,10 +38,8 @@ class Forecast:
         self._total_s = 0.0
         self._outputs, self._total_bytes = 0, 0.0
         self._running_s = 0.0
-        self.has_erred = False
         self._error_s: Final = Mean(DOUBT_WEIGHT)
         self._larger_s: Final = Mean(DOUBT_WEIGHT)
-        self._pilots: Final[dict[str, list[int]]] = {}
 
     def note_done(self, task: Task, speed: float) -> None:
         """Take a task that has ended on a node of some speed."""
@@ -73,20 +68,6 @@ class Forecast:
                 if given.is_guessed and key[0] == self.job.job:
                     longest_s = max(longest_s, (now - given.since) * worker.speed)
         self._running_s = min(2 * longest_s, GUESS_MAX_S)
-
-    def is_pilot(self, task: Task) -> bool:
-        """Return whether a READY task should go first, to show what the tasks of its family are like."""
-        if not self.has_erred or not task.dependents:
-            return False
-        family = self.estimates.family_of(task.spec.name)
-        if family not in self._pilots:
-            if self.estimates.is_known(task.spec.name) or len(self._pilots) >= PILOT_FAMILIES_MAX:
-                return False
-            self._pilots[family] = []
-        pilots = self._pilots[family]
-        if len(pilots) < PILOTS and task.index not in pilots:
-            pilots.append(task.index)
-        return task.index in pilots
 
     def mean_s(self) -> float:
         """Return the mean duration of the tasks that have ended, 0 if none has."""

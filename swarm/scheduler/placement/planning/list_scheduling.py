@@ -14,10 +14,8 @@ from typing import Final, final
 from swarm.scheduler.placement.planning.model import Copy, Host, Item, Model, Work
 from swarm.scheduler.placement.planning.timelines import SLACK
 
-EXACT_MAX: Final = 4
-"""For so many of the most promising nodes a task's transfers are worked out one by one."""
 SHORTLIST: Final = 8
-"""With a shortlist, a task is tried on the nodes that have its inputs and on so many least loaded ones."""
+"""A task of a large job is tried only on the nodes that have its inputs and on so many least loaded ones."""
 TIE: Final = 1e-6
 """The least charge: of nodes that finish together, the one that moves the least wins."""
 
@@ -29,10 +27,9 @@ class Schedule:
     Attributes:
         hosts, starts_s, ends_s: by the numbers of the works.
         makespan_s: when the job ends, as far as the model tells, with its `doubt`.
-        link_s: for how long transfers take links, all together.
     """
 
-    def __init__(self, model: Model, link_s: float) -> None:
+    def __init__(self, model: Model) -> None:
         self.hosts: Final = [work.host for work in model.works]
         self.starts_s: Final = [work.start_s for work in model.works]
         self.ends_s: Final = [work.end_s for work in model.works]
@@ -40,7 +37,6 @@ class Schedule:
         for work in model.works:
             end_s = work.end_s + model.doubt * (work.end_s - work.start_s)
             self.makespan_s = max(self.makespan_s, end_s + work.tail_s)
-        self.link_s: Final = link_s
 
 
 @final
@@ -52,28 +48,24 @@ class ListScheduler:
         hosts: the nodes to use, best first. A task that fits none of them may use all.
         fetch_charge: how much a second of fetching inputs counts beyond the delay that it causes.
         send_charge: how much a second of sending outputs counts.
-        has_shortlist: whether to try only some nodes for each task.
     """
 
-    def __init__(
-        self, model: Model, hosts: list[Host], fetch_charge: float, send_charge: float, has_shortlist: bool
-    ) -> None:
+    def __init__(self, model: Model, hosts: list[Host], fetch_charge: float, send_charge: float) -> None:
         self._model: Final = model
         self._hosts: Final = hosts
         self._fetch_charge: Final = fetch_charge + TIE
         self._send_charge: Final = send_charge + TIE
-        self._has_shortlist: Final = has_shortlist and len(hosts) > 2 * SHORTLIST
+        self._has_shortlist: Final = not model.is_whole and len(hosts) > 2 * SHORTLIST
         self._by_load: Final = hosts.copy()
         self._fitting: list[Host] = []
         self._fitting_widths: list[float] = []
         self._is_used: Final = [False] * len(model.hosts)
         self._up_bytes_s: Final = max([host.up_bytes_s for host in hosts])
-        self._link_s = 0.0
         for host in hosts:
             self._is_used[host.number] = True
 
-    def run(self, order: list[Work], keeps_previous: bool) -> Schedule:
-        """Plan all works in an order that has parents first; `keeps_previous`: on the nodes they had."""
+    def run(self, order: list[Work]) -> Schedule:
+        """Plan all works in an order that has parents first."""
         model = self._model
         for host in model.hosts:
             host.reset()
@@ -91,34 +83,33 @@ class ListScheduler:
                 ready_s = max(ready_s, parent.end_s)
             if not _is_by_age(work.inputs):
                 work.inputs.sort(key=_made)
-            is_kept = keeps_previous and work.previous >= 0
-            self._book(work, model.hosts[work.previous] if is_kept else self._choose(work, ready_s), ready_s)
-        return Schedule(model, self._link_s)
+            self._book(work, self._choose(work, ready_s), ready_s)
+        return Schedule(model)
 
     def _choose(self, work: Work, ready_s: float) -> Host:
-        """Return the best node, by branch and bound: rough bounds, then closer ones, then exact scores."""
+        """Return the best node, by branch and bound: a node is scored only if its bound is low enough."""
         candidates = self._candidates(work)
         if len(candidates) == 1:
             return candidates[0]
-        total_bytes = self._count_held(work, candidates, ready_s)
-        self._set_bounds(work, candidates, total_bytes)
-        best = _lowest(candidates)
-        self._tighten(work, best, total_bytes)
-        best_s = best.bound_s + self._delay_s(work, best)
+        self._set_bounds(work, candidates, self._count_held(work, candidates, ready_s))
+        first = best = _lowest(candidates)
+        best_s = self._score_s(work, first, math.inf)
+        limit_s = best_s + SLACK  # of nodes with equal scores the earlier one wins
         for host in candidates:
-            if host is best or host.bound_s > best_s:
-                host.bound_s = math.inf
-            else:
-                self._tighten(work, host, total_bytes)
-        for _ in range(EXACT_MAX):
-            host = _lowest(candidates)
-            if host.bound_s > best_s or (host.bound_s == best_s and not _precedes(candidates, host, best)):
-                break
-            score_s = host.bound_s + self._delay_s(work, host)
-            host.bound_s = math.inf
-            if score_s < best_s or (score_s == best_s and _precedes(candidates, host, best)):
-                best, best_s = host, score_s
+            if host is first:
+                limit_s = best_s
+            elif host.bound_s < limit_s and (score_s := self._score_s(work, host, limit_s)) < limit_s:
+                best, best_s, limit_s = host, score_s, score_s
         return best
+
+    def _score_s(self, work: Work, host: Host, limit_s: float) -> float:
+        """Return when a task would end on a node, plus the charges; or a bound that is at least `limit_s`."""
+        run_s, width = work.duration_s / host.speed, work.widths[host.number]
+        start_s = host.cores.earliest_s(host.there_s, run_s, width)
+        there_s = self._fetch(work, host, False) if start_s + run_s + host.charges_s < limit_s else start_s
+        if there_s > start_s:
+            start_s = host.cores.earliest_s(there_s, run_s, width)
+        return start_s + run_s + host.charges_s
 
     def _candidates(self, work: Work) -> list[Host]:
         near = self._near(work) if self._has_shortlist else None
@@ -166,7 +157,7 @@ class ListScheduler:
                 largest = item
         if largest is not None and largest.source is not None:
             source = largest.source
-            sent_s = max(ready_s, source.up.finish_s(largest.made_s, largest.size_bytes / source.up_bytes_s))
+            sent_s = max(ready_s, max(source.up_s, largest.made_s) + largest.size_bytes / source.up_bytes_s)
         for host in candidates:
             host.held_bytes, host.there_s = 0.0, sent_s
         for item in work.inputs:
@@ -191,18 +182,9 @@ class ListScheduler:
             host.charges_s = self._fetch_charge * fetch_s + self._send_charge * send_s
             host.charges_s += (host.reluctance + self._model.doubt) * run_s
             if fetch_s > SLACK:
-                host.there_s = max(host.there_s, first_s + fetch_s)
+                host.there_s = max(host.there_s, max(first_s, host.down_s) + fetch_s)
             host.there_s = max(host.there_s, host.cores.full_s)
             host.bound_s = host.there_s + run_s + host.charges_s
-
-    def _tighten(self, work: Work, host: Host, total_bytes: float) -> None:
-        """Count a node's own link and cores in its bound; note in `start_s` the start which that assumes."""
-        there_s, run_s = host.there_s, work.duration_s / host.speed
-        fetch_s = (total_bytes - host.held_bytes) / host.down_bytes_s
-        if fetch_s > SLACK:
-            there_s = max(there_s, host.down.finish_s(work.inputs[0].made_s, fetch_s))
-        host.start_s = host.cores.earliest_s(there_s, run_s, work.widths[host.number])
-        host.bound_s = host.start_s + run_s + host.charges_s
 
     def _outlook(self, work: Work) -> tuple[float, Host | None, float]:
         """Return the bytes that others need of a task, and the node where most of them meet other inputs.
@@ -218,37 +200,27 @@ class ListScheduler:
                     joined_bytes, anchor = moved_bytes, user.anchor
         return sent_bytes, self._model.hosts[anchor] if anchor >= 0 else None, joined_bytes
 
-    def _delay_s(self, work: Work, host: Host) -> float:
-        """Return how much later than its bound a task starts on a node, given the senders' links."""
+    def _fetch(self, work: Work, host: Host, is_booked: bool) -> float:
+        """Return when a node has the inputs of a task; each link carries one transfer after another."""
         for item in work.inputs:
             assert item.source is not None, "parents are planned first"
-            item.source.sent_s = 0.0
-        there_s, received_s = host.start_s, 0.0
-        for item in work.inputs:
-            source = item.source
-            arrival_s = item.arrival_s(host)
-            if arrival_s < 0 and source is not None:
-                up_s, down_s = item.size_bytes / source.up_bytes_s, item.size_bytes / host.down_bytes_s
-                begin_s = host.down.free_s(source.up.free_s(item.made_s))
-                source.sent_s = source.up.finish_s(max(begin_s, source.sent_s), up_s)
-                received_s = host.down.finish_s(max(begin_s, received_s), down_s)
-                arrival_s = max(source.sent_s, received_s)
-            there_s = max(there_s, arrival_s)
-        if there_s <= host.start_s:
-            return 0.0
-        run_s = work.duration_s / host.speed
-        return host.cores.earliest_s(there_s, run_s, work.widths[host.number]) - host.start_s
-
-    def _book(self, work: Work, host: Host, ready_s: float) -> None:
+            item.source.sent_s = item.source.up_s
+        there_s, received_s = 0.0, host.down_s
         for item in work.inputs:
             source, arrival_s = item.source, item.arrival_s(host)
             if arrival_s < 0 and source is not None:
                 up_s, down_s = item.size_bytes / source.up_bytes_s, item.size_bytes / host.down_bytes_s
-                begin_s = host.down.free_s(source.up.free_s(item.made_s))
-                arrival_s = max(source.up.book(begin_s, up_s), host.down.book(begin_s, down_s))
-                item.arrivals = Copy(host, arrival_s, item.arrivals)
-                self._link_s += max(up_s, down_s)
-            ready_s = max(ready_s, arrival_s)
+                source.sent_s = max(item.made_s, source.sent_s) + up_s
+                received_s = max(source.sent_s - up_s, received_s) + down_s
+                arrival_s = max(source.sent_s, received_s)
+                if is_booked:
+                    source.up_s, host.down_s = source.sent_s, received_s
+                    item.arrivals = Copy(host, arrival_s, item.arrivals)
+            there_s = max(there_s, arrival_s)
+        return there_s
+
+    def _book(self, work: Work, host: Host, ready_s: float) -> None:
+        ready_s = max(ready_s, self._fetch(work, host, True))
         run_s, width = work.duration_s / host.speed, work.widths[host.number]
         work.host = host.number
         work.start_s = host.cores.earliest_s(ready_s, run_s, width)
@@ -273,10 +245,6 @@ def _lowest(hosts: list[Host]) -> Host:
         if host.bound_s < lowest.bound_s:
             lowest = host
     return lowest
-
-
-def _precedes(hosts: list[Host], one: Host, other: Host) -> bool:
-    return hosts.index(one) < hosts.index(other)
 
 
 def _is_by_age(items: list[Item]) -> bool:

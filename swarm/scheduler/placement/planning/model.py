@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import Final, final
 
-from swarm.scheduler.placement.planning.timelines import Cores, Port
+from swarm.scheduler.placement.planning.timelines import Cores
 
 
 @final
@@ -22,8 +22,8 @@ class Host:
         reluctance: share of a task's run time that counts against it beyond that time (battery).
         busy: (until when, cores) of what it has been given.
         sending_s, receiving_s: until when transfers under way take its link.
-        cores, up, down, work_s: working state; what is booked on it.
-        tried_for, held_bytes, there_s, charges_s, bound_s, start_s, sent_s: working state while the work of
+        cores, up_s, down_s, work_s: working state; what is booked on its cores, and until when on its link.
+        tried_for, held_bytes, there_s, charges_s, bound_s, sent_s: working state while the work of
             that number is given a node.
     """
 
@@ -38,14 +38,14 @@ class Host:
         self.reluctance = 0.0
         self.busy: Final[list[tuple[float, float]]] = []
         self.sending_s, self.receiving_s = 0.0, 0.0
-        self.cores, self.up, self.down = Cores(slots), Port(0.0), Port(0.0)
+        self.cores, self.up_s, self.down_s = Cores(slots), 0.0, 0.0
         self.work_s, self.tried_for = 0.0, -1
         self.held_bytes, self.there_s, self.charges_s = 0.0, 0.0, 0.0
-        self.bound_s, self.start_s, self.sent_s = 0.0, 0.0, 0.0
+        self.bound_s, self.sent_s = 0.0, 0.0
 
     def reset(self) -> None:
         """Forget all that was planned."""
-        self.cores, self.up, self.down = Cores(self.slots), Port(self.sending_s), Port(self.receiving_s)
+        self.cores, self.up_s, self.down_s = Cores(self.slots), self.sending_s, self.receiving_s
         self.work_s, self.tried_for = 0.0, -1
         for until_s, width in self.busy:
             self.cores.book(0.0, until_s, width)
@@ -106,7 +106,6 @@ class Work:
         tail_s: the longest path behind it through tasks that are not in the model.
         is_urged: whether it continues a chain.
         output_bytes: what tasks that are not in the model need of it.
-        previous: the node that the last plan chose, -1 for none; `previous_s`: the start that it chose.
         parents, children, inputs, outputs: its edges in the model.
         rank_s, host, start_s, end_s, anchor, anchor_bytes: working state; `anchor` has its largest input.
     """
@@ -117,7 +116,7 @@ class Work:
         self.duration_s: Final = duration_s
         self.widths: Final = widths
         self.ready_s, self.tail_s, self.output_bytes = 0.0, 0.0, 0.0
-        self.previous, self.previous_s, self.is_urged = -1, 0.0, False
+        self.is_urged = False
         self.parents: Final[list[Work]] = []
         self.children: Final[list[Work]] = []
         self.inputs: Final[list[Item]] = []

@@ -47,34 +47,6 @@ def chains_first(ranked: list[Work], slots: float) -> list[Work]:
     return order
 
 
-def depth_first(ranked: list[Work]) -> list[Work]:
-    """Return the works so that each follows closely on those that it needs, which keeps them together.
-
-    Args:
-        ranked: by falling rank; what the first of them leads to comes first.
-    """
-    order: list[Work] = []
-    is_seen = [False] * len(ranked)
-    for root in ranked:
-        if is_seen[root.number]:
-            continue
-        last = root
-        while last.children:
-            last = min(last.children, key=_falling_rank)
-        _add_with_ancestors(last, is_seen, order)
-    return order
-
-
-def as_before(model: Model) -> list[Work]:
-    """Return the works in the order of their starts in the last plan; new ones follow."""
-    latest_s = max([work.previous_s for work in model.works])
-    for work in model.works:
-        work.start_s = work.previous_s if work.previous >= 0 else latest_s
-        for parent in work.parents:
-            work.start_s = max(work.start_s, parent.start_s)
-    return sorted(model.works, key=_start)
-
-
 def _add_with_ancestors(last: Work, is_seen: list[bool], order: list[Work]) -> None:
     stack = [(last, False)]
     while stack:
@@ -90,7 +62,3 @@ def _add_with_ancestors(last: Work, is_seen: list[bool], order: list[Work]) -> N
 
 def _falling_rank(work: Work) -> float:
     return -work.rank_s
-
-
-def _start(work: Work) -> float:
-    return work.start_s

@@ -2,13 +2,12 @@
 
 Tasks stay at the leader until they can start, so a plan can be replaced at any time at no cost but the copies
 made for it. The order of a queue is kept as far as it matters: a step may pass earlier ones that cannot start
-yet, unless it would keep the cores from a more urgent one (conservative backfilling).
+yet (backfilling).
 """
 
 from __future__ import annotations
 
 import heapq
-import math
 from typing import Final, final
 
 from swarm.core.ids import NodeId, ObjectName
@@ -16,7 +15,7 @@ from swarm.core.resources import whole_cores
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_states import DONE, READY, Task
 from swarm.scheduler.placement.decisions import WHY_AWAITS_INPUTS, WHY_AWAITS_NODE
-from swarm.scheduler.placement.planning.forecast import LARGE_BYTES, Forecast, is_usable
+from swarm.scheduler.placement.planning.forecast import LARGE_BYTES, is_usable
 from swarm.scheduler.placement.planning.list_scheduling import Schedule
 from swarm.scheduler.placement.planning.survey import Survey
 from swarm.scheduler.workers import Worker
@@ -35,7 +34,6 @@ class Step:
         lane: where it is to run.
         start_at, run_s: when, and for how long.
         rank_s: its urgency.
-        input_bytes, output_bytes: its large inputs, and what others need of it.
         needs: its large inputs that are made, and that the node lacked when last seen.
         is_held: whether it is READY and out of the job's heaps.
         is_open: whether it is still to be given out.
@@ -44,24 +42,23 @@ class Step:
     def __init__(self, task: Task, lane: Lane, start_at: float, run_s: float, rank_s: float) -> None:
         self.task: Final = task
         self.lane: Final = lane
-        self.start_at = start_at
+        self.start_at: Final = start_at
         self.run_s: Final = run_s
         self.rank_s: Final = rank_s
         self.width: Final = whole_cores(task.spec.options.cpus)
-        self.input_bytes, self.output_bytes = 0.0, 0.0
         self.needs: Final[list[Need]] = []
         self.is_held, self.is_open = False, True
 
 
 @final
 class Need:
-    """An input of a step; `is_ordered` once its transfer was begun. Its size is the planned one at first."""
+    """An input of a step; `is_ordered` once its transfer was begun. Its size is 0 until it is made."""
 
-    def __init__(self, step: Step, source: Task, name: ObjectName, size_bytes: int) -> None:
+    def __init__(self, step: Step, source: Task, name: ObjectName) -> None:
         self.step: Final = step
         self.source: Final = source
         self.name: Final = name
-        self.size_bytes = size_bytes
+        self.size_bytes = 0
         self.is_ordered = False
 
     def is_lacking(self) -> bool:
@@ -82,7 +79,7 @@ class Lane:
         power: cores times speed of the node when the plan was made; 0 if it was not usable.
         work_s: core seconds of the steps.
         has_news: whether a step may be able to start; False once a look has found none.
-        seen_cpus, wake_at: that may also change when other cores than these are in use, and at this time.
+        seen_cpus: that may also change when other cores than these are in use.
     """
 
     def __init__(self, worker: Worker) -> None:
@@ -92,7 +89,7 @@ class Lane:
         self.power: Final = power_of(worker)
         self.work_s = 0.0
         self.has_news = True
-        self.seen_cpus, self.wake_at = 0.0, math.inf
+        self.seen_cpus = 0.0
 
 
 @final
@@ -105,17 +102,15 @@ class Plan:
         held: those of them that are held, in the order in which they became so.
         fetching: the lanes that may be able to begin a transfer.
         size: how many steps it began with.
-        made_at, end_at: when it was made, and when its last task ends.
-        is_whole, doubt, is_uncertain: see `Model` and `Survey`.
+        end_at: when its last task ends.
+        is_whole, is_uncertain: see `Model` and `Survey`.
         has_data: whether it has large objects.
-        is_balanced: whether no idle node has a step to take over, and no lane has had news since.
         has_new_link: whether a link that it does not use has been measured since.
         error_s: the most by which anything has been off.
     """
 
-    def __init__(self, forecast: Forecast, survey: Survey, schedule: Schedule, now: float) -> None:
-        self._forecast: Final = forecast
-        self.job: Final[Job] = forecast.job
+    def __init__(self, job: Job, survey: Survey, schedule: Schedule, now: float) -> None:
+        self.job: Final = job
         lanes = [Lane(worker) for worker in survey.workers]
         self.lanes: Final = lanes
         self.lane_of: Final[dict[NodeId, Lane]] = {lane.worker.node: lane for lane in lanes}
@@ -123,13 +118,11 @@ class Plan:
         self.held: Final[dict[int, Step]] = {}
         self.fetching: dict[NodeId, Lane] = {}
         self.size: Final = len(survey.tasks)
-        self.made_at: Final = now
         self.end_at: Final = now + max(schedule.ends_s)
         self.is_whole: Final = survey.model.is_whole
-        self.doubt: Final = survey.model.doubt
         self.is_uncertain: Final = survey.is_uncertain
         self.has_data: Final = len(survey.model.items) > 0
-        self.is_balanced, self.has_new_link = False, False
+        self.has_new_link = False
         self.error_s = 0.0
         self._needs: Final[dict[int, list[Need]]] = {}
         self._ends_at: Final = {index: now + left_s for index, left_s in survey.ends_s.items()}
@@ -144,18 +137,13 @@ class Plan:
                 end_s - start_s,
                 work.rank_s,
             )
-            step.output_bytes = work.output_bytes
-            for item in work.outputs:
-                step.output_bytes += item.size_bytes
-            for item in work.inputs:
-                step.input_bytes += item.size_bytes
-            self._add(step, survey)
+            self._add(step)
         for lane in lanes:
             lane.steps.sort(key=_start)
         for index in survey.taken:
             self.hold(self.steps[index])
 
-    def _add(self, step: Step, survey: Survey) -> None:
+    def _add(self, step: Step) -> None:
         task = step.task
         step.lane.steps.append(step)
         step.lane.work_s += step.run_s * step.width
@@ -166,22 +154,19 @@ class Plan:
             source, output = self.job.tasks[inputs[position]], inputs[position + 1]
             name = (self.job.job, source.index, output)
             if source.state != DONE:
-                need = Need(step, source, name, int(survey.expected_bytes(source.index, output)))
-                self._needs.setdefault(source.index, []).append(need)
+                self._needs.setdefault(source.index, []).append(Need(step, source, name))
             elif self.has_data:
-                self._want(Need(step, source, name, 0))
+                self._want(Need(step, source, name))
 
-    def _want(self, need: Need) -> bool:
-        """Take that an input is made; return whether it is to be fetched."""
+    def _want(self, need: Need) -> None:
+        """Take that an input is made; it is to be fetched if it is large."""
         outputs, step = need.source.outputs, need.step
         need.size_bytes = 0 if outputs is None or need.name[2] >= len(outputs) else outputs[need.name[2]].size
-        if need.size_bytes < LARGE_BYTES or not need.is_lacking():
-            return False
-        self._count += 1
-        step.needs.append(need)
-        heapq.heappush(step.lane.wanted, (step.start_at, self._count, need))
-        self.fetching[step.lane.worker.node] = step.lane
-        return True
+        if need.size_bytes >= LARGE_BYTES and need.is_lacking():
+            self._count += 1
+            step.needs.append(need)
+            heapq.heappush(step.lane.wanted, (step.start_at, self._count, need))
+            self.fetching[step.lane.worker.node] = step.lane
 
     def hold(self, step: Step) -> None:
         """Take that the task of a step is READY, and was taken out of its heap."""
@@ -193,11 +178,6 @@ class Plan:
             lacking = 0
             for need in step.needs:
                 lacking += need.size_bytes if need.is_lacking() else 0
-            if self.has_data and not lacking and self._forecast.is_pilot(task):
-                steps = step.lane.steps
-                step.start_at = steps[0].start_at
-                steps.remove(step)
-                steps.insert(0, step)
             task.why, task.why_node = WHY_AWAITS_INPUTS if lacking else WHY_AWAITS_NODE, step.lane.worker.node
             task.why_s, task.why_bytes = step.start_at, lacking
 
@@ -231,18 +211,13 @@ class Plan:
             task.why = 0
             self.job.push_back(task)
 
-    def note_done(self, task: Task, byte_s: float, now: float) -> None:
-        """Take that a task has ended on a node that sends a byte in `byte_s`."""
+    def note_done(self, task: Task, now: float) -> None:
+        """Take that a task has ended."""
         self.error_s = max(self.error_s, abs(now - self._ends_at.pop(task.index, now)))
-        more_bytes = 0
         for need in self._needs.pop(task.index, ()):
             if need.step.is_open:
                 need.step.lane.has_news = True
-                expected_bytes = need.size_bytes
-                if self._want(need):
-                    more_bytes += need.size_bytes - expected_bytes
-                self.error_s = max(self.error_s, abs(need.size_bytes - expected_bytes) * byte_s)
-        self.error_s = max(self.error_s, more_bytes * byte_s)  # all of it takes one link
+                self._want(need)
 
     def note_lateness(self, now: float) -> None:
         """Take how long the steps have waited beyond their starts."""

@@ -20,7 +20,6 @@ from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_states import Task
 from swarm.scheduler.placement.decisions import (
     WHY_AWAITS_MEASUREMENT,
-    WHY_IDLE_NODE,
     WHY_INPUTS_THERE,
     WHY_PLANNED,
 )
@@ -125,7 +124,7 @@ class Planner:
         if course is not None:
             course.forecast.note_done(task, speed)
             if course.plan is not None:
-                course.plan.note_done(task, 1.0 / self.transfers.links.rate_bytes_s(task.ran_on, True), now)
+                course.plan.note_done(task, now)
 
     def note_arrived(self, node: NodeId, name: ObjectName, now: float) -> None:
         """Take that a node has an object now; one that was fetched ahead goes into its job's timeline."""
@@ -247,7 +246,7 @@ class Planner:
         if plan is None:
             return None
         for lane in plan.lanes:
-            has_news = lane.has_news or lane.seen_cpus != lane.worker.cpus or lane.wake_at <= now
+            has_news = lane.has_news or lane.seen_cpus != lane.worker.cpus
             step = self.follower.next_step(plan, lane, now) if has_news else None
             if step is not None:
                 task = step.task
@@ -255,12 +254,6 @@ class Planner:
                 task.why = WHY_INPUTS_THERE if task.why_bytes >= LARGE_BYTES else WHY_PLANNED
                 task.why_node, task.why_s = lane.worker.node, step.run_s
                 return (task, lane.worker)
-        if plan.held and not plan.is_balanced and (plan.is_uncertain or plan.error_s > self._config.window_s):
-            stolen = self.follower.steal(plan, now)
-            plan.is_balanced = stolen is None
-            if stolen is not None:
-                stolen[0].task.why = WHY_IDLE_NODE
-                return (stolen[0].task, stolen[1])
         return None
 
     def release(self, course: Course, refused: Task | None) -> bool:
@@ -291,9 +284,6 @@ class Planner:
                 if plan.has_data:
                     self.fetcher.try_link(plan, now)
                 wake_at = min(wake_at, course.look_at)
-                for lane in plan.lanes:
-                    if now < lane.wake_at < wake_at:
-                        wake_at = lane.wake_at
         self.wake_at = now + STIR_S if self.transfers.stirred else min(wake_at, self.transfers.due_at)
 
     def _heed_transfers(self) -> None:
@@ -339,9 +329,7 @@ class Planner:
         return course.credit >= schedules * course.effort
 
     def _replan(self, course: Course, now: float) -> None:
-        before = course.plan
-        if before is not None and before.error_s > LONG_S:
-            course.forecast.has_erred = True
+        is_first = course.plan is None
         self._drop(course)
         if self._count_usable() < 2:
             return
@@ -350,16 +338,10 @@ class Planner:
         if not model.works:
             return
         self._add_other_plans(survey)
-        for work in model.works:
-            step = None if before is None else before.steps.get(work.task)
-            if step is not None and step.lane.worker.node in survey.hosts:
-                number = survey.hosts[step.lane.worker.node].number
-                work.previous, work.previous_s = number if work.widths[number] else -1, step.start_at
         self._can_afford(course, 0, now)
-        is_first = not course.effort or before is None
         course.effort = effort_of(model)
         allowed = course.credit if is_first else min(course.credit, REVISION_SCHEDULES * course.effort)
-        course.plan = Plan(course.forecast, survey, course.search.run(model, allowed), now)
+        course.plan = Plan(course.job, survey, course.search.run(model, allowed), now)
         model.discard()
         course.credit = max(0.0, course.credit - course.search.effort)
         self._planned[course.job.job] = course

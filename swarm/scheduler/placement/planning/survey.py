@@ -85,11 +85,6 @@ class Survey:
         self._add_works()
         self.model.doubt = forecast.doubt()
 
-    def expected_bytes(self, task: int, output: int) -> float:
-        """Return the size that the model has for an input, 0 if it takes it for small."""
-        item = self._items.get(_key(task, output))
-        return 0.0 if item is None else item.size_bytes
-
     # Nodes
 
     def _add_host(self, worker: Worker) -> None:
@@ -99,7 +94,6 @@ class Survey:
             up = down = RATE_MIN_BYTES_S
         host = Host(len(self.model.hosts), worker.slots if is_usable(worker) else 0.0, worker.speed, up, down)
         host.reluctance = worker.reluctance
-        host.sending_s = self._transfers.unordered_s(worker.node, self._now)
         self.model.hosts.append(host)
         self.hosts[worker.node] = host
         for key, given in worker.given.items():
@@ -131,14 +125,14 @@ class Survey:
         return left_s
 
     def _add_flights(self) -> None:
-        transfers, now = self._transfers, self._now
-        for flights in transfers.flights.values():
+        now = self._now
+        for flights in self._transfers.flights.values():
             for flight in flights:
                 if flight.name[0] == self._job.job:
                     self._arriving.setdefault(_key(flight.name[1], flight.name[2]), []).append(flight)
-                if not flight.is_overdue:
-                    self.hosts[flight.up.node].sending_s += transfers.left_s(flight, flight.up, now)
-                    self.hosts[flight.down.node].receiving_s += transfers.left_s(flight, flight.down, now)
+                left_s = max(flight.began_at + flight.size_bytes / flight.rate_bytes_s - now, 0.0)
+                self.hosts[flight.up.node].sending_s += left_s
+                self.hosts[flight.down.node].receiving_s += left_s
 
     # Tasks
 

@@ -1,4 +1,4 @@
-"""What is booked on a node over time: its cores, and each direction of its link. Times count from now."""
+"""What is booked on the cores of a node over time. Times count from now."""
 
 from __future__ import annotations
 
@@ -67,52 +67,3 @@ class Cores:
         if place > 0 and self._used[place] == self._used[place - 1]:
             del self._times[place]
             del self._used[place]
-
-
-@final
-class Port:
-    """When one direction of a link is busy. Transfers share a link, so one may fill several gaps."""
-
-    def __init__(self, busy_s: float) -> None:
-        self._begins: Final[list[float]] = [0.0] if busy_s > 0 else []
-        self._ends: Final[list[float]] = [busy_s] if busy_s > 0 else []
-        self._last_s = busy_s
-
-    def free_s(self, from_s: float) -> float:
-        """Return the first time from `from_s` on at which the port is free."""
-        if from_s >= self._last_s:
-            return from_s
-        place = bisect_right(self._ends, from_s)
-        if place < len(self._ends) and self._begins[place] <= from_s:
-            return self._ends[place]
-        return from_s
-
-    def finish_s(self, from_s: float, needed_s: float) -> float:
-        """Return when the port has been free for `needed_s` since `from_s`."""
-        if from_s >= self._last_s:
-            return from_s + needed_s
-        begins, ends = self._begins, self._ends
-        place = bisect_right(ends, from_s)
-        while place < len(ends):
-            gap_s = begins[place] - from_s
-            if gap_s >= needed_s:
-                break
-            if gap_s > 0:
-                needed_s -= gap_s
-            from_s = ends[place]
-            place += 1
-        return from_s + needed_s
-
-    def book(self, from_s: float, needed_s: float) -> float:
-        """Take the first `needed_s` that are free since `from_s`; return when they end."""
-        finish_s = self.finish_s(from_s, needed_s)
-        begins, ends = self._begins, self._ends
-        first = bisect_right(ends, from_s - SLACK)
-        begin_s, end_s = from_s, finish_s
-        while first < len(ends) and begins[first] <= finish_s + SLACK:
-            begin_s = min(begin_s, begins.pop(first))
-            end_s = max(end_s, ends.pop(first))
-        begins.insert(first, begin_s)
-        ends.insert(first, end_s)
-        self._last_s = max(self._last_s, end_s)
-        return finish_s

@@ -36,7 +36,6 @@ class Direction:
         waiting: nodes that want to fetch from it and found no room.
         clock_s: the time that each transfer has had of it, counted from some moment up to `clock_at`.
         busy_since, busy_bytes: since when it has been in use without a break, and what has arrived since.
-        unordered_until: until when it sends what nodes fetch by themselves for tasks that they took over.
     """
 
     def __init__(self, node: NodeId, is_up: bool) -> None:
@@ -46,7 +45,6 @@ class Direction:
         self.waiting: dict[NodeId, bool] = {}
         self.clock_s, self.clock_at = 0.0, 0.0
         self.busy_since, self.busy_bytes = 0.0, 0
-        self.unordered_until = 0.0
 
     def advance(self, now: float) -> None:
         """Bring the clock up to date; to be called before `flights` changes."""
@@ -140,7 +138,9 @@ class Transfers:
 
     def begin(self, source: NodeId, target: NodeId, name: ObjectName, size_bytes: int, now: float) -> Flight:
         """Take that a node was told to fetch an object."""
-        up, down = self._up(source), self._downs.get(target)
+        up, down = self._ups.get(source), self._downs.get(target)
+        if up is None:
+            up = self._ups[source] = Direction(source, True)
         if down is None:
             down = self._downs[target] = Direction(target, False)
             self.flights[target] = []
@@ -152,27 +152,6 @@ class Transfers:
         self.flights[target].append(flight)
         self.due_at = min(self.due_at, flight.due_at)
         return flight
-
-    def _up(self, node: NodeId) -> Direction:
-        up = self._ups.get(node)
-        if up is None:
-            up = self._ups[node] = Direction(node, True)
-        return up
-
-    def note_unordered(self, source: NodeId, size_bytes: int, now: float) -> None:
-        """Take that some node is about to fetch an object by itself, whether the sender has room or not."""
-        up = self._up(source)
-        up.unordered_until = max(up.unordered_until, now) + size_bytes / self.links.rate_bytes_s(source, True)
-
-    def unordered_s(self, source: NodeId, now: float) -> float:
-        """Return for how long such transfers still take a sender's link."""
-        up = self._ups.get(source)
-        return 0.0 if up is None else max(up.unordered_until - now, 0.0)
-
-    def sending_s(self, source: NodeId, now: float) -> float:
-        """Return the same of all its transfers."""
-        up = self._up(source)
-        return self.unordered_s(source, now) + math.fsum([self.left_s(one, up, now) for one in up.flights])
 
     def end(self, target: NodeId, name: ObjectName, has_arrived: bool, now: float) -> Flight | None:
         """Take that a node has an object now, or could not get it; return the transfer if it was ordered."""
@@ -222,18 +201,6 @@ class Transfers:
                     flight.is_overdue = True
                     flight.due_at = now + FORGOTTEN_AFTER * (now - flight.began_at)
                 self.due_at = min(self.due_at, flight.due_at)
-
-    def left_s(self, flight: Flight, direction: Direction, now: float) -> float:
-        """Return for how long a transfer is still expected to take one of its links, were it alone there."""
-        up, down = flight.up, flight.down
-        up.advance(now)
-        down.advance(now)
-        sent_bytes = min(
-            (up.clock_s - flight.up_clock_s) * self.links.rate_bytes_s(up.node, True),
-            (down.clock_s - flight.down_clock_s) * self.links.rate_bytes_s(down.node, False),
-        )
-        left_bytes = max(flight.size_bytes - sent_bytes, 0.05 * flight.size_bytes)
-        return left_bytes / self.links.rate_bytes_s(direction.node, direction.is_up)
 
     def forget_job(self, job: JobId, now: float) -> None:
         """Forget the transfers of a job that is gone."""

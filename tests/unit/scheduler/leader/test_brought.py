@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.jobs.job import Job
-from swarm.scheduler.placement.dispatch import BROUGHT_TASKS_S, Dispatcher
+from swarm.scheduler.placement.dispatch import RETRIED_TASKS_S, Dispatcher
 from swarm.wire.job_part import JobPart
 from swarm.wire.messages import OBJECT_COPIED
 from tests.unit.scheduler.scheduler_builder import JOB, ME, ONE, data, part, task
@@ -30,7 +30,7 @@ def test_very_many_tasks_that_wait_for_data_are_looked_at_seldom() -> None:
     dispatcher = Dispatcher(SchedulerConfig())
     dispatcher.update_worker(ONE, facts_of()).has_reported = True
     job = Job(JOB, 1, 0.0)
-    waiting = [task(0) for _ in range(BROUGHT_TASKS_S - 1)]
+    waiting = [task(0) for _ in range(RETRIED_TASKS_S - 1)]
     job.add_part(0, part(data("bytes", is_brought=True), *waiting), dispatcher.estimates)
     dispatcher.place([job], 0.0)
     assert dispatcher.wake_delayed(0.9) == 1.0

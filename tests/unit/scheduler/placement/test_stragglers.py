@@ -213,9 +213,11 @@ def test_a_new_leader_keeps_the_winner_in_whatever_order_it_hears_of_both(copy_w
     won = finish(env, winner, 1.0, "first")
     finish(env, loser, 1.0, "second")
     facts = env.records.facts_of(JOB)
-    turned = list(facts.items())[::-1]
-    facts.clear()
-    facts.update(turned)
+    turned = facts.values()[::-1]
+    facts._pages.clear()
+    for completion in turned:
+        facts.add(completion)
+    assert facts.values() == turned
     lead_again(env)
     assert env.task(slow.order.task).outputs == won.outputs
     assert env.task(slow.order.task).node_faults == 0

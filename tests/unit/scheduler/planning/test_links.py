@@ -1,11 +1,11 @@
-"""Rates of links, learned from transfers that share them; and the time lines that plans book them on."""
+"""Rates of links, learned from transfers that share them; and the time line of a node's cores."""
 
 from __future__ import annotations
 
 import pytest
 
 from swarm.scheduler.placement.planning.links import Links
-from swarm.scheduler.placement.planning.timelines import Cores, Port
+from swarm.scheduler.placement.planning.timelines import Cores
 from swarm.scheduler.placement.planning.transfers import Transfers
 
 MB = 1_000_000
@@ -40,11 +40,8 @@ def test_only_a_more_urgent_transfer_joins_a_full_link():
     assert b"b" in transfers.stirred
 
 
-def test_a_task_needs_one_gap_and_a_transfer_fills_several():
-    cores, port = Cores(2.0), Port(0.0)
+def test_a_task_needs_one_gap():
+    cores = Cores(2.0)
     for begin_s in (1.0, 3.0):
         cores.book(begin_s, begin_s + 1.0, 2.0)
-        port.book(begin_s, 1.0)
     assert [cores.earliest_s(0.5, seconds, 1.0) for seconds in (0.5, 1.0, 1.5)] == [0.5, 2.0, 4.0]
-    assert port.book(0.5, 1.25) == 2.75
-    assert port.free_s(0.5) == 2.75
