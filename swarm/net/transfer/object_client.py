@@ -332,7 +332,7 @@ class ObjectClient:
         is_good = False
         try:
             await http.send_head(
-                h11.Request(method=method, target=target, headers=[("host", "swarm"), *headers])
+                h11.Request(method=method, target=target, headers=[(b"host", b"swarm"), *headers])
             )
             while isinstance(await http.receive_head(wait_s), h11.InformationalResponse):
                 if body and http.status == 100:
