@@ -195,13 +195,6 @@ class PeerLinks:
         """Return the peers with an open link, sorted."""
         return sorted([peer for peer, state in self._peers.items() if state.links])
 
-    def drop_nowait(self, peer: NodeId) -> None:
-        """Close all links to a peer and forget its queue; `on_lost` is not called."""
-        state = self._peers.pop(peer, None)
-        if state is not None:
-            self._counts["dropped"] += len(state.queue)
-            state.end()
-
     async def serve(self, websocket: WebSocket, peer: NodeId, boot: bytes) -> None:
         """Use a link that a peer has opened, until it ends.
 

@@ -86,12 +86,6 @@ class Sessions:
             state.queue_bytes += len(payload)
             state.wake.set()
 
-    def close_nowait(self, session: int) -> None:
-        """End a session, if there still is one."""
-        state = self._sessions.get(session)
-        if state is not None:
-            state.scope.cancel()
-
     async def serve(self, websocket: WebSocket, role: str, identity: bytes) -> None:
         """Serve a client's WebSocket until it ends, and close it."""
         if len(self._sessions) >= SESSION_COUNT_MAX:

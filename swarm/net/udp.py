@@ -63,6 +63,7 @@ _ANCILLARY_SIZE: Final = 128
 _EXTENDED_ERROR: Final = struct.Struct("=IBBBBII")
 _LINK_ERRORS: Final = (errno.ENETUNREACH, errno.ENETDOWN, errno.ENODEV, errno.EADDRNOTAVAIL, errno.ENXIO)
 
+OnHello: TypeAlias = Callable[[bytes, Address, str], None]
 _Target: TypeAlias = tuple[socket.socket, tuple[str, int] | tuple[str, int, int, int]]
 
 
@@ -80,7 +81,7 @@ class UdpEndpoint:
         discovery_port: int = DISCOVERY_PORT,
         on_addresses: Callable[[list[Address]], None] | None = None,
         on_batch_end: Callable[[], None] | None = None,
-        on_hello: Callable[[bytes, Address, str], None] | None = None,
+        on_hello: OnHello | None = None,
     ) -> None:
         """Use the UDP sockets of `sockets`, which stay the caller's to close.
 
@@ -248,21 +249,24 @@ class UdpEndpoint:
         return not is_chosen and all(interface.is_loopback for interface in self._usable)
 
     async def _receive(self, sock: socket.socket, is_discovery: bool = False) -> None:
-        take = self._receive_hellos if is_discovery and self._on_hello is not None else self._receive_batch
+        on_hello = self._on_hello if is_discovery else None
         while True:
             await trio.lowlevel.wait_readable(sock)
             if is_discovery and sock.family == socket.AF_INET6:
                 await trio.sleep(IPV4_AHEAD_S)
-            if take(sock) and self._on_batch_end is not None:
+            if self._receive_batch(sock, on_hello) and self._on_batch_end is not None:
                 self._on_batch_end()
             await trio.lowlevel.cancel_shielded_checkpoint()
 
-    def _receive_batch(self, sock: socket.socket) -> int:
+    def _receive_batch(self, sock: socket.socket, on_hello: OnHello | None) -> int:
         """Handle what waits in the socket, at most `BATCH_COUNT_MAX`; return how many callbacks were made."""
         counts = self._counts
         for received in range(BATCH_COUNT_MAX):
             try:
-                datagram, sockaddr = sock.recvfrom(_RECEIVE_SIZE)
+                if on_hello is None:  # as on Windows, which has no recvmsg
+                    datagram, sockaddr = sock.recvfrom(_RECEIVE_SIZE)
+                else:
+                    datagram, extra, _, sockaddr = sock.recvmsg(_RECEIVE_SIZE, _ANCILLARY_SIZE)
             except BlockingIOError:
                 return received or self._drain_errors(sock)
             except OSError:
@@ -270,23 +274,10 @@ class UdpEndpoint:
                 return received + self._drain_errors(sock)
             counts["packets_in"] += 1
             counts["bytes_in"] += len(datagram)
-            self._on_packet(datagram, source_address(sockaddr))
-        return BATCH_COUNT_MAX
-
-    def _receive_hellos(self, sock: socket.socket) -> int:
-        """Handle what waits in a socket of the discovery port, with the way that each datagram came."""
-        assert self._on_hello is not None, "whoever wants to know the ways gives a callback"
-        for received in range(BATCH_COUNT_MAX):
-            try:
-                datagram, extra, _, sockaddr = sock.recvmsg(_RECEIVE_SIZE, _ANCILLARY_SIZE)
-            except BlockingIOError:
-                return received
-            except OSError:
-                self._counts["receive_failed"] += 1
-                return received
-            self._counts["packets_in"] += 1
-            self._counts["bytes_in"] += len(datagram)
-            self._on_hello(datagram, source_address(sockaddr), way_of(sock.family, extra))
+            if on_hello is None:
+                self._on_packet(datagram, source_address(sockaddr))
+            else:
+                on_hello(datagram, source_address(sockaddr), way_of(sock.family, extra))
         return BATCH_COUNT_MAX
 
     def _drain_errors(self, sock: socket.socket) -> int:

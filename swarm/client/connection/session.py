@@ -306,10 +306,6 @@ class Session:
         self.node, self.node_name = b"", ""
         self._outgoing = []
 
-    def is_connected(self) -> bool:
-        """Return whether a node is attached."""
-        return self._is_connected
-
     def is_waiting(self) -> bool:
         """Return whether anything is awaited of the attached node."""
         return bool(self._submissions or self._watches or self._calls)

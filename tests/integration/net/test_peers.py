@@ -415,21 +415,6 @@ def test_a_full_queue_is_a_loss(tmp_path: Path, monkeypatch: pytest.MonkeyPatch)
     trio.run(_overflow, tmp_path)
 
 
-async def _drop(path: Path) -> None:
-    async with stations(path, 2) as (a, b):
-        a.send(b, b"hello")
-        await until(lambda: b.messages)
-        a.links.drop_nowait(b.node_id)
-        await until(lambda: b.lost)
-        await trio.sleep(0.02)
-        assert a.lost == []
-        assert a.links.connected() == b.links.connected() == []
-
-
-def test_dropping_a_peer_is_silent_on_the_own_side(tmp_path: Path) -> None:
-    trio.run(_drop, tmp_path)
-
-
 async def _batch_end(path: Path) -> None:
     seen: list[str] = []
     async with stations(path, 1) as (a,):

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 import trio
 
-from swarm.core.errors import ConnectFailed, ConnectionLost
+from swarm.core.errors import ConnectFailed
 from swarm.net.dial import DialError, dial, open_tls
 from swarm.net.security.identity import NodeKey
 from swarm.net.security.invitation import Invitation, new_secret
@@ -180,23 +180,6 @@ async def _nobody(path: Path) -> None:
 
 def test_dialling_nobody_says_why(tmp_path: Path) -> None:
     trio.run(_nobody, tmp_path)
-
-
-async def _sessions_end(path: Path) -> None:
-    async with stations(path, 1) as (a,):
-        context = a.keys.client_credentials().client_context(ALPN_SWARM)
-        websocket, _ = await dial(a.address, context, "/client")
-        await until(lambda: a.sessions_opened)
-        a.sessions.close_nowait(1)
-        with pytest.raises(ConnectionLost):
-            await websocket.receive_messages()
-        await until(lambda: a.sessions_closed == [1])
-        await websocket.aclose()
-        assert a.sessions.statistics()["sessions"] == 0
-
-
-def test_a_node_may_end_a_session(tmp_path: Path) -> None:
-    trio.run(_sessions_end, tmp_path)
 
 
 async def _slow_reader(path: Path) -> None:

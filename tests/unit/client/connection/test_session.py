@@ -275,7 +275,7 @@ def test_calls_are_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
 def test_welcome_names_the_nodes() -> None:
     session = Session()
     connect(session)
-    assert session.is_connected()
+    assert session.node
     assert (session.node, session.node_name) == (ALICE, "name")
     assert [(peer.node, peer.name, peer.address) for peer in session.peers] == [
         (BOB, "bob", ("10.0.0.2", 7117))
@@ -283,7 +283,7 @@ def test_welcome_names_the_nodes() -> None:
     assert (session.name_of(BOB), session.name_of(bytes(16))) == ("bob", "")
     assert session.name_of(b"c" * 16) == short(b"c" * 16)[:8]
     session.on_disconnected()
-    assert (session.node, session.is_connected(), len(session.peers)) == (b"", False, 1)
+    assert (session.node, len(session.peers)) == (b"", 1)
 
 
 def test_releases_are_passed_on() -> None:
