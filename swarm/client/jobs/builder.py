@@ -548,7 +548,8 @@ class JobBuilder:
         with self._lock:
             if function is not None:
                 pending.function = self._function_task(function)
-            slices = slices_asked(payload) if names and kind == KIND_PYTHON else 0
+            is_call = kind == KIND_PYTHON and not payload.startswith(MARK)  # a range may end in any byte
+            slices = slices_asked(payload) if names and is_call else 0
             if inputs is not None and (self._number(inputs, pending) or slices):
                 pending.options = at_level(options, LEVEL_0_3)
                 pending.output_count = 1 if slices else pending.output_count

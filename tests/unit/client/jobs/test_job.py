@@ -15,7 +15,7 @@ from swarm.client.jobs.builder import JobBuilder
 from swarm.client.jobs.futures import Future, as_completed, gather, wait
 from swarm.client.jobs.job import ClientJob
 from swarm.client.specs.options import make_options
-from swarm.client.specs.parts import PART_BYTES_MAX, PART_TASKS_MAX
+from swarm.client.specs.parts import PART_BYTES_MAX, PART_TASKS_MAX, Data
 from swarm.core.errors import (
     ConfigError,
     DecodeError,
@@ -25,7 +25,7 @@ from swarm.core.errors import (
     TaskFailed,
     TaskTimedOut,
 )
-from swarm.wire.codec import unpack_untrusted
+from swarm.wire.codec import pack, unpack_untrusted
 from swarm.wire.facts import Completion, Output
 from swarm.wire.job_part import data_output_untrusted, job_part_untrusted
 from swarm.wire.messages import (
@@ -42,6 +42,8 @@ from swarm.wire.messages import (
     KIND_SCRIPT,
     sending_reason,
 )
+from swarm.wire.ranges import RANGE
+from swarm.wire.slices import slices_asked
 from tests.unit.client.client_harness import NODE, FakeOwner, arguments, call, failure, success, take, tell
 
 
@@ -60,6 +62,14 @@ def test_a_job_named_by_its_content_is_cut_as_release_0_2_cut_it(owner: FakeOwne
     named.rename(b"n" * 10)
     held = [call(job, abs, 1) for job in (plain, named) for _ in range(PART_TASKS_MAX + 1)]
     assert [len(take(job).tasks) for job in (plain, named)] == [PART_TASKS_MAX, len(held) // 2 + 1]
+
+
+def test_a_range_that_ends_like_a_request_for_slices_keeps_its_two_outputs(job: ClientJob) -> None:
+    payload = RANGE + pack([[b"call"], 0.0, 0.25 + 2**-30])
+    assert slices_asked(payload)
+    future = Future(job, -1)
+    job.builder.add_pickled(future, "f", Data(b"f", 0), payload, make_options(), outputs=("0", "1"))
+    assert not job.is_sliced(future.index)
 
 
 def test_a_call_is_its_function_once_and_itself(job: ClientJob, owner: FakeOwner) -> None:
