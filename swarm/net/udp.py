@@ -261,6 +261,7 @@ class UdpEndpoint:
     def _receive_batch(self, sock: socket.socket, on_hello: OnHello | None) -> int:
         """Handle what waits in the socket, at most `BATCH_COUNT_MAX`; return how many callbacks were made."""
         counts = self._counts
+        extra: list[tuple[int, int, bytes]] = []
         for received in range(BATCH_COUNT_MAX):
             try:
                 if on_hello is None:  # as on Windows, which has no recvmsg
