@@ -67,6 +67,7 @@ class Background(Part):
             (self._deferred if self._is_deferred.get(job) else self._urgent)[job] = True
 
     def forget_job(self, job: JobId) -> None:
+        """Drop the work of a job."""
         self._work.pop(job, None)
         for known in (self._is_deferred, self._urgent, self._deferred):
             known.pop(job, None)
