@@ -32,7 +32,19 @@ from collections.abc import (
     Sequence,
 )
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Concatenate, Final, Generic, ParamSpec, Self, TypeVar, final, overload
+from typing import (
+    TYPE_CHECKING,
+    Any,
+    Concatenate,
+    Final,
+    Generic,
+    ParamSpec,
+    Self,
+    TypeVar,
+    cast,
+    final,
+    overload,
+)
 
 import trio
 
@@ -323,7 +335,7 @@ class Submitter(_Wrapper[submitter.Submitter]):
     ) -> AsyncGenerator[Any, None]:
         """Yield the result of a call for each item; see :meth:`Mesh.imap`."""
         start = self.sync.imap_starter(function, iterables, in_flight, kwargs)
-        return Mesh(self.sync.target).results_of(start, iterables, ordered, in_flight)
+        return Mesh(cast(sync_mesh.Mesh, self.sync.target)).results_of(start, iterables, ordered, in_flight)
 
 
 @final

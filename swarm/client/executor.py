@@ -17,15 +17,12 @@ import weakref
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from queue import Empty, SimpleQueue
-from typing import TYPE_CHECKING, Any, Final, ParamSpec, TypeAlias, TypeVar, final
+from typing import Any, Final, ParamSpec, Protocol, TypeAlias, TypeVar, final
 
 from swarm.client.errors import original_errors
 from swarm.client.jobs.futures import Future
 from swarm.core.errors import AttemptsExhausted, ConnectionLost, SwarmError
 from swarm.exec.runtime.progress_reporting import step_aside
-
-if TYPE_CHECKING:
-    from swarm.client.mesh import Mesh
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -37,6 +34,22 @@ SLOTS_AGE_S: Final = 5.0
 
 _Promise: TypeAlias = "concurrent.futures.Future[Any]"
 _Call: TypeAlias = "tuple[_Promise, Callable[..., Any], tuple[Any, ...], dict[str, Any]]"
+
+
+class Host(Protocol):
+    """What an executor needs of a mesh.
+
+    Attributes:
+        on_close: called before the mesh closes, with whether it cancels.
+    """
+
+    on_close: list[Callable[[bool], object]]
+
+    def slots(self) -> int:
+        """Return how many tasks the mesh can run at once."""
+
+    def options(self) -> Any:
+        """Return an object whose `submit` reserves no keywords."""
 
 
 class Executor(concurrent.futures.Executor):
@@ -53,7 +66,7 @@ class Executor(concurrent.futures.Executor):
         ValueError: `max_workers` is less than 1.
     """
 
-    def __init__(self, mesh: Mesh, max_workers: int | None, release: Callable[[], object] = tuple) -> None:
+    def __init__(self, mesh: Host, max_workers: int | None, release: Callable[[], object] = tuple) -> None:
         if max_workers is not None and max_workers <= 0:
             raise ValueError("max_workers must be greater than 0")
         self._dispatcher: Final = _Dispatcher(mesh, max_workers, release)
@@ -112,7 +125,7 @@ class Executor(concurrent.futures.Executor):
 class _Dispatcher:
     """The thread of an executor. It holds no reference to the executor, which ends when it is dropped."""
 
-    def __init__(self, mesh: Mesh, max_workers: int | None, release: Callable[[], object]) -> None:
+    def __init__(self, mesh: Host, max_workers: int | None, release: Callable[[], object]) -> None:
         self.limit = max_workers or CALLS_PER_SLOT * max(mesh.slots(), 1)
         self._count_at = float("inf") if max_workers else time.monotonic() + SLOTS_AGE_S
         self._mesh = mesh

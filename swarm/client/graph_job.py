@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Mapping
-from typing import TYPE_CHECKING, Any, Final, final
+from collections.abc import Awaitable, Callable, Hashable, Mapping
+from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar, final
 
 from swarm.client.jobs.futures import Future
 from swarm.client.jobs.task_errors import fresh
@@ -12,8 +12,25 @@ from swarm.core.ids import short
 from swarm.exec.runtime.progress_reporting import step_aside
 
 if TYPE_CHECKING:
+    from swarm.client.connection.engine import Engine
     from swarm.client.jobs.job import ClientJob
-    from swarm.client.mesh import Mesh
+
+
+T = TypeVar("T")
+
+
+class Connected(Protocol):
+    """What a graph needs of the mesh that it was submitted to."""
+
+    @property
+    def engine(self) -> Engine:
+        """Keeps the session connected."""
+
+    def call(self, op: str, args: Mapping[str, object] | None = None, timeout: float | None = None) -> Any:
+        """Return the mesh's answer to a question."""
+
+    def run_trio(self, function: Callable[[], Awaitable[T]], timeout: float | None = None) -> T:
+        """Run an async function in the session's thread and return its result."""
 
 
 @final
@@ -25,7 +42,7 @@ class GraphJob:
         futures: of the sinks and of the nodes that are kept, by node.
     """
 
-    def __init__(self, mesh: Mesh, job: ClientJob, kept: Mapping[Hashable, Future[Any]]) -> None:
+    def __init__(self, mesh: Connected, job: ClientJob, kept: Mapping[Hashable, Future[Any]]) -> None:
         self.id: Final = short(job.job)
         self.job: Final = job
         self.futures: Final = dict(kept)

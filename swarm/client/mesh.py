@@ -101,7 +101,7 @@ class Mesh:
         self._naming = threading.Lock()  # one thread at a time asks whether a job of some name is there
         self._is_closing, self._closer = False, 0
         self._plain: Final = Submitter(self, {})
-        self._loans = Loans(self)
+        self._loans = Loans(self, self.engine)
         self._site = Site(lambda: (transport.reach, self.engine.addresses()))
         self._spawner = Spawner(self, self._site)
         self._callbacks = CallbackThread()
@@ -323,7 +323,7 @@ class Mesh:
         job = new_job(self, name, is_session=not detached, on_error=on_error, more=more)
         self.start_job(job)
         self._open_jobs[job] = True
-        return OpenJob(self, job)
+        return OpenJob(job, self.engine.bunch, self._close_open_job, self.wait_accepted)
 
     def share(self, future: concurrent.futures.Future[Any]) -> SharedFuture:
         """Return a future in a form that can be pickled, without waiting for it; see :meth:`borrow`.

@@ -13,11 +13,7 @@ import threading
 import time
 import types
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Any, Final, Self, cast, final
-
-if TYPE_CHECKING:
-    from swarm.client.jobs.futures import Future
-    from swarm.client.jobs.job import ClientJob
+from typing import Any, Final, Protocol, Self, cast, final
 
 APPEAR_S: Final = 0.7
 REFRESH_S: Final = 0.2
@@ -25,6 +21,37 @@ REFRESH_S: Final = 0.2
 
 _in_notebook: Final = threading.Lock()
 """Held while a notebook shows a bar: a wait inside another one shows none."""
+
+
+class Counted(Protocol):
+    """What a bar needs of a job; `swarm.client.jobs.job.ClientJob` documents it."""
+
+    counts: tuple[int, int, int, int]
+
+    @property
+    def builder(self) -> Any:
+        """Knows how many tasks were added."""
+
+    def doing(self) -> str:
+        """Return how far the task is that told so last."""
+
+
+class Awaited(Protocol):
+    """What a bar needs of a future."""
+
+    @property
+    def job(self) -> Any:
+        """Its job, with the ``counts`` of its tasks."""
+
+    @property
+    def progress(self) -> tuple[float, str] | None:
+        """How far its task said that it is."""
+
+    def done(self) -> bool:
+        """Return whether its task has ended."""
+
+    def failure(self) -> Exception | None:
+        """Return the error of its task, if any."""
 
 
 def is_notebook() -> bool:
@@ -49,7 +76,7 @@ class Progress:
         job: count its tasks instead.
     """
 
-    def __init__(self, futures: Sequence[Future[Any]], job: ClientJob | None = None) -> None:
+    def __init__(self, futures: Sequence[Awaited], job: Counted | None = None) -> None:
         self._futures = futures
         self._positions: dict[int, int] = {}
         self._job = job
@@ -68,10 +95,15 @@ class Progress:
             self._thread.start()
         return self
 
-    def __exit__(self, *_error: object) -> None:
+    def __exit__(
+        self,
+        kind: type[BaseException] | None,
+        error: BaseException | None,
+        traceback: types.TracebackType | None,
+    ) -> None:
         self._stop()
 
-    def pause(self, delivered: Future[Any]) -> None:
+    def pause(self, delivered: Awaited) -> None:
         """Let go of a future that the program has got. Stop drawing on a terminal: it may print now."""
         if not self._is_in_notebook:
             self._stop()

@@ -6,11 +6,11 @@ import contextlib
 import itertools
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from types import FunctionType
-from typing import TYPE_CHECKING, Any, Final, cast, final
+from typing import TYPE_CHECKING, Any, Final, Protocol, cast, final
 
 from swarm.client.jobs.builder import JobBuilder
 from swarm.client.jobs.futures import Future
-from swarm.client.jobs.job import ClientJob
+from swarm.client.jobs.job import ClientJob, Owner
 from swarm.client.jobs.ranges import HEAD_COUNT, ArrayTask, fits_ranges
 from swarm.client.processes.options import PROCESS_OPTIONS
 from swarm.client.specs.options import OPTION_NAMES, pinned_to_python
@@ -22,9 +22,10 @@ from swarm.serialization.serialize import PYTHON_VERSION, dump_plain_call, funct
 from swarm.wire.job_part import TaskOptions
 
 if TYPE_CHECKING:
-    from swarm.client.mesh import Mesh
+    from swarm.client.connection.engine import Engine
     from swarm.client.processes.handles import ActorHandle
     from swarm.client.processes.process import Process
+    from swarm.client.processes.spawner import Spawner
 
 Start = Callable[[tuple[Any, ...]], Future[Any]]
 """Submits one call with these positional arguments."""
@@ -32,6 +33,26 @@ Start = Callable[[tuple[Any, ...]], Future[Any]]
 _VIEWS: Final[tuple[type, ...]] = (type({}.keys()), type({}.values()), type({}.items()))
 _AT_HAND: Final = (list, tuple, range, set, frozenset, dict, str, bytes, *_VIEWS)
 """Iterables whose items take no time to come."""
+
+
+class Target(Owner, Protocol):
+    """What a submitter needs of `swarm.Mesh`."""
+
+    @property
+    def engine(self) -> Engine:
+        """Sends the calls."""
+
+    @property
+    def spawner(self) -> Spawner:
+        """Starts processes and actors."""
+
+    def add_work(self, add: Callable[..., Any], *arguments: Any) -> Future[Any]:
+        """Add something to the job and return its future."""
+
+    def results_of(
+        self, start: Start, iterables: tuple[Any, ...], ordered: bool, in_flight: int | None
+    ) -> Any:
+        """Return the iterator of `imap`."""
 
 
 @final
@@ -42,7 +63,7 @@ class Submitter:
         ConfigError: an unknown option, or a faulty value.
     """
 
-    def __init__(self, target: Mesh, chosen: Mapping[str, Any]) -> None:
+    def __init__(self, target: Target, chosen: Mapping[str, Any]) -> None:
         self.target: Final = target
         self._chosen: Final = dict(chosen)
         for key in chosen.keys() - OPTION_NAMES - PROCESS_OPTIONS:

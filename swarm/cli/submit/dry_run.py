@@ -14,8 +14,7 @@ from swarm.cli.tables import print_table
 from swarm.cli.text import counted
 
 if TYPE_CHECKING:
-    from swarm.client.jobs.job import ClientJob
-    from swarm.client.mesh import Mesh
+    from swarm.client.jobs.job import ClientJob, Owner
     from swarm.wire.job_part import TaskOptions, TaskSpec
 
 LISTED_MAX: Final = 50
@@ -61,7 +60,7 @@ def _tasks_of(fill: Callable[[ClientJob], object]) -> list[TaskSpec]:
     from swarm.wire.messages import KIND_DATA
 
     nobody = SimpleNamespace(environment=b"", shows_output=False, signing_key=None, wake=lambda: None)
-    job = new_job(cast("Mesh", nobody), "", is_session=False)
+    job = new_job(cast("Owner", nobody), "", is_session=False)
     fill(job)
     tasks: list[TaskSpec] = []
     while (part := job.builder.take_part()) is not None:

@@ -22,9 +22,11 @@ from typing import TYPE_CHECKING, Any, Final, cast
 
 from swarm.client.errors import Diverged
 from swarm.client.jobs.data_cache import DataCache
+from swarm.client.jobs.future_source import FutureSource
 from swarm.client.jobs.futures import Future, FutureProxy
 from swarm.client.jobs.groups import MEMBERS_MIN, SLICES_MIN, JobGroups
 from swarm.client.jobs.nested_tasks import inner_tasks
+from swarm.client.jobs.stall_notice import Standstill
 from swarm.client.specs.large_calls import dump_arguments
 from swarm.client.specs.options import at_level, changed, make_options, pinned_to_python
 from swarm.client.specs.parts import (
@@ -68,7 +70,6 @@ from swarm.wire.slices import slices_asked, slices_trailer
 
 if TYPE_CHECKING:
     from swarm.client.jobs.future_table import FutureTable
-    from swarm.client.jobs.job import ClientJob
     from swarm.client.specs.environments import JobEnvironments
     from swarm.client.specs.signing import JobSigner
 
@@ -91,6 +92,7 @@ class JobBuilder:
         brings_foreign: whether futures of other jobs may be arguments: they are waited for, and become data.
         signer: signs its tasks, None for unsigned work.
         snapshots: pickles its functions.
+        standstill: is told which function ties the job to one version of Python.
         is_checkpointed: whether the mesh may forget its tasks; a script that runs again needs them all.
         weight: of all parts so far; see `Part`.
         released_count: how many tasks were released.
@@ -102,7 +104,7 @@ class JobBuilder:
 
     def __init__(
         self,
-        owner: ClientJob,
+        owner: FutureSource,
         meta: dict[str, object],
         table: FutureTable,
         wake: Callable[[], None],
@@ -113,6 +115,7 @@ class JobBuilder:
         self.environment, self.brings_foreign = b"", False
         self.signer: JobSigner | None = None
         self.snapshots: Final = Snapshots()
+        self.standstill: Final = Standstill()
         self.is_checkpointed = meta.get("session") is True
         self.weight, self.released_count = 0, 0
         self.hurry: Callable[[], bool] = lambda: False
@@ -138,10 +141,10 @@ class JobBuilder:
         self._end: SwarmError | None = None
         self._found: list[bytes] | None = None
         self._is_recorded = False
-        self._older: Sequence[ClientJob] = ()
+        self._older: Sequence[FutureSource] = ()
         self._environments: JobEnvironments | None = None
 
-    def record(self, older: Sequence[ClientJob]) -> None:
+    def record(self, older: Sequence[FutureSource]) -> None:
         """Let a script that runs again find these tasks: all results are kept, equal data is one task.
 
         Args:
@@ -205,7 +208,8 @@ class JobBuilder:
             function = function.function
         check_call(function, args, kwargs)
         if batch is None and type(function) is functools.partial:  # made for this call: cache what is inside
-            function, args, kwargs = function.func, (*function.args, *args), function.keywords | kwargs
+            made = cast("functools.partial[Any]", function)
+            function, args, kwargs = made.func, (*made.args, *args), made.keywords | kwargs
         data, sourceless, is_constant, has_functions = self.snapshots.take(function, outputs, batch)
         if data is None:  # as an argument it may have futures, in its closure or wherever
             return self.add_call(
@@ -323,7 +327,7 @@ class JobBuilder:
             GraphError: a future of another job, or a `result_of` outside its graph.
         """
         if type(reference) is Future and reference.job is self._owner:  # a task may take thousands of these
-            self._owner.unretrieved.dismiss(reference.index)
+            self._owner.dismiss(reference.index)
             return reference.index, reference.output
         if isinstance(reference, FutureProxy):
             reference = reference.sync
@@ -620,7 +624,7 @@ class JobBuilder:
         return index
 
     def _pinned(self, options: TaskOptions, sourceless: str) -> TaskOptions:
-        self._owner.standstill.sourceless = sourceless
+        self.standstill.sourceless = sourceless
         return pinned_to_python(options, PYTHON_VERSION)
 
     def _append_data(self, data: Data, is_kept: bool | None) -> int:

@@ -10,7 +10,6 @@ from swarm.client.callback_thread import CallbackThread
 
 if TYPE_CHECKING:
     from swarm.client.jobs.events import ItemFeed
-    from swarm.client.jobs.futures import Future
 
 _callbacks: Final = [CallbackThread()]
 if hasattr(os, "register_at_fork"):
@@ -30,7 +29,7 @@ class FutureSource:
     counts = (0, 0, 0, 0)
     can_fetch = False
 
-    def drop(self, future: Future[Any]) -> None:
+    def drop(self, future: Any) -> None:
         """Handle the loss of a future; called by the garbage collector, in any thread."""
 
     def dismiss(self, task: int) -> None:
@@ -59,7 +58,7 @@ class FutureSource:
         """Return how far a running task said that it is."""
         return None
 
-    def output_future(self, future: Future[Any], which: str | int) -> Future[Any]:
+    def output_future(self, future: Any, which: str | int) -> Any:
         """Return the future of another output of the same task; KeyError when there is none."""
         raise KeyError(f"{future!r} has one result, and no output {which!r}")
 

@@ -11,14 +11,11 @@ import threading
 import weakref
 from collections import deque
 from collections.abc import Iterable, Sequence
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from swarm.client.jobs.futures import Future, replaces
 from swarm.core.errors import SwarmError
 from swarm.wire.facts import Output
-
-if TYPE_CHECKING:
-    from swarm.client.jobs.ranges import ArrayTask
 
 
 class FutureTable:
@@ -46,7 +43,7 @@ class FutureTable:
         self._pinned: set[int] = set()
         self._error: SwarmError | None = None
         self.remembers = False
-        self.arrays: Final[list[ArrayTask]] = []
+        self.arrays: Final[list[Any]] = []  # of `ArrayTask`, whose module imports this one
         self.surplus_done = 0
         self.spare_numbers: Final = itertools.count()
 

@@ -198,7 +198,7 @@ class Future(Reference, concurrent.futures.Future[T]):
         Raises:
             KeyError: the task has no such output.
         """
-        return self.job.output_future(self, name)
+        return cast("Future[Any]", self.job.output_future(self, name))
 
     def __iter__(self) -> Iterator[Any]:
         raise TypeError("a future is not iterable; iterate over its result(), or submit with outputs=N")

@@ -25,7 +25,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 from swarm import builtins
-from swarm.client.jobs.job import ClientJob
+from swarm.client.jobs.job import ClientJob, Owner
 from swarm.client.jobs.nested_tasks import arguments_of
 from swarm.client.replay import replay
 from swarm.client.specs.external_calls import executor
@@ -42,9 +42,6 @@ from swarm.serialization.serialize import FileOf, Reference
 from swarm.wire.job_part import TASKS_MAX
 
 if TYPE_CHECKING:
-    from swarm.client.mesh import Mesh
-
-if TYPE_CHECKING:
     import networkx
 
     from swarm.client.jobs.futures import Future
@@ -55,7 +52,7 @@ PRIORITY_MAX: Final = 1_000_000_000
 
 
 def new_job(
-    owner: Mesh,
+    owner: Owner,
     name: str,
     *,
     is_session: bool,

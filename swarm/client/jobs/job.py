@@ -7,7 +7,7 @@ updates applied by the thread of the session.
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from swarm.client.jobs.builder import JobBuilder
 from swarm.client.jobs.events import ItemFeed, TaskNews
@@ -15,10 +15,10 @@ from swarm.client.jobs.future_source import FutureSource
 from swarm.client.jobs.future_table import FutureTable
 from swarm.client.jobs.futures import Future
 from swarm.client.jobs.groups import slice_outcomes
-from swarm.client.jobs.stall_notice import Standstill
 from swarm.client.jobs.task_errors import error_of
 from swarm.client.jobs.unretrieved import UnretrievedErrors
 from swarm.client.specs.parts import NAMED_PART_TASKS_MAX, Part, Upload
+from swarm.client.specs.signing import SigningKey
 from swarm.core.errors import DecodeError, SwarmError, TaskCancelled
 from swarm.core.ids import JobId
 from swarm.wire.checkpoint import Checkpoint, Scope
@@ -29,13 +29,51 @@ from swarm.wire.live import TEXT_STREAM_MAX
 from swarm.wire.messages import sending_reason
 
 if TYPE_CHECKING:
-    from swarm.client.mesh import Mesh
     from swarm.wire.facts import Completion
 
 FINAL_STATES: Final = ("done", "failed", "cancelled")
 FAILURES_MAX: Final = 100
 SIBLINGS_REACH: Final = 200
 PRINTED_KEPT_BYTES: Final = 1 << 16
+
+
+class Owner(Protocol):
+    """What a job needs of the mesh it was made by.
+
+    Attributes:
+        environment: of tasks that name none; see `TaskOptions`.
+        shows_output: whether what tasks print and log appears here.
+        signing_key: signs its tasks, None for none.
+    """
+
+    environment: bytes
+    shows_output: bool
+    signing_key: SigningKey | None
+
+    def wake(self) -> None:
+        """Have parts and releases taken soon; called from any thread."""
+
+    def node_name(self, node: bytes) -> str:
+        """Return the name of a node, its short id when unknown."""
+
+    def fetch_blocking(self, job: FutureSource, task: int, output: int, timeout: float | None) -> bytes:
+        """Return the bytes of a large result, waiting for them."""
+
+    async def fetch(self, job: FutureSource, task: int, output: int) -> bytes:
+        """Return the bytes of a large result."""
+        ...
+
+    def in_session(self, function: Callable[[], object]) -> None:
+        """Have a function called in the thread of the session, soon; of one that has ended, never."""
+
+    def call_back(self, function: Callable[[], object], is_later: bool = False) -> None:
+        """Have a function of the user's called where it may block; with `is_later`, not in this thread."""
+
+    def is_running(self, job: FutureSource, task: int) -> bool:
+        """Ask the mesh whether a node has a task."""
+
+    def want_output(self, job: ClientJob) -> None:
+        """Have what the job's tasks say sent here from now on (thread of the session)."""
 
 
 class Printed:
@@ -91,7 +129,7 @@ class ClientJob(FutureSource):
 
     can_fetch = True
 
-    def __init__(self, job: JobId, meta: Mapping[str, object], owner: Mesh) -> None:
+    def __init__(self, job: JobId, meta: Mapping[str, object], owner: Owner) -> None:
         self.job = job
         self.meta: Final = dict(meta)
         self.table: Final = FutureTable()
@@ -110,7 +148,7 @@ class ClientJob(FutureSource):
         self.on_output: list[Callable[[int, int, int, bytes], object]] = []
         self.unretrieved: Final = UnretrievedErrors()
         self.news: Final = TaskNews()
-        self.standstill: Final = Standstill()
+        self.standstill: Final = self.builder.standstill
         self.error: SwarmError | None = None
         self.checkpoint_part = -1
         self.on_checkpoint: list[Callable[[Scope], object]] = []
@@ -143,7 +181,7 @@ class ClientJob(FutureSource):
         return self._owner.is_running(self, task)
 
     def call_back(self, function: Callable[[], object], is_later: bool = False) -> None:
-        """Have a function of the user's called; see `Mesh`."""
+        """Have a function of the user's called; see :class:`Owner`."""
         self._owner.call_back(function, is_later)
 
     def task_name(self, task: int) -> str:
@@ -155,7 +193,7 @@ class ClientJob(FutureSource):
         return self.builder.output_future(future, which)
 
     def fetch_blocking(self, task: int, output: int, timeout: float | None) -> bytes:
-        """Return the bytes of a large result; see `Mesh`."""
+        """Return the bytes of a large result; see :class:`Owner`."""
         return self._owner.fetch_blocking(self, task, output, timeout)
 
     async def fetch(self, task: int, output: int) -> bytes:

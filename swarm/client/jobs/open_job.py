@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import concurrent.futures
-from collections.abc import Iterable
+import types
+from collections.abc import Callable, Iterable
 from contextlib import AbstractContextManager
-from typing import TYPE_CHECKING, Any, Self, TypeVar, final
+from typing import Any, Self, TypeVar, final
 
 from swarm.client.jobs.futures import Future, gather
 from swarm.client.jobs.job import ClientJob
@@ -16,9 +17,6 @@ from swarm.client.specs.shared_future import SharedFuture
 from swarm.client.specs.tasks import Call, Program
 from swarm.core.errors import TaskFailed
 from swarm.core.ids import short
-
-if TYPE_CHECKING:
-    from swarm.client.mesh import Mesh
 
 T = TypeVar("T")
 
@@ -31,8 +29,17 @@ class OpenJob:
     Its futures can be arguments only of its own tasks.
     """
 
-    def __init__(self, mesh: Mesh, job: ClientJob) -> None:
-        self._mesh, self._job = mesh, job
+    def __init__(
+        self,
+        job: ClientJob,
+        bunch: Callable[[], AbstractContextManager[None]],
+        close: Callable[[ClientJob, bool], None],
+        flush: Callable[[ClientJob], None],
+    ) -> None:
+        self._job = job
+        self._bunch = bunch
+        self._close = close
+        self._flush = flush
 
     @property
     def id(self) -> str:
@@ -62,11 +69,11 @@ class OpenJob:
 
     def flush(self) -> None:
         """Wait until the mesh has everything that was submitted so far; the job stays open."""
-        self._mesh.wait_accepted(self._job)
+        self._flush(self._job)
 
     def bunch(self) -> AbstractContextManager[None]:
         """Return a block whose tasks are sent together at its end, which costs less; do not wait in it."""
-        return self._mesh.engine.bunch()
+        return self._bunch()
 
     def gather(self, futures: Iterable[Future[T]]) -> list[T]:
         """Return the results of futures in order.
@@ -90,10 +97,15 @@ class OpenJob:
         Raises:
             ConnectionLost: the mesh went away while it was waited for.
         """
-        self._mesh._close_open_job(self._job, cancel)
+        self._close(self._job, cancel)
 
     def __enter__(self) -> Self:
         return self
 
-    def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
+    def __exit__(
+        self,
+        kind: type[BaseException] | None,
+        error: BaseException | None,
+        traceback: types.TracebackType | None,
+    ) -> None:
         self.close(cancel=error is not None)

@@ -17,13 +17,13 @@ import threading
 import time
 from collections import deque
 from collections.abc import Awaitable, Callable, Iterable
-from typing import TYPE_CHECKING, Any, Final, final
+from typing import Any, Final, final
 
 import trio
 
 from swarm.client.jobs.builder import PENDING_COUNT_MAX
 from swarm.client.jobs.futures import Future, settle_quietly
-from swarm.client.jobs.job import ClientJob
+from swarm.client.jobs.job import ClientJob, Owner
 from swarm.client.jobs.range_sizes import SIZE_MIN, RangeSizes
 from swarm.client.jobs.task_errors import error_of
 from swarm.client.specs.parts import Data
@@ -45,9 +45,6 @@ from swarm.wire.ranges import (
     is_final,
     range_report_untrusted,
 )
-
-if TYPE_CHECKING:
-    from swarm.client.mesh import Mesh
 
 HEAD_COUNT: Final = 1000
 """The first items of every map are ordinary tasks; they measure the function."""
@@ -161,7 +158,7 @@ class ArrayTask:
         function, name, options: of every call.
     """
 
-    def __init__(self, job: ClientJob, mesh: Mesh, function: Data, name: str, options: TaskOptions) -> None:
+    def __init__(self, job: ClientJob, mesh: Owner, function: Data, name: str, options: TaskOptions) -> None:
         self.job, self.name = job, name
         self._mesh, self._function, self._options = mesh, function, options
         self._lock = threading.Condition(threading.Lock())

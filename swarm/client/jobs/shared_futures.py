@@ -15,7 +15,7 @@ import contextlib
 import os
 import weakref
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, Final, final
+from typing import Any, Final, Protocol, final
 
 import trio
 
@@ -24,7 +24,7 @@ from swarm.client.jobs.events import ItemFeed
 from swarm.client.jobs.future_source import FutureSource
 from swarm.client.jobs.futures import Future
 from swarm.client.jobs.groups import slice_outcomes
-from swarm.client.jobs.job import ClientJob
+from swarm.client.jobs.job import ClientJob, Owner
 from swarm.client.jobs.task_errors import error_of, with_cause
 from swarm.client.specs.shared_future import SharedFuture
 from swarm.core.errors import ConnectionLost, SerializationError, SwarmError, TaskCancelled, TaskFailed
@@ -32,9 +32,6 @@ from swarm.core.ids import JobId, short
 from swarm.serialization.serialize import dump_value, load_value
 from swarm.wire.facts import Output, completion_untrusted, digest_of
 from swarm.wire.messages import ENCODING_SLICE, ENCODING_SLICES
-
-if TYPE_CHECKING:
-    from swarm.client.mesh import Mesh
 
 ALONG_BYTES_MAX: Final = 4096
 """A result of this size travels in the shared future itself."""
@@ -46,6 +43,16 @@ ASKED_MAX: Final = 1000
 """Outcomes asked for at once."""
 
 _FAILED: Final = " failed"
+
+
+class Connection(Protocol):
+    """What borrowing needs of a mesh's engine."""
+
+    async def call(self, op: str, args: dict[str, object]) -> Any:
+        """Return the leader's answer to a question."""
+
+    def follow_output(self, job: ClientJob) -> ClientJob:
+        """Follow a job with its output, and return what stands for it in this session."""
 
 
 def share(future: concurrent.futures.Future[Any], job: ClientJob) -> SharedFuture:
@@ -129,12 +136,12 @@ class _Borrowed(FutureSource):
 
     can_fetch = True
 
-    def __init__(self, shared: SharedFuture, mesh: Mesh) -> None:
+    def __init__(self, shared: SharedFuture, mesh: Owner, engine: Connection, loans: Loans) -> None:
         self.job, self.task = shared.job, shared.task
         self.loan: Final = shared
         self.has_slices = isinstance(shared.known, tuple) and shared.known[2] == ENCODING_SLICE
         self._followed: ClientJob | None = None
-        self._mesh = mesh
+        self._mesh, self._engine, self._loans = mesh, engine, loans
 
     def is_running(self, task: int) -> bool:
         return self._mesh.is_running(self, task)
@@ -156,7 +163,7 @@ class _Borrowed(FutureSource):
 
         def open_here() -> None:
             if not self.loan.key:
-                self._followed = self._mesh.engine.follow_output(ClientJob(self.job, {}, self._mesh))
+                self._followed = self._engine.follow_output(ClientJob(self.job, {}, self._mesh))
                 self._followed.news.open(feed)
 
         self._mesh.in_session(open_here)
@@ -174,7 +181,7 @@ class _Borrowed(FutureSource):
             if self.loan.known is None:
                 raise
         # A value from `put` is done, and can be shared, before the leader has heard of its job.
-        await self._mesh.borrow(self.loan._replace(known=None)).wait_done()
+        await self._loans.borrow(self.loan._replace(known=None)).wait_done()
         return await self._mesh.fetch(self, self.task, output)
 
 
@@ -182,14 +189,14 @@ class _Borrowed(FutureSource):
 class Loans:
     """The borrowed futures of one mesh that are not done."""
 
-    def __init__(self, mesh: Mesh) -> None:
-        self._mesh = mesh
+    def __init__(self, mesh: Owner, engine: Connection) -> None:
+        self._mesh, self._engine = mesh, engine
         self._pending: dict[JobId, weakref.WeakKeyDictionary[Future[Any], _Borrowed]] = {}
         self._pauses: dict[JobId, trio.CancelScope] = {}
 
     def borrow(self, shared: SharedFuture) -> Future[Any]:
         """Return a future that is settled when the shared one is; from any thread."""
-        job = _Borrowed(shared, self._mesh)
+        job = _Borrowed(shared, self._mesh, self._engine, self)
         future: Future[Any] = Future(job, shared.task, shared.output)
         if shared.known is None:
             self._mesh.in_session(lambda: self._add(future, job))
@@ -240,7 +247,7 @@ class Loans:
                 "names": [job.loan.key + ending for job in keyed for ending in ("", _FAILED)],
                 "first": min([job.task for job in keyed], default=0),
             }
-            answer = await self._mesh.engine.call("outcomes", question)
+            answer = await self._engine.call("outcomes", question)
             rows = dict(answer["outcomes"])
             for future, job in asked:
                 outcome = await self._outcome(job, rows, answer)

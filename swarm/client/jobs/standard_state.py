@@ -4,12 +4,9 @@ from __future__ import annotations
 
 import threading
 from concurrent.futures._base import CANCELLED_AND_NOTIFIED, FINISHED, PENDING
-from typing import TYPE_CHECKING, Any, Final, final
+from typing import Any, Final, final
 
 from swarm.exec.runtime.progress_reporting import step_aside
-
-if TYPE_CHECKING:
-    from swarm.client.jobs.futures import Future
 
 
 @final
@@ -22,7 +19,7 @@ class StandardState:
         self.waiters: Final[list[Any]] = []
         step_aside()  # whoever asks for this is about to wait
 
-    def finish(self, future: Future[Any]) -> None:
+    def finish(self, future: Any) -> None:
         """Take that the future is done and tell the waiters; harmless the second time."""
         with self.condition:
             if self.state != PENDING:

@@ -6,19 +6,16 @@ import contextlib
 import threading
 import time
 from collections import deque
-from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, Final, NamedTuple, final
+from collections.abc import Awaitable, Callable, Mapping
+from typing import Any, Final, NamedTuple, Protocol, final
 
 from swarm.client.errors import CODE_NO_MESH, Refused
-from swarm.client.jobs.job import ClientJob
+from swarm.client.jobs.job import ClientJob, Owner
 from swarm.client.processes.errors import UnknownActor
 from swarm.client.processes.mailbox import Site, process_box
 from swarm.client.processes.pids import Pid
 from swarm.exec.runtime.progress_reporting import step_aside
 from swarm.wire import processes as words
-
-if TYPE_CHECKING:
-    from swarm.client.mesh import Mesh
 
 LOOK_S: Final = 1.0
 """Between questions about a process of which there is no news: losing its node does not end its job."""
@@ -29,6 +26,25 @@ OUTPUT_S: Final = 3.0
 BACKLOG_BYTES: Final = 1024 * 1024
 """The newest output that is kept for the first callback; the leader keeps as much."""
 _PEERS_ONLY: Final = ("id", "node_id", "failure", "has_room", "calls")
+
+
+class OpenMesh(Owner, Protocol):
+    """What processes need of `swarm.Mesh`, which documents the methods."""
+
+    def call(self, op: str, args: Mapping[str, object] | None = None, timeout: float | None = None) -> Any:
+        """Return the mesh's answer to a question."""
+
+    def run_trio(self, function: Callable[[], Awaitable[None]]) -> None:
+        """Run an async function in the session's thread."""
+
+    def start_job(self, job: ClientJob) -> None:
+        """Send a job and follow it."""
+
+    def follow_job(self, job: ClientJob) -> None:
+        """Follow a job that somebody else submitted."""
+
+    def wait_accepted(self, job: ClientJob) -> None:
+        """Wait until a job is on the disks of its keepers."""
 
 
 class ExitStatus(NamedTuple):
@@ -58,7 +74,7 @@ class Process:
         pid: its mesh-wide id. Pass that to other processes, not this object.
     """
 
-    def __init__(self, mesh: Mesh, job: ClientJob, site: Site) -> None:
+    def __init__(self, mesh: OpenMesh, job: ClientJob, site: Site) -> None:
         self.pid: Final = Pid(job.job)
         self._mesh, self._job, self._site = mesh, job, site
         self._status: ExitStatus | None = None
@@ -188,7 +204,7 @@ class Process:
             self._mesh.run_trio(take)
 
 
-def ask(mesh: Mesh, op: str, args: dict[str, object]) -> Any:
+def ask(mesh: OpenMesh, op: str, args: dict[str, object]) -> Any:
     """Return the leader's answer, waiting up to `ASK_S` for a leader that can give one."""
     give_up_at = time.monotonic() + ASK_S
     while True:

@@ -7,7 +7,7 @@ import inspect
 import time
 from collections.abc import Callable, Mapping
 from types import MethodType
-from typing import TYPE_CHECKING, Any, Final, final
+from typing import Any, Final, final
 
 from swarm.client.errors import Refused
 from swarm.client.jobs.graphs import new_job
@@ -20,7 +20,7 @@ from swarm.client.processes.handles import ActorHandle, Interface, methods_of
 from swarm.client.processes.mailbox import Site
 from swarm.client.processes.options import ProcessOptions
 from swarm.client.processes.pids import Pid, pid_bytes
-from swarm.client.processes.process import ASK_S, OUTPUT_S, Process, ask
+from swarm.client.processes.process import ASK_S, OUTPUT_S, OpenMesh, Process, ask
 from swarm.client.processes.running import run_process
 from swarm.client.processes.serving import async_methods, serve_actor
 from swarm.client.specs.options import changed
@@ -31,9 +31,6 @@ from swarm.serialization.serialize import function_name
 from swarm.wire import processes as words
 from swarm.wire.channel_frames import REPLIES
 
-if TYPE_CHECKING:
-    from swarm.client.mesh import Mesh
-
 ASYNC_CONCURRENCY: Final = 1000
 CLOSE_S: Final = 5.0
 _PAUSE_S: Final = 0.02
@@ -43,7 +40,7 @@ _PAUSE_S: Final = 0.02
 class Spawner:
     """Does the work of the methods of `Mesh` about processes and actors, which document it."""
 
-    def __init__(self, mesh: Mesh, site: Site) -> None:
+    def __init__(self, mesh: OpenMesh, site: Site) -> None:
         self._mesh, self._site = mesh, site
         self._followed: dict[bytes, Process] = {}
         self._jobs: dict[bytes, ClientJob] = {}  # started here, and not ended

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import copy
 import operator
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
-from swarm.client.specs.parts import Data, Inputs
+from swarm.client.specs.parts import Data, Inputs, Sources
 from swarm.client.specs.shared_objects import sharing_groups
 from swarm.client.specs.snapshots import Definitions, Sharing
 from swarm.core.errors import SwarmError
@@ -14,15 +14,12 @@ from swarm.serialization.serialize import Reference, dump_call, dump_value, no_i
 from swarm.serialization.stand_ins import StandIn
 from swarm.wire.messages import ENCODING_RAW, INLINE_SIZE_MAX
 
-if TYPE_CHECKING:
-    from swarm.client.jobs.builder import JobBuilder
-
 _SEPARATE_MIN: Final = 4096
 """An argument of this many pickled bytes becomes an object of its own."""
 
 
 def dump_arguments(
-    job: JobBuilder,
+    job: Sources,
     args: tuple[Any, ...],
     kwargs: dict[str, Any],
     plain: bytes | None,

@@ -3,16 +3,13 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final, Protocol
 
 from swarm.client.specs.groups import Members
 from swarm.serialization.serialize import Reference
 from swarm.wire.facts import digest_of
 from swarm.wire.job_part import TaskOptions, TaskSpec
 from swarm.wire.messages import KIND_DATA
-
-if TYPE_CHECKING:
-    from swarm.client.jobs.builder import JobBuilder
 
 PART_TASKS_MAX: Final = 2_500
 """A node reads a part in one step, which has to be short on a small board too."""
@@ -76,6 +73,16 @@ class Data(Reference):
         self.key: Final = digest_of(data) + bytes((encoding,))
 
 
+class Sources(Protocol):
+    """Knows what references stand for; a job's builder does."""
+
+    def source_of(self, reference: Reference) -> tuple[int, int] | Data:
+        """Return (task, output) that a reference stands for, or its data."""
+
+    def slice_of(self, reference: Reference, number: int) -> tuple[int, int]:
+        """Return (task, output) of a slice of the task that a reference stands for."""
+
+
 class Inputs:
     """Collects the inputs of one task while its arguments are pickled.
 
@@ -85,7 +92,7 @@ class Inputs:
 
     __slots__ = ("_job", "_positions", "groups", "sources")
 
-    def __init__(self, job: JobBuilder) -> None:
+    def __init__(self, job: Sources) -> None:
         self._job = job
         self._positions: dict[object, int] = {}
         self.sources: list[tuple[int, int] | Data] = []

@@ -375,9 +375,8 @@ def program(
     named = dict(outputs) if isinstance(outputs, Mapping) else {path: path for path in outputs}
     content = _files(inputs or {})
     _check_paths(named.values())
-    twice = [path for path, count in Counter(named.values()).items() if count > 1]
-    if twice:
-        raise ConfigError(f"two outputs have the path {twice[0]!r}; name it once, and use its future twice")
+    for twice in [path for path, count in Counter(named.values()).items() if count > 1]:
+        raise ConfigError(f"two outputs have the path {twice!r}; name it once, and use its future twice")
     refuse_slices(options)
     _, name, checked = split_options(options)
     _check_writable(write, content)
