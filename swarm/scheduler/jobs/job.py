@@ -95,7 +95,6 @@ class Job:
         has_speculative: whether some of its tasks may get a second copy.
         has_validation: whether some of its tasks have a quorum.
         disagreement: why one of those cannot go on at present, "" when all can.
-        lacking: READY tasks that wait for such data -> which.
         ready: per class, a heap of `HeapKeys`; stale entries are skipped when popped.
         wanted_runs: kinds of begun tasks with a quorum that lack a run -> whether a node could take it.
         planned_kinds: classes of the READY tasks that a plan holds; those are in no heap meanwhile.
@@ -161,7 +160,6 @@ class Job:
         self.parts_waiting: dict[int, JobPart] = {}
         self._rest: JobPart | None = None  # of the part that was added last
         self.is_cancelled, self.has_brought, self.changed = False, False, True
-        self.lacking: dict[int, int] = {}
         self.classes: dict[TaskOptions, int] = {}
         self.ready: list[list[int]] = []
         self._keys: Final = HeapKeys()
@@ -345,7 +343,6 @@ class Job:
                     self._make_ready(task)
         self.released = [index for index in self.released if self.may_run(index)]
         self.early = {index: found for index, found in self.early.items() if self.may_run(index)}
-        self.lacking = {index: data for index, data in self.lacking.items() if self.may_run(index)}
         self.suspended_tasks = {index: True for index in self.suspended_tasks if self.may_run(index)}
         self._finish_groups()
         for task in tasks:

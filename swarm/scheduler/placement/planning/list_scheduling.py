@@ -11,7 +11,7 @@ from __future__ import annotations
 import math
 from typing import Final, final
 
-from swarm.scheduler.placement.planning.model import Copy, Host, Item, Model, Work
+from swarm.scheduler.placement.planning.model import Host, Item, Model, Work
 from swarm.scheduler.placement.planning.timelines import SLACK
 
 SHORTLIST: Final = 8
@@ -72,7 +72,7 @@ class ListScheduler:
         for work in order:
             work.anchor, work.anchor_bytes = -1, 0.0
         for item in model.items:
-            item.arrivals = item.copies
+            item.arrivals = item.copies.copy()
             if item.origin is not None:
                 _anchor_users(item, item.origin)
         for position, work in enumerate(order):
@@ -81,7 +81,7 @@ class ListScheduler:
             ready_s = work.ready_s
             for parent in work.parents:
                 ready_s = max(ready_s, parent.end_s)
-            if not _is_by_age(work.inputs):
+            if len(work.inputs) > 1:
                 work.inputs.sort(key=_made)
             self._book(work, self._choose(work, ready_s), ready_s)
         return Schedule(model)
@@ -91,7 +91,7 @@ class ListScheduler:
         candidates = self._candidates(work)
         if len(candidates) == 1:
             return candidates[0]
-        self._set_bounds(work, candidates, self._count_held(work, candidates, ready_s))
+        self._set_bounds(work, candidates, ready_s)
         first = best = _lowest(candidates)
         best_s = self._score_s(work, first, math.inf)
         limit_s = best_s + SLACK  # of nodes with equal scores the earlier one wins
@@ -130,10 +130,8 @@ class ListScheduler:
             self._try(work, work.children[position].anchor, near)
         self._try(work, work.anchor, near)
         for position in range(max(len(work.inputs) - 2, 0), len(work.inputs)):
-            copy, count = work.inputs[position].arrivals, 0
-            while copy is not None and count < SHORTLIST:
-                self._try(work, copy.host.number, near)
-                copy, count = copy.others, count + 1
+            for number in list(work.inputs[position].arrivals)[-SHORTLIST:]:
+                self._try(work, number, near)
         return near
 
     def _try(self, work: Work, number: int, near: list[Host]) -> None:
@@ -143,34 +141,15 @@ class ListScheduler:
                 host.tried_for = work.number
                 near.append(host)
 
-    def _count_held(self, work: Work, candidates: list[Host], ready_s: float) -> float:
-        """Note how much of a task's inputs each node gets anyway, and when it has the largest at best.
-
-        Returns:
-            The size of all inputs.
-        """
-        total_bytes, sent_s = 0.0, ready_s
-        largest: Item | None = None
+    def _set_bounds(self, work: Work, candidates: list[Host], ready_s: float) -> None:
+        """Give each node a score that it cannot beat, without a search in its timelines."""
+        total_bytes = 0.0
+        for host in candidates:
+            host.held_bytes, host.there_s = 0.0, ready_s
         for item in work.inputs:
             total_bytes += item.size_bytes
-            if largest is None or item.size_bytes > largest.size_bytes:
-                largest = item
-        if largest is not None and largest.source is not None:
-            source = largest.source
-            sent_s = max(ready_s, max(source.up_s, largest.made_s) + largest.size_bytes / source.up_bytes_s)
-        for host in candidates:
-            host.held_bytes, host.there_s = 0.0, sent_s
-        for item in work.inputs:
-            copy = item.arrivals
-            while copy is not None:
-                copy.host.held_bytes += item.size_bytes
-                if item is largest:
-                    copy.host.there_s = max(ready_s, copy.at_s)
-                copy = copy.others
-        return total_bytes
-
-    def _set_bounds(self, work: Work, candidates: list[Host], total_bytes: float) -> None:
-        """Give each node a score that it cannot beat, without a search in its timelines."""
+            for number in item.arrivals:
+                self._model.hosts[number].held_bytes += item.size_bytes
         first_s = work.inputs[0].made_s if work.inputs else 0.0
         sent_bytes, anchor, joined_bytes = self._outlook(work)
         for host in candidates:
@@ -207,7 +186,7 @@ class ListScheduler:
             item.source.sent_s = item.source.up_s
         there_s, received_s = 0.0, host.down_s
         for item in work.inputs:
-            source, arrival_s = item.source, item.arrival_s(host)
+            source, arrival_s = item.source, item.arrivals.get(host.number, -1.0)
             if arrival_s < 0 and source is not None:
                 up_s, down_s = item.size_bytes / source.up_bytes_s, item.size_bytes / host.down_bytes_s
                 source.sent_s = max(item.made_s, source.sent_s) + up_s
@@ -215,7 +194,7 @@ class ListScheduler:
                 arrival_s = max(source.sent_s, received_s)
                 if is_booked:
                     source.up_s, host.down_s = source.sent_s, received_s
-                    item.arrivals = Copy(host, arrival_s, item.arrivals)
+                    item.arrivals[host.number] = arrival_s
             there_s = max(there_s, arrival_s)
         return there_s
 
@@ -229,7 +208,7 @@ class ListScheduler:
         host.work_s += run_s * width
         for item in work.outputs:
             item.source, item.made_s = host, work.end_s
-            item.arrivals = Copy(host, work.end_s, None)
+            item.arrivals[host.number] = work.end_s
             _anchor_users(item, host)
 
 
@@ -245,13 +224,6 @@ def _lowest(hosts: list[Host]) -> Host:
         if host.bound_s < lowest.bound_s:
             lowest = host
     return lowest
-
-
-def _is_by_age(items: list[Item]) -> bool:
-    for position in range(1, len(items)):
-        if items[position].made_s < items[position - 1].made_s:
-            return False
-    return True
 
 
 def _made(item: Item) -> float:

@@ -53,23 +53,13 @@ class Host:
 
 
 @final
-class Copy:
-    """From when a node has an object; a linked list, which schedules extend without changing it."""
-
-    def __init__(self, host: Host, at_s: float, others: Copy | None) -> None:
-        self.host: Final = host
-        self.at_s: Final = at_s
-        self.others: Final = others
-
-
-@final
 class Item:
     """An object that is large enough for its transfer to count.
 
     Attributes:
         size_bytes: measured or expected.
         origin: the node that has it or is making it, None while its task is to be planned.
-        copies: where it is, without any planned transfer.
+        copies: number of a node -> from when it has it, without any planned transfer.
         users: the planned tasks that need it.
         source, made_s, arrivals: working state; who sends it, from when, and `copies` with planned ones.
     """
@@ -77,20 +67,11 @@ class Item:
     def __init__(self, size_bytes: float, origin: Host | None, made_s: float) -> None:
         self.size_bytes: Final = size_bytes
         self.origin: Final = origin
-        self.copies = None if origin is None else Copy(origin, made_s, None)
+        self.copies: Final[dict[int, float]] = {} if origin is None else {origin.number: made_s}
         self.users: Final[list[Work]] = []
         self.source = origin
         self.made_s = made_s
         self.arrivals = self.copies
-
-    def arrival_s(self, host: Host) -> float:
-        """Return when a node has it, by `arrivals`; -1 if it does not get it."""
-        copy = self.arrivals
-        while copy is not None:
-            if copy.host is host:
-                return copy.at_s
-            copy = copy.others
-        return -1.0
 
 
 @final

@@ -96,10 +96,8 @@ def _schedule(model: Model, order: list[Work], hosts: list[Host], strategy: Stra
 def _best_first(model: Model) -> list[Host]:
     """Return the nodes that run tasks: the strongest first, then those that have most of the inputs."""
     for item in model.items:
-        copy = item.copies
-        while copy is not None:
-            copy.host.held_bytes += item.size_bytes
-            copy = copy.others
+        for number in item.copies:
+            model.hosts[number].held_bytes += item.size_bytes
     return sorted([host for host in model.hosts if host.slots > 0], key=_by_strength)
 
 

@@ -22,7 +22,7 @@ from swarm.scheduler.placement.planning.forecast import (
     width_on,
 )
 from swarm.scheduler.placement.planning.links import RATE_MIN_BYTES_S
-from swarm.scheduler.placement.planning.model import Copy, Host, Item, Model, Work
+from swarm.scheduler.placement.planning.model import Host, Item, Model, Work
 from swarm.scheduler.placement.planning.transfers import Flight, Transfers
 from swarm.scheduler.workers import Worker
 
@@ -256,27 +256,16 @@ class Survey:
         return item
 
     def _origin(self, source: Task) -> Host | None:
-        if source.state == DONE:
-            for node in source.holders:
-                return self.hosts.get(node)
-        else:
-            for node in source.running.values():
-                return self.hosts.get(node)
-        return None
+        nodes = list(source.holders if source.state == DONE else source.running.values())
+        return self.hosts.get(nodes[0]) if nodes else None
 
     def _add_copies(self, item: Item, source: Task, output: int) -> None:
-        for node in source.holders:
-            self._add_copy(item, node, 0.0 if source.is_at(node, output) else -1.0)
-        for node in source.copies:
-            self._add_copy(item, node, 0.0 if source.is_at(node, output) else -1.0)
+        for node in [*source.holders, *source.copies]:
+            if node in self.hosts and source.is_at(node, output):
+                item.copies[self.hosts[node].number] = 0.0
         for flight in self._arriving.get(_key(source.index, output), ()):
             sender, receiver = self.hosts[flight.up.node], self.hosts[flight.down.node]
-            self._add_copy(item, flight.down.node, max(sender.sending_s, receiver.receiving_s))
-
-    def _add_copy(self, item: Item, node: NodeId, at_s: float) -> None:
-        host = self.hosts.get(node)
-        if host is not None and at_s >= 0 and item.arrival_s(host) < 0:
-            item.copies = item.arrivals = Copy(host, at_s, item.copies)
+            item.copies.setdefault(receiver.number, max(sender.sending_s, receiver.receiving_s))
 
 
 def _key(task: int, output: int) -> int:
