@@ -208,7 +208,7 @@ class JobBuilder:
             function = function.function
         check_call(function, args, kwargs)
         if batch is None and type(function) is functools.partial:  # made for this call: cache what is inside
-            made = cast("functools.partial[Any]", function)
+            made = function
             function, args, kwargs = made.func, (*made.args, *args), made.keywords | kwargs
         data, sourceless, is_constant, has_functions = self.snapshots.take(function, outputs, batch)
         if data is None:  # as an argument it may have futures, in its closure or wherever
