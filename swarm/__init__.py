@@ -27,7 +27,6 @@ if TYPE_CHECKING:
     from swarm.client.mesh import Mesh, connect, submit
     from swarm.client.remote import remote
     from swarm.client.specs.external_calls import executor
-    from swarm.client.specs.groups import group
     from swarm.client.tasks import as_file, program, result_of, task
     from swarm.compat.executor import MeshExecutor
     from swarm.core.errors import SwarmError, TaskCancelled, TaskError, TaskFailed, TaskTimedOut
@@ -55,7 +54,6 @@ __all__ = [
     "connect",
     "executor",
     "gather",
-    "group",
     "local",
     "program",
     "progress",
@@ -84,7 +82,6 @@ _HOMES = {
     "connect": "swarm.client.mesh",
     "executor": "swarm.client.specs.external_calls",
     "gather": "swarm.client.jobs.futures",
-    "group": "swarm.client.specs.groups",
     "local": "swarm.client.local",
     "program": "swarm.client.tasks",
     "progress": "swarm.exec.runtime.progress_reporting",

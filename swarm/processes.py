@@ -10,6 +10,8 @@
 
 from __future__ import annotations
 
+from typing import Final
+
 from swarm.client.mesh import own_mesh
 from swarm.client.processes.channels import Receiver, Sender, aselect, select
 from swarm.client.processes.errors import (
@@ -27,8 +29,10 @@ from swarm.client.processes.mailbox import own_pid, parent_pid, restart_count
 from swarm.client.processes.pids import Pid
 from swarm.client.processes.process import ExitStatus, Process
 from swarm.client.processes.serving import current_actor, exit_actor
+from swarm.wire.processes import LIVING
 
 __all__ = [
+    "LIVING_STATES",
     "ActorDied",
     "ActorHandle",
     "ChannelError",
@@ -54,3 +58,6 @@ __all__ = [
     "restart_count",
     "select",
 ]
+
+LIVING_STATES: Final = LIVING
+"""The states in :meth:`swarm.Mesh.processes` of a process or actor that has not ended."""

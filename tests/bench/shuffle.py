@@ -3,7 +3,7 @@
     python -m tests.bench.shuffle [--megabytes 128] [--sizes 8 32 128] [--rounds 3]
 
 Two nodes of one core move random bytes from M tasks to M others. They cannot hard-link files, as if they were
-two machines. `outputs` is written as for 0.2.0, `slices` uses `swarm.group`. Times are medians of rounds in
+two machines. `outputs` is written as for 0.2.0, `slices` uses `group`. Times are medians of rounds in
 which the variants take turns; memory is the peak growth of the proportional set size.
 """
 
@@ -16,6 +16,7 @@ import threading
 import time
 
 import swarm
+from swarm.shuffle import group
 from tests.mesh_processes import (
     Host,
     agreed_leader,
@@ -36,9 +37,7 @@ def with_outputs(mesh, size, piece):
 
 def with_slices(mesh, size, piece):
     submit = mesh.options(slices=size).submit
-    parts = swarm.group(
-        [submit(lambda _: (os.urandom(piece) for _ in range(size)), at) for at in range(size)]
-    )
+    parts = group([submit(lambda _: (os.urandom(piece) for _ in range(size)), at) for at in range(size)])
     return [mesh.submit(lambda blobs: sum(map(len, blobs)), parts[at]) for at in range(size)]
 
 

@@ -12,6 +12,7 @@ import pytest
 import swarm
 from swarm.client.jobs.builder import JobBuilder
 from swarm.core.errors import ConfigError, GraphError
+from swarm.shuffle import group
 from tests.mesh_processes import wait_for
 
 
@@ -77,7 +78,7 @@ def test_slices_are_streams_of_records_or_bytes_and_go_with_their_futures(mesh):
 
     before = stored(mesh)
     maps = [mesh.options(slices=4).submit(write, member) for member in range(3)]
-    parts = swarm.group(maps)
+    parts = group(maps)
     assert mesh.submit(read, *[parts[number] for number in range(4)]).result() == (
         True,
         [b"\0\0", b"\1\1", b"\2\2"],
@@ -120,14 +121,14 @@ def test_tasks_that_take_the_same_futures_share_a_group(mesh, edges):
     found = [mesh.submit(lambda *values: list(map(len, values)), one, *shared) for one in own]
     assert [edges[one.task] for one in found] == [23, 2, 2, 2, 2, 2]
     assert mesh.gather(found) == [[size, *sizes] for size in range(6)]
-    assert mesh.submit(lambda values: len(values[1]), swarm.group(shared)).result() == 100_000
+    assert mesh.submit(lambda values: len(values[1]), group(shared)).result() == 100_000
 
 
 def test_a_graph_shuffles_and_counts_only_its_nodes(mesh):
     graph, maps = networkx.DiGraph(), [f"map{member}" for member in range(16)]
     for name in maps:
         graph.add_node(name, task=swarm.task(pieces, name, 16, outputs=16))
-    parts = swarm.group(map(swarm.result_of, maps))
+    parts = group(map(swarm.result_of, maps))
     for number in range(4):
         graph.add_node(number, task=swarm.task(labels, parts[number]))
         graph.add_edges_from([(name, number) for name in maps])
@@ -157,7 +158,7 @@ def test_a_failed_member_fails_the_readers_and_mistakes_are_named(mesh):
         raise FileNotFoundError("no such block")
 
     maps = [mesh.options(slices=2).submit(pieces, 0, 2), mesh.options(slices=2).submit(breaks)]
-    parts = swarm.group(maps)
+    parts = group(maps)
     for _ in range(2):  # the second is submitted when the group has failed already
         with pytest.raises(swarm.TaskError, match="needs breaks, which failed"):
             mesh.submit(labels, parts[0]).result()
@@ -168,7 +169,7 @@ def test_a_failed_member_fails_the_readers_and_mistakes_are_named(mesh):
     with pytest.raises(GraphError, match="'pieces' has 2 slices, so it has no slice 2"):
         mesh.submit(labels, parts[2])
     with pytest.raises(TypeError, match="not of a bytes"):
-        swarm.group([b"value"])
+        group([b"value"])
     for options in ({"slices": 0}, {"slices": 2, "outputs": 2}, {"slices": 2, "quorum": 2}):
         with pytest.raises(ConfigError, match="slices"):
             mesh.options(**options)
@@ -178,7 +179,7 @@ def test_a_failed_member_fails_the_readers_and_mistakes_are_named(mesh):
 
 def test_cancelling_the_readers_lets_the_members_be_cancelled(mesh):
     maps = [mesh.options(slices=2).submit(time.sleep, 100) for _ in range(2)]
-    readers = [mesh.submit(labels, swarm.group(maps)[number]) for number in range(2)]
+    readers = [mesh.submit(labels, group(maps)[number]) for number in range(2)]
     wait_for(lambda: maps[0].job.counts[3] == 2)
     assert all([one.cancel() for one in [*maps, *readers]])
     assert mesh.submit(abs, -1).result(60) == 1
@@ -191,7 +192,7 @@ def test_a_damaged_slice_is_made_again(mesh):
     path.chmod(0o644)
     with path.open("r+b") as file:
         file.write(b"X")
-    assert mesh.submit(labels, swarm.group([made])[0]).result() == ["damaged/0"]
+    assert mesh.submit(labels, group([made])[0]).result() == ["damaged/0"]
 
 
 @pytest.mark.slow
@@ -204,7 +205,7 @@ def test_only_what_the_lost_leader_held_is_made_again(tmp_path):
 
     with swarm.local(nodes=3, cores=1) as mesh:
         maps = [mesh.options(slices=4).submit(write, member) for member in range(9)]
-        parts = swarm.group(maps)
+        parts = group(maps)
         assert len(mesh.submit(labels, parts[0]).result()) == 9
         (leader,) = [row["name"] for row in mesh.nodes() if row["leader"]]
         lost = [member for member, one in enumerate(maps) if one.ran[0] == leader]

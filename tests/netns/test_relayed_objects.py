@@ -18,6 +18,8 @@ with swarm.connect() as mesh:
 """
 
 SLICES = """
+from swarm.shuffle import group
+
 def make():
     return [bytes(300_000), bytes(400_000)]
 
@@ -25,8 +27,8 @@ def size(slices):
     return sum(map(len, slices))
 
 with swarm.connect() as mesh:
-    group = swarm.group([mesh.options(slices=2, tags=["node=n1"]).submit(make) for _ in range(2)])
-    print([mesh.submit(size, group[number], tags=["node=n2"]).result() for number in range(2)])
+    parts = group([mesh.options(slices=2, tags=["node=n1"]).submit(make) for _ in range(2)])
+    print([mesh.submit(size, parts[number], tags=["node=n2"]).result() for number in range(2)])
 """
 
 

@@ -3,6 +3,7 @@
 import pytest
 
 import swarm
+from swarm.shuffle import group
 from tests.mesh_processes import Host, agreed_leader, free_port, wait_for
 from tests.release.recorded import environment_of
 
@@ -25,7 +26,7 @@ def test_groups_and_slices_are_used_only_when_asked_for(tmp_path):
             sums = [mesh.submit(lambda pieces: sum(map(len, pieces)), column) for column in columns]
             assert mesh.gather(sums) == [100_000] * 4
             sliced = mesh.options(slices=2).submit(divmod, 7, 2)
-            reader = mesh.submit(list, swarm.group([sliced])[0])
+            reader = mesh.submit(list, group([sliced])[0])
             wait_for(lambda: "the leader runs an older swarm: upgrade it" in reader.job.reason_text())
             assert not reader.done()
             wait_for(lambda: not mesh.engine.unaccepted_jobs())

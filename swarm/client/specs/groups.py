@@ -1,4 +1,4 @@
-"""Groups of results as arguments of tasks: `swarm.group`."""
+"""Groups of results as arguments of tasks: `swarm.shuffle.group`."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ class Group:
             TypeError: the number is no whole number from 0, or a slice has been chosen already.
         """
         if self.members.number is not None:
-            raise TypeError(f"{self!r} has no slices; index the group that swarm.group() returned")
+            raise TypeError(f"{self!r} has no slices; index the group that group() returned")
         if not hasattr(number, "__index__") or operator.index(number) < 0:
             raise TypeError(f"the slices of a group are numbered from 0, not {number!r}")
         return Group(Members(self.members.references, operator.index(number)))
@@ -59,7 +59,7 @@ def group(futures: Iterable[Any]) -> Group:
     ::
 
         maps = [mesh.options(slices=16).submit(split, block) for block in blocks]
-        parts = swarm.group(maps)
+        parts = group(maps)
         sums = [mesh.submit(merge, parts[r]) for r in range(16)]
 
     The task receives a sequence with one value per member, in order. It loads a value each time that it is

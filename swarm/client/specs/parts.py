@@ -87,7 +87,7 @@ class Inputs:
     """Collects the inputs of one task while its arguments are pickled.
 
     Attributes:
-        groups: what stands for each `swarm.group` in the pickle.
+        groups: what stands for each `swarm.shuffle.group` in the pickle.
     """
 
     __slots__ = ("_job", "_positions", "groups", "sources")

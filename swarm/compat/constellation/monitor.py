@@ -8,11 +8,10 @@ import time
 from typing import Any, Final, final
 
 import swarm
-from swarm.adapter import LIVING_STATES
 from swarm.compat.constellation.events import Printer
 from swarm.compat.constellation.tree import META_KEY
 from swarm.errors import SwarmError
-from swarm.processes import ExitStatus, Process, UnknownActor
+from swarm.processes import LIVING_STATES, ExitStatus, Process, UnknownActor
 
 LOOK_S: Final = 0.05
 LOOK_MAX_S: Final = 0.5

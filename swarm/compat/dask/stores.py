@@ -14,7 +14,7 @@ from typing import Any, Final
 from dask._task_spec import Task
 from dask.core import reverse_dict
 
-from swarm.adapter import reducing
+from swarm.adapter.serialization import reducing
 from swarm.compat.dask.graphs import Graph, expose_calls, source_of
 from swarm.errors import SerializationError
 

@@ -12,7 +12,8 @@ import joblib
 from joblib.externals.loky.process_executor import TerminatedWorkerError
 from joblib.parallel import AutoBatchingMixin, FallbackToBackend, ParallelBackendBase
 
-from swarm.adapter import OpenJob, default_mesh, function_name, original_errors, reducing, task_of
+from swarm.adapter import OpenJob, default_mesh, function_name, original_errors, task_of
+from swarm.adapter.serialization import reducing
 from swarm.compat.joblib.batches import Step, split_batch
 from swarm.compat.joblib.memmaps import NOT_VISIBLE, Memmaps
 from swarm.errors import AttemptsExhausted, SerializationError, TaskFailed

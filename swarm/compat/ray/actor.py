@@ -11,7 +11,7 @@ from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any, Final, Generic, NoReturn, TypeVar, final
 
 from swarm import Future
-from swarm.adapter import RETRIES_MAX, SettableFuture, check_call
+from swarm.adapter import SettableFuture, check_call
 from swarm.compat.ray import session
 from swarm.compat.ray.calls import Argument
 from swarm.compat.ray.exceptions import (
@@ -22,7 +22,7 @@ from swarm.compat.ray.exceptions import (
 )
 from swarm.compat.ray.hosts import METHOD_OPTIONS_NAME, SPECIAL_METHODS, AsyncHost, Host
 from swarm.compat.ray.object_ref import ObjectRef
-from swarm.compat.ray.options import ACTOR_OPTIONS, METHOD_OPTIONS, checked, returns_of
+from swarm.compat.ray.options import ACTOR_OPTIONS, METHOD_OPTIONS, RETRIES_MAX, checked, returns_of
 from swarm.compat.ray.remote_function import defer, returned
 from swarm.compat.ray.scheduling import Request
 from swarm.errors import NameTaken, NoCapacity, SerializationError, SwarmError, UnknownActor

@@ -11,7 +11,8 @@ from collections.abc import Generator, Iterator
 from typing import TYPE_CHECKING, Any, Final, Generic, Self, TypeVar, cast, final
 
 from swarm import Future
-from swarm.adapter import SettableFuture, load_result
+from swarm.adapter import SettableFuture
+from swarm.adapter.serialization import load_result
 from swarm.compat.ray import session
 from swarm.compat.ray.exceptions import RayTaskError, translated
 from swarm.compat.ray.local_futures import Deferred

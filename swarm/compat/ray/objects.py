@@ -8,7 +8,6 @@ import itertools
 from collections.abc import Sequence
 from typing import Any, TypeVar
 
-from swarm.adapter import result_size
 from swarm.compat.ray import session
 from swarm.compat.ray.exceptions import GetTimeoutError, unsupported
 from swarm.compat.ray.object_ref import KEPT_BYTES_MAX, ObjectRef, ObjectRefGenerator
@@ -31,7 +30,7 @@ def put(value: T) -> ObjectRef[T]:
         future = scope.job().put(value)
     except SerializationError as error:
         raise TypeError(f"Could not serialize the value: {error}") from error
-    if result_size(future) > KEPT_BYTES_MAX:
+    if getattr(future.outcome(), "size", 0) > KEPT_BYTES_MAX:
         scope.job().flush()
         future.unload()
     scope.note(future)

@@ -9,6 +9,8 @@ from typing import Any, Final
 from swarm.compat.ray.exceptions import unsupported
 from swarm.compat.ray.runtime_env import environment_of
 
+RETRIES_MAX: Final = 1000
+"""The most that swarm takes for `crash_retries` and `max_restarts`; it stands for Ray's -1."""
 _COMMON: Final = frozenset(
     [
         *("num_cpus", "num_gpus", "memory", "resources", "accelerator_type", "label_selector", "name"),

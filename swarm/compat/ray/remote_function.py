@@ -11,14 +11,14 @@ from collections.abc import Callable, Mapping
 from typing import Any, Final, NoReturn, final
 
 from swarm import Future
-from swarm.adapter import RETRIES_MAX, check_call, task_of
+from swarm.adapter import check_call, task_of
 from swarm.compat.ray import session
 from swarm.compat.ray.calls import Argument, Manner, run_generator_task, run_task
 from swarm.compat.ray.exceptions import TaskUnschedulableError, unsupported
 from swarm.compat.ray.local_futures import Deferred
 from swarm.compat.ray.object_ref import ObjectRef, ObjectRefGenerator
 from swarm.compat.ray.objects import put
-from swarm.compat.ray.options import TASK_OPTIONS, checked, retried_errors, returns_of
+from swarm.compat.ray.options import RETRIES_MAX, TASK_OPTIONS, checked, retried_errors, returns_of
 from swarm.compat.ray.scheduling import Request
 from swarm.errors import SerializationError
 

@@ -218,7 +218,9 @@ def release_cpus() -> None:
 
 def living_processes() -> list[dict[str, Any]]:
     """Return the rows of the mesh's processes and actors that have not ended."""
-    return [row for row in mesh().processes() if row["state"] in adapter.LIVING_STATES]
+    from swarm.processes import LIVING_STATES  # executors do without the client if they can
+
+    return [row for row in mesh().processes() if row["state"] in LIVING_STATES]
 
 
 def enter(context: Context, kind: str) -> Scope:

@@ -122,7 +122,7 @@ class Records:
 
 @final
 class GroupValues(Sequence[Any]):
-    """What a task receives for a :func:`swarm.group`: one value per member, loaded whenever it is read."""
+    """What a task receives for a :func:`group`: one value per member, loaded whenever it is read."""
 
     def __init__(self, members: list[TaskInput], load: Callable[[TaskInput], object]) -> None:
         self._members, self._load = members, load

@@ -9,18 +9,20 @@ import pytest
 
 import swarm
 from swarm import adapter
+from swarm.adapter import serialization
 from swarm.client.specs.options import RETRIES_MAX
-from swarm.wire.processes import LIVING, RESTARTS_MAX
+from swarm.compat.ray import options as ray_options
+from swarm.wire.processes import RESTARTS_MAX
 
 
 def test_every_name_exists_and_the_limits_are_the_engines():
     assert all([getattr(adapter, name) for name in adapter.__all__])
-    assert adapter.RETRIES_MAX == RETRIES_MAX == RESTARTS_MAX
-    assert adapter.LIVING_STATES == LIVING
+    assert ray_options.RETRIES_MAX == RETRIES_MAX == RESTARTS_MAX
 
 
 def test_it_does_not_load_the_client():
-    code = "import sys, swarm.adapter, swarm.errors; print({'trio', 'swarm.client.mesh'} & set(sys.modules))"
+    code = "import sys, swarm.adapter.serialization, swarm.errors\n"
+    code += "print({'trio', 'swarm.client.mesh'} & set(sys.modules))"
     assert subprocess.check_output([sys.executable, "-c", code], text=True) == "set()\n"
 
 
@@ -32,8 +34,7 @@ def test_a_settable_future_keeps_its_first_result_and_its_bytes():
     future.set_result([0] * 100_000)
     future.set_result(None)
     assert swarm.gather([future]) == [[0] * 100_000]
-    assert adapter.load_result(*future.fetched()) == [0] * 100_000
-    assert adapter.result_size(future) == len(future.fetched()[0])
+    assert serialization.load_result(*future.fetched()) == [0] * 100_000
     assert called.result(60) is future
 
 
@@ -48,6 +49,6 @@ def test_a_settable_future_fails_or_is_cancelled():
 
 
 def test_references_in_an_argument_become_numbers():
-    data, python = adapter.dump_argument({"key": [adapter.Reference()]}, lambda _: 7)
-    assert (adapter.load_argument(data, str), python) == ({"key": ["7"]}, "")
-    assert pickle.loads(adapter.dump_function(abs)[0]) is abs
+    data, python = serialization.dump_argument({"key": [serialization.Reference()]}, lambda _: 7)
+    assert (serialization.load_argument(data, str), python) == ({"key": ["7"]}, "")
+    assert pickle.loads(serialization.dump_function(abs)[0]) is abs

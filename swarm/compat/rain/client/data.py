@@ -7,7 +7,7 @@ import os
 from pathlib import Path
 from typing import Any
 
-from swarm.adapter import Reference
+from swarm.adapter.serialization import Reference
 from swarm.compat.rain.client.active import SessionLike, get_active_session
 from swarm.compat.rain.client.rpc import DataObjectState
 from swarm.compat.rain.model import directories

@@ -9,7 +9,7 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final, overload
 
-from swarm.adapter import Reference, dump_argument, dump_function
+from swarm.adapter.serialization import Reference, dump_argument, dump_function
 from swarm.compat.rain.client.active import SessionLike, get_active_session
 from swarm.compat.rain.client.data import DataObject, to_dataobj
 from swarm.compat.rain.client.input import Input, InputBase

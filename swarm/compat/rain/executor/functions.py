@@ -10,7 +10,7 @@ from collections.abc import Callable, Mapping, Sequence
 from types import GeneratorType
 from typing import Any, Final
 
-from swarm.adapter import load_argument
+from swarm.adapter.serialization import load_argument
 from swarm.compat.rain.executor.context import Context
 from swarm.compat.rain.executor.streams import write_chunks
 from swarm.compat.rain.model.content_type import encode_value, merge_content_types, refinement

@@ -8,7 +8,7 @@ import operator
 import pickle
 from typing import Any, Final
 
-from swarm.adapter import dump_function
+from swarm.adapter.serialization import dump_function
 from swarm.compat.rain.model.errors import RainException
 
 _NAMES: Final = (None, "", "pickle", "cloudpickle", "json", "cbor", "arrow", "text", "dir", "protobuf")

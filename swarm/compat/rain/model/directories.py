@@ -7,7 +7,7 @@ import stat
 from pathlib import Path
 from typing import IO, TYPE_CHECKING
 
-from swarm.adapter import unpack_directory
+from swarm.adapter.serialization import unpack_directory
 from swarm.compat.rain.model.errors import RainException
 
 if TYPE_CHECKING:

@@ -1,6 +1,6 @@
 """What an adapter for another system needs beyond the API for users.
 
-An adapter imports this module and the other public ones (`swarm`, `swarm.errors`, `swarm.processes`), and
+An adapter imports this package and the other public ones (`swarm`, `swarm.errors`, `swarm.processes`), and
 nothing below them. Adapters also run inside tasks, so the client is loaded only when a function needs it.
 """
 
@@ -10,16 +10,13 @@ import contextlib
 import importlib
 import os
 from collections.abc import Callable, Iterator
-from pathlib import Path
-from typing import IO, TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from swarm.client.errors import original_errors
 from swarm.core.errors import ConnectFailed, SwarmError, TaskFailed
 from swarm.core.ids import JOB_ID_SIZE, parse_short
 from swarm.exec.runtime import progress_reporting
-from swarm.serialization import serialize
-from swarm.serialization.serialize import Reference, function_name, reducing
-from swarm.wire.facts import Output
+from swarm.serialization.serialize import function_name
 from swarm.wire.messages import ENCODING_RAW
 
 if TYPE_CHECKING:
@@ -72,12 +69,9 @@ __all__ = [  # noqa: RUF022 - by subject, as the manual shows them
     "function_name",
     "size_bytes",
     "script_payload",
-    "RETRIES_MAX",
-    "LIVING_STATES",
     # Futures and errors
     "SettableFuture",
     "SharedFuture",
-    "result_size",
     "is_self_contained",
     "on_first_item",
     "fetch_result",
@@ -87,20 +81,7 @@ __all__ = [  # noqa: RUF022 - by subject, as the manual shows them
     "release_slot",
     "emit_item",
     "ExternalProcess",
-    # Serialization
-    "Reference",
-    "reducing",
-    "dump_function",
-    "dump_argument",
-    "load_argument",
-    "load_result",
-    "unpack_directory",
 ]
-
-RETRIES_MAX: Final = 1000
-"""The most that the options `retries`, `crash_retries` and `max_restarts` take."""
-LIVING_STATES: Final = ("waiting", "running", "restarting")
-"""The states in :meth:`swarm.Mesh.processes` of a process or actor that has not ended."""
 
 
 def __getattr__(name: str) -> Any:
@@ -186,12 +167,6 @@ def keep_held_results(mesh: Mesh, job: OpenJob) -> None:
     mesh.run_trio(lambda: keep_results(job._job))  # noqa: SLF001 - as above
 
 
-def result_size(future: Future[Any]) -> int:
-    """Return the size in bytes of a future's pickled result without fetching it; 0 while it has none."""
-    outcome = future.outcome()
-    return outcome.size if isinstance(outcome, Output) else 0
-
-
 def is_self_contained(future: Future[Any]) -> bool:
     """Return whether a future is done and so small that, once shared, it does not need its job any more."""
     from swarm.client.jobs.shared_futures import travels_whole
@@ -231,39 +206,3 @@ def release_slot() -> None:
 def emit_item(number: int, data: bytes) -> None:
     """Send bytes as an item, counted from 0, to readers of :meth:`swarm.Future.heard_items` of the task."""
     progress_reporting.tell_item(number, ENCODING_RAW, data)
-
-
-def dump_function(function: Callable[..., Any]) -> tuple[bytes, str]:
-    """Return a function as `pickle.loads` reads it on any node, and the option `python` that it needs.
-
-    That is "" unless something in it has no source text.
-
-    Raises:
-        SerializationError: it cannot be pickled, or captures a `Reference`.
-    """
-    serialize.prepare()
-    data, sourceless = serialize.dump_function(function)
-    return data, sourceless and serialize.PYTHON_VERSION
-
-
-def dump_argument(value: object, number_of: Callable[[Reference], int]) -> tuple[bytes, str]:
-    """Do the same for a value and :func:`load_argument`, with a number in place of each `Reference`."""
-    data, sourceless = serialize.dump_call((value,), {}, number_of)
-    return data, sourceless and serialize.PYTHON_VERSION
-
-
-def load_argument(data: bytes, value_of: Callable[[Any], object]) -> Any:
-    """Return the value of :func:`dump_argument`, with ``value_of(number)`` in place of each `Reference`."""
-    return serialize.load_call(data, value_of)[0][0]
-
-
-def load_result(data: bytes, encoding: int) -> Any:
-    """Return a new copy of the value whose bytes and encoding :meth:`swarm.Future.fetched` returned."""
-    return serialize.load_value(data, encoding)
-
-
-def unpack_directory(source: IO[bytes], folder: Path) -> None:
-    """Unpack a tar archive from a binary file into a folder; ValueError if a member would land outside it."""
-    from swarm.serialization import directories
-
-    directories.unpack_directory(source, folder)

@@ -1,0 +1,56 @@
+"""swarm's serialization, for an adapter that puts functions and values into a format of its own."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from pathlib import Path
+from typing import IO, Any
+
+from swarm.serialization import serialize
+from swarm.serialization.serialize import Reference, reducing
+
+__all__ = [
+    "Reference",
+    "dump_argument",
+    "dump_function",
+    "load_argument",
+    "load_result",
+    "reducing",
+    "unpack_directory",
+]
+
+
+def dump_function(function: Callable[..., Any]) -> tuple[bytes, str]:
+    """Return a function as `pickle.loads` reads it on any node, and the option `python` that it needs.
+
+    That is "" unless something in it has no source text.
+
+    Raises:
+        SerializationError: it cannot be pickled, or captures a `Reference`.
+    """
+    serialize.prepare()
+    data, sourceless = serialize.dump_function(function)
+    return data, sourceless and serialize.PYTHON_VERSION
+
+
+def dump_argument(value: object, number_of: Callable[[Reference], int]) -> tuple[bytes, str]:
+    """Do the same for a value and :func:`load_argument`, with a number in place of each `Reference`."""
+    data, sourceless = serialize.dump_call((value,), {}, number_of)
+    return data, sourceless and serialize.PYTHON_VERSION
+
+
+def load_argument(data: bytes, value_of: Callable[[Any], object]) -> Any:
+    """Return the value of :func:`dump_argument`, with ``value_of(number)`` in place of each `Reference`."""
+    return serialize.load_call(data, value_of)[0][0]
+
+
+def load_result(data: bytes, encoding: int) -> Any:
+    """Return a new copy of the value whose bytes and encoding :meth:`swarm.Future.fetched` returned."""
+    return serialize.load_value(data, encoding)
+
+
+def unpack_directory(source: IO[bytes], folder: Path) -> None:
+    """Unpack a tar archive from a binary file into a folder; ValueError if a member would land outside it."""
+    from swarm.serialization import directories
+
+    directories.unpack_directory(source, folder)
