@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import inspect
 import math
 from collections.abc import Iterable, Mapping
 from functools import lru_cache
@@ -259,5 +260,6 @@ def at_level(options: TaskOptions, level: int) -> TaskOptions:
 @lru_cache(maxsize=1024)
 def changed(options: TaskOptions, **changes: Any) -> TaskOptions:
     """Return the same options with some fields replaced; equal arguments give the same object."""
-    fields = {name: getattr(options, name) for name in TaskOptions.__slots__ if name != "is_process"}
+    members = inspect.getmembers(TaskOptions, inspect.isdatadescriptor)  # compiled, it has no `__slots__`
+    fields = {name: getattr(options, name) for name, _ in members if name[0] != "_" and name != "is_process"}
     return TaskOptions(**fields | changes)
