@@ -76,6 +76,16 @@ def is_importable(item: Any) -> bool:
     return "__main__" not in (item.__module__, home) and "<" not in item.__qualname__
 
 
+def is_outside_script(item: Any) -> bool:
+    """Return whether :func:`script_fingerprint` leaves out what is in a function, class or module."""
+    return isinstance(item, ModuleType) or is_importable(item)
+
+
+def names_of(code: CodeType) -> tuple[str, ...] | None:
+    """Return the globals that travel with a function of this code, None if that depends on their values."""
+    return _entry(code)[1]
+
+
 def _taken(walker: type[_Walker], function: Any, size_max: float) -> bytes | None:
     digest = _Digest(size_max)
     try:
@@ -191,7 +201,7 @@ class _ScriptWalker(_Walker):
     __slots__ = ()
 
     def _is_named(self, item: Any) -> bool:
-        return isinstance(item, ModuleType) or is_importable(item)
+        return is_outside_script(item)
 
     def _globals(self, function: FunctionType, names: tuple[str, ...] | None) -> dict[str, Any]:
         space = function.__globals__

@@ -23,7 +23,7 @@ import sys
 from collections.abc import Callable, Iterator, Sequence
 from contextvars import ContextVar
 from pathlib import Path
-from typing import IO, Any, Final, NamedTuple
+from typing import IO, TYPE_CHECKING, Any, Final, NamedTuple
 
 from swarm.core.errors import SerializationError, SwarmError
 from swarm.serialization.buffers import Buffers, Nowhere, Piece, load_copied, load_mapped, without_gaps
@@ -42,6 +42,9 @@ from swarm.wire.messages import (
 )
 from swarm.wire.slices import slices_untrusted
 
+if TYPE_CHECKING:
+    from swarm.serialization.witness import Witness
+
 PROTOCOL: Final = 5
 """The pickle protocol; every supported Python reads it."""
 PYTHON_VERSION: Final = f"{sys.version_info[0]}.{sys.version_info[1]}"
@@ -58,6 +61,7 @@ _SCALARS: Final = frozenset([int, float, bool, str, type(None)])
 
 _own_folder: list[str] = []
 _fingerprint: list[Callable[[object, int], bytes | None]] = []
+_witness: list[Callable[[object], Witness | None]] = []
 _reducer: Final[ContextVar[Callable[[Any], Any] | None]] = ContextVar("reducer", default=None)
 
 
@@ -245,6 +249,15 @@ def function_fingerprint(function: object) -> tuple[bytes, int] | None:
     return None if found is None else (found, len(sys.modules))  # imported submodules travel too
 
 
+def function_witness(function: object) -> Witness | None:
+    """Return a quicker proof than the fingerprint that a function is unchanged, None if it has none.
+
+    It says nothing of submodules that are imported later.
+    """
+    LOCAL_MODULES.names()
+    return _witness[0](function) if _witness and not _reducer.get() else None
+
+
 def with_log_levels(function: bytes, levels: tuple[tuple[str, int], ...]) -> bytes:
     """Return the bytes of a function with the levels of loggers behind them, where pickle ignores them."""
     return function + pickle.dumps(levels, PROTOCOL) if levels else function
@@ -372,10 +385,13 @@ def _by_value_pickler(file: object, input_of: InputOf, buffers: Buffers | None, 
 
 @functools.cache
 def _by_value_class() -> Any:
-    from swarm.serialization.by_value import ByValuePickler  # costs 2 MB that many processes never need
+    from swarm.serialization.bare_classes import is_installed  # costs 2 MB that many processes never need
+    from swarm.serialization.by_value import ByValuePickler
     from swarm.serialization.fingerprint import fingerprint
+    from swarm.serialization.witness import witness_of
 
     _fingerprint.append(fingerprint)
+    _witness.append(lambda function: witness_of(function, is_installed))
     return ByValuePickler
 
 

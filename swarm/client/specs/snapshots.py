@@ -21,18 +21,21 @@ from swarm.serialization.serialize import (
     dump_function,
     function_fingerprint,
     function_name,
+    function_witness,
     with_log_levels,
 )
 from swarm.wire.messages import ENCODING_PICKLE
 
 if TYPE_CHECKING:
     from swarm.serialization.shared_parts import Objects
+    from swarm.serialization.witness import Witness
 
 CACHE_BYTES_MAX: Final = 4 * 1024 * 1024
 """Of the pickles that are kept for functions which are submitted again unchanged."""
 _ENTRY_BYTES: Final = 500
 _END_OF_NAME: Final = pickle.STACK_GLOBAL + pickle.MEMOIZE + pickle.STOP
 """How the pickle of something ends that is imported where it is loaded."""
+_WITNESSED_MAX: Final = 64
 _CACHED: Final = type(functools.lru_cache(len))
 _EXTENDED_BYTES_MAX: Final = 64 * 1024
 """A larger function takes no definitions along: it would be pickled again for each call."""
@@ -168,6 +171,7 @@ class Snapshots:
         self.with_log_levels = with_log_levels
         self._recent: dict[object, Snapshot] = {}
         self._size = 0
+        self._witnessed: dict[int, tuple[object, Witness, Snapshot]] = {}  # by the `id` of the code
 
     def take(self, function: Callable[..., Any], outputs: tuple[str, ...], batch: Batch | None) -> Snapshot:
         """Return a function as it is now, or as it was when the batch first met it.
@@ -205,6 +209,26 @@ class Snapshots:
 
     def _take(self, function: Callable[..., Any], outputs: tuple[str, ...]) -> Snapshot:
         levels = _log_levels() if self.with_log_levels else ()
+        if type(function) is not FunctionType:
+            return self._pickled(function, outputs, levels)
+        key, context = id(function.__code__), (outputs, levels, len(sys.modules))
+        known = self._witnessed.get(key)
+        if known is not None and known[0] == context and known[1].holds(function):
+            return known[2]
+        self._witnessed.pop(key, None)
+        witness = function_witness(function)
+        snapshot = self._pickled(function, outputs, levels)
+        is_small = snapshot.data is not None and len(snapshot.data.data) <= _EXTENDED_BYTES_MAX
+        if witness is not None and is_small and witness.holds(function):  # no thread changed it meanwhile
+            if len(self._witnessed) >= _WITNESSED_MAX:
+                self._witnessed.clear()
+            snapshot = snapshot._replace(is_constant=True, has_functions=witness.has_functions)
+            self._witnessed[key] = (context, witness, snapshot)
+        return snapshot
+
+    def _pickled(
+        self, function: Callable[..., Any], outputs: tuple[str, ...], levels: tuple[tuple[str, int], ...]
+    ) -> Snapshot:
         before = function_fingerprint(function)
         known = self._recent.get((before, outputs, levels))
         if known is not None:
@@ -217,7 +241,6 @@ class Snapshots:
         data = Data(with_log_levels(content, levels), ENCODING_PICKLE, name)
         snapshot = Snapshot(data, sourceless, content.endswith(_END_OF_NAME))
         if before is not None and function_fingerprint(function) == before:  # no thread changed it meanwhile
-            snapshot = Snapshot(data, sourceless, *_constancy(function))
             self._size += len(content) + _ENTRY_BYTES
             if self._size > CACHE_BYTES_MAX:
                 self._recent, self._size = {}, 0
@@ -229,14 +252,6 @@ class Snapshots:
 def _is_closure(function: Any) -> bool:
     """Return whether a function is a lambda or a nested one, which may differ from call to call."""
     return "<" in function.__qualname__
-
-
-def _constancy(function: object) -> tuple[bool, bool]:
-    """Return `is_constant` and `has_functions` of a function's `Snapshot`."""
-    from swarm.serialization.shared_parts import candidates_of  # whoever has a fingerprint has loaded it
-
-    kinds = set(map(type, candidates_of(function).values()))
-    return kinds <= {FunctionType}, bool(kinds)
 
 
 def _labelled(function: Callable[..., Any], outputs: tuple[str, ...]) -> Callable[..., Any]:

@@ -19,10 +19,11 @@ from typing import Any, Final, final
 from swarm.exec.isolation.limits import memory_in_use
 from swarm.exec.runtime.task_data import TaskInput
 from swarm.exec.worker.function_table import RecentFunctions
-from swarm.serialization.fingerprint import is_importable, script_fingerprint
+from swarm.serialization.fingerprint import is_importable, is_outside_script, script_fingerprint
 from swarm.serialization.namespaces import Namespaces, put_back
 from swarm.serialization.serialize import load_function_and_levels
 from swarm.serialization.shared_parts import WithParts
+from swarm.serialization.witness import witness_of
 
 JOBS_MAX: Final = 3
 """Jobs whose functions stay loaded: an executor is not told when one ends."""
@@ -58,11 +59,14 @@ class LoadedFunction:
         self._members = {kind: dict(vars(kind)) for kind in self.namespaces.classes}
         self.of_modules = [kind for kind in self._members if is_importable(kind)]
         self._fingerprint = script_fingerprint(whole)
+        self._witness = witness_of(whole, is_outside_script)
 
     def reset(self) -> bool:
         """Put back what was in its classes; return whether it is as it was submitted then."""
         for kind in self._members:
             put_back(kind, self._members[kind])
+        if self._witness is not None and self._witness.holds(self.call):
+            return True
         return self._fingerprint is not None and script_fingerprint(self._whole) == self._fingerprint
 
     def keep_module_state(self) -> None:
