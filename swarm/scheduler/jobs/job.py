@@ -276,7 +276,7 @@ class Job:
             and the next order that needs one brings it along.
         """
         evicted: list[tuple[Task, list[NodeId]]] = []
-        for task in self.tasks.take_finished(self.unpacked_max // (100 if self.verdict else 2)):
+        for task in self.tasks.take_finished(self.unpacked_max // (100 if self.verdict else 1)):
             if task.holders or task.copies:
                 evicted.append((task, list({**task.holders, **dict.fromkeys(task.copies, True)})))
                 task.holders, task.copies = {}, {}
