@@ -491,8 +491,10 @@ class Worker:
 
 
 def _level_needed(options: TaskOptions) -> int:
-    is_new = options.is_process or any([tag.startswith(VARIANTS_TAG) for tag in options.tags])
-    return max(options.level, LEVEL_0_2 if is_new else LEVEL_0_1)
+    is_new = options.is_process
+    for tag in options.tags:
+        is_new = is_new or tag.startswith(VARIANTS_TAG)
+    return max(options.level, LEVEL_0_2) if is_new else options.level
 
 
 def lowest_level(workers: dict[NodeId, Worker]) -> int:

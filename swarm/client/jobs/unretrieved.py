@@ -49,7 +49,8 @@ class UnretrievedErrors:
 
     def forget(self, task: int) -> None:
         """Report a task of which no more news will come."""
-        _print(self._texts.pop(task, ""), self._printed)
+        if text := self._texts.pop(task, ""):
+            _print(text, self._printed)
 
     def keep_only(self, is_needed: Callable[[int], bool]) -> None:
         """Forget all other tasks."""

@@ -111,9 +111,11 @@ class Shares:
         """Begin a pass over these jobs, oldest first."""
         self._enrol(jobs)
         self._free = slots = 0.0
+        for worker in workers.values():
+            slots += worker.slots
         for share in self._active:
             if share.job.ready_count > SPARE_PER_SLOT:
-                share.job.slots = slots = slots or max(sum([one.slots for one in workers.values()]), 1.0)
+                share.job.slots = max(slots, 1.0)
         if len(self.shares) > 1 and self._active:
             self._sites = [self._survey(worker, now) for worker in workers.values()]
             self._claim_slow_nodes()
