@@ -248,9 +248,10 @@ class ActorHandle(handles.ActorHandle):
 
 
 @final
-class Process(_Wrapper[process.Process], same="on_output pid"):
+class Process(_Wrapper[process.Process], same="pid"):
     """A long-lived process in the mesh."""
 
+    on_output = _awaited(process.Process.on_output, _unwrapped)
     info = _awaited(process.Process.info, _unwrapped)
     wait_started = _awaited(process.Process.wait_started, _unwrapped)
     wait = _awaited(process.Process.wait, _unwrapped)

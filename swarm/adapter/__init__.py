@@ -91,6 +91,10 @@ def __getattr__(name: str) -> Any:
     return value
 
 
+def __dir__() -> list[str]:
+    return sorted({*globals(), *__all__})
+
+
 @contextlib.contextmanager
 def mesh_or_local(cores: float | None = None) -> Iterator[Mesh]:
     """Give what :func:`default_mesh` gives, or else a node on this host that ends with the block.

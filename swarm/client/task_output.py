@@ -7,7 +7,9 @@ may be started with.
 
 from __future__ import annotations
 
+import atexit
 import os
+import weakref
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Final, final
 
@@ -55,6 +57,15 @@ class LineCutter:
             self._on_line(key[0], key[2], self._rest.pop(key))
 
 
+_cutters: Final[weakref.WeakSet[LineCutter]] = weakref.WeakSet()
+
+
+@atexit.register
+def _show_unfinished_lines() -> None:
+    for cutter in list(_cutters):
+        cutter.finish()
+
+
 def show_output(job: ClientJob) -> None:
     """Show what the tasks of a job print from now on."""
 
@@ -66,6 +77,7 @@ def show_output(job: ClientJob) -> None:
             cutter.finish()
 
     cutter = LineCutter(on_line)
+    _cutters.add(cutter)
     job.on_output.append(cutter.take)
     job.on_checkpoint.append(lambda scope: cutter.finish(scope.may_run))
     job.on_change.append(on_change)

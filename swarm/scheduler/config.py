@@ -64,7 +64,7 @@ class SchedulerConfig:
         output_bytes_max: printed output kept per job, the oldest dropped first.
         jobs_max: jobs that a node holds records of, and archived jobs besides.
         unpacked_tasks_max: unfinished tasks of a job beyond which further ones wait packed, in a twentieth of
-            the memory and for a few microseconds each. Half as many finished ones stay unpacked.
+            the memory and for a few microseconds each. As many finished ones stay unpacked.
         slice_tasks: how many tasks of a job one step of a long operation handles, such as a query.
         checkpoint_bytes: memory and disk that a checkpoint of a session has to free, >= 0: some two thousand
             tasks, so that `swarm job` lists all tasks of a short session.

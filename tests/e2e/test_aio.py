@@ -104,6 +104,9 @@ def test_processes_and_channels(run):
         child = await mesh.spawn(lambda: Sender(parent_pid()).send("hello"))
         assert await Receiver(child.pid).arecv() == "hello"
         assert (await child.wait()).ok
+        talker, heard = await mesh.spawn(print, "hi"), trio.Event()
+        await talker.on_output(lambda stream, data: data.startswith(b"hi") and heard.set())
+        await heard.wait()
         sleeper = await mesh.spawn(lambda: threading.Event().wait())
         with trio.move_on_after(0.05):
             await sleeper.wait()

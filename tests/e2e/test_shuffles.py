@@ -168,6 +168,8 @@ def test_a_failed_member_fails_the_readers_and_mistakes_are_named(mesh):
         mesh.options(slices=3).submit(pieces, 0, 2).result()
     with pytest.raises(GraphError, match="'pieces' has 2 slices, so it has no slice 2"):
         mesh.submit(labels, parts[2])
+    with pytest.raises(GraphError, match="has 2 slices; choose one"):
+        mesh.submit(labels, parts)
     with pytest.raises(TypeError, match="not of a bytes"):
         group([b"value"])
     for options in ({"slices": 0}, {"slices": 2, "outputs": 2}, {"slices": 2, "quorum": 2}):
@@ -215,3 +217,17 @@ def test_only_what_the_lost_leader_held_is_made_again(tmp_path):
         found = mesh.gather([mesh.submit(labels, parts[number]) for number in range(4)])
     assert found == [[f"{member}/{number}" for member in range(9)] for number in range(4)]
     assert [member for member in range(9) if (tmp_path / str(member)).read_text() != "ran "] == lost
+
+
+def test_an_empty_group_is_an_empty_sequence(mesh):
+    assert mesh.gather([mesh.submit(list, group([])), mesh.submit(len, group([])[3])]) == [[], 0]
+
+
+def test_records_are_kept_as_they_were_yielded(mesh):
+    def rows():
+        row = {}
+        for row["n"] in range(10):
+            yield "key", row
+
+    made = mesh.options(slices=1).submit(lambda: [rows()])
+    assert [row["n"] for _, row in made.result()] == list(range(10))

@@ -363,18 +363,23 @@ class JobBuilder:
             raise GraphError(f"{reference!r} is understood only in a graph, behind an edge from that node")
         raise GraphError(f"{reference!r} stands for no result")
 
-    def slice_of(self, reference: Reference, number: int) -> tuple[int, int]:
-        """Return (task, output) of a slice, or an output, of the task that a reference stands for.
+    def member_of(self, reference: Reference, number: int | None) -> tuple[int, int] | Data:
+        """Return the source of a member of a group: of its slice or output `number`, or of its result.
 
         Raises:
-            GraphError: it has no such slice, or the reference is to one output or to another job.
+            GraphError: it has no such slice, or has several and none is chosen.
         """
         source = self.source_of(reference)
+        names = self._output_names.get(source[0], ()) if isinstance(source, tuple) and not source[1] else ()
+        if number is None:
+            if isinstance(names, SliceNames) and len(names) > 1:
+                raise GraphError(f"{reference!r} has {len(names)} slices; choose one with group(futures)[r]")
+            return source
         if not isinstance(source, tuple) or source[1]:
             raise GraphError(
                 f"{reference!r} has no slices here; group what submit() returned in this session"
             )
-        count = len(self._output_names.get(source[0], ()))
+        count = len(names)
         if number >= count:
             raise GraphError(
                 f"task {self.task_name(source[0])!r} has {count} slices, so it has no slice {number}; "

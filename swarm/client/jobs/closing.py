@@ -31,7 +31,7 @@ def goes_on(job: ClientJob) -> bool:
 async def cancel_job(engine: Engine, job: ClientJob) -> None:
     """Cancel a job. If the mesh does not answer, it cancels the job when the session does not come back."""
     job.unretrieved.dismiss_all()
-    job.end(TaskCancelled("the session was ended by an error in the program"))
+    job.end(TaskCancelled("its job was cancelled by the program, or by an error in it"))
     if job.builder.parts_taken:
         with trio.move_on_after(CANCEL_TIMEOUT_S), contextlib.suppress(SwarmError):
             await engine.call("cancel", {"job": job.job})

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import atexit
 import contextlib
 import inspect
 import time
@@ -133,6 +134,7 @@ class Spawner:
             mailbox = self._site.mailbox()
             with mailbox.post.changed:
                 mailbox.post.changed.wait_for(lambda: not owned.keys() & mailbox.caller.busy.keys())
+        atexit.unregister(self.wait_for_output)
         self.wait_for_output()
         self._jobs.clear()
         unretrieved = UnretrievedErrors()
@@ -216,6 +218,9 @@ class Spawner:
         return process
 
     def _new_process(self, job: ClientJob) -> Process:
+        if not self._followed:  # a program need not close its mesh
+            atexit.unregister(self.wait_for_output)
+            atexit.register(self.wait_for_output)
         process = self._followed[job.job] = Process(self._mesh, job, self._site)
         job.on_change.append(self._on_change)
         return process

@@ -19,6 +19,9 @@ class Members(Reference):
         self.references: Final = references
         self.number: Final = number
 
+    def __repr__(self) -> str:
+        return repr(Group(self))
+
 
 @final
 class Group:
@@ -46,7 +49,7 @@ class Group:
         return len(self.members.references)
 
     def __reduce__(self) -> Any:
-        return operator.getitem, ((self.members,), 0)
+        return (operator.getitem, ((self.members,), 0)) if self.members.references else (tuple, ())
 
     def __repr__(self) -> str:
         which = "" if self.members.number is None else f"slice {self.members.number} of a "

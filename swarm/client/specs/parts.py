@@ -79,8 +79,8 @@ class Sources(Protocol):
     def source_of(self, reference: Reference) -> tuple[int, int] | Data:
         """Return (task, output) that a reference stands for, or its data."""
 
-    def slice_of(self, reference: Reference, number: int) -> tuple[int, int]:
-        """Return (task, output) of a slice of the task that a reference stands for."""
+    def member_of(self, reference: Reference, number: int | None) -> tuple[int, int] | Data:
+        """Do the same for a member of a group, or for one of its slices."""
 
 
 class Inputs:
@@ -106,10 +106,7 @@ class Inputs:
     def _add_members(self, members: Members) -> tuple[int, int, None]:
         if members not in self.groups:
             job, number = self._job, members.number
-            found = [
-                job.source_of(one) if number is None else job.slice_of(one, number)
-                for one in members.references
-            ]
+            found = [job.member_of(one, number) for one in members.references]
             self.groups[members] = (len(self.sources), len(found), None)
             self.sources += found
         return self.groups[members]

@@ -15,7 +15,7 @@ from joblib.parallel import AutoBatchingMixin, FallbackToBackend, ParallelBacken
 from swarm.adapter import OpenJob, default_mesh, function_name, original_errors, task_of
 from swarm.adapter.serialization import reducing
 from swarm.compat.joblib.batches import Step, split_batch
-from swarm.compat.joblib.memmaps import NOT_VISIBLE, Memmaps
+from swarm.compat.joblib.memmaps import NOT_VISIBLE, Memmaps, check_copies, copies
 from swarm.errors import AttemptsExhausted, SerializationError, TaskFailed
 
 __all__ = ["SwarmBackend", "register"]
@@ -72,8 +72,8 @@ class SwarmBackend(AutoBatchingMixin, ParallelBackendBase):
         """Open the job of a call."""
         with contextlib.ExitStack() as call:
             mesh = call.enter_context(default_mesh())
+            self._memmaps = call.enter_context(contextlib.closing(Memmaps()))
             self._job = call.enter_context(mesh.open_job("joblib", in_order=True))
-            self._memmaps = Memmaps()
             # Where the slots are the limit, a second batch waits behind each one, which hides the round trip.
             threads = 2 * self._n_jobs if self.parallel.n_jobs == -1 else self._n_jobs
             self._threads = ThreadPoolExecutor(threads, "swarm joblib")
@@ -127,7 +127,9 @@ def _run_in_mesh(job: OpenJob, memmaps: Memmaps, batch: Any) -> Any:
 def _result(job: OpenJob, memmaps: Memmaps, batch: Any) -> Any:
     options, has_copies = {"name": function_name(batch.items[0][0])}, memmaps.with_copies
     try:
-        with reducing(memmaps.reduce):
+        with memmaps.lock, reducing(memmaps.reduce):
+            if memmaps.is_closed:
+                raise RuntimeError("the call has ended")
             future = job.submit(task_of(_join_and_run, split_batch(batch), {}, options))
     except SerializationError as error:
         raise pickle.PicklingError(f"Could not pickle the task to send it to the workers: {error}") from error
@@ -161,4 +163,9 @@ _join_and_run = _by_value()
 def _run(batch: Callable[[], list[Any]]) -> list[Any]:
     """Run a batch in an executor, where nested calls may ask for this backend by name."""
     register()
-    return batch()
+    try:
+        results = batch()
+        check_copies()
+    finally:
+        copies.clear()
+    return results

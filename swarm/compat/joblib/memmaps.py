@@ -2,14 +2,28 @@
 
 from __future__ import annotations
 
+import contextlib
+import importlib
 import mmap
 import os
 import sys
+import threading
+import zlib
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any, Final
 
 NOT_VISIBLE: Final = "this node cannot see the file of the memmap"
+
+copies: Final[list[tuple[Any, int]]] = []
+"""In an executor: the read-only copies among the arguments of the present batch, and their checksums."""
+
+
+def check_copies() -> None:
+    """Raise ValueError if a copy has changed: `numpy.add.at` and C code write into read-only arrays."""
+    changed = [copy for copy, before in copies if zlib.crc32(copy.tobytes()) != before]
+    if changed:
+        raise ValueError("a task has written into a read-only memmap")
 
 
 def _by_value() -> tuple[Callable[[str], object], Callable[..., Any]]:
@@ -37,6 +51,9 @@ def _by_value() -> tuple[Callable[[str], object], Callable[..., Any]]:
         if copy is None:
             raise FileNotFoundError(f"{NOT_VISIBLE} {path!r}")
         copy.flags.writeable = False
+        with contextlib.suppress(ImportError):  # an older node
+            found = importlib.import_module("swarm.compat.joblib.memmaps")
+            found.copies.append((copy, zlib.crc32(copy.tobytes())))
         return copy.view(kind)
 
     return identity_of, reopen
@@ -51,11 +68,20 @@ class Memmaps:
     Attributes:
         with_copies: a node could not see a file, so each now brings its content as a read-only stand-in.
         paths: of the files that were sent so.
+        lock, is_closed: arguments are read under the lock, and only during the call. After it, the caller
+            may shorten a file, and reading its mapping would kill the process.
     """
 
     def __init__(self) -> None:
         self.with_copies = False
         self.paths: dict[str, None] = {}
+        self.lock: Final = threading.RLock()
+        self.is_closed = False
+
+    def close(self) -> None:
+        """Wait until no thread reads arguments any more."""
+        with self.lock:
+            self.is_closed = True
 
     def reduce(self, item: Any) -> Any:
         """Return how to make a writable memmap again; NotImplemented for anything else."""

@@ -94,6 +94,8 @@ def demand_of(options: Mapping[str, Any], cpus: float) -> dict[str, float]:
             raise TypeError(f"The quantity of resource {name} must be a number, not {amount!r}.")
         if amount < 0:
             raise ValueError(f"The quantity of resource {name} cannot be negative, and is {amount!r}.")
+        if name == "GPU" and amount > 1 and amount % 1:
+            raise ValueError(f"A quantity of GPUs above 1 must be a whole number, not {amount!r}.")
     return {name: float(amount) for name, amount in demand.items() if amount}
 
 

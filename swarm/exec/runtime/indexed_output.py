@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import copy
 import itertools
 import tempfile
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -22,6 +23,7 @@ from swarm.wire.slices import SliceEntry, pack_index
 BATCH_BYTES: Final = 32 * 1024
 """Records are pickled in batches of about this size; a merge holds one batch of each slice in memory."""
 BATCH_COUNT_MAX: Final = 1024
+_ATOMS: Final = frozenset([int, float, bool, str, bytes, type(None)])
 _BLOCK_SIZE: Final = 1024 * 1024
 
 Encoded = tuple[int, Iterable[Piece]]
@@ -66,9 +68,15 @@ def encode_records(
 ) -> Iterator[Piece]:
     """Yield records in the form that `swarm.serialization.serialize.load_records` reads."""
     count = 1
-    while batch := list(itertools.islice(records, count)):
+    while batch := list(map(_as_yielded, itertools.islice(records, count))):
         encoding, pieces = dump(batch)
         size = sum(map(len, pieces))
         yield RECORDS_HEAD.pack(size, encoding)
         yield from pieces
         count = max(1, min(count * BATCH_BYTES // size, 4 * count, BATCH_COUNT_MAX))
+
+
+def _as_yielded(record: object) -> object:
+    """Return a record that stays as it is now: a generator may fill the same object for the next one."""
+    fields = record if type(record) is tuple else (record,)
+    return record if _ATOMS.issuperset(map(type, fields)) else copy.deepcopy(record)

@@ -175,6 +175,24 @@ def test_a_memmap_that_nodes_cannot_see_is_read_but_not_written(tmp_path, path):
         assert Parallel(2)(delayed(np.sum)(out[:count]) for count in range(4)) == [0, 1, 2, 3]
         with pytest.raises(ValueError, match="cannot see its file"):
             Parallel(2)([delayed(fill)(out, 2)])
+        with pytest.raises(ValueError, match="cannot see its file"):  # it ignores the flag `writeable`
+            Parallel(2)([delayed(np.add.at)(out, 2, 1)])
+
+
+def test_no_argument_is_read_after_the_call_has_raised():
+    events = []
+
+    class Slow:
+        def __reduce__(self):
+            time.sleep(0.3)
+            events.append("read")
+            return int, ()
+
+    with pytest.raises(ZeroDivisionError):
+        Parallel(4, batch_size=1)([delayed(divmod)(1, 0), *[delayed(abs)(Slow()) for _ in range(7)]])
+    events.append("raised")
+    time.sleep(1)
+    assert events[-1] == "raised"
 
 
 def test_large_arguments_from_a_generator_are_not_kept():

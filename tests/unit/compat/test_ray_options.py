@@ -24,6 +24,7 @@ class Plain:
     ("misuse", "kind", "text"),
     [
         (lambda: ray.remote(num_cpu=1)(print), ValueError, "'num_cpu'"),
+        (lambda: ray.remote(num_gpus=1.5)(print), ValueError, "whole number, not 1.5"),
         (lambda: ray.remote(num_cpus=-1)(print), ValueError, "CPU cannot be negative"),
         (lambda: ray.remote(num_gpus="1")(print), TypeError, "GPU must be a number"),
         (lambda: ray.remote(max_restarts=1)(print), ValueError, "'max_restarts' for remote functions"),
