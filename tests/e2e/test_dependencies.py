@@ -24,6 +24,7 @@ with swarm.local(nodes=2) as mesh:
     found = [mesh.run_graph(graph).results()["measure"], mesh.submit(Box, 1).result().size]
     found.append(mesh.actor(Box, 2).double().result())
     found.append(dask.delayed(Box)(3).double().compute(scheduler=swarm.compat.dask.get))
+    swarm.compat.joblib.register()
     with joblib.parallel_config(backend="swarm"):
         found += joblib.Parallel(n_jobs=2)(joblib.delayed(abs)(n) for n in (-7, -8))
 print(json.dumps(found))
