@@ -207,7 +207,7 @@ class Validator(Part):
             if not tasks:
                 continue
             redundancy.unserved[job_id], redundancy.due[job_id] = 0, {}
-            for task in [] if job.verdict or job.is_suspended else tasks:
+            for task in [] if job.verdict or job.is_suspended or job.is_loading else tasks:
                 tally, options = task.tally, task.spec.options
                 step = self._lacking_step(job, task, now)
                 if tally is None or step is None:
