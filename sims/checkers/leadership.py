@@ -10,6 +10,7 @@ from sims.checkers.frames import (
     ASSIGN,
     BEAT,
     CLIENT_HELLO,
+    HELLO,
     ORDERS,
     REFUSED,
     VOTE_REPLY,
@@ -80,6 +81,8 @@ class FenceChecker(Checker):
         frame = read(payload)
         if frame.sender == host.node_id:
             return  # a clone's, or what came back: no node hears itself
+        if frame.kind == HELLO and frame.body[5] is False:
+            return  # a multicast hello carries no ballot (docs/internals/protocol.md)
         mine = (host.index, host.epoch)
         if kind == MESSAGE and frame.kind in ORDERS:
             key = (host.index, host.epoch, frame.sender)
