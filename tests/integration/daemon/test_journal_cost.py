@@ -18,6 +18,8 @@ from sims.mesh.observer import Observer
 from swarm.core.effects import Effect, Erase, Persist
 from swarm.daemon.driver import BATCH_DELAY_S
 from swarm.daemon.storage.journal import Journal, Write
+from swarm.scheduler.records.fact_table import completions_in
+from swarm.scheduler.records.job_facts import TABLE_CHUNKS
 from swarm.wire.job_part import JobPart
 
 TASKS: Final = 1000
@@ -41,6 +43,7 @@ class Meter(Observer):
     def __init__(self, folder: Path, count: int) -> None:
         self.journals: Final = [Journal(folder / f"{index}.db") for index in range(count)]
         self.written: Final = [0] * count
+        self.chunks: Final[list[dict[bytes, bytes]]] = [{} for _ in range(count)]
         self._waiting: Final[list[list[Write]]] = [[] for _ in range(count)]
         self._since: Final = [0.0] * count
         for journal in self.journals:
@@ -49,6 +52,8 @@ class Meter(Observer):
     def on_performed(self, host: Host, effect: Effect, now: float) -> None:
         if not isinstance(effect, (Persist, Erase)):
             return
+        if isinstance(effect, Persist) and effect.table == TABLE_CHUNKS:
+            self.chunks[host.index][effect.key] = effect.value
         waiting = self._waiting[host.index]
         if waiting and now >= self._since[host.index] + BATCH_DELAY_S:
             self._commit(host.index)
@@ -89,10 +94,10 @@ def test_a_job_of_a_thousand_tasks_writes_little_to_the_disks_of_its_keepers(tmp
     assert client.wait_final(120.0)
     cluster.run_until(cluster.engine.now + 3.0)
     meter.close()
-    for journal, written in zip(meter.journals, meter.written, strict=True):
+    for journal, written, chunks in zip(meter.journals, meter.written, meter.chunks, strict=True):
         told = f"{written / TASKS:.0f} bytes a task, {journal.row_count} rows, "
         told += f"{journal.durable_count} syncs of {journal.commit_count} commits"
         print(told)
-        assert journal.row_count >= TASKS, told
+        assert sum([len(completions_in(chunk)) for chunk in chunks.values()]) >= TASKS, told
         assert written <= BYTES_PER_TASK_MAX * TASKS, told
         assert journal.durable_count <= SYNCS_MAX, told
