@@ -130,7 +130,8 @@ def _assign(
         if verdict:
             ended[assignment.job] = verdict
         elif record is None or record.scope is None or record.scope.may_run(assignment.task):
-            # Else the leader has yet to hear of a checkpoint, whose objects a run could overwrite.
             wanted.append(assignment)
+        else:  # the leader has yet to hear of a checkpoint, whose objects a run could overwrite
+            core.give_back((assignment.job, assignment.task, assignment.attempt))
     core.assign(wanted, now)
     return [Message(leader, JOB_FORGET, [[records.tombstone(job)]]) for job in ended]

@@ -179,7 +179,7 @@ class ExecCore:
     def _give_back_unbegun(self) -> None:
         for run in self._runs.all():
             if run.state in (RunState.WAITING, RunState.READY):
-                self._give_back(run.key())
+                self.give_back(run.key())
                 self._drop_run(run, "held back")
 
     def _assign_one(self, assignment: Assignment) -> None:
@@ -196,13 +196,13 @@ class ExecCore:
         width = 0 if assignment.kind == KIND_PROCESS else self._slots.width_of(assignment.cpus)
         is_full = len(self._runs) >= self._config.attempts_max
         if self.holding.is_on() or is_full or not self._slots.could_run(width, assignment.resources):
-            self._give_back(key)
+            self.give_back(key)
             return
         input_count = len(assignment.inputs)
         unknown = self.groups.resolve(assignment)
         if unknown >= 0:
             self._table.report_lost((job, unknown, 0), self.node_id)
-            self._give_back(key)
+            self.give_back(key)
             return
         self._order += 1
         run = Run(self._order, assignment, width)
@@ -228,7 +228,8 @@ class ExecCore:
             self._settle()
         return is_here
 
-    def _give_back(self, key: AttemptKey) -> None:
+    def give_back(self, key: AttemptKey) -> None:
+        """Tell the leader that an attempt will not run here."""
         self._counts.returned += 1
         self._returned.append(key)
 
@@ -395,7 +396,7 @@ class ExecCore:
         for order in self._table.take_refused():
             run = self._runs.live(order)
             if self.copies_nothing:
-                self._give_back(run.key())
+                self.give_back(run.key())
                 self._drop_run(run, "its inputs may not be copied")
             else:
                 self._end(run, 0.0, None, failure_of_store(name))
