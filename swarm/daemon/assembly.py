@@ -21,6 +21,7 @@ from swarm.core.errors import DecodeError
 from swarm.core.ids import Address, ObjectName
 from swarm.core.machines import TRUSTS, key_id, machine_tags
 from swarm.core.quorums import STRICT
+from swarm.core.resources import plain_counts
 from swarm.core.rng import Rng
 from swarm.daemon.api.services import make_registry, service_facts
 from swarm.daemon.config.config_file import Settings, daemon_environment, load_settings, signing_environment
@@ -353,7 +354,8 @@ def _traits(config: NodeConfig) -> str:
     """Return the value of `TRAITS_VARIABLE`."""
     facts = own_facts(config)
     tags = [*cast("list[str]", facts["tags"]), *machine_tags(facts)]
-    return to_json([tags, {**dict(config.resources), "cores": config.cores, "memory": config.memory_bytes}])
+    units = plain_counts(dict(config.resources))
+    return to_json([tags, {**units, "cores": config.cores, "memory": config.memory_bytes}])
 
 
 def _recorded(config: NodeConfig) -> dict[str, object]:

@@ -462,7 +462,7 @@ def _resources(source: _Source, environment: Mapping[str, str]) -> Resources:
     visible = [word for word in environment.get(CUDA_VARIABLE, "").split(",") if word]
     if visible and count > len(visible):
         raise ConfigError(
-            f"{where} has {count} {GPU}, but {CUDA_VARIABLE}={','.join(visible)} lets this node use "
+            f"{where} has {count:g} {GPU}, but {CUDA_VARIABLE}={','.join(visible)} lets this node use "
             f"{len(visible)}; two tasks would get the same one"
         )
     return found

@@ -7,6 +7,7 @@ import pytest
 from swarm.core.errors import DecodeError
 from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.placement.dispatch import Dispatcher
+from swarm.scheduler.records.fact_table import FactTable
 from swarm.scheduler.recovery.early_reports import Pending
 from swarm.scheduler.recovery.inventory import Found, adopt_found
 from swarm.wire.messages import INVENTORY, REPORT_WANTED
@@ -28,7 +29,9 @@ def adopt(
     dispatcher = Dispatcher(SchedulerConfig())
     for node in (ONE, TWO):
         dispatcher.update_worker(node, facts_of())
-    known = {(0, 1, ONE): failed(0)} if facts else {}
+    known = FactTable()
+    if facts:
+        known.add(failed(0))
     left = adopt_found(build.job, list(found), known, dispatcher, is_doubted)
     build.check()
     return left, dispatcher

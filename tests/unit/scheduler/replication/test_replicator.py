@@ -26,6 +26,7 @@ from swarm.scheduler.replication.replicator import (
     TRANSFERS_MAX,
     Owner,
 )
+from swarm.version import is_compiled
 from swarm.wire.codec import Body
 from swarm.wire.facts import Output, digest_of
 from swarm.wire.job_part import TaskOptions
@@ -380,6 +381,7 @@ def test_what_waits_for_a_slot_is_asked_for_as_soon_as_others_have_arrived() -> 
     assert len(wanted(env)) == 4
 
 
+@pytest.mark.skipif(is_compiled(), reason="a compiled class has no interpreted subclasses")
 def test_objects_of_any_owner_are_repaired_a_slice_at_a_time() -> None:
     class Blocks(Owner):
         looks = 0
