@@ -124,6 +124,7 @@ def test_time_left_does_not_stay_at_a_guess_that_tasks_have_outrun(slow):
 def test_each_task_and_run_is_sent_once_and_in_pages():
     env, model, answers = SchedulerEnv(), JobModel(JOB), []
     env.submit(bag(TASKS_PAGE + 1))
+    env.wait(0.1)  # a large part is added in slices
     end(env, env.take_given()[0])
     model.refresh(caller(env, answers)).refresh(caller(env, answers))
     pages = [answer["history"] for answer in answers]
