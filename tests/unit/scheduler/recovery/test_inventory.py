@@ -79,7 +79,7 @@ def test_what_was_cancelled_while_the_report_was_on_its_way_is_not_adopted(has_r
     worker = dispatcher.update_worker(ONE, facts_of())
     worker.has_reported = has_reported
     dispatcher.cancel(build.job, 0, 1, ONE)
-    adopt_found(build.job, [attempt(0)], {}, dispatcher, False)
+    adopt_found(build.job, [attempt(0)], FactTable(), dispatcher, False)
     build.check()
     assert build.states() == ["running" if has_reported else "ready"]
     assert build.task(0).attempts == 1, "its number is taken"
