@@ -296,6 +296,18 @@ def test_libraries_use_the_protocol_here_and_in_tasks(files, mesh):
     array[:4] = 3
     assert mesh.submit(lambda: int(zarr.open_array("swarm://z")[:].sum())).result() == 96
 
+    import dask.array as da
+
+    inner = zarr.open_group("swarm://g", zarr_format=2).create_array("a", data=np.ones(4))
+    lazy = da.from_zarr("swarm://z").sum()
+    assert (lazy.compute(scheduler=get), mesh.submit(np.sum, inner).result()) == (96, 4)
+    files.remove("/z", recursive=True)
+    files.remove("/g/a", recursive=True)
+    with pytest.raises(swarm.TaskFailed, match="'swarm://z/zarr.json'\n"):  # Zarr itself would read zeros
+        lazy.compute(scheduler=get)
+    with pytest.raises(swarm.TaskFailed, match="'swarm://g/a/.zarray'\n"):
+        mesh.submit(np.sum, inner).result()
+
 
 @pytest.mark.slow
 def test_files_survive_losses_and_restarts_and_a_full_mesh_says_so(host, monkeypatch):

@@ -92,7 +92,7 @@ def _cure_of(error: BaseException) -> str:
 
 
 def _cure_of_path(error: FileNotFoundError) -> str:
-    if getattr(error, "is_shared", False):  # it is missing on the submitter's disk
+    if getattr(error, "is_shared", False) or "://" in str(error.filename):  # not a path on this node
         return ""
     cure = (
         "a task runs in a folder of its own on a node: pass it swarm.localfiles.share(path), and call open() "
