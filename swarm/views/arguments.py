@@ -10,7 +10,7 @@ import pickle
 import reprlib
 import shlex
 from collections.abc import Callable, Sequence
-from typing import Any, Final
+from typing import Any, Final, cast
 
 from swarm.wire.codec import unpack_untrusted
 from swarm.wire.messages import KIND_PROGRAM, KIND_PYTHON, KIND_SCRIPT
@@ -86,6 +86,9 @@ class _Placeholder:
     def __repr__(self) -> str:
         if self.is_plain:  # the name of a function that rebuilds an object says nothing
             return f"<{self.name}>"
+        if self.name == "getitem" and [type(one) for one in self.args] == [tuple, int]:  # a group
+            members, position = cast("tuple[tuple[object, ...], int]", self.args)
+            return _SHORT.repr(members[position])
         if self.name.endswith("Path") and all([isinstance(part, str) for part in self.args]):
             return f"Path({'/'.join(map(str, self.args)).replace('//', '/')!r})"
         is_simple = self.args and all([isinstance(one, (int, float, str)) for one in self.args])
@@ -105,7 +108,8 @@ class _Reader(pickle.Unpickler):
     def find_class(self, module: str, name: str) -> Any:
         package = module.partition(".")[0]
         is_helper = name.startswith("_") or package in ("swarm", "cloudpickle")
-        shown = name if not is_helper else "object" if package in ("swarm", "cloudpickle") else package
+        is_named = not is_helper or (package == "swarm" and name[:1].isupper())
+        shown = name if is_named else "object" if package in ("swarm", "cloudpickle") else package
         return _Named("…" if is_helper else name, (_Placeholder,), {"name": shown, "is_plain": is_helper})
 
     def persistent_load(self, pid: Any) -> Any:

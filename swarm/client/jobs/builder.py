@@ -395,7 +395,8 @@ class JobBuilder:
         names = self._output_names.get(source[0], ()) if isinstance(source, tuple) and not source[1] else ()
         if number is None:
             if isinstance(names, SliceNames) and len(names) > 1:
-                raise GraphError(f"{reference!r} has {len(names)} slices; choose one with group(futures)[r]")
+                cure = "choose one outside the function: submit(function, group(futures)[r])"
+                raise GraphError(f"{reference!r} has {len(names)} slices; {cure}")
             return source
         if not isinstance(source, tuple) or source[1]:
             raise GraphError(

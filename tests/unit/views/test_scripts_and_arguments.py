@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import datetime
+import operator
 import os
 import pickle
 from pathlib import PurePosixPath
 
 import pytest
 
+from swarm.serialization.stand_ins import StandIn
+from swarm.tools.mpi import Run
 from swarm.views.arguments import arguments_text
 from swarm.views.scripts import folded
 from swarm.wire.codec import pack
@@ -57,6 +60,11 @@ def test_arguments_are_shown_without_running_their_pickle(tmp_path):
     )
     assert text_of(list(range(100))) == "[0, 1, 2, 3, 4, 5, ...]"
     assert len(text_of(*["x" * 500] * 9)) == 200
+
+
+def test_our_own_objects_are_shown_by_their_class_and_an_item_as_itself():
+    assert text_of(Run(["a"], 1, "", {}, "", 0)) == "<Run>"
+    assert text_of(StandIn(operator.getitem, ("first", "second"), 1)) == "'second'"
 
 
 @pytest.mark.parametrize(
