@@ -336,6 +336,15 @@ class Worker:
         self, options: TaskOptions, estimate_s: float, is_known: bool, config: SchedulerConfig
     ) -> bool:
         """Return whether to give it a task now: a free slot, or a short enough queue."""
+        is_full = self.cpus + whole_cores(options.cpus) > self.slots
+        # First what rules out most nodes of a busy mesh: this is asked of each node for each task.
+        would_queue = is_full and options.cpus > 0.0 and not options.is_process
+        if (
+            would_queue
+            and is_known
+            and self.backlog_s + estimate_s / self.speed > config.window_s * self.cores
+        ):
+            return False
         if self.is_draining or self.held or not self.has_reported:
             return False
         if options.memory_bytes and self.memory + options.memory_bytes > self.memory_bytes:
@@ -346,15 +355,11 @@ class Worker:
             return options.is_process and self._fits_process(options.cpus)  # nothing queues behind a process
         if self.reserved is not None and self._is_in_the_way(self.reserved, options):
             expected_s = (estimate_s if is_known else max(estimate_s, UNKNOWN_S)) / self.speed
-            return expected_s <= self.lets_in_s and self.cpus + whole_cores(options.cpus) <= self.slots
+            return expected_s <= self.lets_in_s and not is_full
         if options.cpus == 0:
             return self.scripts < SCRIPTS_MAX
-        if self.cpus + whole_cores(options.cpus) <= self.slots:
-            return True
-        if self.is_stuck or self.is_claimed:
-            return False
-        if is_known and self.backlog_s + estimate_s / self.speed > config.window_s * self.cores:
-            return False
+        if not is_full or self.is_stuck or self.is_claimed:
+            return not is_full
         waiting = len(self.given) - self.scripts - len(self.beside)
         if not is_known:
             return waiting < 2 * self.cores and options.cpus <= 1
@@ -495,6 +500,11 @@ def _level_needed(options: TaskOptions) -> int:
     for tag in options.tags:
         is_new = is_new or tag.startswith(VARIANTS_TAG)
     return max(options.level, LEVEL_0_2) if is_new else options.level
+
+
+def listed(workers: dict[NodeId, Worker]) -> list[Worker]:
+    """Return the nodes for a loop in every pass: compiled code walks a list faster than a dictionary."""
+    return list(workers.values())
 
 
 def lowest_level(workers: dict[NodeId, Worker]) -> int:

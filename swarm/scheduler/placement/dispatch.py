@@ -38,7 +38,7 @@ from swarm.scheduler.placement.planning.experience import Experience
 from swarm.scheduler.placement.planning.planner import Course, Planner
 from swarm.scheduler.placement.redundancy import Redundancy, make_comparison, why_too_few
 from swarm.scheduler.placement.shares import Shares
-from swarm.scheduler.workers import CUT_S, Worker, nearest_miss
+from swarm.scheduler.workers import CUT_S, Worker, listed, nearest_miss
 from swarm.wire.batches import BYTES_MAX, cut_rows, weight_of
 from swarm.wire.facts import Completion
 from swarm.wire.job_part import TaskOptions
@@ -516,7 +516,7 @@ class Dispatcher:
             return
         idle: list[Worker] = []
         victim: Worker | None = None
-        for worker in self.workers.values():
+        for worker in listed(self.workers):
             worker.look(now)
             if worker.quarantine or worker.held or worker.is_set_aside():
                 continue

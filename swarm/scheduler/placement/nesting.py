@@ -24,7 +24,7 @@ from swarm.core.ids import AttemptKey, JobId, NodeId
 from swarm.core.resources import waiting_places, whole_cores
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_states import Task
-from swarm.scheduler.workers import Worker
+from swarm.scheduler.workers import Worker, listed
 
 REFUSAL_S: Final = 600.0
 """How long a node's refusal lowers the number of waiting tasks that make it crowded."""
@@ -49,7 +49,7 @@ class Nesting:
         """Find the crowded nodes before a pass."""
         if self._crowded:
             self._crowded, self._names, self._jobs = {}, {}, {}
-        for worker in workers.values():
+        for worker in listed(workers):
             if worker.beside and self._is_crowded(worker, now):
                 self._crowded[worker.node] = _waiting(worker)
         if self._crowded:

@@ -29,7 +29,7 @@ from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.ranking import SPARE_PER_SLOT
 from swarm.scheduler.jobs.task_states import Task
 from swarm.scheduler.placement.reservations import Reservations, needs_much
-from swarm.scheduler.workers import Worker
+from swarm.scheduler.workers import Worker, listed
 from swarm.wire.job_part import TaskOptions
 
 TURN: Final = 32
@@ -111,7 +111,7 @@ class Shares:
         """Begin a pass over these jobs, oldest first."""
         self._enrol(jobs)
         self._free = slots = 0.0
-        for worker in workers.values():
+        for worker in listed(workers):
             slots += worker.slots
         for share in self._active:
             if share.job.ready_count > SPARE_PER_SLOT:

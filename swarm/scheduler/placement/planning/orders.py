@@ -40,10 +40,7 @@ def chains_first(ranked: list[Work], slots: float) -> list[Work]:
             _add_with_ancestors(work, is_seen, order)
             roots -= len([one for one in order[before:] if not one.parents])
             if roots > SPARE_PER_SLOT * slots and len(work.children) <= LINKS_MAX:
-                links = [one for one in work.children if len(one.parents) <= LINKS_MAX]
-                stack.extend(
-                    [one for one in sorted(links, key=_falling_rank)[::-1] if not is_seen[one.number]]
-                )
+                stack += [one for one in _unseen(work.children, is_seen) if len(one.parents) <= LINKS_MAX]
     return order
 
 
@@ -56,8 +53,14 @@ def _add_with_ancestors(last: Work, is_seen: list[bool], order: list[Work]) -> N
         elif not is_seen[work.number]:
             is_seen[work.number] = True
             stack.append((work, True))
-            for parent in sorted(work.parents, key=_falling_rank)[::-1]:
+            for parent in _unseen(work.parents, is_seen):
                 stack.append((parent, False))
+
+
+def _unseen(works: list[Work], is_seen: list[bool]) -> list[Work]:
+    """Return those that are not in the order yet, for a stack: the highest rank is last."""
+    found = [work for work in works if not is_seen[work.number]]
+    return sorted(found, key=_falling_rank)[::-1] if len(found) > 1 else found
 
 
 def _falling_rank(work: Work) -> float:

@@ -38,7 +38,7 @@ from swarm.scheduler.placement.planning.plan import Plan, power_of
 from swarm.scheduler.placement.planning.search import Search, effort_of
 from swarm.scheduler.placement.planning.survey import WHOLE_MAX, Survey
 from swarm.scheduler.placement.planning.transfers import Transfers
-from swarm.scheduler.workers import Worker
+from swarm.scheduler.workers import Worker, listed
 
 LONG_S: Final = 0.25
 """A shorter task is not worth a plan, unless it has large inputs or outputs."""
@@ -376,7 +376,7 @@ class Planner:
         if self._usable < 0:
             self._usable, self._is_one_host, self._has_probe = 0, True, False
             host, slowest, fastest = b"", math.inf, 0.0
-            for worker in self._workers.values():
+            for worker in listed(self._workers):
                 self._usable += 1 if is_usable(worker) else 0
                 self._has_probe = self._has_probe or (worker.is_probed and worker.quarantine != "")
                 self._is_one_host = self._is_one_host and host in (b"", worker.host)
