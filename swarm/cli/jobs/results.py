@@ -103,7 +103,8 @@ def _show_summary(
         complain(f"job {identity} {why.format(identity)}")
     if output is not None:
         click.echo(f"{sum([len(results) for results in tasks])} results are in {output}")
-    if save is not None and tasks and not any([one.size for row in tasks for one in row]):
+    is_empty = bool(tasks) and not any([one.size for row in tasks for one in row])
+    if save is not None and is_empty:
         complain(f"nothing was saved, as the results are empty; `swarm logs {identity}` shows the output")
     elif save is not None:
         click.echo(
@@ -113,6 +114,8 @@ def _show_summary(
         complain(f"saved the files in {' and '.join(places)}")
     elif output is None and any([one.role in (FILE, CREATED) and one.size for row in tasks for one in row]):
         complain(f"save the files with `swarm results {identity} --save DIR`")
+    elif output is None and is_empty:
+        complain(f"the results are empty; `swarm logs {identity}` shows the output")
 
 
 def _stream(
