@@ -473,6 +473,7 @@ class Scheduler:
             if not completion.failure.spares_node():
                 self.quarantine.on_failure(job_id, task, completion.node, kind, self.dispatcher, now)
             take_failure(job, task, completion, completion.failure, self.dispatcher, self._config, now)
+            self._directory.note_failure(job, completion.failure)
 
     def _take_vote(self, job: Job, task: Task, completion: Completion, is_live: bool, now: float) -> None:
         """Take the end of an attempt of a task with a quorum; `_judge` draws the conclusions."""

@@ -94,6 +94,12 @@ class Directory:
             if not may_return:
                 job.fail(task, Failure(ERROR_NODE, "", words.NODE_LOST, "", b""))
 
+    def note_failure(self, job: Job, failure: Failure) -> None:
+        """Fail a process whose environment no node can build: only one that has started is restarted."""
+        task = task_of(job)
+        if task is not None and task.failures and failure.is_failed_build() and not self._starts(job):
+            job.fail(task, job.details.fitted(failure))
+
     def _sweep(self, now: float) -> None:
         if now >= self._swept_at + words.ANNOUNCE_S:
             self._swept_at = now

@@ -6,6 +6,7 @@ import pytest
 
 from swarm.core.effects import Persist
 from swarm.core.ids import NodeId
+from swarm.core.resources import PROCESS_TAG
 from swarm.gossip.table.rumours import LEFT, make_verdict
 from swarm.node.members import tell_scheduler
 from swarm.scheduler.leader.core import Scheduler
@@ -18,6 +19,7 @@ from swarm.wire.facts import Failure
 from swarm.wire.job_part import TaskOptions
 from swarm.wire.levels import LEVEL
 from swarm.wire.messages import ASSIGN, ERROR_EXECUTOR_DIED, ERROR_NODE, ERROR_TASK, RUMOURS
+from swarm.wire.processes import BEGIN, META_KEY
 from tests.unit.gossip import gossip_builder
 from tests.unit.scheduler.scheduler_builder import JOB, ME, ONE, OTHER_JOB, bag, failure_of, part, task
 from tests.unit.scheduler.scheduler_env import CONFIG, NODES, SchedulerEnv
@@ -106,6 +108,21 @@ def test_an_environment_that_no_node_can_build_fails_the_task_with_the_reason(no
         env.fail(given, NO_WHEEL)
     assert len(set(tried)) == nodes
     assert (env.job().verdict, env.task(0).failure) == ("failed", NO_WHEEL)
+
+
+@pytest.mark.parametrize("has_started", [False, True])
+def test_only_a_process_that_has_started_spends_restarts_on_its_environment(has_started):
+    env = SchedulerEnv(2)
+    for node in NODES[:2]:
+        env.join(node, level=LEVEL)
+    options = TaskOptions(environment=b"numpy", retries=2**30, tags=(PROCESS_TAG,))
+    env.submit(bag(1, options=options, **{META_KEY: {"kind": "actor", "max_restarts": -1}}))
+    if has_started:
+        env.ask(BEGIN, env.task(0).running[1], pid=JOB, token=1)
+    for _ in range(3):
+        (given,) = env.take_given(1)
+        env.fail(given, NO_WHEEL)
+    assert (env.job().verdict, env.task(0).failure) == (("", None) if has_started else ("failed", NO_WHEEL))
 
 
 def test_the_death_of_nodes_never_fails_a_task() -> None:
