@@ -303,9 +303,9 @@ def test_libraries_use_the_protocol_here_and_in_tasks(files, mesh):
     assert (lazy.compute(scheduler=get), mesh.submit(np.sum, inner).result()) == (96, 4)
     files.remove("/z", recursive=True)
     files.remove("/g/a", recursive=True)
-    with pytest.raises(swarm.TaskFailed, match="'swarm://z/zarr.json'\n"):  # Zarr itself would read zeros
+    with pytest.raises(swarm.TaskFailed, match=r"'swarm://z/zarr\.json'\n"):  # Zarr itself would read zeros
         lazy.compute(scheduler=get)
-    with pytest.raises(swarm.TaskFailed, match="'swarm://g/a/.zarray'\n"):
+    with pytest.raises(swarm.TaskFailed, match=r"'swarm://g/a/\.zarray'\n"):
         mesh.submit(np.sum, inner).result()
 
 
