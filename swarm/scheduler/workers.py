@@ -502,11 +502,6 @@ def _level_needed(options: TaskOptions) -> int:
     return max(options.level, LEVEL_0_2) if is_new else options.level
 
 
-def listed(workers: dict[NodeId, Worker]) -> list[Worker]:
-    """Return the nodes for a loop in every pass: compiled code walks a list faster than a dictionary."""
-    return list(workers.values())
-
-
 def lowest_level(workers: dict[NodeId, Worker]) -> int:
     """Return the feature level that all these members have."""
     return min([worker.level for worker in workers.values()], default=LEVEL)

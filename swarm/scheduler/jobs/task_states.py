@@ -33,6 +33,7 @@ OTHERS_MAX: Final = 10
 """Successes that lost, of which a task keeps the digests."""
 
 _NO_NODE: Final = bytes(NODE_ID_SIZE)
+_NO_INDEXES: Final = array("I")  # a copy takes a fraction of the time of the constructor
 
 STATE_NAMES: Final = ["waiting", "ready", "running", "done", "failed", "cancelled"]
 
@@ -101,7 +102,7 @@ class Task:
         self.klass = 0
         self.state = WAITING
         self.waiting_count = 0
-        self.dependents = array("I")
+        self.dependents = _NO_INDEXES[:]
         self.consumers_left = 0
         self.rank, self.urgency, self.is_raised = 0.0, 0.0, False
         self.attempts = 0

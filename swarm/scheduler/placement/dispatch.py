@@ -38,7 +38,7 @@ from swarm.scheduler.placement.planning.experience import Experience
 from swarm.scheduler.placement.planning.planner import Course, Planner
 from swarm.scheduler.placement.redundancy import Redundancy, make_comparison, why_too_few
 from swarm.scheduler.placement.shares import Shares
-from swarm.scheduler.workers import CUT_S, Worker, listed, nearest_miss
+from swarm.scheduler.workers import CUT_S, Worker, nearest_miss
 from swarm.wire.batches import BYTES_MAX, cut_rows, weight_of
 from swarm.wire.facts import Completion
 from swarm.wire.job_part import TaskOptions
@@ -70,6 +70,7 @@ class Dispatcher:
         """Make one that starts from what earlier leaders have measured, or from nothing."""
         self._config = config
         self.workers: Final[dict[NodeId, Worker]] = {}
+        self._listed: list[Worker] = []  # for the loops of every pass: compiled code walks a list faster
         self.experience: Final = experience or Experience(config)
         self.estimates: Final = self.experience.estimates
         self.planner: Final = Planner(config, self.estimates, self.experience.links)
@@ -100,6 +101,7 @@ class Dispatcher:
             self.workers[node] = worker
             for key in sorted(self.workers):  # in place: the parts of the leader share the dictionary
                 self.workers[key] = self.workers.pop(key)
+            self._listed = list(self.workers.values())
         else:
             worker.update(facts)
         worker.set_pace(self.estimates.pace(node))
@@ -118,6 +120,7 @@ class Dispatcher:
             orders.pop(node, None)
         self.planner.fetcher.orders.pop(node, None)
         self.planner.transfers.forget_node(node, self.now)
+        self._listed = [worker for worker in self._listed if worker.node != node]
         return self.workers.pop(node, None)
 
     def note_cut(self, taker: NodeId, holder: NodeId, now: float) -> None:
@@ -161,14 +164,14 @@ class Dispatcher:
 
     def place(self, jobs: list[Job], now: float) -> None:
         """Give out what can be given out now."""
-        self.nesting.begin(jobs, self.workers, now)
+        self.nesting.begin(jobs, self._listed, now)
         for job in jobs:
             if job.stall and not job.ready_count and not job.is_suspended:
                 self._note_stall(job, "")
         shares = self.shares
         self.experience.forgive(self.workers, now)
-        self.planner.begin(jobs, self.workers, now)
-        shares.begin(jobs, self.workers, now)
+        self.planner.begin(jobs, self.workers, self._listed, now)
+        shares.begin(jobs, self.workers, self._listed, now)
         while (served := shares.next_job()) is not None:
             shares.end_turn(self._take_turn(served, shares.most, now))
         for node, attempts in shares.finish(now).items():
@@ -516,7 +519,7 @@ class Dispatcher:
             return
         idle: list[Worker] = []
         victim: Worker | None = None
-        for worker in listed(self.workers):
+        for worker in self._listed:
             worker.look(now)
             if worker.quarantine or worker.held or worker.is_set_aside():
                 continue

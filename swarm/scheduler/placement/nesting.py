@@ -24,7 +24,7 @@ from swarm.core.ids import AttemptKey, JobId, NodeId
 from swarm.core.resources import waiting_places, whole_cores
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_states import Task
-from swarm.scheduler.workers import Worker, listed
+from swarm.scheduler.workers import Worker
 
 REFUSAL_S: Final = 600.0
 """How long a node's refusal lowers the number of waiting tasks that make it crowded."""
@@ -45,16 +45,16 @@ class Nesting:
         self._refusals = {node: entry for node, entry in self._refusals.items() if entry[1] > now}
         self._refusals[worker.node] = (max(1, len(_waiting(worker)) // 2), now + REFUSAL_S)
 
-    def begin(self, jobs: list[Job], workers: dict[NodeId, Worker], now: float) -> None:
+    def begin(self, jobs: list[Job], workers: list[Worker], now: float) -> None:
         """Find the crowded nodes before a pass."""
         if self._crowded:
             self._crowded, self._names, self._jobs = {}, {}, {}
-        for worker in listed(workers):
+        for worker in workers:
             if worker.beside and self._is_crowded(worker, now):
                 self._crowded[worker.node] = _waiting(worker)
         if self._crowded:
             self._jobs = {job.job: job for job in jobs}
-            for worker in workers.values():
+            for worker in workers:
                 for attempt in _waiting(worker):
                     self._names[self._name_of(attempt)] = True
 

@@ -29,7 +29,7 @@ from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.ranking import SPARE_PER_SLOT
 from swarm.scheduler.jobs.task_states import Task
 from swarm.scheduler.placement.reservations import Reservations, needs_much
-from swarm.scheduler.workers import Worker, listed
+from swarm.scheduler.workers import Worker
 from swarm.wire.job_part import TaskOptions
 
 TURN: Final = 32
@@ -107,17 +107,17 @@ class Shares:
 
     # A pass
 
-    def begin(self, jobs: list[Job], workers: dict[NodeId, Worker], now: float) -> None:
-        """Begin a pass over these jobs, oldest first."""
+    def begin(self, jobs: list[Job], workers: dict[NodeId, Worker], listed: list[Worker], now: float) -> None:
+        """Begin a pass over these jobs, oldest first; `listed` has the values of `workers`."""
         self._enrol(jobs)
         self._free = slots = 0.0
-        for worker in listed(workers):
+        for worker in listed:
             slots += worker.slots
         for share in self._active:
             if share.job.ready_count > SPARE_PER_SLOT:
                 share.job.slots = max(slots, 1.0)
         if len(self.shares) > 1 and self._active:
-            self._sites = [self._survey(worker, now) for worker in workers.values()]
+            self._sites = [self._survey(worker, now) for worker in listed]
             self._claim_slow_nodes()
         if self._recalled:
             self._recalled = {node: keys for node, keys in self._recalled.items() if node in workers}

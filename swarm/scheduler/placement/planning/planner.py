@@ -38,7 +38,7 @@ from swarm.scheduler.placement.planning.plan import Plan, power_of
 from swarm.scheduler.placement.planning.search import Search, effort_of
 from swarm.scheduler.placement.planning.survey import WHOLE_MAX, Survey
 from swarm.scheduler.placement.planning.transfers import Transfers
-from swarm.scheduler.workers import Worker, listed
+from swarm.scheduler.workers import Worker
 
 LONG_S: Final = 0.25
 """A shorter task is not worth a plan, unless it has large inputs or outputs."""
@@ -98,6 +98,7 @@ class Planner:
         self.courses: Final[dict[JobId, Course]] = {}
         self._planned: Final[dict[JobId, Course]] = {}
         self._workers: dict[NodeId, Worker] = {}
+        self._listed: list[Worker] = []
         self._waiting_jobs = 0
         self._usable = -1
         self._is_one_host, self._has_probe, self._are_alike = False, False, False
@@ -144,9 +145,9 @@ class Planner:
 
     # A pass
 
-    def begin(self, jobs: list[Job], workers: dict[NodeId, Worker], now: float) -> None:
-        """Begin a pass."""
-        self._workers, self._usable, self._waiting_jobs = workers, -1, 0
+    def begin(self, jobs: list[Job], workers: dict[NodeId, Worker], listed: list[Worker], now: float) -> None:
+        """Begin a pass; `listed` has the values of `workers`."""
+        self._workers, self._listed, self._usable, self._waiting_jobs = workers, listed, -1, 0
         self.wake_at = math.inf
         for job in jobs:
             if job.ready_count and not job.is_suspended and not job.verdict:
@@ -376,7 +377,7 @@ class Planner:
         if self._usable < 0:
             self._usable, self._is_one_host, self._has_probe = 0, True, False
             host, slowest, fastest = b"", math.inf, 0.0
-            for worker in listed(self._workers):
+            for worker in self._listed:
                 self._usable += 1 if is_usable(worker) else 0
                 self._has_probe = self._has_probe or (worker.is_probed and worker.quarantine != "")
                 self._is_one_host = self._is_one_host and host in (b"", worker.host)
