@@ -43,13 +43,13 @@ class Spout(Task):
         self._news: deque[dict[str, Any]] = deque()
         super().__init__(number, topology, router, counts, log)
         conf = self.component.conf
-        self._handlers |= {"emit": self._on_emit, "sync": self._on_sync}
+        self._handlers |= {"emit": self._on_emit, "sync": self._on_sync, "error": self._on_error}
         self._root = random.getrandbits(44) * (TASK_MASK + 1) + number
         self._is_tracked, self._is_adaptive = conf.get(ACKERS) != 0, not conf.get(SPOUT_PENDING)
         self._limit: int = conf.get(SPOUT_PENDING) or PENDING_MIN
         self._slow_s = self.component.timeout_s / 4
         self._is_pipelined = self.component.command == PYTHON_RUNNER
-        self._is_active = False
+        self._is_active = self._has_error = False
         self._unanswered = self._asked = self._emitted = 0
         self._round_size = self._tuples_per_call = 1
         self._asked_at = self._idle_s = self._next_at = 0.0
@@ -95,11 +95,11 @@ class Spout(Task):
         return bool(self._pending or self._news or self._unanswered)
 
     def _feed(self, child: Child, plan: Plan) -> None:
-        if not plan.is_active and not self.is_ready:
-            if not self._is_pipelined:  # there is no command that every library answers and ignores
-                self._set_ready()
-            elif not self._unanswered:
+        if not self.is_ready and not self._unanswered and plan.is_active == self._is_active:
+            if self._is_pipelined:
                 self._news.append(PROBE)
+            else:  # there is no command that every library answers and ignores
+                self._set_ready()
         if self._unanswered:
             self.is_waiting = not self._is_pipelined or self._unanswered == 1
             return
@@ -138,13 +138,19 @@ class Spout(Task):
     def _forget(self) -> None:
         self._pending.clear()  # the next child knows none of these ids
         self._news.clear()
+        self._has_error = False
         self._is_active, self._unanswered, self._asked, self._round_size = False, 0, 0, 1
 
     def _on_sync(self, _message: dict[str, Any]) -> None:
         if self._unanswered:  # pystorm sends another with each error
             self._unanswered -= 1
-        if not self.is_ready:
+        if not self.is_ready and not self._has_error:
             self._set_ready()
+        self._has_error = False
+
+    def _on_error(self, message: dict[str, Any]) -> None:
+        self._has_error = self._is_pipelined  # pystorm sends a `sync` even if it is about to exit
+        self._on_log(message)
 
     def _on_emit(self, message: dict[str, Any]) -> None:
         origin, values, routes = self._targets(message)

@@ -236,6 +236,17 @@ def test_inactive_spout_that_cannot_start_is_named(start):
         start("feed = Broken.spec()", parts, is_active=False)
 
 
+def test_spout_that_crashes_when_activated_is_named(start):
+    parts = "class Broken(Sentences):\n    def activate(self): raise KeyError('db')"
+    with pytest.raises(TopologyError, match=r"spout 'feed' \(task 1\) exited with code 1: KeyError: 'db'"):
+        start("feed = Broken.spec()", parts, count=1)
+
+
+def test_spout_that_survives_an_error_when_activated_starts(start):
+    parts = "class Tough(Sentences):\n    exit_on_exception = False\n    def activate(self): raise KeyError"
+    assert start("feed = Tough.spec()", parts, count=1).wait_said("feed")[0]["failed"] == 0
+
+
 # Only task 1 starts. It logs its pid, and that of a program which it has started.
 FEED = r"""
 say() { printf '%s\nend\n' "$1"; }
