@@ -13,12 +13,13 @@ INTEGER_MAX: Final = COUNTER_MAX - 1
 _SHOWN_MAX: Final = 80
 
 
-def checked_text(text: str, what: str) -> str:
+def checked_text(text: str, what: str, cure: str = "") -> str:
     """Return a text that can be sent, as it is.
 
     Args:
         text: from a command line, a file name or a program; other bytes are lone surrogates in it.
         what: the thing whose text it is, for the message.
+        cure: what the message advises.
 
     Raises:
         ConfigError: it is no UTF-8.
@@ -27,7 +28,8 @@ def checked_text(text: str, what: str) -> str:
         try:
             text.encode()
         except UnicodeEncodeError:
-            raise ConfigError(f"{what} {shown(text)} is no UTF-8 text, so it cannot be sent") from None
+            problem = f"{what} {shown(text)} is no UTF-8 text, so it cannot be sent"
+            raise ConfigError(f"{problem}; {cure}" if cure else problem) from None
     return text
 
 
