@@ -339,6 +339,16 @@ def test_an_idle_node_makes_the_longest_queue_give_back_half() -> None:
     assert {given.node for given in env.take_given(10)} >= {ONE}
 
 
+def test_nothing_is_taken_back_for_an_idle_node_that_left() -> None:
+    env = loaded(20)
+    dispatcher = env.core.dispatcher
+    dispatcher.update_worker(TWO, facts_of())  # has not reported, so it is not idle; a lone node never steals
+    dispatcher.update_worker(ONE, facts_of()).has_reported = True
+    dispatcher.remove_worker(ONE)
+    dispatcher.steal(dispatcher.now)
+    assert dispatcher.take_effects() == []
+
+
 def test_one_question_at_a_time() -> None:
     env = loaded(20)
     env.join(ONE)
