@@ -234,7 +234,7 @@ def _packed_tree(root: Path, prefix: str, what: str, files_of: Callable[[Path], 
     files: list[tuple[str, Path]] = []
     largest = (0, "")
     size = 0
-    cure = f"rename it, or match it with * in {IGNORE_FILE}"
+    cure = f"rename it, or exclude it with a * pattern in {IGNORE_FILE}"
     try:
         for path in files_of(root):
             name = checked_text(path.relative_to(root).as_posix(), "the file", cure)

@@ -28,7 +28,7 @@ def checked_text(text: str, what: str, cure: str = "") -> str:
         try:
             text.encode()
         except UnicodeEncodeError:
-            problem = f"{what} {shown(text)} is no UTF-8 text, so it cannot be sent"
+            problem = f"{what} {shown(text)} is not UTF-8 text, so it cannot be sent"
             raise ConfigError(f"{problem}; {cure}" if cure else problem) from None
     return text
 
@@ -63,7 +63,7 @@ def _culprit(value: object) -> str:
             try:
                 item.encode()
             except UnicodeEncodeError:
-                return f"{shown(item)} is no UTF-8 text"
+                return f"{shown(item)} is not UTF-8 text"
         elif isinstance(item, int) and not -(2**63) <= item < 2**64:
             return f"the number {shown(item)} has more than 64 bits"
         elif isinstance(item, dict):

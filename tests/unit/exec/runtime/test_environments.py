@@ -108,9 +108,9 @@ def test_excludes_and_further_ignore_files_hold_for_modules_too(tmp_path: Path) 
             packed_environment({"working_dir": str(root), "excludes": wrong})
 
 
-def test_a_name_that_is_no_utf8_can_be_left_out(tmp_path: Path) -> None:
+def test_a_name_that_is_not_utf8_can_be_left_out(tmp_path: Path) -> None:
     root = make(tmp_path / "work", {"a.py": "", "caf\udce9.txt": ""})
-    with pytest.raises(ConfigError, match=r"udce9.txt' .*; rename it, or match it with \* in \.swarmignore"):
+    with pytest.raises(ConfigError, match=r"udce9.txt' is not UTF-8 .*; rename it, or .* in \.swarmignore"):
         packed_environment({"working_dir": str(root)})
     (root / ".swarmignore").write_text("caf*.txt\n")
     (archive,) = environments._archives[packed_environment({"working_dir": str(root)})]
