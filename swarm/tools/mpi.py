@@ -23,8 +23,9 @@ from swarm.client.mesh import Mesh
 from swarm.core.errors import ConfigError, SwarmError
 from swarm.core.machines import architecture, program_architecture
 from swarm.tools.agents import VALUE, NodeLost, Stream, in_thread
-from swarm.tools.allocation import Allocation, Input, allocate
+from swarm.tools.allocation import Allocation, Input, Member, allocate
 from swarm.tools.commands import run_command
+from swarm.tools.mpich_finalize import build_library
 from swarm.tools.programs import find_program, output_of, search_path, write_script
 from swarm.tools.survey import Site, Unfit, cores_of, describe, survey
 
@@ -46,8 +47,12 @@ _SCRIPT: Final = "./launch"
 _RECORDER: Final = """#!/bin/sh
 while [ "${1#-}" != "$1" ]; do shift; done
 printf %s "$*" > "$0.$$"
+mkfifo "$0.$$.end"
 echo "$0.$$" > "$0.requests"
+exec >/dev/null 2>&1
+: < "$0.$$.end"
 """
+"""It lives as long as the daemon, like ssh: MPICH 5 takes an earlier exit for a failure."""
 _MPI4PY_VENDOR: Final = (
     "import mpi4py; mpi4py.rc.initialize = False; from mpi4py import MPI; print(MPI.get_vendor())"
 )
@@ -89,7 +94,7 @@ def mpirun(mesh: Mesh, nodes: Sequence[Mapping[str, Any]], run: Run, say: Callab
         _check_room(run.ranks, sites, unfit)
         try:
             with allocate(mesh, sites, run.ranks, run.strategy, say) as allocation:
-                return _attempt(allocation, run, given, is_last=not retries)
+                return _attempt(allocation, _runs_by_node(allocation, run, say), given, is_last=not retries)
         except NodeLost as error:
             if not retries:
                 raise SwarmError(f"{error}; --retries N starts again on the nodes that are left") from None
@@ -169,33 +174,55 @@ def _probe(vendor: str, machine: str, program: str, needs_mpi4py: bool) -> tuple
         for name in [vendor] if vendor else _VERSIONS:
             if found := re.search(_VERSIONS[name], text):
                 facts = {"vendor": name, "version": found[1], "launcher": launcher, "host": host}
-                return f"{name} {found[1]} on {own}", facts
+                return f"{name} {found[1]} on {own}", {**facts, "has_ucx": "ch4:ucx" in text}
     raise Unfit(
         f"{vendor or 'MPI'} is not installed; run `apt install {_PACKAGES[vendor or OPEN_MPI]}` there"
     )
 
 
-def _attempt(allocation: Allocation, run: Run, given: Input, is_last: bool) -> int:
+def _runs_by_node(allocation: Allocation, run: Run, say: Callable[[str], object]) -> dict[str, Run]:
+    """Return the run for each node's ID, with the variables that its MPI needs."""
+    runs = {member.site.node["id"]: run for member in allocation.members}
+    members = [one for one in allocation.members if one.site.facts["has_ucx"] and len(runs) > 1]
+    lacking = []
+    for member, stream in [(one, one.agent.open(build_library, run.variables)) for one in members]:
+        preloading = stream.result()
+        runs[member.site.node["id"]] = run._replace(variables={**run.variables, **preloading})
+        lacking += [] if preloading else [member.site.node["name"]]
+    if lacking:
+        say(
+            f"this MPICH may hang in MPI_Finalize, because no C compiler works on {', '.join(lacking)}; "
+            "run `apt install gcc libc6-dev` there"
+        )
+    return runs
+
+
+def _attempt(allocation: Allocation, runs: Mapping[str, Run], given: Input, is_last: bool) -> int:
     head = allocation.members[0]
     requests = head.agent.open(_record_requests)
     messages = (pickle.loads(data) for _, data in requests)
     folder = next(messages, None) or requests.result()
     by_address = {member.site.address: member for member in allocation.members[::-1]}
 
+    def start(member: Member, words: list[str], where: str | None = None) -> Stream:
+        return member.agent.open(_run, words, member.site, runs[member.site.node["id"]], where)
+
+    def end_with(daemon: Stream, pipe: str) -> None:
+        daemon.closed.wait()
+        head.agent.open(_end_recorder, pipe)
+
     def start_daemons() -> None:
-        for request in messages:
+        for request, pipe in messages:
             address, _, line = request.partition(" ")
             member = by_address[address]
-            words = [
-                "/bin/sh",
-                "-c",
-                _daemon_line(line, member.site, [one.site for one in allocation.members]),
-            ]
-            allocation.start_daemon(member, "MPI's daemon", member.agent.open(_run, words, member.site, run))
+            line = _daemon_line(line, member.site, [one.site for one in allocation.members])
+            daemon = start(member, ["/bin/sh", "-c", line])
+            allocation.start_daemon(member, "MPI's daemon", daemon)
+            in_thread(end_with, daemon, pipe)
 
     in_thread(start_daemons)
     try:
-        code = allocation.run(head.agent.open(_run, _command(allocation), head.site, run, folder), given)
+        code = allocation.run(start(head, _command(allocation), folder), given)
     except (SwarmError, KeyboardInterrupt) as error:
         with contextlib.suppress(NodeLost):
             allocation.fetch() if is_last or not isinstance(error, NodeLost) else allocation.stop()
@@ -242,7 +269,7 @@ def _command(allocation: Allocation) -> list[str]:
     return [*words, "-wdir", "/", "-n", str(slots.total()), "/bin/sh", "-c", f'eval "${_RANK}"']
 
 
-def _run(stream: Stream, words: list[str], site: Site, run: Run, folder: str | None = None) -> int:
+def _run(stream: Stream, words: list[str], site: Site, run: Run, folder: str | None) -> int:
     """In an agent: run `mpirun` or a daemon, whose ranks inherit the line that starts them."""
     defaults = {
         "OMPI_MCA_btl_tcp_if_include": site.interface,
@@ -266,4 +293,9 @@ def _record_requests(stream: Stream) -> None:
     with os.fdopen(os.open(f"{recorder}.requests", os.O_RDWR)) as requests:
         stream.send(VALUE, pickle.dumps(str(recorder.parent)))
         for name in requests:
-            stream.send(VALUE, pickle.dumps((recorder.parent / name.rstrip("\n")).read_text()))
+            request = recorder.parent / name.rstrip("\n")
+            stream.send(VALUE, pickle.dumps((request.read_text(), f"{request}.end")))
+
+
+def _end_recorder(_stream: Stream, pipe: str) -> None:
+    os.close(os.open(pipe, os.O_WRONLY))

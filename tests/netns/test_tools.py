@@ -225,6 +225,8 @@ def nodes_of_ranks(boards):
 
 OPEN_MPI_5 = os.environ.get("SWARM_OPEN_MPI_5", "")
 """The folder of the programs of Open MPI 5, which Debian 12 lacks."""
+MPICH_5 = os.environ.get("SWARM_MPICH_5", "")
+"""The same for MPICH 5."""
 
 
 @pytest.mark.parametrize(
@@ -235,19 +237,73 @@ OPEN_MPI_5 = os.environ.get("SWARM_OPEN_MPI_5", "")
         pytest.param(
             f"OMPI_CC=gcc {OPEN_MPI_5}/mpicc", marks=needs(f"{OPEN_MPI_5 or 'Open MPI 5'}/mpicc"), id="5"
         ),
+        pytest.param(
+            f"MPICH_CC=gcc {MPICH_5}/mpicc -Wl,-rpath,{MPICH_5}/../lib",
+            marks=needs(f"{MPICH_5 or 'MPICH 5'}/mpicc"),
+            id="mpich-5",
+        ),
     ],
 )
 def test_mpirun_runs_a_c_program_and_ends_at_abort(boards, compiler):
     if "/" in compiler:
         for board in boards:
-            for name in ("mpirun", "prted", "prte", "prterun"):
-                (board.host.folder / "bin" / name).symlink_to(Path(OPEN_MPI_5, name))
+            for name in ("mpirun", "prted", "prte", "prterun", "hydra_pmi_proxy"):
+                (board.host.folder / "bin" / name).symlink_to(Path(compiler.split()[1]).with_name(name))
     build_ranks(boards, compiler)
     assert boards.sh("swarm mpirun -n 4 ./ranks 'it is $x'", b"5\n")[0] == "20 it is $x\n"
     first, second, third, fourth = nodes_of_ranks(boards)
     assert first == second != third == fourth
     boards.sh("swarm mpirun -np 3 --spread ranks abort", b"1\n", code=42)
     assert sorted(nodes_of_ranks(boards)[:3]) == ["n0", "n1", "n2"]
+
+
+LATE = r"""
+#include <mpi.h>
+#include <stdio.h>
+int main(int argc, char **argv) {
+    int rank, number = 7, has_message;
+    MPI_Init(&argc, &argv);
+    MPI_Comm_rank(MPI_COMM_WORLD, &rank);
+    MPI_Bcast(&number, 1, MPI_INT, 0, MPI_COMM_WORLD);
+    for (double end = MPI_Wtime() + 1; rank == 0 && MPI_Wtime() < end;)
+        MPI_Iprobe(1, 0, MPI_COMM_WORLD, &has_message, MPI_STATUS_IGNORE);
+    MPI_Finalize();
+    printf("%d\n", number);
+}
+"""
+
+
+@needs("mpicc.mpich")
+@pytest.mark.parametrize("flags", ["", "-fsanitize=address"])
+def test_mpich_ends_when_one_rank_communicates_after_another_has_finished(boards, flags):
+    (boards.work / "late.c").write_text(LATE)
+    boards.sh(f"mpicc.mpich {flags} late.c -o late")
+    assert boards.sh("swarm mpirun -n 2 --spread -x ASAN_OPTIONS=detect_leaks=0 late") == ("7\n7\n", "")
+
+
+@needs("mpicc.mpich")
+def test_mpich_with_ucx_warns_of_a_node_without_a_compiler(boards):
+    if "ucx" not in boards.sh("mpirun.mpich --version")[0]:
+        pytest.skip("this MPICH does not use UCX")
+    boards.install(boards[1], "cc", "exit 127")
+    output, errors = boards.sh("swarm mpirun --mpi mpich --on n0,n1 echo a")
+    assert output == "a\n" * 4
+    assert re.fullmatch(r"swarm: .* may hang in MPI_Finalize.* on n1; run `apt install gcc .*\n", errors)
+
+
+LAUNCHER = """
+[ "$1" != --version ] || exec printf 'HYDRA build details:\\n Version: 5.0\\n'
+./launch -x {address} 'echo started >&2; read line' &
+read line && kill -0 $! && echo alive
+"""
+
+
+def test_what_mpirun_calls_for_ssh_outlives_the_start_of_its_daemon(boards):
+    boards.install(boards[0], "mpirun", LAUNCHER.format(address=boards[0].host.address))
+    with boards.running("swarm mpirun --on n0 true") as process:
+        assert process.stderr.readline() == b"started\n"
+        wait_for(lambda: "launch" in boards.programs(), 10.0)
+        assert process.communicate(b"\n") == (b"alive\n", b"")
 
 
 @needs_open_mpi
