@@ -64,7 +64,8 @@ def run_pip(words: Sequence[str], requirements: Sequence[str], folder: Path, tar
     Raises:
         PipFailed: it has failed, or is not installed.
     """
-    start = ["-c", _WITH_MARKERS, json.dumps(_markers_of(target))] if target else ["-m", "pip"]
+    markers = _markers_of(target) if target else _userland_markers()
+    start = ["-c", _WITH_MARKERS, json.dumps(markers)] if markers else ["-m", "pip"]
     command = [sys.executable, "-P", *start, "--disable-pip-version-check", "--no-input", *words, "--quiet"]
     with tempfile.TemporaryDirectory(prefix="swarm-pip-") as scratch:
         listed = Path(scratch, "requirements.txt")
@@ -157,3 +158,9 @@ def _markers_of(target: str) -> dict[str, str]:
         "platform_system": system.capitalize(),
         "platform_machine": "arm64" if (system, arch) == ("darwin", "aarch64") else arch,
     }
+
+
+def _userland_markers() -> dict[str, str]:
+    """Correct pip, which asks the kernel: Raspberry Pi OS of 32 bits boots one of 64 on newer boards."""
+    _, system, arch = own_platform().split("-", 2)
+    return {"platform_machine": arch} if system == "linux" and arch != platform.machine() else {}
