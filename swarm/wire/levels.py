@@ -12,7 +12,8 @@ from typing import Final
 LEVEL_0_1: Final = 1
 LEVEL_0_2: Final = 2
 LEVEL_0_3: Final = 3
-LEVEL: Final = LEVEL_0_3
+LEVEL_0_4: Final = 4
+LEVEL: Final = LEVEL_0_4
 """The level of this build."""
 
 LEVEL_FACT: Final = "level"
