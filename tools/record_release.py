@@ -37,19 +37,12 @@ from swarm.cli.main import cli
 
 RELEASES = Path(__file__).resolve().parents[1] / "tests" / "release"
 PROTOCOLS = ("__aenter__", "__aiter__", "__await__", "__call__", "__enter__", "__getitem__", "__iter__")
-INTERNAL = re.compile(r"\b(ClientJob|FutureJob|JobBuilder|LocalNodes|Owner|TaskOptions|Transport)\b")
-"""A method that takes or returns one of these is not for users, though its name has no underscore."""
-PLUMBING = re.compile(
-    "engine|failure|fetch_output|fetched|in_session|leave_behind|map_with|node_name|run_trio|settle"
-    "|shows_output|use_environment|wake|add_work|follow_job|make_future|is_private"
-    "|in_callers_folder|sent_modules"
-)
-"""Nor are these members, by which the parts of the client call each other."""
 REPORTS = (
     "status", "nodes", "jobs", "job {finished}", "job {finished} 1", "job {unfinished}",
     "results {finished}", "logs {script}", "attach {unfinished}", "events", "policy", "key list", "invite",
     "service publish demo", "service list", "pause", "resume", "submit --command -- true",
-    "run --all -- true", "actors --all", "credit", "stop",
+    "run --all -- true", "actors --all", "credit", "fs ls -r /", "fs du /", "cron list", "service ps", "ps",
+    "stop",
 )  # fmt: skip
 SCRIPT = "import swarm\nwith swarm.connect() as mesh:\n    print(sum(mesh.gather(mesh.map(abs, [-3]))))\n"
 # Under a relative name and as nobody in particular: nothing of the recording machine gets into the home.
@@ -85,14 +78,10 @@ def members(kind: type) -> set[str]:
     for base in kind.__mro__:
         if base.__module__.partition(".")[0] in ("swarm", "sims"):
             names |= set(vars(base))
-            start = vars(base).get("__init__")
+            start = inspect.unwrap(vars(base).get("__init__", object))
             if inspect.isfunction(start):
                 names |= {step.argval for step in dis.get_instructions(start) if step.opname == "STORE_ATTR"}
     return {name for name in names if not name.startswith("_") or name in PROTOCOLS}
-
-
-def is_internal(item: Any) -> bool:
-    return inspect.isfunction(item) and bool(INTERNAL.search(str(item.__annotations__)))
 
 
 def describe(item: Any) -> dict[str, Any]:
@@ -100,12 +89,11 @@ def describe(item: Any) -> dict[str, Any]:
     if inspect.isclass(item):
         inside = {name: getattr(item, name, None) for name in sorted(members(item))}
         return {
-            "parameters": None if is_internal(item.__init__) else parameters(item),
+            "parameters": parameters(item),
             "bases": [base.__name__ for base in item.__mro__[1:] if issubclass(base, Exception)],
             "members": {
                 name: parameters(member) if inspect.isroutine(member) else None
                 for name, member in inside.items()
-                if not is_internal(member) and not PLUMBING.fullmatch(name)
             },
         }
     return {"parameters": parameters(item)} if inspect.isroutine(item) else {}
@@ -233,8 +221,19 @@ def wait_for_row(home: Path, table: str) -> None:
         time.sleep(1)
 
 
+def write_files_and_commands(home: Path) -> None:
+    """Add files, and a schedule and a service that both write into a lasting folder."""
+    as_user = ("-c", SUBMIT, "swarm")
+    run(home, "-c", SUBMIT, "stored_state.py", "files")
+    run(home, *as_user, "run", "--all", "--lasting", "--", "sh", "-c", "echo kept > note")
+    run(home, *as_user, "cron", "add", "tick", "*/2 * * * * *", "--", "sh", "-c", "echo tick >> ticks")
+    run(home, *as_user, "service", "run", "web", "--", "sh", "-c", "echo start | tee -a starts; sleep 3600")
+    while len(list(home.glob("folders/*/*"))) < 3:
+        time.sleep(0.2)
+
+
 def write_home(home: Path) -> None:
-    """Let the release write a home: jobs in every stored form, a policy, and a key that was rotated."""
+    """Let the release write a home: jobs in every stored form, files, a policy, and a rotated key."""
     for name in ("stored_jobs.py", "stored_module.py", "stored_state.py"):
         shutil.copy(RELEASES / name, home.parent)
     (home.parent / "script.py").write_text(SCRIPT, encoding="utf-8")
@@ -253,6 +252,7 @@ def write_home(home: Path) -> None:
     run(home, "-c", SUBMIT, "stored_state.py", "running")
     wait_for_row(home, "task_checkpoints")
     wait_for_task(home, "unfinished")
+    write_files_and_commands(home)
     facts = {"node": ask(home, "status")["node"], "key": ask(home, "key list")["keys"][0]["fingerprint"]}
     facts["session"] = json.loads(run(home, "-c", SUBMIT, "stored_state.py", "session"))
     (home.parent / "facts.json").write_text(json.dumps(facts), encoding="utf-8")

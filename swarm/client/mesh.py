@@ -19,6 +19,7 @@ from typing import Any, Final, Self, TypeVar, cast, overload
 
 import trio
 
+from swarm.client import deprecated
 from swarm.client.callback_thread import CallbackThread
 from swarm.client.connection.engine import Engine
 from swarm.client.connection.idempotency import name_work
@@ -89,6 +90,10 @@ class Mesh:
         shows_output: whether what tasks print appears on standard error; see `swarm.client.task_output`.
         signing_key: signs what is submitted, None for unsigned work.
     """
+
+    keep_results = deprecated.keep_results
+    make_future = deprecated.make_future
+    map_with = deprecated.map_with
 
     def __init__(self, transport: NetTransport, addresses: list[Address], name: str, job_name: str) -> None:
         self.name: Final = name
@@ -813,10 +818,12 @@ class Mesh:
         """Wait until a second node has the uploads of an accepted job; return False if none takes them."""
         return self._loop.call(lambda: self.engine.wait_copied(job))
 
-    def follow(self, job: ClientJob) -> None:
-        """Wait until a job has ended; raises as :meth:`wait_accepted`."""
+    def follow(self, job: ClientJob, give_up: Callable[[ClientJob], bool] | None = None) -> None:
+        """Wait until a job has ended; raises as :meth:`wait_accepted`. `give_up` is deprecated."""
         step_aside()
-        if not job.is_finished():
+        if give_up is not None:
+            deprecated.follow_until(job, give_up)
+        elif not job.is_finished():
             self._loop.call(lambda: self.engine.wait_finished(job))
         if job.error is not None:
             raise job.error

@@ -1,4 +1,4 @@
-"""Makes a recorded home hold archives, checkpoints, actors and quorums; run by tools/record_release.py."""
+"""Makes a recorded home hold archives, checkpoints, actors, quorums and files; run by the recorder."""
 
 import json
 import os
@@ -9,6 +9,7 @@ import time
 import networkx as nx
 
 import swarm
+import swarm.fs
 
 
 class Counter:
@@ -62,6 +63,23 @@ def quorum(mesh):
     graph = graph_of(first=checked(42), last=checked.options(tags=["gate=open"])(swarm.result_of("first")))
     graph.add_edge("first", "last")
     return mesh.run_graph(graph, name="quorum")
+
+
+def files(mesh):
+    """Store small, empty and large files, then overwrite, move and remove some."""
+    system = swarm.fs.FileSystem()
+    for path, content in [
+        ("/notes/año 1.txt", b"first"),
+        ("/notes/año 1.txt", b"second"),
+        ("/notes/empty", b""),
+        ("/large", bytes(range(256)) * 20_000),
+        ("/draft", b"moved"),
+        ("/removed", b"gone"),
+    ]:
+        with system.open(path, "wb") as file:
+            file.write(content)
+    system.rename("/draft", "/notes/moved")
+    system.remove("/removed")
 
 
 def session(mesh):

@@ -1,5 +1,6 @@
 """A program written against a release keeps working: its names, parameters, commands and flags remain."""
 
+import functools
 import importlib
 import inspect
 import pkgutil
@@ -39,6 +40,9 @@ def accepts_calls(old, new):
 def changed_calls(name, old, item):
     if inspect.isbuiltin(item) or inspect.ismethoddescriptor(item):
         return []  # compiled functions misreport which parameters take keywords; the pure build checks them
+    former = getattr(item.__init__, "deprecated_form", None) if inspect.isclass(item) else None
+    if former and not changed_calls(name, old, functools.partial(former, None)):
+        return []
     new = None if old is None else recorder.parameters(item)
     return [] if new is None or accepts_calls(old, new) else [f"{name}({old}) became ({new})"]
 

@@ -6,6 +6,7 @@ import pickle
 import pytest
 
 import swarm
+import swarm.fs
 from tests.mesh_processes import Host, clean_environment, free_port, wait_for
 from tests.release.recorded import RELEASES, read, recorder
 
@@ -93,3 +94,35 @@ def test_archives_checkpoints_actors_and_quorums_open(stored, monkeypatch):
     for name in ("quorum", "resumed"):
         wait_for(lambda name=name: job_named(node, name)["state"] == "done", 60, f"the end of {name}")
         assert saved_result(node, name) == b"42"
+
+
+@pytest.mark.parametrize("stored", RELEASES[2:], ids=lambda path: path.name, indirect=True)
+def test_files_schedules_services_and_lasting_folders_open(stored):
+    _, node = stored
+    home = node.home.root
+    [folder] = (home / "folders").iterdir()
+    before = {name: (folder / name).read_text() for name in ("ticks", "starts")}
+    recorder.join(home, "")
+
+    with swarm.connect(home=home) as mesh:
+        files = swarm.fs.FileSystem(mesh)
+        paths = [info.path for info in files.list(recursive=True) if files.isfile(info.path)]
+        assert {path: files.read_bytes(path) for path in paths} == {
+            "/large": bytes(range(256)) * 20_000,
+            "/notes/año 1.txt": b"second",
+            "/notes/empty": b"",
+            "/notes/moved": b"moved",
+        }
+    wait_for(
+        lambda: all(len((folder / name).read_text()) > len(text) for name, text in before.items()),
+        120,
+        "a run of the schedule and a start of the service",
+    )
+    assert (folder / "note").read_text() == "kept\n"
+    for listing, removal, name in (
+        ("cron list", "cron remove", "tick"),
+        ("service ps", "service stop", "web"),
+    ):
+        assert [row["name"] for row in recorder.ask(home, listing)] == [name]
+        recorder.run(home, "-m", "swarm", *removal.split(), name)
+        assert recorder.ask(home, listing) == []

@@ -10,7 +10,6 @@ from tests.release.recorded import RELEASES, environment_of
 
 pytestmark = [pytest.mark.e2e, pytest.mark.slow]
 
-RELEASE = RELEASES[-1].name
 CLIENT = """
 import json, pathlib, sys, time, networkx, swarm
 
@@ -58,9 +57,13 @@ def host():
     made.close()
 
 
-@pytest.mark.parametrize("leader_first", [True, False], ids=["leader first", "leader last"])
-def test_a_mesh_is_upgraded_during_jobs(host, tmp_path, leader_first):
-    old = environment_of(RELEASE, tmp_path)
+@pytest.mark.parametrize(
+    ("release", "leader_first"),
+    [(RELEASES[-1].name, True), (RELEASES[-1].name, False), (RELEASES[-2].name, False)],
+    ids=["leader first", "leader last", "skipping a release"],
+)
+def test_a_mesh_is_upgraded_during_jobs(host, tmp_path, release, leader_first):
+    old = environment_of(release, tmp_path)
     nodes, words = [], ["--new"]
     for name in "abc":
         nodes.append(
@@ -74,7 +77,7 @@ def test_a_mesh_is_upgraded_during_jobs(host, tmp_path, leader_first):
     script, stop = host.folder / "client.py", host.folder / "stop"
     script.write_text(CLIENT)
     clients = {}
-    for version, environment, node in ((RELEASE, old, nodes[0]), (__version__, {}, nodes[1])):
+    for version, environment, node in ((release, old, nodes[0]), (__version__, {}, nodes[1])):
         report = host.folder / version
         report.touch()
         variables = {**environment, "SWARM_HOME": str(node.home.root)}
@@ -88,7 +91,7 @@ def test_a_mesh_is_upgraded_during_jobs(host, tmp_path, leader_first):
 
     for node in nodes:
         wait_for_a_round()
-        assert node.ask("status")["version"] == RELEASE
+        assert node.ask("status")["version"] == release
         node.kill()
         node.join(*(["--tag", "upgraded=last"] if node is nodes[-1] else []))
         assert node.ask("status")["version"] == __version__
