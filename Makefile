@@ -31,6 +31,9 @@ CHAOS_SECONDS ?= 600
 CHAOS_SEED ?=
 FUZZ_SECONDS ?= 600
 WORK := .build
+# `make changed` looks at everything since it last passed, else since the upstream branch, else the last commit.
+BASE ?= $(shell cat $(WORK)/changed.passed 2>/dev/null || git merge-base HEAD @{upstream} 2>/dev/null || echo HEAD~)
+CHANGED_SECONDS ?= 750
 
 ROOT := $(CURDIR)
 BIN := $(abspath $(VENV))/bin
@@ -43,7 +46,7 @@ PIP := -m pip --quiet --disable-pip-version-check
 # Tests run on what is installed, never on the sources: from a copy that has no swarm beside it, where
 # executors and other child processes can import the tests' own functions.
 RUN = $(WORK)/run/$@-$(subst /,of,$(PART))
-PYTEST_ARGUMENTS = -c $(ROOT)/pyproject.toml --rootdir $(abspath $(RUN)) -p no:cacheprovider --part $(PART)
+PYTEST_ARGUMENTS = -c $(ROOT)/pyproject.toml --rootdir $(abspath $(RUN)) -p no:cacheprovider --part $(PART) --target $@
 # These folders have no tests that use sockets or nodes, and take long to collect.
 WITHOUT_CORES := --ignore tests/unit --ignore tests/property --ignore tests/simulation
 define run_tests
@@ -52,7 +55,8 @@ cd $(RUN) && env PYTHONPATH=$(abspath $(RUN)) SWARM_REPOSITORY=$(ROOT) SWARM_EXP
 	$(2)/python -P -m pytest $(PYTEST_ARGUMENTS) $(3) $(ARGS)
 endef
 
-.PHONY: help venv build wheels demo test test-slow check fmt lint types contracts docs tidy unit cores sockets netns e2e pure pure-all lowest parity sim \
+.PHONY: changed changed-part durations \
+	help venv build wheels demo test test-slow check fmt lint types contracts docs tidy unit cores sockets netns e2e pure pure-all lowest parity sim \
 	calibrate bench failover membership soak endure planted model fuzz chaos versions mixed guests test-phone clean
 
 help:  ## list the targets
@@ -133,8 +137,21 @@ test: $(PURE)/.dev $(PURE)/.swarm  ## the quick tests, on the pure build; needs 
 
 # Real meshes mostly wait and simulations only compute, so they share two cores well.
 test-slow: $(VENV)/.dev $(VENV)/.swarm $(PURE)/.swarm  ## all tests on the compiled build, with namespaces (as root) and parity
-	@$(BIN)/python tools/side_by_side.py netns "$(MAKE) netns" cores "$(MAKE) cores sockets parity" \
+	@$(BIN)/python tools/side_by_side.py netns "$(MAKE) netns" cores "$(MAKE) -k cores sockets parity" \
 		e2e-1 "$(MAKE) e2e PART=1/3" e2e-2 "$(MAKE) e2e PART=2/3" e2e-3 "$(MAKE) e2e PART=3/3"
+
+changed: $(VENV)/.dev $(PURE)/.dev $(PURE)/.swarm  ## lint, the source rules and the tests near the changes since BASE, on the pure build
+	@$(PURE_BIN)/python tools/changed.py $(BASE) $(CHANGED_SECONDS) > $(WORK)/changed.txt
+	@$(PURE_BIN)/python tools/side_by_side.py checks "$(MAKE) -k lint types contracts" \
+		$(foreach part,1 2 3,$(part) "$(MAKE) changed-part PART=$(part)/3")
+	@$(if $(ARGS),,git rev-parse HEAD > $(WORK)/changed.passed)
+
+# pytest exits with 5 when a part has no test.
+changed-part:  ## one PART of the tests of `changed`
+	$(call run_tests,0,$(PURE_BIN),tests --only $(ROOT)/$(WORK)/changed.txt -m "not (bench or soak)") || [[ $$? == 5 ]]
+
+durations:  ## after .ci/run: record how long each test file took, for dividing them among lanes
+	$(PYTHON) tests/lanes.py $(WORK)/run
 
 check: lint types contracts docs test lowest test-slow sim  ## what a change must pass: every check there is
 

@@ -4,9 +4,12 @@ from __future__ import annotations
 
 import functools
 import gc
+import itertools
+import json
 import math
 import os
 import signal
+from collections import Counter
 from pathlib import Path
 
 import pytest
@@ -14,6 +17,7 @@ import pytest_timeout
 from hypothesis import HealthCheck, settings
 
 from tests.effort import examples
+from tests.lanes import DURATIONS, MEASURED, lanes_of
 
 TESTS = Path(__file__).resolve().parent
 MARKED_FOLDERS = ("bench", "e2e", "integration", "netns", "simulation")
@@ -58,9 +62,9 @@ def pytest_exception_interact(node: pytest.Item | pytest.Collector, report: pyte
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     """Add the choice of a part of the files."""
-    parser.addoption(
-        "--part", default="1/1", help="k/n: of all files with tests, every n-th one, from the k-th one on"
-    )
+    parser.addoption("--part", default="1/1", help="k/n: the k-th of n parts of equal duration")
+    parser.addoption("--target", default="", help="the target of `make`, whose durations count")
+    parser.addoption("--only", default="", help="a file that lists the test files to divide; by default all")
 
 
 def pytest_collection_finish() -> None:
@@ -69,15 +73,29 @@ def pytest_collection_finish() -> None:
 
 
 @functools.cache
-def _test_files() -> dict[Path, int]:
-    return {path: index for index, path in enumerate(sorted(TESTS.rglob("test_*.py")))}
+def _own_files(part: str, target: str, only: str) -> set[str]:
+    number, count = map(int, part.split("/"))
+    files = [path.relative_to(TESTS.parent).as_posix() for path in TESTS.rglob("test_*.py")]
+    recorded = json.loads(DURATIONS.read_text())
+    durations = recorded.get(target, recorded["all"])
+    lanes = lanes_of(Path(only).read_text().split() if only else files, durations, count)
+    return {str(TESTS.parent / file) for file, lane in lanes.items() if lane == number - 1}
 
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
     """Leave out the files of other parts unread: collecting all of them takes a minute."""
-    number, _, count = config.getoption("part").partition("/")
-    index = _test_files().get(collection_path.resolve())
-    return True if index is not None and index % int(count) != int(number) - 1 else None
+    own = _own_files(*map(config.getoption, ("part", "target", "only")))
+    return True if collection_path.match("test_*.py") and str(collection_path.resolve()) not in own else None
+
+
+def pytest_terminal_summary(terminalreporter, config: pytest.Config) -> None:
+    """Leave the seconds of each file for `make durations`."""
+    if config.getoption("target"):
+        seconds = Counter()
+        for report in itertools.chain(*terminalreporter.stats.values()):
+            if isinstance(report, pytest.TestReport):
+                seconds[report.fspath] += report.duration
+        (config.rootpath / MEASURED).write_text(json.dumps(seconds))
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:

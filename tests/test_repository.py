@@ -157,7 +157,7 @@ def test_makefile_lists_itself() -> None:
 
 
 def test_continuous_integration_runs_the_command_of_the_readme() -> None:
-    assert "make test" in (ROOT / ".ci/run").read_text(encoding="utf-8").splitlines()
+    assert "stage make test" in (ROOT / ".ci/run").read_text(encoding="utf-8").splitlines()
     assert "make test" in (ROOT / "README.md").read_text(encoding="utf-8")
 
 

@@ -1,0 +1,70 @@
+"""`make changed` chooses the tests near a change, and lanes get equal work."""
+
+import json
+import os
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from tests.lanes import lanes_of
+
+TOOL = Path(os.environ.get("SWARM_REPOSITORY", Path(__file__).parents[3])) / "tools" / "changed.py"
+FILES = {
+    "swarm/oven/timer.py": 'MESSAGE = "the bread is not ready yet"\n',
+    "tests/test_tidy.py": "",
+    "tests/unit/test_imports.py": "from swarm.oven.timer import MESSAGE\n",
+    "tests/e2e/test_cold_ovens.py": "",
+    "tests/e2e/test_quotes.py": 'assert "bread is not ready" in output\n',
+    "tests/e2e/test_unrelated.py": "import swarm\n",
+    "tests/durations.json": json.dumps({"all": {"tests/e2e/test_cold_ovens.py": 100}}),
+}
+
+
+@pytest.fixture
+def repository(tmp_path):
+    if not shutil.which("git"):
+        pytest.skip("git is not installed")
+    for name, text in FILES.items():
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).write_text(text)
+    for command in ("init -q", "add .", "-c user.name=test -c user.email=test@localhost commit -qm start"):
+        subprocess.run(["git", *command.split()], cwd=tmp_path, check=True)
+    return tmp_path
+
+
+def choose(repository, seconds, base="HEAD"):
+    command = [sys.executable, TOOL, base, str(seconds)]
+    done = subprocess.run(command, cwd=repository, capture_output=True, text=True, check=False)
+    return {Path(line).stem.removeprefix("test_") for line in done.stdout.split()}, done
+
+
+def test_the_closest_tests_come_first_and_omitted_ones_are_named(repository):
+    assert choose(repository, 1000)[0] == {"tidy"}
+    with (repository / "swarm/oven/timer.py").open("a") as file:
+        file.write("MINUTES = 40\n")
+    assert choose(repository, 1000)[0] == {"tidy", "imports", "cold_ovens"}
+    chosen, done = choose(repository, 50)
+    assert chosen == {"tidy", "imports"}
+    assert "test_cold_ovens.py" in done.stderr
+
+
+def test_new_tests_and_those_that_quote_removed_text_ignore_the_budget(repository):
+    (repository / "swarm/oven/timer.py").write_text('MESSAGE = "wait"\n')
+    (repository / "tests/unit/test_new.py").touch()
+    assert choose(repository, 0)[0] == {"tidy", "quotes", "new"}
+
+
+def test_an_unknown_base_is_refused(repository):
+    chosen, done = choose(repository, 10, "nowhere")
+    assert (chosen, done.returncode) == (set(), 1)
+    assert "'nowhere'" in done.stderr
+
+
+def test_lanes_get_equal_work_and_new_files_move_no_long_one():
+    durations = {"a": 10, "b": 60, "c": 20, "d": 30}
+    lanes = lanes_of("abcd", durations, 2)
+    assert lanes == {"b": 0, "a": 1, "c": 1, "d": 1}
+    assert lanes_of("0abcd", durations, 2) == {**lanes, "0": 0}
