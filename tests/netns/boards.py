@@ -16,6 +16,7 @@ import subprocess
 import sys
 import threading
 import uuid
+from collections.abc import Sequence
 from pathlib import Path
 
 import pytest
@@ -66,16 +67,25 @@ def needs_boards() -> pytest.MarkDecorator:
     return lab.skipped_for(why_not())
 
 
-def _isolate(host: NamespaceHost, everybody: list[NamespaceHost]) -> None:
+def _isolate(host: NamespaceHost, hidden: list[Path]) -> None:
     own = host.folder / ".host"
     (own / "tmp").mkdir(parents=True)
     (own / "boot_id").write_text(f"{uuid.uuid4()}\n")
-    hidden = [str(other.folder) for other in everybody if other is not host]
     # The tests' own PYTHONPATH would be a shared folder. Only an uninstalled swarm is needed from it.
     source = clean_environment().get("PYTHONPATH", "")
     is_needed = host.python == sys.executable and "site-packages" not in sys.modules["swarm"].__path__[0]
     variables = [f"TMPDIR={own}/tmp", f"PYTHONPATH={own}" + (f":{source}" if is_needed else "")]
-    host.prefix += ["sh", "-ec", ISOLATE, "isolate", str(host.folder), *hidden, "--", "env", *variables]
+    host.prefix += [
+        "sh",
+        "-ec",
+        ISOLATE,
+        "isolate",
+        str(host.folder),
+        *map(str, hidden),
+        "--",
+        "env",
+        *variables,
+    ]
     ip("-n", host.namespace, "route", "add", "default", "dev", "eth0")
 
 
@@ -136,6 +146,14 @@ class Board:
         """Return whether its daemon runs."""
         return running_pid(self.node.home) is not None
 
+    def tasks_done(self) -> int:
+        """Return how many tasks its node has finished since it started."""
+        return self.node.count("node", "exec", "done")
+
+    def received_bytes(self) -> int:
+        """Return how much its network interface has received, headers included."""
+        return int(self.host.run("cat", "/sys/class/net/eth0/statistics/rx_bytes"))
+
     def daemon_peak_bytes(self) -> int:
         """Return the largest resident size that its daemon has had since it started."""
         status = Path(f"/proc/{self.node.pid}/status").read_text()
@@ -152,6 +170,7 @@ class Boards:
         cpu: the share of one core that each has once the mesh has formed; None is full speed.
         mbit: the rate of each link, in each direction; None does not shape them.
         python: the interpreter that has swarm; give another to compare with a release.
+        hidden: more folders that the boards cannot see.
 
     Attributes:
         lab: the network.
@@ -166,6 +185,7 @@ class Boards:
         cpu: float | None = 0.2,
         mbit: int | None = 20,
         python: str = sys.executable,
+        hidden: Sequence[Path] = (),
     ) -> None:
         self._cpu = cpu
         self._boards: list[Board] = []
@@ -177,7 +197,8 @@ class Boards:
         try:
             hosts = [self.lab.host(python) for _ in range(count + 1)]
             for host in hosts:
-                _isolate(host, hosts)
+                others = [other.folder for other in hosts if other is not host]
+                _isolate(host, others if host is hosts[-1] else [*others, *hidden])
             self.client = hosts.pop()
             for number, host in enumerate(hosts):
                 self._boards.append(Board(host, f"n{number}", memory_mib * MIB, options))

@@ -1,0 +1,205 @@
+"""Imitated boards as a user has them: only the laptop has the packages, the data and a package index.
+
+with Household() as house:
+    house.start()
+    house.write("rows.py", "...")
+    with house.boards_work():
+        output, errors = house.sh("swarm submit rows.py")
+"""
+
+from __future__ import annotations
+
+import contextlib
+import html
+import importlib.metadata
+import os
+import pwd
+import shlex
+import shutil
+import signal
+import subprocess
+import textwrap
+from pathlib import Path
+
+import pytest
+
+from swarm.provision.installer import PROJECT, choose, describe, make_environment, normalized, this_platform
+from swarm.provision.wheelhouse import repack_installed
+from tests.mesh_processes import COMMAND_TIMEOUT_S, agreed_leader, finished, finished_json, wait_for
+from tests.netns import boards, lab
+from tests.netns.household_cache import (
+    CACHE,
+    LIBRARIES,
+    VERSIONS,
+    python_of,
+    runtime_requirements,
+    unpacked,
+    wheels_of,
+)
+
+
+def needs_household() -> list[pytest.MarkDecorator]:
+    """Return the marks of tests that use the household."""
+    missing = [version for version in VERSIONS if not python_of(version).exists()]
+    reason = boards.why_not() or (f"`make household` installs Python {missing[0]}" if missing else "")
+    return [pytest.mark.household, pytest.mark.timeout(900), lab.skipped_for(reason)]
+
+
+def _log_in(host: lab.NamespaceHost, python: Path, home: Path, *variables: str) -> None:
+    """Give a host's programs the environment of a user there, without this machine's settings for pip."""
+    dropped = [f"--unset={name}" for name in os.environ if name.startswith(("PIP_", "UV_", "XDG_"))]
+    dropped += ["--unset=PYTHONWARNINGS", "--unset=PYTHONDONTWRITEBYTECODE", "--unset=VIRTUAL_ENV"]
+    host.prefix += ["env", *dropped, f"HOME={host.folder}", f"SWARM_HOME={home}", *variables]
+    host.prefix += [f"PATH={host.folder}/.local/bin:{python.parent}:/usr/bin:/bin"]
+    host.prefix += [f"PYTHONPATH={host.folder}/.host", f"PIP_CONFIG_FILE={os.devnull}"]
+
+
+class Household(boards.Boards):
+    """A laptop, and boards that have only Python until an ordinary user pastes the install line there.
+
+    Args:
+        options: more arguments of the install line.
+        laptop: its version of Python.
+        pythons: that of each board.
+        packages: requirements that the laptop has installed, and that its index has for every Python.
+        memory_mib: as for `Boards`.
+        cpu: as for `Boards`.
+        mbit: as for `Boards`.
+
+    Attributes:
+        work: the laptop's project folder, where :meth:`sh` runs.
+        index: the folder of the laptop's package index, which `PIP_INDEX_URL` names.
+    """
+
+    def __init__(
+        self,
+        *options: str,
+        laptop: str = "3.14",
+        pythons=("3.11", "3.13"),
+        packages=LIBRARIES,
+        memory_mib: int = 1024,
+        cpu: float | None = None,
+        mbit: int | None = None,
+    ) -> None:
+        self._versions = list(dict.fromkeys([laptop, *pythons]))
+        self._runtime = [path for one in self._versions for path in wheels_of(runtime_requirements(), one)]
+        super().__init__(len(pythons), *options, memory_mib=memory_mib, cpu=cpu, mbit=mbit, hidden=[CACHE])
+        self.work = self.client.folder / "work"
+        self.index = self.client.folder / "index"
+        self._offered = self.client.folder / "wheels"
+        try:
+            self._set_up_laptop(laptop, packages)
+            user = pwd.getpwnam("nobody")
+            for board, version in zip(self, pythons, strict=True):
+                host = board.host
+                for folder in (host.folder, host.folder / ".host/tmp"):
+                    os.chown(folder, user.pw_uid, user.pw_gid)
+                host.prefix += [
+                    "setpriv",
+                    f"--reuid={user.pw_uid}",
+                    f"--regid={user.pw_gid}",
+                    "--clear-groups",
+                ]
+                _log_in(host, python_of(version), board.node.home.root, "USER=nobody", "LOGNAME=nobody")
+                host.python = str(host.folder / ".local/share/swarm/current/bin/python")
+        except BaseException:
+            self.close()
+            raise
+
+    def _set_up_laptop(self, version: str, packages) -> None:
+        self.work.mkdir()
+        self._offered.mkdir()
+        others = {normalized(found.name) for found in importlib.metadata.distributions()} - {PROJECT}
+        builds = {describe(path): path for path in repack_installed(self._offered, skip=others)}
+        (build,) = choose(builds, this_platform()._replace(python=version))
+        venv = self.client.folder / "venv"
+        make_environment([builds[build]], venv, python_of(version), version)
+        (venv / "pyvenv.cfg").write_text(
+            f"home = {python_of(version).parent}\ninclude-system-site-packages = false\n"
+        )
+        wheels = wheels_of(runtime_requirements(), version) + wheels_of(packages, version)
+        layers = {path.name.split("-")[0]: f"{unpacked(path, version)}/." for path in wheels}
+        how = "-al" if CACHE.stat().st_dev == venv.stat().st_dev else "-a"
+        subprocess.run(["cp", how, "--remove-destination", *layers.values(), venv], check=True)
+        for path in set(self._runtime):
+            (self._offered / path.name).symlink_to(path)
+        self.publish(*self._runtime, *(path for one in self._versions for path in wheels_of(packages, one)))
+        self.client.python = str(venv / "bin/python")
+        home = self.client.folder / "laptop"
+        _log_in(self.client, venv / "bin/python", home, f"PIP_INDEX_URL={self.index.as_uri()}")
+
+    def start(self, laptop_node: bool = False) -> None:
+        """Create the mesh on the laptop, and paste its install line on every board.
+
+        Args:
+            laptop_node: keep the laptop's node, "laptop". By default it leaves and the laptop logs in as a
+                client, so that only boards can do the work.
+        """
+        founder = self.client.node("laptop" if laptop_node else "founder")
+        founder.join("--new")
+        home = f"--home={founder.home.root}"
+        invite = ("invite", "--install", "--json", "--offline", f"--wheels={self._offered}", home)
+        offer = finished_json(self.client.swarm(*invite))
+        pasted = []
+        for board in self:
+            options = shlex.join(["--no-service", "--json", "--name", board.name, *board.node.options])
+            pasted.append(board.host.spawn("sh", "-c", f"{offer['command']} {options}"))
+        for board, process in zip(self, pasted, strict=True):
+            board.node.ready = finished_json(process)
+        os.kill(offer["pid"], signal.SIGTERM)
+        wait_for(lambda: agreed_leader([founder, *(board.node for board in self)]), 20.0, "one mesh")
+        if not laptop_node:
+            self.command("leave", home)
+            self.leader()
+            self.command("login", self[0].node.ask("invite")["invitation"])
+        self.throttle(self._cpu)
+
+    def publish(self, *wheels: Path) -> None:
+        """Put wheels on the laptop's index, such as those of `tests.wheels.make_wheel`."""
+        for wheel in wheels:
+            project = self.index / normalized(wheel.name.split("-")[0]).replace("_", "-")
+            project.mkdir(parents=True, exist_ok=True)
+            if not (project / wheel.name).exists():
+                (project / wheel.name).symlink_to(wheel)
+                (found,) = importlib.metadata.distributions(path=[str(wheel)])
+                needs = html.escape(found.metadata.get("Requires-Python", ""))
+                with (project / "index.html").open("a") as page:
+                    page.write(f'<a href="{wheel.name}" data-requires-python="{needs}">{wheel.name}</a>\n')
+
+    def add_packages(self, *requirements: str, is_pinned: bool = True) -> None:
+        """Publish real packages for every Python here, and let the laptop's pip install or upgrade them.
+
+        Without the pins of tools/constraints.txt, each Python gets the newest release that supports it.
+        """
+        self.publish(*(path for one in self._versions for path in wheels_of(requirements, one, is_pinned)))
+        self.sh(shlex.join(["pip", "install", "--upgrade", "--no-compile", *requirements]))
+
+    def clear_work(self) -> None:
+        """Empty the laptop's project folder."""
+        shutil.rmtree(self.work)
+        self.work.mkdir()
+
+    def write(self, name: str, text: str) -> Path:
+        """Write dedented text to a file below the laptop's project folder."""
+        path = self.work / name
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_text(textwrap.dedent(text))
+        return path
+
+    def sh(self, line: str, code: int = 0, seconds: float = COMMAND_TIMEOUT_S) -> tuple[str, str]:
+        """Type a line in the laptop's project folder, check its exit code, and return (stdout, stderr)."""
+        ended, output, errors = finished(self.client.spawn("sh", "-ec", f"cd work\n{line}"), seconds)
+        assert ended == code, f"`{line}` ended with {ended}:\n{output}\n{errors}"
+        return output, errors
+
+    @contextlib.contextmanager
+    def boards_work(self, every: bool = False):
+        """Assert that a board, or every board, finishes a task during the block."""
+        before = [board.tasks_done() for board in self]
+        yield
+        check = all if every else any
+        wait_for(
+            lambda: check(board.tasks_done() > count for board, count in zip(self, before, strict=True)),
+            5.0,
+            "work on the boards",
+        )
