@@ -200,7 +200,7 @@ class ByValuePickler(cloudpickle.Pickler):
         data = marshal.dumps(code, _MARSHAL_VERSION)
         # Pickle writes once what is one object, and this name is `__file__` itself unless there was a .pyc.
         file_name = self._file_names.setdefault(code.co_filename, "".join(list(code.co_filename)))
-        return load_code, (BYTECODE, data, file_name, code.co_name, piece and tuple(piece))
+        return load_code, (BYTECODE, data, file_name, code.co_qualname, piece and tuple(piece))
 
     def _with_short_file(self, code: CodeType) -> CodeType:
         constants = tuple(
@@ -218,7 +218,7 @@ def load_code(bytecode: str, data: bytes, file: str, name: str, source: tuple[An
     Args:
         bytecode: the `BYTECODE` of that process.
         data: the code as it has it.
-        file, name: of the function.
+        file, name: of the function; the name is qualified.
         source: the fields of its `Piece`, None when it has none.
 
     Raises:
@@ -236,7 +236,7 @@ def load_code(bytecode: str, data: bytes, file: str, name: str, source: tuple[An
         )
     else:
         try:
-            code = compiled(piece, file)
+            code = compiled(piece, file, name)
         except SyntaxError as error:
             raise SerializationError(
                 f"{name!r} of {file} was written for {bytecode}, and this is {BYTECODE}: {error.msg}"

@@ -30,7 +30,8 @@ OLDEST_PYTHON: Final = (3, 11)
 """The oldest minor version that a piece must suit, or the function is held to its own version."""
 
 _CO_OPTIMIZED: Final = 0x1
-_CO_NESTED: Final = 0x10
+_CO_OF_SCOPE: Final = 0x10 | 0x8000000
+"""``CO_NESTED`` and ``CO_METHOD`` say where a function was defined, not what it does."""
 _FUTURE_FLAGS: Final = sum({getattr(__future__, name).compiler_flag for name in __future__.all_feature_names})
 _SCOPE: Final = "_scope_of_a_piece"
 
@@ -168,6 +169,9 @@ def _find(code: CodeType) -> Piece | None:
         for piece in text.pieces(code):
             if _is_source_of(piece, code):
                 return piece
+            # IPython compiles each statement alone, without the imports of its cell.
+            if piece.imported and _is_source_of(alone := piece._replace(imported=()), code):
+                return alone
     return _generated(code)
 
 
@@ -241,12 +245,13 @@ def _places_of(tree: ast.AST, class_name: str) -> Iterator[tuple[int, _Place]]:
 
 
 @lru_cache(maxsize=4096)
-def compiled(piece: Piece, file: str) -> CodeType:
+def compiled(piece: Piece, file: str, qualname: str = "") -> CodeType:
     """Return the code of a function for this version of Python.
 
     Args:
         piece: its source.
         file: the name of the file that tracebacks shall show.
+        qualname: its qualified name, from which the functions and classes in it take theirs.
 
     Raises:
         SyntaxError: this version does not know something in it.
@@ -260,7 +265,19 @@ def compiled(piece: Piece, file: str) -> CodeType:
     found = _code_named(code, piece.name)
     if found is None or found.co_freevars != piece.free:
         raise SyntaxError(f"the source of {piece.name!r} gives another function here")
-    return found
+    return _renamed(found, found.co_qualname, qualname or piece.name)
+
+
+def _renamed(code: CodeType, old: str, new: str) -> CodeType:
+    """Return code in whose qualified names one prefix is replaced by another."""
+    own = code.co_qualname
+    if not f"{own}.".startswith(f"{old}."):  # it is declared global
+        return code
+    name = new + own.removeprefix(old)
+    constants = [_renamed(one, old, new) if isinstance(one, CodeType) else one for one in code.co_consts]
+    if not code.co_flags & _CO_OPTIMIZED:  # the body of a class assigns `__qualname__`
+        constants[constants.index(own)] = name
+    return code.replace(co_qualname=name, co_consts=tuple(constants))
 
 
 def _parsed(text: str, version: tuple[int, int] | None = None) -> ast.Module:
@@ -335,7 +352,7 @@ def _is_source_of(piece: Piece, code: CodeType) -> bool:
         _parsed(piece.text, OLDEST_PYTHON)
         if sys.version_info >= (3, 12) and _has_new_formats(piece.text):
             return False
-        return _is_same(compiled(piece, code.co_filename), code)
+        return _is_same(compiled(piece, code.co_filename, code.co_qualname), code)
     except (SyntaxError, ValueError, tokenize.TokenError):
         return False
 
@@ -368,11 +385,12 @@ def _is_same(one: object, other: object) -> bool:
         return one == other
     return (
         one.co_code == other.co_code
+        and one.co_exceptiontable == other.co_exceptiontable
         and one.co_names == other.co_names
         and one.co_varnames == other.co_varnames
         and one.co_freevars == other.co_freevars
         and one.co_cellvars == other.co_cellvars
-        and (one.co_flags ^ other.co_flags) & ~_CO_NESTED == 0
+        and (one.co_flags ^ other.co_flags) & ~_CO_OF_SCOPE == 0
         and _argument_counts(one) == _argument_counts(other)
         and _is_same(one.co_consts, other.co_consts)
     )

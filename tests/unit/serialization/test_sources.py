@@ -35,7 +35,7 @@ def rebuilt(function: Any) -> Callable[..., Any]:
     piece = piece_of(code)
     assert piece is not None, f"{function} has no source"
     made = FunctionType(
-        compiled(piece, "elsewhere.py"),
+        compiled(piece, "elsewhere.py", code.co_qualname),
         function.__globals__,
         function.__name__,
         function.__defaults__,
@@ -104,6 +104,16 @@ def test_methods_know_their_class() -> None:
     derived = Derived(4)
     assert rebuilt(Derived.value)(derived) == 5
     assert rebuilt(Base.value)(derived) == 4
+
+
+def test_classes_inside_a_function_keep_their_qualified_names() -> None:
+    def make() -> tuple[str, str]:
+        class Inner:
+            def method(self) -> None: ...
+
+        return Inner.__qualname__, Inner.method.__qualname__
+
+    assert rebuilt(make)() == make()
 
 
 def test_decorators_are_functions_of_their_own() -> None:
