@@ -19,7 +19,9 @@ import click
 from swarm.cli.shared import complain, connect, json_option, mesh_options, print_json, size_text
 from swarm.cli.tables import print_table
 from swarm.cli.text import counted, printable
+from swarm.cli.windows_words import local_path, local_paths
 from swarm.core.errors import SwarmError
+from swarm.formats.file_names import LocalNames
 
 if TYPE_CHECKING:
     from swarm.fs import FileSystem, Info
@@ -92,6 +94,7 @@ def put_command(
     """
     if "" in sources or ("-" in sources and len(sources) > 1):
         raise click.UsageError("name local files and folders, or - alone for standard input")
+    sources = tuple(local_paths(sources))
     names = [Path(os.path.abspath(source)).name for source in sources]  # noqa: PTH100 - a link keeps its name
     _check_distinct(names)
     sent = 0
@@ -125,13 +128,14 @@ def get_command(sources: tuple[str, ...], target: str, home: Path | None, mesh: 
     """
     if target == "-":
         raise click.UsageError("`swarm fs cat` writes to standard output; for a file named '-', give ./-")
-    size, local = 0, Path(target)
+    target = local_path(target).replace(os.sep, "/")
+    size, local, names = 0, Path(target), LocalNames(complain)
     with _files(home, mesh) as files:
         found = _found(files, sources)
         _check_distinct([one.name for one in found])
         for one in found:
             is_into = len(found) > 1 or _is_folder(target) or (local.is_dir() and not one.is_dir)
-            size += files.get(one.path, local / one.name if is_into else local)
+            size += files.get(one.path, names.place(local, one.name) if is_into else local)
     if as_json:
         print_json({"received": size})
     else:

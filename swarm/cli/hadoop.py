@@ -10,6 +10,7 @@ import click
 
 from swarm.cli.shared import connect, mesh_options
 from swarm.cli.text import printable_lines
+from swarm.cli.windows_words import local_paths
 
 HADOOP_VERSION = "3.3.6"
 """The release whose commands and property names these are; mrjob chooses its own by it."""
@@ -34,6 +35,8 @@ def hadoop_command(home: Path | None, mesh: str, words: tuple[str, ...]) -> int:
         from swarm.compat.hadoop.shell import Shell
         from swarm.fs import FileSystem
 
+        if rest[2:] and rest[0].lower() in ("-put", "-copyfromlocal", "-appendtofile"):
+            rest[1:-1] = local_paths(rest[1:-1])
         shell = Shell(rest)
         with connect(home, mesh, "swarm hadoop fs") as opened:
             return shell.run(FileSystem(opened))

@@ -157,6 +157,10 @@ class LazyGroup(click.Group):
         identifier = cmd_name.replace("-", "_").replace("9", "nine")
         command = getattr(importlib.import_module(COMMANDS[cmd_name][0]), f"{identifier}_command")
         assert isinstance(command, click.Command), f"{cmd_name}_command is a click command"
+        if not hasattr(os, "fork"):
+            from swarm.cli.windows_words import expand_path_parameters
+
+            expand_path_parameters(command)
         return command
 
     def resolve_command(
@@ -252,7 +256,7 @@ def _give_up_output(error: OSError) -> int:
 def run(arguments: list[str] | None = None) -> int:
     """Run the command line and return its exit code; errors are one line on stderr."""
     try:
-        value = cli.main(arguments, prog_name="swarm", standalone_mode=False)
+        value = cli.main(arguments, prog_name="swarm", standalone_mode=False, windows_expand_args=False)
     except (Interrupted, KeyboardInterrupt, click.exceptions.Abort):
         if sys.stderr.isatty():
             click.echo(err=True)  # behind the ^C that the terminal shows

@@ -13,7 +13,7 @@ import re
 import secrets
 import shutil
 from collections.abc import Callable, Iterable, Iterator
-from pathlib import Path
+from pathlib import Path, PurePath
 from typing import IO, TYPE_CHECKING, Any, Final, final
 
 from swarm.datasets.errors import DatasetError
@@ -51,7 +51,9 @@ def parse_path(path: str | os.PathLike[str]) -> tuple[str, str]:
             f"cannot use the path {text!r}; give a local path, or one that starts with swarm://"
         )
     if scheme == "file":
-        return "", str(Path(rest).expanduser().absolute())
+        if match and PurePath(drive := (host + rest).removeprefix("/")).drive:  # file:///C:/a on Windows
+            rest = drive
+        return "", Path(rest).expanduser().absolute().as_posix()
     return scheme, "/" + (host + rest if scheme == "swarm" else rest).strip("/")
 
 
@@ -77,7 +79,7 @@ class Block:
     """A range of an input file, which a task can read.
 
     Attributes:
-        path: absolute, and with its scheme if the file is the mesh's.
+        path: absolute, with slashes, and with its scheme if the file is the mesh's.
         start, end: offsets in bytes. A compressed file is one block.
         file_size: of the whole file as it is stored, in bytes.
     """
@@ -207,7 +209,8 @@ class Storage:
         else:
             sizes = [path.stat().st_size for path in paths]
         rows = zip(paths, sizes, handles, strict=True)
-        return [Block(str(path), 0, size, handle, size) for path, size, handle in rows] if matches else None
+        blocks = [Block(path.as_posix(), 0, size, handle, size) for path, size, handle in rows]
+        return blocks if matches else None
 
     def output(self, folder: str | os.PathLike[str]) -> contextlib.AbstractContextManager[Any]:
         """Return a block that gives tasks a hidden folder, which becomes `folder` if the block succeeds.

@@ -24,6 +24,7 @@ from swarm.deploy.copy import NodeCopy
 from swarm.deploy.node_calls import NodeCalls, call_on, why_rejects, why_unavailable
 from swarm.deploy.receiving import Entry, Refusal
 from swarm.deploy.sources import PIECES_AHEAD, Span, list_sources, read_piece, spans_of
+from swarm.formats.file_names import LocalNames
 
 
 def copy_from_node(
@@ -86,9 +87,11 @@ class _Fetch:
     def run(self, sources: Sequence[str], root: Path, recursive: bool, force: bool) -> bool:
         self._ask("list", list_on_node, list(sources), recursive)
         listed: list[tuple[str, Entry]] = self._take()
+        names = LocalNames()
         for _, entry in listed:
             if PurePath(entry.path).anchor or ".." in PurePath(entry.path).parts:
                 raise Refusal(f"the name {entry.path!r} leads out of {str(root)!r}; rename it on the node")
+            names.place(root, entry.path)
         missing = receiving.missing_paths([entry for _, entry in listed], root, force)
         wanted = [pair for pair in listed if pair[1].path in missing]
         pieces = self._pieces(list(spans_of(wanted)))

@@ -153,9 +153,8 @@ def _is_equal(entry: Entry, target: Path) -> bool:
     lacks_execute = entry.mode & ~found.st_mode & stat.S_IXUSR
     is_exposed = found.st_mode & ~entry.mode & (stat.S_IRGRP | stat.S_IROTH)
     is_alike = stat.S_ISREG(found.st_mode) and found.st_size == entry.size
-    return (
-        is_alike and not (lacks_execute or is_exposed) and digest_of_file(target, entry.size) == entry.content
-    )
+    has_mode = os.name == "nt" or not (lacks_execute or is_exposed)
+    return is_alike and has_mode and digest_of_file(target, entry.size) == entry.content
 
 
 def _draft(entry: Entry, target: Path, chunks: Iterator[memoryview], drafts: dict[Path, Path]) -> None:

@@ -11,6 +11,7 @@ from typing import Final, TypeAlias
 
 from swarm.core.errors import ConfigError
 from swarm.deploy.receiving import DIRECTORY, FILE, LINK, Entry, digest_of_file, error_text
+from swarm.formats.file_names import mode_for_nodes
 
 PIECE_BYTES: Final = 4 * 1024 * 1024
 PIECES_AHEAD: Final = 6
@@ -59,7 +60,7 @@ def _tops(source: Path | str, recursive: bool) -> list[tuple[Path, str, os.stat_
 
 
 def _walk(path: Path, name: str, about: os.stat_result) -> Iterator[tuple[Path, Entry]]:
-    mode = about.st_mode & 0o755  # neither set-user-ID nor writable for others
+    mode = mode_for_nodes(path, about.st_mode) & 0o755  # neither set-user-ID nor writable for others
     if stat.S_ISLNK(about.st_mode):
         yield path, Entry(name, LINK, mode, 0, os.readlink(path))  # noqa: PTH115 - Path would tidy it
     elif stat.S_ISREG(about.st_mode):

@@ -7,6 +7,7 @@ import errno
 import os
 import stat
 import time
+import warnings
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
@@ -15,6 +16,7 @@ from pathlib import Path
 from typing import BinaryIO, Final, NamedTuple, TypeVar
 
 from swarm.core.ids import ObjectName
+from swarm.formats.file_names import LocalNames
 from swarm.fs.checksums import stored_size, with_sums
 from swarm.fs.paths import error_about, normalize
 from swarm.fs.remote import Located, Remote
@@ -152,14 +154,12 @@ def get(remote: Remote, path: str, local: Path) -> int:
     """Copy a file or what is in a folder to the local disk; return how many bytes that were."""
     top = remote.stat(path, blocks=True)
     if not top.row.is_folder():
-        return _get_file(remote, top, local)
+        return _get_file(remote, top, LocalNames().place(local.parent, local.name))
     local.mkdir(parents=True, exist_ok=True)
     packs: dict[ObjectName, list[tuple[Located, Path]]] = {}
-    size = 0
+    size, names = 0, LocalNames(warnings.warn)
     for file in remote.rows(path, deep=True, blocks=True):
-        target, content = local / file.row.path[len(path) :].lstrip("/"), file.row.content
-        if os.name == "nt" and any(sign in file.row.path for sign in "\\:"):
-            raise error_about(file.row.path, errno.EINVAL, "Windows has no such names; rename it")
+        target, content = names.place(local, file.row.path[len(path) :]), file.row.content
         if file.row.is_folder():
             target.mkdir(parents=True, exist_ok=True)
         elif 0 < content.size <= SMALL_BYTES:

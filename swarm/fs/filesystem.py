@@ -224,7 +224,14 @@ class FileSystem:
         return copying.put(self._remote, Path(local), normalize(path), _checked(copies))
 
     def get(self, path: AnyPath, local: AnyPath) -> int:
-        """Copy a file or a folder to the local path `local`, and return how many bytes that were."""
+        """Copy a file or a folder to the local path `local`, and return how many bytes that were.
+
+        A name in the folder that the local disk cannot keep, such as ``a`` beside ``A``, is changed with a
+        warning.
+
+        Raises:
+            OSError: EINVAL if a single file would replace one whose name is in other case.
+        """
         return copying.get(self._remote, normalize(path), Path(local))
 
     def usage(self, path: AnyPath = "/") -> Usage:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import errno
 import fnmatch
 import os
+from pathlib import PurePath
 from typing import Final, TypeAlias
 
 AnyPath: TypeAlias = str | os.PathLike[str]
@@ -26,7 +27,7 @@ def normalize(path: AnyPath) -> str:
             bytes.
         TypeError: it is not text.
     """
-    text = os.fspath(path)
+    text = path.as_posix() if isinstance(path, PurePath) else os.fspath(path)
     if not isinstance(text, str):
         raise TypeError(f"a path in the mesh is text, not {text!r}")
     text = text.removeprefix(SCHEME)

@@ -14,6 +14,7 @@ from typing import IO, Any, cast
 from fsspec import AbstractFileSystem
 
 from swarm.client.specs.reads import note_read
+from swarm.formats.file_names import LocalNames
 from swarm.fs.filesystem import FileSystem, Info
 from swarm.fs.paths import SCHEME, error_about, has_magic, normalize
 from swarm.fs.streams import Writer
@@ -118,6 +119,14 @@ class SwarmFileSystem(AbstractFileSystem):
 
     def pipe_file(self, path: str, value: bytes, mode: str = "overwrite", **_: Any) -> None:
         self._files.write_bytes(path, value, copies=self._copies, overwrite=mode != "create")
+
+    def get_file(self, rpath: str, lpath: Any = None, *args: Any, **options: Any) -> None:
+        if isinstance(lpath, (str, Path)):  # refuse the names from the mesh that the local disk cannot keep
+            folder, names, path = Path(lpath), normalize(rpath).split("/"), ""
+            while folder.name and folder.name == names.pop():
+                folder, path = folder.parent, f"{folder.name}/{path}"
+            LocalNames().place(folder, path)
+        super().get_file(rpath, lpath, *args, **options)
 
     def put_file(
         self, lpath: str, rpath: str, callback: Any = None, mode: str = "overwrite", **_: Any

@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Any, Final, TypeAlias, final
 
 from swarm.core.errors import SwarmError
+from swarm.formats.file_names import LocalNames
 
 Reply: TypeAlias = tuple[Any, bytes]
 """A value that JSON can hold, and the bytes that were read."""
@@ -45,6 +46,7 @@ class Access:
 
     def __init__(self) -> None:
         self._roots: dict[Path, bool] = {}
+        self._given: set[Path] = set()
         self._versions: dict[Path, str] = {}
         self._parts: dict[str, Path] = {}
         self._committed: set[str] = set()
@@ -54,6 +56,7 @@ class Access:
         root = Path(os.path.realpath(path))
         if not is_writable:
             self._describe(root, "", Path(path).stat())
+        self._given.add(Path(path))
         self._roots[root] = is_writable or self._roots.get(root, False)
 
     def close(self) -> None:
@@ -87,6 +90,12 @@ class Access:
         if is_writing and not any(rights):
             raise os_error(errno.EACCES, "", "shared for reading only; use share(path, 'w')")
         return real
+
+    def _check_names(self, path: str) -> None:
+        """Refuse a name below a shared folder that this disk does not allow, or takes for another."""
+        given = Path(os.path.normpath(path))
+        root = next((one for one in given.parents if one in self._given), given.parent)
+        LocalNames().place(root, given.relative_to(root).as_posix())
 
     def _describe(self, real: Path, name: str, status: os.stat_result) -> list[Any]:
         is_dir = stat.S_ISDIR(status.st_mode)
@@ -139,6 +148,7 @@ class Access:
         if key not in self._parts and offset == 0:
             if real.exists() and not real.is_file():
                 raise os_error(errno.EISDIR if real.is_dir() else errno.EINVAL, "", "not a regular file")
+            self._check_names(path)
             real.parent.mkdir(parents=True, exist_ok=True)
             part = real.with_name(f".{secrets.token_hex(8)}{PART_SUFFIX}")
             part.touch(exist_ok=False)
@@ -151,6 +161,7 @@ class Access:
                     raise os_error(errno.EIO, "", "an earlier piece was not written")
                 file.writelines(data)
             if commit:
+                self._check_names(path)
                 self._commit(self._parts[key], real, commit, **finish)
         except OSError:
             self._discard(path, key)
@@ -197,7 +208,9 @@ class Access:
 
     def _rename(self, path: str, target: str) -> None:
         source, goal = [self._checked(one, is_writing=True, follows=False) for one in (path, target)]
-        source.lstat()  # before folders are made for it
+        status = source.lstat()  # before folders are made for it
+        if not (os.path.lexists(goal) and os.path.samestat(status, goal.lstat())):  # it may change its case
+            self._check_names(target)
         goal.parent.mkdir(parents=True, exist_ok=True)
         source.replace(goal)
         self._forget(source)

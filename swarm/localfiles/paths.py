@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import IO, TYPE_CHECKING, Any, Final, NamedTuple, Self, TypeAlias, cast, final
 
 from swarm.core.errors import ConfigError, LocalProtocolError
+from swarm.formats.file_names import LocalNames
 from swarm.localfiles.access import PIECE_BYTES, os_error
 from swarm.localfiles.requests import Ticket
 from swarm.localfiles.server import Server, server_for, servers
@@ -236,10 +237,10 @@ class SharedPath:
 
     def get(self, local_path: StrPath) -> None:
         """Copy the file, or the folder with all that is in it, to a path of the caller's own disk."""
-        root, own = Path(local_path), self.stat()
+        root, own, names = Path(local_path), self.stat(), LocalNames()
         root.parent.mkdir(parents=True, exist_ok=True)
         for info in [own, *(self.ls(recursive=True) if own.is_dir else ())]:
-            target = root / info.path
+            target = names.place(root, info.path)
             if info.is_dir:
                 target.mkdir(exist_ok=True)
                 continue

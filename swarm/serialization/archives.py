@@ -8,6 +8,7 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import IO, Final
 
+from swarm.formats.file_names import mode_for_nodes
 from swarm.wire.messages import INLINE_SIZE_MAX
 
 _FILLER: Final = b" " * 65_535
@@ -32,7 +33,8 @@ def packed_files(files: Iterable[tuple[str, Path]]) -> bytes:
         for name, path in sorted(files):
             about = zipfile.ZipInfo(name, _LONG_AGO)
             about.create_system = _UNIX
-            about.external_attr = (_RUNNABLE if path.stat().st_mode & 0o100 else _PLAIN) << 16
+            is_runnable = mode_for_nodes(path, path.stat().st_mode) & 0o100
+            about.external_attr = (_RUNNABLE if is_runnable else _PLAIN) << 16
             is_packed = name.endswith((".whl", ".zip", ".gz", ".png", ".jpg"))
             about.compress_type = zipfile.ZIP_STORED if is_packed else zipfile.ZIP_DEFLATED
             archive.writestr(about, path.read_bytes())

@@ -149,7 +149,7 @@ class ByValuePickler(cloudpickle.Pickler):
     def reduce_module(self, module: ModuleType) -> Any:
         """Return how to make a module again: by its name, or with all that is in it."""
         if is_installed(module):
-            return NotImplemented
+            return MOVED[id(module)].__reduce__() if id(module) in MOVED else NotImplemented
         state = self._unfinished.without_waiting(module_state(vars(module)), setattr, module)
         return itself, (self._modules.having(vars(module)),), state, None, None, fill_module
 

@@ -10,8 +10,10 @@ import os
 import posixpath
 import shutil
 from collections.abc import Iterator, Mapping
-from pathlib import Path, PurePath, PurePosixPath
+from pathlib import Path, PurePosixPath
 from typing import IO, TYPE_CHECKING
+
+from swarm.formats.file_names import LocalNames, mode_for_nodes
 
 if TYPE_CHECKING:
     import tarfile
@@ -35,6 +37,7 @@ def pack_directory(folder: Path, target: Path) -> None:
                 raise ValueError(f"{name!r} may not be read")
             member = archive.gettarinfo(path, name)
             member.mtime = member.uid = member.gid = 0
+            member.mode = mode_for_nodes(path, path.lstat().st_mode)
             member.uname = member.gname = ""
             if member.islnk():  # a second name of a file that is in the archive already
                 member.type, member.linkname, member.size = tarfile.REGTYPE, "", path.stat().st_size
@@ -47,34 +50,37 @@ def pack_directory(folder: Path, target: Path) -> None:
     os.truncate(target, size)  # tarfile pads to 10 kB, which adds up over many small results
 
 
-def unpack_directory(source: IO[bytes], folder: Path) -> None:
+def unpack_directory(source: IO[bytes], folder: Path, names: LocalNames | None = None) -> None:
     """Make `folder` with everything that is in a packed directory.
+
+    Without `names`, a name that this disk cannot keep is an OSError.
 
     Raises:
         ValueError: something in it would land outside of the folder, or it is no packed directory.
         OSError: it cannot be written.
     """
     folder.mkdir(parents=True, exist_ok=True)
-    links: dict[Path, str] = {}
+    names = names or LocalNames()
+    links: dict[Path, tuple[str, str]] = {}
     for member, file in _members(source):
-        place = folder / member.name
+        place = names.place(folder, member.name)
         place.parent.mkdir(parents=True, exist_ok=True)
         if member.issym():
-            if member.linkname.startswith("/") or _leads_out(
-                f"{PurePosixPath(member.name).parent}/{member.linkname}"
-            ):
+            goal = posixpath.normpath(f"{PurePosixPath(member.name).parent}/{member.linkname}")
+            if member.linkname.startswith("/") or _leads_out(goal):
                 raise ValueError(f"the link {member.name!r} leads out of the directory")
-            links[place] = member.linkname
+            links[place] = member.linkname, goal
         elif file is None:
             place.mkdir(exist_ok=True)
         else:
             with place.open("wb") as target:
                 shutil.copyfileobj(file, target, 1 << 20)
             place.chmod(0o600 | member.mode & 0o777)
-    for place, destination in links.items():  # last, so that nothing is written through them
+    for place, (destination, goal) in links.items():  # last, so that nothing is written through them
         if place.is_symlink():  # unpacked here before
             place.unlink()
-        place.symlink_to(destination)
+        saved = names.place(folder, goal)
+        place.symlink_to(destination if saved == folder / goal else os.path.relpath(saved, place.parent))
     root = os.path.realpath(folder)
     for place in links:
         if not Path(os.path.realpath(place)).is_relative_to(root):  # by way of another link
@@ -113,15 +119,16 @@ def write_mapping(files: Mapping[object, object], folder: Path) -> None:
         OSError: it cannot be written.
     """
     folder.mkdir(parents=True, exist_ok=True)
+    names = LocalNames()
     for name, data in files.items():
         if not isinstance(name, str) or _leads_out(name):
             raise ValueError(f"the path {name!r} leads out of the directory")
         if isinstance(data, dict) and not data:
-            (folder / name).mkdir(parents=True, exist_ok=True)
+            names.place(folder, name).mkdir(parents=True, exist_ok=True)
             continue
         if not isinstance(data, (str, bytes, bytearray, memoryview)):
             raise TypeError(f"the file {name!r} is a {type(data).__name__}, and neither bytes nor text")
-        place = folder / name
+        place = names.place(folder, name)
         place.parent.mkdir(parents=True, exist_ok=True)
         place.write_bytes(data.encode() if isinstance(data, str) else data)
 
@@ -141,5 +148,5 @@ def _members(source: IO[bytes]) -> Iterator[tuple[tarfile.TarInfo, IO[bytes] | N
 
 def _leads_out(path: str) -> bool:
     """Return whether a relative path leaves the folder that it begins in, or names nothing."""
-    # By this system's rules: on Windows a drive or a backslash leads out too.
-    return not path or bool(PurePath(path).anchor) or PurePath(os.path.normpath(path)).parts[:1] == ("..",)
+    # A drive or a backslash would lead out on Windows, but `LocalNames` lets neither through.
+    return not path or posixpath.normpath(path).partition("/")[0] in ("", "..")

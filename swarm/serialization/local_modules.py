@@ -21,6 +21,8 @@ from typing import Final, final
 _SUFFIXES: Final = (".py", ".pyc")
 _MOVED: Final = (b"pathlib._local", b"math.integer") if sys.version_info >= (3, 13) else ()
 """Modules of the library that other versions do not have: what plain pickle names in them goes by value."""
+_OF_SYSTEM: Final = (b"WindowsPath", b"ntpath", b"\x8c\x02nt\x94") if os.name == "nt" else (b"PosixPath",)
+"""Likewise, what cannot be loaded on another operating system."""
 STORES_MODULE: Final = "zarr.storage"
 """Is installed, but plain pickle does not suffice for it; see `swarm.serialization.stores`."""
 _EVERYWHERE: Final = ("cloudpickle", "msgpack")
@@ -53,7 +55,7 @@ class LocalModules:
 
     def are_named_in(self, data: bytes) -> bool:
         """Return whether a pickle may refer to something that only this process has."""
-        return any([name in data for name in self.names()])
+        return any([name in data for name in (*self.names(), *_OF_SYSTEM)])
 
     def is_local(self, name: str) -> bool:
         """Return whether a module, or a package around it, is the script or was found in the project."""

@@ -50,6 +50,15 @@ MOVED: Final = {
 """What pickle would call by a name that only some versions have, such as ``pathlib._local.Path``, or would
 copy though it is compared with ``is``; by `id`."""
 
+if os.name == "nt":  # pickle would name `ntpath` and `nt`, where the program means the system that it runs on
+    MOVED[id(os.path)] = StandIn(getattr, os, "path")
+    MOVED.update(
+        (id(function), StandIn(getattr, module, name))
+        for module in (os, os.path)
+        for name, function in vars(module).items()
+        if name[0] != "_" and getattr(function, "__module__", "") in ("nt", "ntpath")
+    )
+
 
 _GENERATORS: Final = {"Random": ("random", "_inst"), "RandomState": ("numpy.random.mtrand", "_rand")}
 """Where the generator behind functions like `random.gauss` is, by the name of its class."""
@@ -68,6 +77,8 @@ def leave_environ(variables: dict[str, Any]) -> None:
     for name, value in variables.items():
         if value is os.environ:
             variables[name] = StandIn(getattr, os, "environ")
+        elif name == "ntpath" and value is os.path:  # here the program does mean the paths of Windows
+            variables[name] = StandIn(__import__, name)
 
 
 # Sentinels

@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Final
 
 from swarm.core.errors import SwarmError
+from swarm.formats.file_names import LocalNames
 from swarm.tools.agents import DATA, END, VALUE, Stream
 from swarm.tools.commands import send_from
 
@@ -27,7 +28,7 @@ def subfolders(root: Path) -> list[str]:
             found += [path for path in inside if not path.name.startswith((".", "__"))][
                 : FOLDERS_MAX - len(found)
             ]
-    return [str(path.relative_to(root)) for path in found[1:]]
+    return [path.relative_to(root).as_posix() for path in found[1:]]
 
 
 def keep_folder(stream: Stream, folders: list[str]) -> None:
@@ -69,10 +70,10 @@ def fetch_files(
         SwarmError: the node is lost, or a file cannot be stored.
     """
     stream.control(True)
-    messages = iter(stream)
+    messages, names = iter(stream), LocalNames(say)
     for _, head in messages:
         name, mode = pickle.loads(head)
-        path = root / name
+        path = names.place(root, name)
         partial = path.with_name(f".swarm-{uuid.uuid4().hex}")
         try:
             path.parent.mkdir(parents=True, exist_ok=True)

@@ -16,6 +16,7 @@ from swarm.cli.jobs.result_files import ResultFolder
 from swarm.cli.selection import check_selection, choose_nodes, node_options
 from swarm.cli.shared import complain, connect, json_option, mesh_options, print_json
 from swarm.cli.text import printable
+from swarm.cli.windows_words import local_path, local_paths
 
 if TYPE_CHECKING:
     from swarm.deploy.copy import NodeCopy
@@ -77,16 +78,18 @@ def cp_command(
         how: dict[str, Any] = {"recursive": recursive, "force": force, "on_progress": show}
         if any(remote[:-1]):
             wanted = _wanted_by_node(rows, [(found[1], found[2]) for found in remote if found])
-            copies = [copy_from_node(opened, node, own, Path(directory), **how) for node, own in wanted]
+            copies = [
+                copy_from_node(opened, node, own, Path(local_path(directory)), **how) for node, own in wanted
+            ]
         elif is_from:
             nodes = _sorted(rows, selected)
-            folders = ResultFolder(Path(directory))
+            folders = ResultFolder(Path(local_path(directory)))
             copies = [
                 copy_from_node(opened, node, sources, folders.folder_of(number, node["name"]), **how)
                 for number, node in enumerate(nodes)
             ]
         else:
-            copies = copy_to_nodes(opened, _sorted(rows, selected), sources, directory, **how)
+            copies = copy_to_nodes(opened, _sorted(rows, selected), local_paths(sources), directory, **how)
     return _report(copies, as_json)
 
 

@@ -16,10 +16,11 @@ from typing import Final, final
 import click
 
 from swarm.cli.jobs.job_results import CREATED, FILE, STDOUT, Result
-from swarm.cli.shared import C
+from swarm.cli.shared import C, complain
+from swarm.formats.file_names import LocalNames, allowed_name
 
 NAME_BYTES_MAX: Final = 200
-_NOT_IN_NAMES: Final = re.compile(r'[\x00-\x1f\x7f/\\<>:"|?*]' if os.name == "nt" else r"[\x00-\x1f\x7f/]")
+_NOT_IN_NAMES: Final = re.compile(r"[\x00-\x1f\x7f/]")
 
 
 def save_options(command: C) -> C:
@@ -115,21 +116,20 @@ class ResultFolder:
 
         folder = self.folder_of(results[0].order, results[0].name)
         with writing_into(self.root, "--save"):
-            paths = {result.path for result in results}
+            paths, names = {result.path for result in results}, LocalNames(complain)
             for result in sorted(results, key=lambda one: one.role == STDOUT):
                 data = result.data or b""
                 if result.role in (STDOUT, CREATED) and not data:
                     continue
                 if result.role == STDOUT:
-                    place = folder / ("_stdout" if "stdout" in paths else "stdout")
+                    place = names.place(folder, "_stdout" if "stdout" in paths else "stdout")
                 elif result.role in (FILE, CREATED):
-                    parts = [file_name(part) for part in result.path.split("/") if part not in ("", ".")]
-                    place = folder.joinpath(*parts)
+                    place = names.place(folder, output_path(result))
                 else:
                     ending = "" if result.encoding in (ENCODING_RAW, ENCODING_DIRECTORY) else ".pickle"
                     place = folder / f"result{f'-{result.output}' if len(results) > 1 else ''}{ending}"
                 if result.encoding == ENCODING_DIRECTORY:
-                    unpack_directory(io.BytesIO(data), place)
+                    unpack_directory(io.BytesIO(data), place, names)
                     if (folder / "stdout").exists():  # of this task, or saved here before
                         paths.update(read_directory(io.BytesIO(data)))
                 else:
@@ -145,8 +145,17 @@ class ResultFolder:
         return name
 
 
+def output_path(result: Result) -> str:
+    """Return the relative path of an output file or directory, which cannot lead out of its folder."""
+    return "/".join([_plain_name(part) for part in result.path.split("/") if part not in ("", ".")])
+
+
 def file_name(text: str) -> str:
     """Return text as the name of one file: without separators and control characters, and not too long."""
+    return allowed_name(_plain_name(text))
+
+
+def _plain_name(text: str) -> str:
     name = _NOT_IN_NAMES.sub("_", text)
     data = name.encode(errors="replace")
     if len(data) > NAME_BYTES_MAX:

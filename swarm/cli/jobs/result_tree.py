@@ -14,8 +14,9 @@ from pathlib import Path
 from typing import Final, final
 
 from swarm.cli.jobs.job_results import Result
-from swarm.cli.jobs.result_files import file_name, writing_into
+from swarm.cli.jobs.result_files import file_name, output_path, writing_into
 from swarm.cli.shared import complain
+from swarm.formats.file_names import LocalNames
 
 CLASHES_SHOWN_MAX: Final = 10
 _SKEW_S: Final = 5.0
@@ -42,6 +43,7 @@ class ResultTree:
         self._root, self._only, self._submitted_at = root, only, submitted_at
         self._writers: dict[str, list[tuple[Path, int]]] = {}
         self._clash_count = 0
+        self._names = LocalNames(complain)
 
     def save(self, result: Result) -> bool:
         """Write a fetched file or directory; return whether it has files that are not in `only`.
@@ -54,11 +56,10 @@ class ResultTree:
 
         near = self._root / min(self._only, default="")  # on the same disk, and surely writable
         with writing_into(near, "--save"), tempfile.TemporaryDirectory(prefix=".swarm-", dir=near) as scratch:
-            place = Path(
-                scratch, *[file_name(part) for part in result.path.split("/") if part not in ("", ".")]
-            )
+            names = LocalNames(complain)
+            place = names.place(Path(scratch), output_path(result))
             if result.encoding == ENCODING_DIRECTORY:
-                unpack_directory(io.BytesIO(result.data or b""), place)
+                unpack_directory(io.BytesIO(result.data or b""), place, names)
             elif result.path:
                 place.parent.mkdir(parents=True, exist_ok=True)
                 place.write_bytes(result.data or b"")
@@ -73,7 +74,7 @@ class ResultTree:
                     (self._root / name).mkdir(parents=True, exist_ok=True)
                 else:
                     self.filled.update(folders[-1:])
-                    self._move(path, self._root / name, result)
+                    self._move(path, self._names.place(self._root / name.parent, name.name), result)
             return has_others
 
     def _move(self, path: Path, target: Path, result: Result) -> None:
@@ -116,6 +117,8 @@ class ResultTree:
         writers = self._writers.get(str(target).casefold(), [])
         for path, writer in writers if os.path.lexists(target) else ():
             with contextlib.suppress(OSError):
-                if writer != task and os.path.samestat(path.lstat(), target.lstat()):
+                if (writer != task or str(path) != str(target)) and os.path.samestat(
+                    path.lstat(), target.lstat()
+                ):
                     return True
         return False

@@ -13,6 +13,7 @@ from swarm.cli.submit.input_files import piped_input, shared_inputs, unsent_hint
 from swarm.cli.submit.launch import Kept, Work, launch
 from swarm.cli.submit.map_items import is_below
 from swarm.cli.submit.options import job_options, task_options
+from swarm.cli.windows_words import local_path, with_slashes
 
 if TYPE_CHECKING:
     from swarm.client.jobs.job import ClientJob
@@ -63,6 +64,7 @@ def submit_command(words: tuple[str, ...], is_command: bool, stdin: bool | None,
     """
     if not words:
         raise click.UsageError("name a file to run, or a program after --command --")
+    words = tuple(with_slashes(words if is_command else [local_path(words[0]), *words[1:]]))
     options = task_options(given)
     if is_command:
         return launch(_command(words, options, given, stdin), given)

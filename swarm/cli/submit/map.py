@@ -31,6 +31,7 @@ from swarm.cli.submit.map_items import (
 from swarm.cli.submit.map_tables import check_count, read_lines, read_table
 from swarm.cli.submit.map_template import Template, check_syntax, split_sources
 from swarm.cli.submit.options import job_options, task_options
+from swarm.cli.windows_words import local_paths, with_slashes
 
 if TYPE_CHECKING:
     from swarm.client.jobs.job import ClientJob
@@ -115,6 +116,8 @@ def map_command(ctx: click.Context, /, verbatim: bool, fail_fast: bool, **given:
     are listed at the end and the exit code is 1.
     """
     command, lists = (ctx.meta[_COMMAND], []) if verbatim else split_sources(ctx.meta[_COMMAND])
+    command = with_slashes(command[:1]) + command[1:] if verbatim else with_slashes(command)
+    lists = [local_paths(values) for values in lists]
     _check_command(command)
     if not verbatim:
         check_syntax(command)

@@ -66,7 +66,7 @@ def file_items(names: Sequence[str], keeps_paths: bool = False) -> list[Item]:
         top = common_folder(paths)
         texts = [path.relative_to(top).as_posix() for path in paths]
         items = [
-            Item(text, path, "" if text == posixpath.normpath(name) else name)
+            Item(text, path, "" if text == posixpath.normpath(name.replace(os.sep, "/")) else name)
             for text, path, name in zip(texts, paths, names, strict=True)
         ]
     for name, item in zip(names, items, strict=True):

@@ -136,7 +136,7 @@ class _Folder:
         elif "://" in path.removeprefix("file://"):
             raise BigflowRuntimeException(f"cannot write to {path!r}; give a local path, or swarm://...")
         else:
-            self._path = Path(path.removeprefix("file://")).expanduser().resolve()
+            self._path = Path(re.sub(r"^file://(/(?=[A-Za-z]:/))?", "", path)).expanduser().resolve()
         if not self._path.name or (not scheme and _holds_own_folder(self._path)):
             raise BigflowRuntimeException(
                 f"an output would replace all of {self._path}; name a folder inside it, such as 'out'"

@@ -100,7 +100,11 @@ class _Tasks:
         if self._read is not None:
             records = itertools.chain.from_iterable(lines_of(chunks, decode=False))
             chunks = _joined(self._read.rejoined(records, self._mapper_separator))
-        about = {"file": path if "://" in path else f"file:{path}", "start": start, "length": length}
+        about = {
+            "file": path if "://" in path else f"file:/{path.removeprefix('/')}",
+            "start": start,
+            "length": length,
+        }
         more = {f"mapreduce.map.input.{name}": str(value) for name, value in about.items()}
         lines = (
             self._run_on(named, index, chunks, more)

@@ -155,7 +155,7 @@ def from_blocks(read: Callable[[Block], Records], _index: int, blocks: Records) 
 
 
 def _uri(file: Block) -> str:
-    return file.path if "://" in file.path else f"file:{file.path}"
+    return file.path if "://" in file.path else f"file:/{file.path.removeprefix('/')}"
 
 
 def whole_text(is_decoded: bool, file: Block) -> Records:

@@ -17,8 +17,6 @@ from typing import Final
 
 PROC: Final = Path("/proc")
 
-_PAGE_SIZE: Final = os.sysconf("SC_PAGE_SIZE")
-_TICKS_PER_S: Final = os.sysconf("SC_CLK_TCK")
 _BLOCK_SIZE: Final = 512
 _LOOKING: Final = 0o500
 """Bits of a folder's mode that its owner needs to count what is in it."""
@@ -85,7 +83,7 @@ def started_since(pids: list[int], age_s: float, proc: Path = PROC) -> list[int]
     found: list[int] = []
     for pid in pids:
         fields = _stat_fields(pid, proc)
-        if len(fields) > _STARTED and (int(fields[_STARTED]) + 1) / _TICKS_PER_S >= started:
+        if len(fields) > _STARTED and (int(fields[_STARTED]) + 1) / os.sysconf("SC_CLK_TCK") >= started:
             found.append(pid)
     return found
 
@@ -121,7 +119,7 @@ def resident_bytes(pids: list[int], proc: Path = PROC) -> int:
         words = _text(f"{proc}/{pid}/statm").split()
         if len(words) > 1:
             pages += int(words[1])
-    return pages * _PAGE_SIZE
+    return pages * os.sysconf("SC_PAGE_SIZE")
 
 
 def own_bytes(pids: list[int], proc: Path = PROC) -> int:
@@ -159,7 +157,7 @@ def _sum_of(text: str, names: tuple[str, ...]) -> int:
 
 def cpu_seconds(pids: list[int], proc: Path = PROC) -> float:
     """Return the processor time that these processes have used, with that of children they waited for."""
-    return _ticks(pids, proc, (11, 12, 13, 14)) / _TICKS_PER_S
+    return _ticks(pids, proc, (11, 12, 13, 14)) / os.sysconf("SC_CLK_TCK")
 
 
 def system_ticks(pids: list[int], proc: Path = PROC) -> int:
