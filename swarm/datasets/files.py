@@ -5,7 +5,6 @@ from __future__ import annotations
 import contextlib
 import dataclasses
 import errno
-import glob
 import importlib
 import io
 import os
@@ -18,6 +17,7 @@ from typing import IO, TYPE_CHECKING, Any, Final, final
 
 from swarm.datasets.errors import DatasetError
 from swarm.datasets.lines import line_chunks
+from swarm.patterns import expand_choices, local_glob
 
 if TYPE_CHECKING:
     from swarm import Mesh
@@ -30,7 +30,6 @@ _SLACK: Final = 1.1
 _CODECS: Final = {"gz": "gzip", "bz2": "bz2", "xz": "lzma"}
 _FOREIGN_CODECS: Final = ("deflate", "lz4", "lzo", "snappy", "zst")
 _URL: Final = re.compile(r"(\w[\w+.-]*)://([^/]*)(.*)|(file|hdfs):()(/.*)", re.DOTALL)
-_CHOICE: Final = re.compile(r"\{([^{}]*,[^{}]*)\}")
 
 Paths = str | os.PathLike[str] | Iterable[str | os.PathLike[str]]
 
@@ -55,15 +54,6 @@ def parse_path(path: str | os.PathLike[str]) -> tuple[str, str]:
             rest = drive
         return "", Path(rest).expanduser().absolute().as_posix()
     return scheme, "/" + (host + rest if scheme == "swarm" else rest).strip("/")
-
-
-def expand_choices(pattern: str) -> list[str]:
-    """Return the patterns that one with alternatives such as ``{a,b}`` stands for."""
-    match = _CHOICE.search(pattern)
-    if match is None:
-        return [pattern]
-    before, after = pattern[: match.start()], pattern[match.end() :]
-    return [one for choice in match[1].split(",") for one in expand_choices(before + choice + after)]
 
 
 def split_paths(paths: Paths) -> list[str]:
@@ -196,7 +186,7 @@ class Storage:
     def _local(self, pattern: str) -> list[Block] | None:
         matches = [Path(pattern)]
         if not matches[0].exists():
-            found = [name for one in expand_choices(pattern) for name in sorted(glob.glob(one))]  # noqa: PTH207
+            found = [name for one in expand_choices(pattern.replace(os.sep, "/")) for name in local_glob(one)]
             matches = [path for path in map(Path, found) if not _is_hidden(path.name)]
         paths = [path for match in matches for path in _files_below(match)]
         handles: list[Any] = paths

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import collections
 import dataclasses
-import glob
 import os
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path, PurePath
@@ -25,6 +24,7 @@ from swarm.deploy.node_calls import NodeCalls, call_on, why_rejects, why_unavail
 from swarm.deploy.receiving import Entry, Refusal
 from swarm.deploy.sources import PIECES_AHEAD, Span, list_sources, read_piece, spans_of
 from swarm.formats.file_names import LocalNames
+from swarm.patterns import local_glob
 
 
 def copy_from_node(
@@ -130,7 +130,7 @@ def list_on_node(sources: list[str], recursive: bool) -> tuple[list[tuple[str, E
     paths: list[str] = []
     for source in sources:
         path = os.path.join(home, os.path.expanduser(source or "."))  # noqa: PTH111, PTH118 - keeps a last dot
-        paths += [path] if os.path.lexists(path) else sorted(glob.glob(path)) or [path]  # noqa: PTH207
+        paths += [path] if os.path.lexists(path) else local_glob(path) or [path]
     try:
         return [(str(path), entry) for path, entry in list_sources(paths, recursive)], ""
     except ConfigError as error:

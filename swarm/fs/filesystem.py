@@ -13,17 +13,19 @@ from typing import IO, TYPE_CHECKING, Any, Final, cast
 
 from swarm.client.specs.reads import note_read
 from swarm.fs import copying
+from swarm.fs.appending import Appender
 from swarm.fs.checksums import CHUNK_BYTES
-from swarm.fs.paths import AnyPath, error_about, has_magic, matches, normalize
+from swarm.fs.paths import AnyPath, error_about, normalize
 from swarm.fs.remote import Located, Remote
 from swarm.fs.streams import COPIES, Reader, TextWriter, Writer
+from swarm.patterns import has_magic, matches
 from swarm.wire.files import BLOCK_BYTES, Row
 
 if TYPE_CHECKING:
     from swarm.client.mesh import Mesh
 
 COPIES_MAX: Final = 1000
-_MODES: Final = ("r", "rt", "rb", "w", "wt", "wb", "x", "xt", "xb")
+_MODES: Final = ("r", "rt", "rb", "w", "wt", "wb", "x", "xt", "xb", "a", "at", "ab")
 
 
 @dataclass(frozen=True)
@@ -97,6 +99,7 @@ class FileSystem:
         encoding: str | None = None,
         errors: str | None = None,
         newline: str | None = None,
+        replaces: str = "",
     ) -> IO[Any]:
         """Open a file. A reader can seek; a writer streams, and its file appears whole when it is closed.
 
@@ -104,27 +107,35 @@ class FileSystem:
 
         Args:
             path: of the file.
-            mode: "r", "w" or "x", with "b" for bytes. "x" fails, at the latest when closed, if the path
-                exists.
+            mode: "r", "w", "x" or "a", with "b" for bytes. "x" fails, at the latest when closed, if the path
+                exists. "a" appends in one piece when closed, and copies the whole file to do so.
             copies: how many nodes are to have a new file; 2 by default.
             encoding, errors, newline: of text, as for `open`; the default encoding is UTF-8.
+            replaces: with "w", the `Info.version` that the file must still have when the writer is closed.
 
         Raises:
-            ValueError: another mode; files cannot be changed or appended to.
+            ValueError: another mode; files cannot be changed in place.
+            OSError: at closing, ESTALE if the file is no longer the version in `replaces`.
         """
         path = normalize(path)
         if mode not in _MODES:
             raise ValueError(
-                f"cannot open {path!r} with mode {mode!r}: files are written whole; use r, w or x"
+                f"cannot open {path!r} with mode {mode!r}: files are written whole; use r, w, x or a"
             )
         if "r" in mode:
             return _reader(self._remote, self._located(path), mode, encoding, errors, newline)
         io.TextIOWrapper(io.BytesIO(), encoding, errors, newline)  # faulty ones raise now
+        size = 0
         with contextlib.suppress(FileNotFoundError):
-            is_dir = self.stat(path).is_dir
-            if is_dir or "x" in mode:
+            info = self.stat(path)
+            if info.is_dir or "x" in mode:
                 raise error_about(path, errno.EEXIST if "x" in mode else errno.EISDIR)
-        writer = Writer(self._remote, path, _checked(copies) or COPIES, "w" in mode)
+            size = info.size
+        writer = (
+            Appender(self._remote, path, _checked(copies), size)
+            if "a" in mode
+            else Writer(self._remote, path, _checked(copies) or COPIES, "w" in mode, bytes.fromhex(replaces))
+        )
         return cast(
             "IO[Any]", writer if "b" in mode else TextWriter(writer, encoding or "utf-8", errors, newline)
         )
@@ -178,7 +189,7 @@ class FileSystem:
         return [_info(row) for row, _ in self._remote.rows(normalize(path), deep=recursive)]
 
     def glob(self, pattern: AnyPath) -> builtins.list[Info]:
-        """Return what matches a pattern with ``*``, ``?``, ``[abc]`` and ``**``, sorted by path."""
+        """Return what matches a pattern with ``*``, ``?``, ``[ab]``, ``[^a]`` and ``**``, sorted by path."""
         names = normalize(pattern).split("/")
         plain = next((at for at, name in enumerate(names) if has_magic(name)), len(names))
         top, is_deep = "/".join(names[:plain]), names[plain:] == ["**"] or plain < len(names) - 1
@@ -310,6 +321,18 @@ class File:
         return [replace(self, start=start, end=end) for start, end in itertools.pairwise(cuts)]
 
 
+class _BufferedReader(io.BufferedReader):
+    """Can be pickled: the copy reads the same version from the same position."""
+
+    def __init__(self, remote: Remote, file: Located) -> None:
+        super().__init__(Reader(remote, file), CHUNK_BYTES)
+        self.path, self.size, self._version = file.row.path, file.row.content.size, file.row.id.hex()
+
+    def __reduce_ex__(self, protocol: object) -> tuple[object, ...]:
+        start = 0 if self.closed else self.tell()
+        return (File.open, (File(self.path, self.size, start, max(start, self.size), self._version),))
+
+
 def _reader(
     remote: Remote,
     file: Located,
@@ -319,7 +342,7 @@ def _reader(
     newline: str | None,
     start: int = 0,
 ) -> IO[Any]:
-    reader = io.BufferedReader(Reader(remote, file), CHUNK_BYTES)
+    reader = _BufferedReader(remote, file)
     reader.seek(start)
     return reader if "b" in mode else io.TextIOWrapper(reader, encoding or "utf-8", errors, newline)
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import errno
-import fnmatch
 import os
 from pathlib import PurePath
 from typing import Final, TypeAlias
@@ -47,19 +46,3 @@ def normalize(path: AnyPath) -> str:
             normal[:60] + "...", errno.ENAMETOOLONG, f"a path has at most {PATH_BYTES_MAX} bytes"
         )
     return normal
-
-
-def has_magic(name: str) -> bool:
-    """Return whether a name is a pattern."""
-    return any(sign in name for sign in "*?[")
-
-
-def matches(pattern: list[str], names: list[str]) -> bool:
-    """Return whether the names of a path match those of a pattern, where ``**`` stands for any number."""
-    reached = {0}
-    for one in pattern:
-        if one == "**":
-            reached = set(range(min(reached, default=len(names) + 1), len(names) + 1))
-        else:
-            reached = {at + 1 for at in reached if at < len(names) and fnmatch.fnmatchcase(names[at], one)}
-    return len(names) in reached

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import abc
 import contextlib
 import errno
 import io
@@ -19,6 +20,7 @@ from swarm.fs.paths import error_about
 from swarm.fs.remote import MISSING_S, Located, Remote
 from swarm.wire.facts import digest_of
 from swarm.wire.files import BLOCK_BYTES, BLOCKS_MAX, BLOCKS_PREFIX, BlockRef, Content, Row
+from swarm.wire.levels import LEVEL_0_4
 
 if TYPE_CHECKING:
     from _typeshed import ReadableBuffer, WriteableBuffer
@@ -123,13 +125,12 @@ class Upload:
             self._renewed_at, staged = time.monotonic(), self.blocks[: self.blocks.index(block) + 1]
         self._request(block, stored, blocks=[one.to_wire() for one in staged], files=[])
 
-    def commit(self, rows: list[Row], last: bytes, overwrite: bool) -> None:
+    def commit(self, rows: list[Row], last: bytes, overwrite: bool, replaces: bytes = b"") -> None:
         """Upload the last block unless it is b"", and give files their names."""
         files = [row.to_wire() for row in rows]
         try:
-            self._request(
-                self.blocks[-1] if last else None, last, blocks=[], files=files, overwrite=overwrite
-            )
+            block = self.blocks[-1] if last else None
+            self._request(block, last, blocks=[], files=files, overwrite=overwrite, replaces=replaces)
         except OSError:  # after any other error the files may exist
             self.abandon(rows)
             raise
@@ -148,7 +149,7 @@ class Upload:
                 self._remote.upload(self.path, block, stored, self._turns[block.name] + uploads)
                 uploads += 1
             answer = self._remote.ask("write", self.path, copies=self.copies, **args)
-            if not answer:
+            if not answer.keys() & {"pending", "lost", "stuck"}:
                 return
             if answer != waited_for:
                 waited_for, since = answer, time.monotonic()
@@ -171,21 +172,20 @@ def content_digest(digests: list[bytes]) -> bytes:
     return digest_of(b"".join(digests))
 
 
-class Writer(io.BufferedIOBase):
+class Output(io.BufferedIOBase):
     """A file that is being written. It appears at :meth:`close`, and not at all after :meth:`discard`."""
 
-    mode = "wb"
-
-    def __init__(self, remote: Remote, path: str, copies: int, overwrite: bool) -> None:
+    def __init__(self, path: str, size: int) -> None:
         self.name = path
-        self._upload, self._overwrite = Upload(remote, path, copies), overwrite
-        self._buffer, self._size = bytearray(), 0
-        self._pool = ThreadPoolExecutor(LANES, "swarm fs")
-        self._sent: deque[Future[None]] = deque()
+        self._size = self._size_at_open = size
         self._has_failed = False
 
     def writable(self) -> bool:
         return True
+
+    def seekable(self) -> bool:
+        """Return True until the first write: only then does `TextIOWrapper` get byte order marks right."""
+        return self._size == self._size_at_open
 
     def tell(self) -> int:
         return self._size
@@ -194,20 +194,75 @@ class Writer(io.BufferedIOBase):
         if self.closed or self._has_failed:
             raise ValueError(f"write to {self.name!r}, which is closed or has failed")
         whole = memoryview(buffer)
-        left = whole.cast("B") if whole.c_contiguous and whole.nbytes else memoryview(whole.tobytes())
         self._has_failed = True  # until the end: an error or an interrupt leaves a gap
-        while left:
+        self._write(whole.cast("B") if whole.c_contiguous and whole.nbytes else memoryview(whole.tobytes()))
+        self._size += whole.nbytes
+        self._has_failed = False
+        return whole.nbytes
+
+    def close(self) -> None:
+        """Make the file appear, once it is on the disks of its nodes."""
+        if self.closed:
+            return
+        if self._has_failed:
+            self.discard()
+            raise error_about(self.name, errno.EIO, "the file was not written, because a write to it failed")
+        try:
+            self._commit()
+        finally:
+            self._end()
+
+    def discard(self) -> None:
+        """Close it and leave the mesh as it was."""
+        self._end()
+
+    @abc.abstractmethod
+    def _write(self, data: memoryview) -> None: ...
+
+    @abc.abstractmethod
+    def _commit(self) -> None: ...
+
+    def _end(self) -> None:
+        super().close()
+
+    def __exit__(self, kind: object, *_: object) -> None:
+        (self.close if kind is None else self.discard)()
+
+    def __del__(self) -> None:
+        if not self.closed:  # it may be incomplete
+            self._end()
+            warnings.warn(f"{self.name!r} was not written: close it, or use `with`", stacklevel=1)
+
+
+class Writer(Output):
+    """Uploads a new file block by block. Once it is closed, `version` is that of the file."""
+
+    mode = "wb"
+
+    def __init__(
+        self, remote: Remote, path: str, copies: int, overwrite: bool, replaces: bytes = b""
+    ) -> None:
+        super().__init__(path, 0)
+        self.version = ""
+        self._upload, self._overwrite, self._replaces = Upload(remote, path, copies), overwrite, replaces
+        self._buffer = bytearray()
+        self._pool = ThreadPoolExecutor(LANES, "swarm fs")
+        self._sent: deque[Future[None]] = deque()
+        if replaces and remote.mesh().engine.session.mesh_level < LEVEL_0_4:
+            warnings.warn(
+                "simultaneous changes of a file can be lost until all nodes are upgraded", stacklevel=1
+            )
+
+    def _write(self, data: memoryview) -> None:
+        while data:
             if len(self._buffer) == BLOCK_BYTES:
                 if len(self._sent) >= LANES:
                     self._sent.popleft().result()
                 stored = self._take()
                 self._sent.append(self._pool.submit(self._upload.send, self._upload.add(stored), stored))
             room = BLOCK_BYTES - len(self._buffer)
-            self._buffer += left[:room]
-            left = left[room:]
-        self._size += whole.nbytes
-        self._has_failed = False
-        return whole.nbytes
+            self._buffer += data[:room]
+            data = data[room:]
 
     def _take(self) -> bytes:
         stored, self._buffer = with_sums(self._buffer), bytearray()
@@ -220,13 +275,7 @@ class Writer(io.BufferedIOBase):
             self.name, Content(self._size, time.time(), upload.copies, digest, 0, 1, upload.blocks)
         )
 
-    def close(self) -> None:
-        """Make the file appear, once it is on the disks of its nodes."""
-        if self.closed:
-            return
-        if self._has_failed:
-            self.discard()
-            raise error_about(self.name, errno.EIO, "the file was not written, because a write to it failed")
+    def _commit(self) -> None:
         try:
             last = self._take()
             if last:
@@ -236,8 +285,9 @@ class Writer(io.BufferedIOBase):
         except BaseException:
             self.discard()
             raise
-        self._end()
-        self._upload.commit([self._row()], last, self._overwrite)
+        row = self._row()
+        self._upload.commit([row], last, self._overwrite, self._replaces)
+        self.version = row.id.hex()
 
     def discard(self) -> None:
         """Close it and leave the mesh as it was."""
@@ -246,23 +296,15 @@ class Writer(io.BufferedIOBase):
             self._upload.abandon([self._row()])
 
     def _end(self) -> None:
-        super().close()
+        super()._end()
         self._buffer = bytearray()
         self._pool.shutdown(wait=False, cancel_futures=True)
 
-    def __exit__(self, kind: object, *_: object) -> None:
-        (self.close if kind is None else self.discard)()
-
-    def __del__(self) -> None:
-        if not self.closed:  # it may be incomplete
-            self._end()
-            warnings.warn(f"{self.name!r} was not written: close it, or use `with`", stacklevel=1)
-
 
 class TextWriter(io.TextIOWrapper):
-    """A `Writer` of text."""
+    """An `Output` of text."""
 
-    buffer: Writer
+    buffer: Output
 
     def discard(self) -> None:
         """Close it and leave the mesh as it was."""
@@ -272,4 +314,4 @@ class TextWriter(io.TextIOWrapper):
         (self.close if kind is None else self.discard)()
 
     def __del__(self) -> None:
-        """Leave it to the `Writer`, which does not take an unclosed file for whole."""
+        """Leave it to the `Output`, which does not take an unclosed file for whole."""

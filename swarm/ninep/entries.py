@@ -35,14 +35,11 @@ class OpenFile:
         del offset, data
         raise refusal(errno.EBADF)
 
-    def on_resized(self, size: int) -> None:
-        """Learn that the file was cut or extended."""
-
     def commit(self) -> None:
         """Make what was written visible to others."""
 
     def close(self) -> None:
-        """Let go of it; what is not committed is dropped."""
+        """Let go of it."""
         self.content.close()
 
 
@@ -89,10 +86,6 @@ class Entry:
         """Give it another name in the same folder."""
         del name
         raise refusal(errno.EACCES)
-
-    def on_renamed(self, name: str) -> None:
-        """Learn that it has another name."""
-        self.name = name
 
     def resize(self, size: int) -> None:
         """Cut or extend a file."""

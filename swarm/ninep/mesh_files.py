@@ -5,10 +5,10 @@ from __future__ import annotations
 import contextlib
 import errno
 import posixpath
-import shutil
-import tempfile
 from typing import TYPE_CHECKING
+from weakref import WeakSet
 
+from swarm.ninep.drafts import Drafts
 from swarm.ninep.entries import Entry, OpenFile, refusal
 
 if TYPE_CHECKING:
@@ -16,28 +16,39 @@ if TYPE_CHECKING:
 
 
 class MeshEntry(Entry):
-    """A file or folder of the mesh's file system."""
+    """A file or folder of the mesh's file system; `entries` has all that are in use, to follow renames."""
 
-    def __init__(self, files: FileSystem, info: Info) -> None:
-        super().__init__(info.name, info.is_dir, 0o700 if info.is_dir else 0o600, info.size, info.mtime)
-        self.files = files
-        self.path = info.path
+    def __init__(self, drafts: Drafts, entries: WeakSet[MeshEntry], info: Info) -> None:
+        with drafts.lock:
+            info = drafts.current(info)
+            super().__init__(info.name, info.is_dir, 0o700 if info.is_dir else 0o600, info.size, info.mtime)
+            self.files, self.path = drafts.files, info.path
+            self._drafts, self._entries = drafts, entries
+            entries.add(self)
+
+    def _entry(self, path: str) -> Entry:
+        with self._drafts.lock:  # else a draft may be stored between the two looks at the size
+            return MeshEntry(self._drafts, self._entries, self.files.stat(path))
 
     def refreshed(self) -> Entry:
         """Return it as it is now."""
-        return MeshEntry(self.files, self.files.stat(self.path))
+        return self._entry(self.path)
 
     def children(self) -> list[Entry]:
         """Return the entries of a folder."""
-        return [MeshEntry(self.files, info) for info in self.files.list(self.path)]
+        with self._drafts.lock:
+            return [MeshEntry(self._drafts, self._entries, info) for info in self.files.list(self.path)]
 
     def child(self, name: str) -> Entry:
         """Return one entry of a folder."""
-        return MeshEntry(self.files, self.files.stat(posixpath.join(self.path, name)))
+        return self._entry(posixpath.join(self.path, name))
 
     def open(self, writes: bool, truncates: bool) -> OpenFile:
         """Open a file."""
-        return _Draft(self, truncates) if writes else OpenFile(self.files.open(self.path, "rb"))
+        with self._drafts.lock:
+            if writes or self.path in self._drafts.by_path:
+                return self._drafts.open(self.path, writes and truncates)
+        return OpenFile(self.files.open(self.path, "rb"))
 
     def create(self, name: str, is_dir: bool) -> Entry:
         """Make an empty file or folder."""
@@ -50,24 +61,29 @@ class MeshEntry(Entry):
 
     def remove(self) -> None:
         """Remove a file or an empty folder."""
-        self.files.remove(self.path)
+        with self._drafts.lock:
+            self.files.remove(self.path)
+            self._drafts.move(self.path, "")
 
     def rename(self, name: str) -> None:
         """Rename it; a file replaces one that has the name, as editors expect."""
-        target = posixpath.join(posixpath.dirname(self.path), name)
-        self.files.rename(self.path, target, overwrite=not self.is_dir)
-
-    def on_renamed(self, name: str) -> None:
-        """Learn that it has another name."""
-        self.name, self.path = name, posixpath.join(posixpath.dirname(self.path), name)
+        with self._drafts.lock:
+            source, target = self.path, posixpath.join(posixpath.dirname(self.path), name)
+            if source in self._drafts.by_path:  # the replaced file must not give way to a part of this one
+                self._drafts.by_path[source].commit()
+            self.files.rename(source, target, overwrite=not self.is_dir)
+            self._drafts.move(target, "")
+            for entry in [one for one in self._entries if f"{one.path}/".startswith(f"{source}/")]:
+                path, entry.path = entry.path, target + entry.path[len(source) :]
+                entry.name = posixpath.basename(entry.path)
+                self._drafts.move(path, entry.path)
 
     def resize(self, size: int) -> None:
         """Cut or extend a file."""
         if self.is_dir:
             raise refusal(errno.EISDIR)
-        with contextlib.closing(_Draft(self, not size)) as draft:
-            draft.content.truncate(size)
-            draft.is_changed = True
+        with self._drafts.lock, contextlib.closing(self._drafts.open(self.path, not size)) as draft:
+            draft.resize(size)
             draft.commit()
 
 
@@ -76,7 +92,8 @@ class MeshRoot(Entry):
 
     def __init__(self, name: str, files: FileSystem) -> None:
         super().__init__(name, True, 0o700)
-        self._files = files
+        self._drafts = Drafts(files)
+        self._entries = WeakSet[MeshEntry]()
 
     def children(self) -> list[Entry]:
         """Return its entries."""
@@ -91,39 +108,4 @@ class MeshRoot(Entry):
         return self._top().create(name, is_dir)
 
     def _top(self) -> Entry:
-        return MeshEntry(self._files, self._files.stat("/"))
-
-
-class _Draft(OpenFile):
-    """A local copy that takes writes at any offset; files of the mesh are replaced whole."""
-
-    def __init__(self, entry: MeshEntry, truncates: bool) -> None:
-        super().__init__(tempfile.TemporaryFile())  # noqa: SIM115 - closed with the fid
-        self._entry = entry
-        self.is_changed = truncates
-        try:
-            if not truncates:
-                with entry.files.open(entry.path, "rb") as old:
-                    shutil.copyfileobj(old, self.content)
-        except BaseException:
-            self.close()
-            raise
-
-    def write(self, offset: int, data: bytes) -> None:
-        self.content.seek(offset)
-        self.content.write(data)
-        self.is_changed = True
-
-    def on_resized(self, size: int) -> None:
-        self.content.truncate(size)
-
-    def commit(self) -> None:
-        if not self.is_changed:
-            return
-        self.content.seek(0)
-        try:
-            with self._entry.files.open(self._entry.path, "wb") as new:
-                shutil.copyfileobj(self.content, new)
-        except OSError as error:  # Linux ignores the failure of a close, so say it with the name
-            raise refusal(error.errno or errno.EIO, f"{self._entry.path} was not written: {error}") from None
-        self.is_changed = False
+        return MeshEntry(self._drafts, self._entries, self._drafts.files.stat("/"))

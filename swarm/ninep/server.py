@@ -46,7 +46,12 @@ class Connection:
                     while (message := await self._receive()) is not None:
                         await self._begin(message, nursery)
         finally:
-            self._session.close()
+            await self._close_fids()
+
+    async def _close_fids(self) -> None:
+        with trio.CancelScope(shield=True):  # also when the server stops
+            for failure in await trio.to_thread.run_sync(self._session.close):
+                self._complain(failure)
 
     async def _receive(self) -> bytes | None:
         while len(self._buffer) < (size := max(int.from_bytes(self._buffer[:4], "little"), HEADER.size)):
@@ -74,6 +79,7 @@ class Connection:
             self._unanswered.clear()
             for done in list(self._last_of_fid.values()):
                 await done.wait()
+            await self._close_fids()
             await self._send(self._perform(request))
         else:
             await self._room.acquire()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import errno
 import getpass
 import hashlib
@@ -9,6 +10,7 @@ import struct
 from dataclasses import dataclass
 from typing import Any, Final
 
+from swarm.errors import SwarmError
 from swarm.ninep.entries import Entry, OpenFile, refusal
 from swarm.ninep.messages import pack_text, with_length
 
@@ -34,7 +36,8 @@ class _Fid:
     def close(self) -> None:
         file, self.file = self.file, None
         if file is not None:
-            file.close()
+            with contextlib.closing(file):
+                file.commit()
 
 
 class Session:
@@ -128,6 +131,8 @@ class Session:
         if held.path[-1].is_dir:
             raise refusal(errno.EISDIR)
         if held.mode is not None and held.file is not None:
+            if held.mode & 3 not in _WRITE_MODES:
+                raise refusal(errno.EBADF)
             held.file.write(offset, data)
         else:
             file = held.path[-1].open(True, not offset)
@@ -143,18 +148,14 @@ class Session:
         held = self._fid(fid)
         if held.mode is not None and held.mode & _REMOVE_ON_CLOSE:
             return self.remove(fid)
-        try:
-            if held.file is not None:
-                held.file.commit()
-        finally:
-            self._fids.pop(fid).close()
+        self._fids.pop(fid).close()
         return b""
 
     def remove(self, fid: int) -> bytes:
         """Remove an entry; the fid is forgotten even if that fails."""
         held = self._fid(fid)
-        self._fids.pop(fid).close()
-        held.path[-1].remove()
+        with contextlib.closing(self._fids.pop(fid)):
+            held.path[-1].remove()
         return b""
 
     def stat(self, fid: int) -> bytes:
@@ -167,23 +168,21 @@ class Session:
         held, (length, name) = self._fid(fid), fields[-5:-3]
         if held.file is not None:
             held.file.commit()
-        # Other fids of the file would else bring its old end or name back when they commit.
-        names = [entry.name for entry in held.path]
-        same = [one for one in list(self._fids.values()) if [entry.name for entry in one.path] == names]
         if length != _SAME_LENGTH:
             held.path[-1].resize(length)
-            for file in [one.file for one in same if one.file is not None]:
-                file.on_resized(length)
         if name and name != held.path[-1].name:
             held.path[-1].rename(_checked(name))
-            for one in same:
-                one.path[-1].on_renamed(name)
         return b""
 
-    def close(self) -> None:
-        """Forget all fids. What was written and not committed is dropped."""
+    def close(self) -> list[str]:
+        """Commit and forget all fids, and return what failed."""
+        failures = []
         while self._fids:
-            self._fids.popitem()[1].close()
+            try:
+                self._fids.popitem()[1].close()
+            except (OSError, SwarmError) as error:
+                failures.append(str(error))
+        return failures
 
     def _fid(self, fid: int) -> _Fid:
         if fid not in self._fids:

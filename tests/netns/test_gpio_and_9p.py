@@ -6,16 +6,16 @@ import asyncio
 import json
 import os
 import signal
-import socket
 import stat
 import struct
 from pathlib import Path
 
 import pytest
 
-from swarm.ninep.messages import pack_message, pack_text
+from swarm.ninep.messages import pack_text
 from tests.mesh_processes import finished, finished_well, wait_for
 from tests.netns.boards import Boards, needs_boards
+from tests.ninep_client import Raw, connected
 
 pytest.importorskip("gpiozero")
 plan9 = pytest.importorskip("pyroute2.plan9.client")
@@ -156,12 +156,6 @@ def served(boards):
     assert not path.exists()
 
 
-def connected(path):
-    link = socket.socket(socket.AF_UNIX)
-    link.connect(str(path))
-    return link
-
-
 def stock(path, name, data=None):
     """Read or write a file with the client of pyroute2."""
 
@@ -178,39 +172,6 @@ def stock(path, name, data=None):
                 client.close()
 
     return asyncio.run(use())
-
-
-class Raw:
-    """A client for the requests that pyroute2 does not have."""
-
-    def __init__(self, link):
-        self.link = link
-        assert self.ask(100, struct.pack("<I", 8192) + pack_text("9P2000.L"))[6:] == b"9P2000"
-        self.ask(104, struct.pack("<II", 0, 2**32 - 1) + pack_text("") * 2)
-        self.fid = 0
-
-    def ask(self, kind, body):
-        self.link.sendall(pack_message(kind, 1, body))
-        size, answer, _ = struct.unpack("<IBH", self.link.recv(7, socket.MSG_WAITALL))
-        body = self.link.recv(size - 7, socket.MSG_WAITALL) if size > 7 else b""
-        if answer != kind + 1:
-            raise OSError(body[2:].decode())
-        return body
-
-    def walk(self, *names):
-        self.fid += 1
-        self.ask(110, struct.pack("<IIH", 0, self.fid, len(names)) + b"".join(map(pack_text, names)))
-        return struct.pack("<I", self.fid)
-
-    def names(self, *names):
-        fid, offset, found = self.walk(*names), 0, []
-        self.ask(112, fid + b"\0")
-        while data := self.ask(116, fid + struct.pack("<QI", offset, 150))[4:]:
-            offset += len(data)
-            while data:
-                found.append(data[43 : 43 + data[41]].decode())
-                data = data[2 + data[0] :]
-        return found
 
 
 def test_a_stock_client_pauses_a_node_and_drives_a_pin(boards, served):
@@ -246,7 +207,7 @@ def test_jobs_are_read_and_killed(boards, served):
     assert json.loads(stock(served, f"jobs/{job}/status"))["state"] == "cancelled"
 
 
-def test_files_appear_whole_and_folders_are_listed_in_whole_entries(boards, served):
+def test_files_are_written_and_folders_are_listed_in_whole_entries(boards, served):
     with connected(served) as link:
         raw = Raw(link)
         assert raw.names() == ["nodes", "jobs", "files"]
@@ -255,9 +216,8 @@ def test_files_appear_whole_and_folders_are_listed_in_whole_entries(boards, serv
         raw.ask(114, fid + pack_text("é t.txt") + struct.pack("<IB", 0o644, 1))
         for offset, data in [(3, b"def"), (0, b"abc")]:
             raw.ask(118, fid + struct.pack("<QI", offset, 3) + data)
-        assert boards.command("fs", "cat", "/é t.txt") == ""
-        raw.ask(120, fid)
         assert boards.command("fs", "cat", "/é t.txt") == "abcdef"
+        raw.ask(120, fid)
         fid, writer = raw.walk("files", "é t.txt"), raw.walk("files", "é t.txt")
         raw.ask(112, writer + b"\1")
         raw.ask(126, writer + bytes(4) + b"\xff" * 31 + bytes(8) + pack_text("") * 4)  # ftruncate

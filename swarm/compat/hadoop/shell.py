@@ -14,8 +14,9 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, final
 
-from swarm.datasets.files import Block, expand_choices, parse_path
+from swarm.datasets.files import Block, parse_path
 from swarm.errors import ConfigError
+from swarm.patterns import expand_choices
 
 if TYPE_CHECKING:
     from swarm.fs import FileSystem, Info
@@ -102,6 +103,7 @@ class Shell:
                 f"`fs {name}` takes {least}{'' if least == most else ' or more'} paths, not {len(rest)}"
             )
         self._paths = rest
+        self._write_mode = "wb" if "f" in self._flags else "xb"
 
     def run(self, files: FileSystem) -> int:
         """Run it for each path, print a line for each that fails, and return the exit code."""
@@ -126,7 +128,7 @@ class Shell:
         pattern = _mesh_path(path)
         if self._files.exists(pattern):
             return [self._files.stat(pattern)]
-        found = [info for one in expand_choices(pattern) for info in self._files.glob(one)]
+        found = list(dict.fromkeys(info for one in expand_choices(pattern) for info in self._files.glob(one)))
         if not found and not may_lack:
             raise _error(errno.ENOENT, path)
         return found
@@ -207,8 +209,13 @@ class Shell:
         self._files.mkdir(_mesh_path(path), exist_ok="p" in self._flags)
 
     def _touchz(self, path: str) -> None:
-        is_empty = any(not info.size for info in self._matches(path, may_lack=True))
-        self._files.write_bytes(_mesh_path(path), b"", overwrite=is_empty)
+        found = self._matches(path, may_lack=True)
+        if not found:
+            self._files.write_bytes(_mesh_path(path), b"", overwrite=False)
+        for info in found:
+            if info.size:
+                raise _error(errno.EEXIST, self._shown(info, path))
+            self._files.open(info.path, "ab").close()  # keeps what somebody writes meanwhile
 
     def _rm(self, path: str) -> None:
         for info in self._matches(path, may_lack="f" in self._flags):
@@ -238,19 +245,14 @@ class Shell:
 
     def _put(self, path: str) -> None:
         if path == "-":
-            with self._files.open(self._place("-"), "wb") as file:
+            with self._files.open(self._place("-"), self._write_mode) as file:
                 shutil.copyfileobj(sys.stdin.buffer, file)
         else:
             local = Path(parse_path(path)[1])
             self._files.put(local, self._place(local.name))
 
     def _appendtofile(self, _path: str) -> None:
-        """Write the file anew, because the mesh's files cannot be changed."""
-        target = _mesh_path(self._target)
-        with self._files.open(target, "wb") as joined:
-            if self._files.exists(target):
-                with self._files.open(target) as file:
-                    shutil.copyfileobj(file, joined)
+        with self._files.open(_mesh_path(self._target), "ab") as joined:
             for path in self._paths[:-1]:
                 if path == "-":
                     shutil.copyfileobj(sys.stdin.buffer, joined)
@@ -282,7 +284,7 @@ class Shell:
                 if info.is_dir:
                     self._files.mkdir(target)
                     continue
-                with self._files.open(info.path) as file, self._files.open(target, "wb") as copy:
+                with self._files.open(info.path) as file, self._files.open(target, self._write_mode) as copy:
                     shutil.copyfileobj(file, copy)
 
 

@@ -279,7 +279,7 @@ class Files(Part):
             row = row_untrusted(item)
             call.rows.append(row)
             if row.path and row.id not in self.names.rows:
-                self._check_write(row.path, call.flag("overwrite"))
+                self._check_write(row.path, call)
                 refs.update({ref.name: ref for ref in row.content.blocks})
             yield 2 * weight_of(row)
         for ref in refs.values():
@@ -294,7 +294,7 @@ class Files(Part):
         new = [row for row in call.rows if row.id not in self.names.rows]
         paths = {row.path: True for row in new}
         for row in [row for row in new if row.path]:
-            self._check_write(row.path, call.flag("overwrite"))
+            self._check_write(row.path, call)
             if parent_of(row.path) in paths:
                 raise _Failed("ENOTDIR", row.path)
             yield 1
@@ -316,10 +316,13 @@ class Files(Part):
             raise _Failed("EDQUOT", path)
         return None
 
-    def _check_write(self, path: str, may_overwrite: bool) -> None:
+    def _check_write(self, path: str, call: _Call) -> None:
         row = self._check_new(path)
-        if row is not None and (row.is_folder() or not may_overwrite):
+        if row is not None and (row.is_folder() or not call.flag("overwrite")):
             raise _Failed("EISDIR" if row.is_folder() else "EEXIST", path)
+        replaces = call.asked.args.get("replaces")
+        if replaces and (row is None or row.id != replaces):
+            raise _Failed("ESTALE", path)
 
     def _make_way(self, path: str, token: bytes, mtime: float) -> None:
         """Remove what has a path, and make the folders above it."""
