@@ -275,7 +275,7 @@ membership: $(VENV)/.dev $(VENV)/.swarm  ## membership beside Serf in namespaces
 	@rm -rf $(RUN) && mkdir -p $(RUN) $(MEASURED) && cp -R tests examples $(RUN)
 	cd $(RUN) && env PYTHONPATH=$(abspath $(RUN)) $(BIN)/python -P -m tests.bench.membership \
 		--out $(MEASURED)/real.json $(ARGS)
-	env -u PYTHONPATH $(BIN)/python -P -m sims.lab.membership --out $(MEASURED)/simulated.json
+	env -u PYTHONPATH $(BIN)/python -P -m sims.lab.swim.membership --out $(MEASURED)/simulated.json
 	cd $(RUN) && env PYTHONPATH=$(abspath $(RUN)) $(BIN)/python -P -m tests.bench.membership.report \
 		--real $(MEASURED)/real.json --simulated $(MEASURED)/simulated.json --plots $(MEASURED)/plots
 

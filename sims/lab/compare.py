@@ -1,8 +1,8 @@
 """Comparison of settings (policies, parameters of gossip) that were run on the same seeds.
 
-Results are flat dicts, one for each run, as `sims.lab.cases.run_case` and the sweeps of scenarios return
-them. Two settings are compared pair by pair: on each combination of the other keys (graph, cluster, seed …)
-one result of each.
+Results are flat dicts, one for each run, as `sims.lab.scheduling.cases.run_case` and the sweeps of scenarios
+return them. Two settings are compared pair by pair: on each combination of the other keys (graph, cluster,
+seed …) one result of each.
 """
 
 from __future__ import annotations

@@ -14,7 +14,7 @@ from os import PathLike, fspath
 from pathlib import Path as FilePath
 from typing import TYPE_CHECKING, Any, Final
 
-from sims.lab.policies import make_policy
+from sims.lab.scheduling.policies import make_policy
 from sims.mesh.settings import NodeSettings
 from sims.network import NetworkConfig
 from sims.network.topology import Topology

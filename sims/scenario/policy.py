@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from math import isfinite
 from typing import Final
 
-from sims.lab.problem import IMODES
+from sims.lab.scheduling.problem import IMODES
 from sims.network.config import SHARINGS
 from swarm.core.errors import ConfigError
 
@@ -20,8 +20,9 @@ class PolicySettings:
 
     Attributes:
         placement: "mesh" for the nodes' own scheduler over the simulated network; else a policy by name, or a
-            class of your own as ``file.py:Class``, in the ideal model (`sims.lab.ideal`): the same hosts and
-            bandwidths, no latency, no faults, every job by itself. Hosts that start late are there at once.
+            class of your own as ``file.py:Class``, in the ideal model (`sims.lab.scheduling.ideal`): the same
+            hosts and bandwidths, no latency, no faults, every job by itself. Hosts that start late are there
+            at once.
         network: how copies share bandwidth, "maxmin" or "simple"; "" as the `sharing` of the network says.
         imode: what policies know of run times and sizes: "exact", "user" or "mean".
         least_gap_s: least time between two decisions of a policy, >= 0.

@@ -30,7 +30,7 @@ from pathlib import Path as FilePath
 from typing import Any, Final, TypeVar
 
 from sims.csv_rows import read_rows, seconds_in
-from sims.lab.gossip import gossip_settings
+from sims.lab.swim.gossip import gossip_settings
 from sims.network import NetworkConfig
 from sims.scenario.binding import bind, bind_value, check_keys, key_of, shown
 from sims.scenario.faults import Fault

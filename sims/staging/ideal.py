@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Final, final
 
-from sims.lab.ideal import IdealRun
-from sims.lab.policies import make_policy
-from sims.lab.problem import Problem, Worker
+from sims.lab.scheduling.ideal import IdealRun
+from sims.lab.scheduling.policies import make_policy
+from sims.lab.scheduling.problem import Problem, Worker
 from sims.network.presets import preset
 from sims.network.topology import Topology
 from sims.recording.rows import Event, JobRun, TaskRun

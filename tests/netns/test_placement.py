@@ -6,8 +6,8 @@ import json
 
 import pytest
 
-from sims.lab.mesh import form_mesh, run_again
-from sims.lab.problem import Problem, Worker
+from sims.lab.scheduling.mesh import form_mesh, run_again
+from sims.lab.scheduling.problem import Problem, Worker
 from sims.mesh.settings import NodeSettings
 from sims.workload.graph import GraphBuilder
 from tests.leaks import without_leaks

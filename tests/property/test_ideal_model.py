@@ -12,9 +12,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from sims.lab.ideal import IdealRun, run_plan
-from sims.lab.policies import POLICIES, make_policy
-from sims.lab.problem import Problem, Worker
+from sims.lab.scheduling.ideal import IdealRun, run_plan
+from sims.lab.scheduling.policies import POLICIES, make_policy
+from sims.lab.scheduling.problem import Problem, Worker
 from sims.workload.convert import graph_of_networkx, networkx_of_graph
 from sims.workload.graph import GraphBuilder, TaskGraph, bottom_levels_s
 from sims.workload.graph_file import document_of_graph, graph_of_document
@@ -49,7 +49,7 @@ def random_workers(rng: Rng) -> list[Worker]:
 
 
 class Oracle:
-    """The rules of `sims.lab.ideal`, written down a second time, without any care for speed."""
+    """The rules of `sims.lab.scheduling.ideal`, written down a second time, without any care for speed."""
 
     def __init__(self, problem: Problem, places: list[int], priorities: list[float]) -> None:
         self.problem, self.graph = problem, problem.graph

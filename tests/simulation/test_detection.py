@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from sims.lab.detection import EXPECTED_FIRST_PERIODS, FalsePositives, detect, false_positives
-from sims.lab.gossip import gossip_settings
-from sims.lab.papers import (
+from sims.lab.swim.detection import EXPECTED_FIRST_PERIODS, FalsePositives, detect, false_positives
+from sims.lab.swim.gossip import gossip_settings
+from sims.lab.swim.papers import (
     detection_table,
     false_positives_table,
     plot_detection,

@@ -6,14 +6,14 @@ from pathlib import Path
 
 import pytest
 
-from sims.lab.cases import cross, run_case, run_cases, work_bound_s
 from sims.lab.compare import compare
-from sims.lab.gossip_cases import run_gossip_case
-from sims.lab.ideal import IdealRun
-from sims.lab.mesh import run_on_mesh
-from sims.lab.policies import make_policy
-from sims.lab.policy import PolicyError
-from sims.lab.problem import MIB, Problem, Worker
+from sims.lab.scheduling.cases import cross, run_case, run_cases, work_bound_s
+from sims.lab.scheduling.ideal import IdealRun
+from sims.lab.scheduling.mesh import run_on_mesh
+from sims.lab.scheduling.policies import make_policy
+from sims.lab.scheduling.policy import PolicyError
+from sims.lab.scheduling.problem import MIB, Problem, Worker
+from sims.lab.swim.gossip_cases import run_gossip_case
 from sims.workload.generators import Costs, fork_join, grid, map_reduce
 from sims.workload.graph import GraphBuilder
 from swarm.core.errors import ConfigError

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from sims.lab.membership import RUMOUR_NODES, medians_by_size, results
+from sims.lab.swim.membership import RUMOUR_NODES, medians_by_size, results
 from tests.bench.membership.rows import Row, Summary, chosen, summary
 
 SimulatedRow = Mapping[str, Any]

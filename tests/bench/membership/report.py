@@ -1,8 +1,8 @@
 """Tables and plots of what was measured: ``python -m tests.bench.membership.report --help``.
 
-Takes the files of `tests.bench.membership` and of `sims.lab.membership`; either may be missing. Prints the
-tables, or puts them between the marks of a document, ``<!-- goals -->`` and so on, each up to the next ``<!--
-end -->``.
+Takes the files of `tests.bench.membership` and of `sims.lab.swim.membership`; either may be missing. Prints
+the tables, or puts them between the marks of a document, ``<!-- goals -->`` and so on, each up to the next
+``<!-- end -->``.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import Any
 
 from sims.lab.figures import new_axes, save_figure
-from sims.lab.membership import (
+from sims.lab.swim.membership import (
     STARVED_SETTINGS,
     load,
     medians_by_size,
@@ -206,7 +206,7 @@ def main() -> int:
     """Write tables and plots; return the exit code."""
     parser = argparse.ArgumentParser(prog="python -m tests.bench.membership.report", description=__doc__)
     parser.add_argument("--real", type=Path, help="file of tests.bench.membership")
-    parser.add_argument("--simulated", type=Path, help="file of sims.lab.membership")
+    parser.add_argument("--simulated", type=Path, help="file of sims.lab.swim.membership")
     parser.add_argument("--document", type=Path, help="put the tables there instead of printing them")
     parser.add_argument("--plots", type=Path, help="folder for plots")
     options = parser.parse_args()

@@ -10,10 +10,10 @@ import pytest
 
 from sims import Fault, Scenario, ScenarioError, Workload, load_graph, run
 from sims.__main__ import main
-from sims.lab.ideal import IdealRun
-from sims.lab.policies import make_policy
-from sims.lab.policy import PolicyError
-from sims.lab.problem import Problem, Worker
+from sims.lab.scheduling.ideal import IdealRun
+from sims.lab.scheduling.policies import make_policy
+from sims.lab.scheduling.policy import PolicyError
+from sims.lab.scheduling.problem import Problem, Worker
 from sims.network import NetworkConfig
 from sims.runs.comparing import compare, variants_of
 from sims.runs.sweeping import cases_of, sweep
@@ -23,7 +23,7 @@ from sims.workload.graph_file import graph_of_document
 from swarm.core.errors import ConfigError, GraphError
 
 POLICIES = """
-from sims.lab.policy import Assignment
+from sims.lab.scheduling.policy import Assignment
 
 class Raises:
     def decide(self, view):

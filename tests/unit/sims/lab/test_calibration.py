@@ -14,8 +14,8 @@ from typing import Any
 
 import pytest
 
-from sims.lab.ideal import run_plan
-from sims.lab.problem import Problem, named_workers
+from sims.lab.scheduling.ideal import run_plan
+from sims.lab.scheduling.problem import Problem, named_workers
 from sims.workload.graph import TaskGraph, bottom_levels_s
 from sims.workload.graph_file import read_graph
 from tests.unit.sims.graph_samples import EXAMPLES, ROOT

@@ -9,7 +9,8 @@ from typing import Any
 
 import pytest
 
-from sims.lab.cases import (
+from sims.lab.compare import compare
+from sims.lab.scheduling.cases import (
     case_of,
     critical_path_s,
     cross,
@@ -19,9 +20,8 @@ from sims.lab.cases import (
     serial_s,
     work_bound_s,
 )
-from sims.lab.compare import compare
-from sims.lab.policy import PolicyError
-from sims.lab.problem import MIB, Problem, Worker
+from sims.lab.scheduling.policy import PolicyError
+from sims.lab.scheduling.problem import MIB, Problem, Worker
 from sims.workload.graph_file import write_graph
 from swarm.core.errors import ConfigError, GraphError
 from tests.unit.sims.graph_samples import diamond
@@ -46,7 +46,7 @@ def test_a_case_is_run_and_its_values_come_back() -> None:
 def test_files_are_found_beside_the_case(tmp_path: Path) -> None:
     write_graph(diamond(), tmp_path / "d.json")
     (tmp_path / "own.py").write_text(
-        "from sims.lab.policy import Assignment\n"
+        "from sims.lab.scheduling.policy import Assignment\n"
         "class First:\n"
         "    def decide(self, view):\n"
         "        return [Assignment(task, 0) for task in view.new_ready]\n"

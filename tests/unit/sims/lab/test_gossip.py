@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from sims.lab.gossip import GOSSIP_SETTINGS, PRESETS, gossip_settings
-from sims.lab.gossip_cases import run_gossip_case
+from sims.lab.swim.gossip import GOSSIP_SETTINGS, PRESETS, gossip_settings
+from sims.lab.swim.gossip_cases import run_gossip_case
 from swarm.core.errors import ConfigError
 from swarm.gossip.config import GossipConfig
 

@@ -9,7 +9,7 @@ from statistics import fmean
 import pytest
 
 from sims.lab.compare import compare
-from sims.lab.heft_paper import CCRS, POLICIES, TASKS, main, mean_slr, plot_slr, points, run_point
+from sims.lab.scheduling.heft_paper import CCRS, POLICIES, TASKS, main, mean_slr, plot_slr, points, run_point
 
 
 def test_heft_is_best_then_cpop_and_lengths_grow_with_communication() -> None:

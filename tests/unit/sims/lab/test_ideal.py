@@ -7,9 +7,18 @@ from typing import Any
 
 import pytest
 
-from sims.lab.ideal import IdealOutcome, IdealRun, run_plan
-from sims.lab.policy import ENDED, READY, RUNNING, WAITING, Assignment, PolicyError, View, Withdrawal
-from sims.lab.problem import Problem, Worker
+from sims.lab.scheduling.ideal import IdealOutcome, IdealRun, run_plan
+from sims.lab.scheduling.policy import (
+    ENDED,
+    READY,
+    RUNNING,
+    WAITING,
+    Assignment,
+    PolicyError,
+    View,
+    Withdrawal,
+)
+from sims.lab.scheduling.problem import Problem, Worker
 from sims.workload.graph import GraphBuilder, TaskGraph
 from swarm.core.rng import Rng
 

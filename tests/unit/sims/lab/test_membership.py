@@ -9,9 +9,18 @@ from pathlib import Path
 import pytest
 
 from sims.cluster import simple_cluster
-from sims.lab import membership
-from sims.lab.growth import SEAL_BYTES, STREAM_BYTES, Cable, datagram_bytes, divide, endure, grow, hello_bytes
-from sims.lab.membership import cases, medians_by_size, results, run_case
+from sims.lab.swim import membership
+from sims.lab.swim.growth import (
+    SEAL_BYTES,
+    STREAM_BYTES,
+    Cable,
+    datagram_bytes,
+    divide,
+    endure,
+    grow,
+    hello_bytes,
+)
+from sims.lab.swim.membership import cases, medians_by_size, results, run_case
 from swarm.core.effects import SendHello, SendMessage, SendPacket
 from swarm.core.errors import ConfigError
 from swarm.net.security.seal import OVERHEAD_BYTES

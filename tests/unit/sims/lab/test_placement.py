@@ -6,12 +6,12 @@ from pathlib import Path
 
 import pytest
 
-from sims.lab import placement
-from sims.lab.ideal import IdealRun
-from sims.lab.policies import make_policy
-from sims.lab.policy import Assignment, Download, PolicyError
-from sims.lab.problem import MIB, Problem, Worker, named_workers
-from sims.lab.swarm_policy import SwarmPlacement
+from sims.lab.scheduling import placement
+from sims.lab.scheduling.ideal import IdealRun
+from sims.lab.scheduling.policies import make_policy
+from sims.lab.scheduling.policy import Assignment, Download, PolicyError
+from sims.lab.scheduling.problem import MIB, Problem, Worker, named_workers
+from sims.lab.scheduling.swarm_policy import SwarmPlacement
 from sims.workload.graph import GraphBuilder
 from sims.workload.graph_file import read_graph
 from swarm.scheduler.config import SchedulerConfig

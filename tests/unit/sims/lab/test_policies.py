@@ -11,14 +11,14 @@ import pytest
 
 from sims import read_scenario
 from sims import run as run_scenario
-from sims.lab.dynamic import Loads, order_priorities
-from sims.lab.ideal import IdealOutcome, IdealRun
-from sims.lab.policies import POLICIES, check_policy, make_policy
-from sims.lab.policy import Assignment, PolicyError, View
-from sims.lab.problem import MIB, Problem, Worker, named_workers
-from sims.lab.static import Cpop, Heft, downward_ranks_s, mean_byte_s, upward_ranks_s
-from sims.lab.swarm_policy import SwarmPlacement
-from sims.lab.timeline import Timeline
+from sims.lab.scheduling.dynamic import Loads, order_priorities
+from sims.lab.scheduling.ideal import IdealOutcome, IdealRun
+from sims.lab.scheduling.policies import POLICIES, check_policy, make_policy
+from sims.lab.scheduling.policy import Assignment, PolicyError, View
+from sims.lab.scheduling.problem import MIB, Problem, Worker, named_workers
+from sims.lab.scheduling.static import Cpop, Heft, downward_ranks_s, mean_byte_s, upward_ranks_s
+from sims.lab.scheduling.swarm_policy import SwarmPlacement
+from sims.lab.scheduling.timeline import Timeline
 from sims.scenario import with_settings
 from sims.workload.generators import Costs, generate
 from sims.workload.graph import GraphBuilder, TaskGraph
@@ -344,7 +344,7 @@ def test_policies_that_see_better_beat_blind_ones() -> None:
 
 OWN = """
 from dataclasses import dataclass
-from sims.lab.policy import Assignment
+from sims.lab.scheduling.policy import Assignment
 
 @dataclass
 class First:
@@ -422,7 +422,7 @@ def test_a_policy_that_cannot_be_is_named(tmp_path: Path, name: str, complaint: 
 
 def test_assignments_of_users_policies_are_checked(tmp_path: Path) -> None:
     (tmp_path / "own.py").write_text(
-        "from sims.lab.policy import Assignment\n"
+        "from sims.lab.scheduling.policy import Assignment\n"
         "class Far:\n"
         "    def decide(self, view):\n"
         "        return [Assignment(task, 7) for task in view.new_ready]\n"

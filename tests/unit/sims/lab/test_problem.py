@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from sims.lab.problem import MIB, Problem, Worker, named_workers
+from sims.lab.scheduling.problem import MIB, Problem, Worker, named_workers
 from swarm.core.errors import ConfigError, GraphError
 from tests.unit.sims.graph_samples import diamond
 

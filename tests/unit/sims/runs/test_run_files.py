@@ -338,7 +338,7 @@ def test_a_folder_has_copies_of_the_files_that_its_scenario_names(tmp_path: Path
         '{"directed": true, "multigraph": false, "nodes": [{"id": "a", "duration_s": 1}], "edges": []}'
     )
     (given / "mine.py").write_text(
-        "from sims.lab.policy import Assignment\n\n"
+        "from sims.lab.scheduling.policy import Assignment\n\n"
         "class Mine:\n    def decide(self, view):\n"
         "        return [Assignment(0, 0)] if view.ready_tasks() else []\n"
     )

@@ -206,7 +206,7 @@ def test_objects_of_the_ideal_model_cross_the_links_of_the_network(
 ) -> None:
     monkeypatch.chdir(tmp_path)
     Path("mine.py").write_text(
-        "from sims.lab.policy import Assignment\n"
+        "from sims.lab.scheduling.policy import Assignment\n"
         "class Apart:\n"
         "    def decide(self, view):\n"
         "        return [Assignment(task, task) for task in view.new_ready]\n"

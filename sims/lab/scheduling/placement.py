@@ -1,4 +1,4 @@
-"""swarm's placement beside `heft1p` and the best single machine: `python -m sims.lab.placement FOLDER`.
+"""swarm's placement beside `heft1p` and the best machine: `python -m sims.lab.scheduling.placement FOLDER`.
 
 The yardsticks' makespans are read from the folder's references.csv where that has them, and computed
 otherwise. With `--hints none` the graphs run twice on a whole simulated mesh that is told nothing.
@@ -15,10 +15,10 @@ from pathlib import Path
 from statistics import geometric_mean
 from typing import Final
 
-from sims.lab.ideal import IdealRun
-from sims.lab.mesh import form_mesh, run_again
-from sims.lab.policies import make_policy
-from sims.lab.problem import IMODES, MIB, Problem, named_workers
+from sims.lab.scheduling.ideal import IdealRun
+from sims.lab.scheduling.mesh import form_mesh, run_again
+from sims.lab.scheduling.policies import make_policy
+from sims.lab.scheduling.problem import IMODES, MIB, Problem, named_workers
 from sims.mesh.settings import NodeSettings
 from sims.workload.graph_file import read_graph
 from swarm.core.errors import ConfigError, SwarmError
@@ -83,7 +83,7 @@ def _compare(paths: list[Path], setting: str, hints: str) -> None:
 
 def main(arguments: Sequence[str] | None = None) -> int:
     """Print a table for each setting; return the exit status."""
-    parser = argparse.ArgumentParser(prog="python -m sims.lab.placement", description=__doc__)
+    parser = argparse.ArgumentParser(prog="python -m sims.lab.scheduling.placement", description=__doc__)
     parser.add_argument("folder", type=Path, help="of task graphs, named FAMILY-NAME.json or .json.gz")
     parser.add_argument(
         "--hints", choices=(*IMODES, "none"), default="exact", help="what schedulers are told"

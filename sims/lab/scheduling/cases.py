@@ -12,9 +12,9 @@ from pathlib import Path
 from typing import Any, Final
 
 from sims.interrupts import results_in_order
-from sims.lab.ideal import IdealRun
-from sims.lab.policies import make_policy
-from sims.lab.problem import CLUSTERS_FILE, MIB, Problem, Worker, named_workers
+from sims.lab.scheduling.ideal import IdealRun
+from sims.lab.scheduling.policies import make_policy
+from sims.lab.scheduling.problem import CLUSTERS_FILE, MIB, Problem, Worker, named_workers
 from sims.workload.generators import generate, worker_factors
 from sims.workload.graph import TaskGraph
 from sims.workload.graph_file import read_graph
@@ -34,11 +34,11 @@ class Case:
         policy: by name, or ``file.py:Class``; or "mesh", swarm's own placement on a whole simulated mesh.
         graph: a file of a task graph; or
         generator, parameters, graph_seed: a generated one (`sims.workload.generators.generate`).
-        cluster: a name of `clusters`, a file in the format of `sims.lab.problem`.
+        cluster: a name of `clusters`, a file in the format of `sims.lab.scheduling.problem`.
         bandwidth_mib_s: of workers without rates of their own, and what policies are told; 0 tells them the
             workers' mean.
         network: "maxmin" or "simple".
-        imode, least_gap_s, delay_s: see `sims.lab.problem.Problem`; a mesh does not heed them.
+        imode, least_gap_s, delay_s: see `sims.lab.scheduling.problem.Problem`; a mesh does not heed them.
         noise: of run times; keys of `sims.workload.noise.Noise`.
         heterogeneity: of unrelated workers, 0 to 2 (`sims.workload.generators.worker_factors`).
         seed: of the policy's choices, the noise and the heterogeneity.
@@ -109,8 +109,8 @@ def run_case(values: Mapping[str, Any]) -> dict[str, Any]:
     Keys of the outcome: `makespan_s`; `bound_s`, a lower bound on it; `slr`, the makespan divided by the
     critical path on the fastest workers (schedule length ratio, HEFT paper section 5.2); `speedup` over
     running everything on the best single worker's one core. Of a policy also `downloads`, `moved_bytes`,
-    `decisions` and `stale` (`sims.lab.ideal.IdealOutcome`), of a mesh `told_s`, `formed_s`, `attempts`,
-    `packets`, `packet_bytes` and `stream_bytes` (`sims.lab.mesh.MeshOutcome`).
+    `decisions` and `stale` (`sims.lab.scheduling.ideal.IdealOutcome`), of a mesh `told_s`, `formed_s`,
+    `attempts`, `packets`, `packet_bytes` and `stream_bytes` (`sims.lab.scheduling.mesh.MeshOutcome`).
 
     Raises:
         ConfigError, GraphError, PolicyError: the case is impossible; says why.
@@ -210,7 +210,7 @@ def _run_policy(case: Case, problem: Problem) -> dict[str, Any]:
 
 def _run_mesh(case: Case, problem: Problem) -> dict[str, Any]:
     # Most comparisons need no nodes, and their processes load faster without them.
-    from sims.lab.mesh import run_on_mesh
+    from sims.lab.scheduling.mesh import run_on_mesh
 
     outcome = run_on_mesh(problem, str(case.seed))
     return {

@@ -11,8 +11,8 @@ from typing import Final, final
 
 from sims.client import SimulatedClient
 from sims.cluster import Cluster
-from sims.lab.policy import PolicyError
-from sims.lab.problem import Problem
+from sims.lab.scheduling.policy import PolicyError
+from sims.lab.scheduling.problem import Problem
 from sims.mesh.host import Host
 from sims.mesh.observer import Observer
 from sims.mesh.settings import HostSpec, NodeSettings

@@ -7,11 +7,11 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Final
 
-from sims.lab.dynamic import ListPolicy, PairPolicy
-from sims.lab.policy import Policy, PolicyError
-from sims.lab.static import Cpop, Heft, OnePortHeft, Peft
-from sims.lab.swarm_policy import SwarmPlacement
-from sims.lab.transfer import GreedyTransfer, RandomStatic, Single, WorkStealing
+from sims.lab.scheduling.dynamic import ListPolicy, PairPolicy
+from sims.lab.scheduling.policy import Policy, PolicyError
+from sims.lab.scheduling.static import Cpop, Heft, OnePortHeft, Peft
+from sims.lab.scheduling.swarm_policy import SwarmPlacement
+from sims.lab.scheduling.transfer import GreedyTransfer, RandomStatic, Single, WorkStealing
 from sims.lab.user_code import load_name
 from swarm.core.errors import ConfigError
 
@@ -47,7 +47,7 @@ def make_policy(name: str, folder: str | Path = ".") -> Policy:
 
     Args:
         name: a key of :data:`POLICIES`, or ``"file.py:Class"``: a class without arguments that has the
-            methods described in `sims.lab.policy`.
+            methods described in `sims.lab.scheduling.policy`.
         folder: that a file without a folder of its own is looked for in.
 
     Raises:

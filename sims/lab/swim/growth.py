@@ -16,8 +16,8 @@ from dataclasses import dataclass
 from typing import Final
 
 from sims.cluster import Cluster, simple_cluster
-from sims.lab.detection import Verdicts
-from sims.lab.gossip import gossip_settings
+from sims.lab.swim.detection import Verdicts
+from sims.lab.swim.gossip import gossip_settings
 from sims.mesh.host import Host
 from sims.mesh.observer import Observer
 from sims.mesh.settings import NodeSettings

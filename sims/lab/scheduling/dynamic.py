@@ -9,7 +9,7 @@ from __future__ import annotations
 from math import ceil, inf
 from typing import Final, final
 
-from sims.lab.policy import Assignment, View
+from sims.lab.scheduling.policy import Assignment, View
 from sims.workload.graph import bottom_levels_s, top_levels_s
 from swarm.core.rng import Rng
 

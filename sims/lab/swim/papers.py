@@ -1,4 +1,4 @@
-"""The figures of the SWIM and Lifeguard papers, simulated: ``python -m sims.lab.papers --out FOLDER``.
+"""The figures of the SWIM and Lifeguard papers, simulated: ``python -m sims.lab.swim.papers --out FOLDER``.
 
 Writes `detection.csv` and `false_positives.csv` with one row for each run, and a plot of each, and prints
 tables for docs/reference/benchmarks.md. `--quick` takes fewer and smaller runs. Runs go over processes;
@@ -19,15 +19,15 @@ from pathlib import Path
 from typing import Any
 
 from sims.interrupts import results_in_order
-from sims.lab.detection import (
+from sims.lab.figures import new_axes, save_figure, write_rows
+from sims.lab.swim.detection import (
     EXPECTED_FIRST_PERIODS,
     Detection,
     FalsePositives,
     detect,
     false_positives,
 )
-from sims.lab.figures import new_axes, save_figure, write_rows
-from sims.lab.gossip import GOSSIP_SETTINGS
+from sims.lab.swim.gossip import GOSSIP_SETTINGS
 
 SIZES = (4, 8, 16, 32, 64)
 STARVED = (1, 2, 4, 8)
@@ -36,7 +36,7 @@ DETECTION_SETTINGS = ("swim", "swarm")
 
 def main() -> int:
     """Run both experiments; return the exit code."""
-    parser = argparse.ArgumentParser(prog="python -m sims.lab.papers", description=__doc__)
+    parser = argparse.ArgumentParser(prog="python -m sims.lab.swim.papers", description=__doc__)
     parser.add_argument(
         "--out", type=Path, required=True, help="folder for tables and plots, made when missing"
     )

@@ -1,4 +1,4 @@
-"""The random-graph experiment of the HEFT paper, simulated: ``python -m sims.lab.heft_paper --out FOLDER``.
+"""The random graphs of the HEFT paper: ``python -m sims.lab.scheduling.heft_paper --out FOLDER``.
 
 Topcuoglu, Hariri, Wu, "Performance-effective and low-complexity task scheduling for heterogeneous computing"
 (IEEE TPDS 13(3), 2002), section 5: random graphs on unrelated processors, network without contention.
@@ -6,9 +6,9 @@ Measured is the schedule length ratio (SLR): the makespan over the critical path
 fastest processor. The paper shows its mean by the number of tasks and by CCR, and finds HEFT before CPOP and
 both before others.
 
-Plans are executed in the ideal model (`sims.lab.ideal`, network "simple"), where a ready task begins as soon
-as a core is free; the paper reads the makespan off the plan. Beside the paper's two stand DLS and ETF, which
-here place a task when it becomes ready and move its inputs only then, and random placement.
+Plans are executed in the ideal model (`sims.lab.scheduling.ideal`, network "simple"), where a ready task
+begins as soon as a core is free; the paper reads the makespan off the plan. Beside the paper's two stand DLS
+and ETF, which here place a task when it becomes ready and move its inputs only then, and random placement.
 
 Writes `heft.csv` with one row for each graph, `heft_tasks.svg` and `heft_ccr.svg`.
 """
@@ -24,11 +24,11 @@ from statistics import fmean
 from typing import Any, Final
 
 from sims.interrupts import results_in_order
-from sims.lab.cases import critical_path_s
 from sims.lab.figures import new_axes, save_figure, write_rows
-from sims.lab.ideal import IdealRun
-from sims.lab.policies import make_policy
-from sims.lab.problem import Problem, Worker
+from sims.lab.scheduling.cases import critical_path_s
+from sims.lab.scheduling.ideal import IdealRun
+from sims.lab.scheduling.policies import make_policy
+from sims.lab.scheduling.problem import Problem, Worker
 from sims.lab.statistics import mean_interval
 from sims.workload.generators import Costs, random_layered, worker_factors
 
@@ -102,7 +102,7 @@ def plot_slr(rows: Sequence[Mapping[str, Any]], by: str, across: str, path: Path
 
 def main(arguments: Sequence[str] | None = None) -> int:
     """Run the experiment; return the exit code."""
-    parser = argparse.ArgumentParser(prog="python -m sims.lab.heft_paper", description=__doc__)
+    parser = argparse.ArgumentParser(prog="python -m sims.lab.scheduling.heft_paper", description=__doc__)
     parser.add_argument("--out", type=Path, required=True, help="folder for table and plots")
     parser.add_argument("--seeds", type=int, default=36, help="graphs of each point (default 36)")
     parser.add_argument("--processes", type=int, default=os.cpu_count() or 1, help="how many at once")

@@ -12,7 +12,7 @@ import math
 from hashlib import blake2b
 from typing import Final, final
 
-from sims.lab.policy import RUNNING, Assignment, Decision, Download, View, Withdrawal
+from sims.lab.scheduling.policy import RUNNING, Assignment, Decision, Download, View, Withdrawal
 from sims.workload.convert import job_part_of_graph
 from swarm.core.effects import Message
 from swarm.core.ids import DIGEST_SIZE, JOB_ID_SIZE, NODE_ID_SIZE, JobId, NodeId

@@ -6,13 +6,13 @@ every instant in which a task ended or became ready (or as seldom as the problem
 :class:`Withdrawal` objects, for tasks that shall wait without a worker, and :class:`Download` objects. A
 policy with an attribute ``wake_s`` is also called at the time that this has after a call. A smallest one::
 
-    from sims.lab.policy import Assignment
+    from sims.lab.scheduling.policy import Assignment
 
     class First:
         def decide(self, view):
             return [Assignment(task, view.fitting(task)[0]) for task in view.new_ready]
 
-In a file ``mine.py`` it is called ``"mine.py:First"`` (see `sims.lab.policies`).
+In a file ``mine.py`` it is called ``"mine.py:First"`` (see `sims.lab.scheduling.policies`).
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Final, Protocol, TypeAlias, final
 
-from sims.lab.problem import Problem, Worker
+from sims.lab.scheduling.problem import Problem, Worker
 from sims.lab.user_code import told
 from sims.workload.graph import TaskGraph
 from swarm.core.errors import SwarmError

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Final, final
 
-from sims.lab.dynamic import order_priorities
-from sims.lab.policy import Assignment, View
+from sims.lab.scheduling.dynamic import order_priorities
+from sims.lab.scheduling.policy import Assignment, View
 from sims.workload.graph import bottom_levels_s
 from swarm.core.rng import Rng
 
@@ -70,7 +70,7 @@ class GreedyTransfer:
     a random one.
 
     Args:
-        order: see `sims.lab.dynamic.order_priorities`.
+        order: see `sims.lab.scheduling.dynamic.order_priorities`.
     """
 
     def __init__(self, order: str) -> None:

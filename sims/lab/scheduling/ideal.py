@@ -27,7 +27,7 @@ from __future__ import annotations
 import math
 from typing import Final, final
 
-from sims.lab.policy import (
+from sims.lab.scheduling.policy import (
     ENDED,
     READY,
     RUNNING,
@@ -41,7 +41,7 @@ from sims.lab.policy import (
     ask,
     check_decision,
 )
-from sims.lab.problem import Problem
+from sims.lab.scheduling.problem import Problem
 from sims.mesh.engine import Engine
 from sims.network.flows import FlowNetwork
 from swarm.core.rng import Rng

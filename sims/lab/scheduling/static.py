@@ -9,8 +9,8 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from typing import Final, final
 
-from sims.lab.policy import Assignment, View
-from sims.lab.timeline import Timeline
+from sims.lab.scheduling.policy import Assignment, View
+from sims.lab.scheduling.timeline import Timeline
 from swarm.core.rng import Rng
 
 

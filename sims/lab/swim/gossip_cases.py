@@ -1,7 +1,7 @@
 """Cases of gossip: one crash and one spell of starved members under some settings, in plain values.
 
-What `sims.lab.cases` is for placement: :func:`run_gossip_case` takes a mapping and returns a flat dict, so
-that it can go to any process, and `sims.lab.compare` compares the results by ``gossip``.
+What `sims.lab.scheduling.cases` is for placement: :func:`run_gossip_case` takes a mapping and returns a flat
+dict, so that it can go to any process, and `sims.lab.compare` compares the results by ``gossip``.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from dataclasses import dataclass, fields
 from pathlib import Path
 from typing import Any
 
-from sims.lab.detection import detect, false_positives
+from sims.lab.swim.detection import detect, false_positives
 from swarm.core.errors import ConfigError
 
 
@@ -20,7 +20,7 @@ class GossipCase:
     """One run, in plain values.
 
     Attributes:
-        gossip: settings by name, or ``file.py:Name`` (`sims.lab.gossip.gossip_settings`).
+        gossip: settings by name, or ``file.py:Name`` (`sims.lab.swim.gossip.gossip_settings`).
         nodes: size of the mesh, >= 2.
         starved: members whose every input takes `input_s`, below `nodes`; 0 leaves that part out.
         input_s: > 0.
@@ -42,8 +42,8 @@ def run_gossip_case(values: Mapping[str, Any]) -> dict[str, Any]:
     """Run a case; return its values and what came of it.
 
     Keys of the outcome: `first_suspect_s`, `first_dead_s`, `all_dead_s` and `bytes_per_node_s`, see
-    `sims.lab.detection.Detection`; with starved members also `suspected`, `dead` and `dead_at_healthy`, see
-    `sims.lab.detection.FalsePositives`.
+    `sims.lab.swim.detection.Detection`; with starved members also `suspected`, `dead` and `dead_at_healthy`,
+    see `sims.lab.swim.detection.FalsePositives`.
 
     Raises:
         ConfigError: an unknown key, unknown settings, or impossible numbers.

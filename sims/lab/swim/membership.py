@@ -1,10 +1,10 @@
-"""The curves of membership over size, and who is wronged: ``python -m sims.lab.membership --out FILE``.
+"""The curves of membership over size, and who is wronged: ``python -m sims.lab.swim.membership --out FILE``.
 
-Five experiments: *growth* (`sims.lab.growth.grow`) for meshes of 10 to 2,000 nodes, *rumours* among 500 at a
-loss of 5 %, *cuts* through the middle of up to 500, *loss* of 30 % for ten minutes among 20, and *starved*
-members under plain SWIM and under swarm's settings (`sims.lab.detection.false_positives`). FILE (JSON) is
-written after every run, and a later call with that FILE and the same sources goes on where it ends. ``--plots
-FOLDER`` draws the curves.
+Five experiments: *growth* (`sims.lab.swim.growth.grow`) for meshes of 10 to 2,000 nodes, *rumours* among 500
+at a loss of 5 %, *cuts* through the middle of up to 500, *loss* of 30 % for ten minutes among 20, and
+*starved* members under plain SWIM and under swarm's settings (`sims.lab.swim.detection.false_positives`).
+FILE (JSON) is written after every run, and a later call with that FILE and the same sources goes on where it
+ends. ``--plots FOLDER`` draws the curves.
 """
 
 from __future__ import annotations
@@ -20,9 +20,9 @@ from pathlib import Path
 from typing import Any, Final
 
 from sims.interrupts import results_as_they_end
-from sims.lab.detection import false_positives
 from sims.lab.figures import new_axes, save_figure
-from sims.lab.growth import divide, endure, grow
+from sims.lab.swim.detection import false_positives
+from sims.lab.swim.growth import divide, endure, grow
 from sims.progress import Progress
 from sims.soak_state import sources_digest
 from sims.whole_files import write_whole
@@ -130,7 +130,7 @@ def medians_by_size(rows: Sequence[Row], field: str, experiment: str = "growth")
 
 def main() -> int:
     """Run what is missing in the file; return the exit code."""
-    parser = argparse.ArgumentParser(prog="python -m sims.lab.membership", description=__doc__)
+    parser = argparse.ArgumentParser(prog="python -m sims.lab.swim.membership", description=__doc__)
     parser.add_argument("--out", type=Path, required=True, help="JSON file, gone on with when it is there")
     parser.add_argument("--sizes", default=",".join([str(size) for size in SIZES]), help="of growing meshes")
     parser.add_argument(

@@ -1,0 +1,1 @@
+"""Experiments with membership and failure detection (SWIM and Lifeguard)."""
