@@ -10,6 +10,7 @@ from typing import final
 
 from sims.mesh import trace as kinds
 from sims.mesh.disk import DESTROYED, DISK_FATES, KEEP
+from sims.mesh.formation import Formation
 from sims.mesh.host import Host
 from sims.mesh.loop import Loop
 from sims.mesh.settings import HostSpec, NodeSettings
@@ -65,18 +66,34 @@ class Cluster(Loop):
 
     def start(self, index: int, seeds: list[int] | None = None) -> None:
         """Start the node of a host now; `seeds` are hosts whose addresses it is given."""
+        self._launch(self._boot(index), [] if seeds is None else seeds, None)
+
+    def start_formed(self, indexes: list[int], seeds: list[int] | None = None) -> None:
+        """Start nodes that list each other from the beginning; they still have to elect a leader."""
+        hosts = [self._boot(index) for index in indexes]
+        formation = Formation(hosts, self._rng)
+        for host in hosts:
+            self._launch(host, [] if seeds is None else seeds, formation)
+
+    def _boot(self, index: int) -> Host:
         host = self.hosts[index]
         assert host.node is None, f"host {index} runs already"
         now = self.engine.now
         host.is_dark = False
-        node = host.boot()
+        host.boot()
         self._by_id[host.node_id] = index
         self.trace.add(now, kinds.STARTED, index, -1, host.node_id)
         for observer in self.observers:
             observer.on_boot(host, now)
-        places = [self.hosts[seed].address for seed in ([] if seeds is None else seeds)]
+        return host
+
+    def _launch(self, host: Host, seeds: list[int], formation: Formation | None) -> None:
+        node, index, now = host.node, host.index, self.engine.now
+        assert node is not None, f"host {index} has booted"
         local = host.now(now)
-        node.start(places, local)
+        node.start([self.hosts[seed].address for seed in seeds], local)
+        if formation is not None:
+            formation.admit(host.node_id, node, local)
         for name in host.kept:
             held = host.store.get(name)
             if held is not None:

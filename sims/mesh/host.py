@@ -18,6 +18,7 @@ from swarm.core.resources import resources_of
 from swarm.core.rng import Rng
 from swarm.election.voters.ledger import LEDGER_KEY, LEDGER_TABLE, founding_row
 from swarm.gossip.table.interning import Interner
+from swarm.gossip.table.members import MemberEntry
 from swarm.node import Node
 from swarm.node.config import HELD_OUTPUT_S, NodeConfig
 from swarm.wire.codec import Body, pack, unpack_untrusted
@@ -191,6 +192,13 @@ class Host:
         node = Node(config, rows, Rng(f"{self.seed}:{spec.name}:{self.epoch}"))
         self.node = node
         return node
+
+    def public_entry(self) -> MemberEntry:
+        """Return the entry that other nodes hold of the running node, once they have heard of it."""
+        own = None if self.node is None else self.node.gossip.entry(self.node_id)
+        assert own is not None, f"host {self.index} is down"
+        interner = self._interner
+        return MemberEntry(own.description, True) if interner is None else interner.entry(own.description)
 
     def end(self, fate: str, has_power: bool, rng: Rng) -> None:
         """Let the node end; see `Disk.end`. With a destroyed disk its identity is gone too."""

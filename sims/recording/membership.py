@@ -125,6 +125,16 @@ class MembershipRecorder(Observer):
 
     # Observing
 
+    def note_formed(self) -> None:
+        """Take that all nodes so far have just started and list each other, which they do not log."""
+        count = len(self._by_number)
+        for host, member in self._own.items():
+            beliefs = bytearray(bytes([ALIVE]) * count)
+            beliefs[member.number] = UNKNOWN
+            self._beliefs[host] = beliefs
+            member.listed = count - 1
+        self._right_listed = count * (count - 1)
+
     def on_boot(self, host: Host, now: float) -> None:
         name = short(host.node_id)
         member = self._members.get(name)

@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Any, Final
 from sims.lab.scheduling.policies import make_policy
 from sims.mesh.settings import NodeSettings
 from sims.network import NetworkConfig
+from sims.network.presets import preset
 from sims.network.topology import Topology
 from sims.scenario.binding import shown, with_floats
 from sims.scenario.churn import read_churn
@@ -76,6 +77,8 @@ class Scenario:
         hosts: groups of hosts, in place of `nodes`.
         contacts: hosts whose addresses every node is given at its start; without any, nodes find each
             other by multicast only.
+        formed: whether the hosts with a `start_s` of 0 know each other from the start, instead of joining.
+            They elect a leader in the first seconds. Large meshes run much faster with it.
         seconds: of virtual time, > 0.
         seed: decides everything that is random, >= 0.
         end: "time", or "jobs" to stop when every job has ended, at the latest after `seconds`.
@@ -99,6 +102,7 @@ class Scenario:
     nodes: int = NODES_DEFAULT
     hosts: tuple[HostGroup, ...] = ()
     contacts: tuple[str, ...] = ()
+    formed: bool = False
     seconds: float = 60.0
     seed: int = 1
     end: str = "time"
@@ -121,6 +125,8 @@ class Scenario:
         self._check_mesh()
         self._check_time()
         self._check_places()
+        if self.formed:
+            self._check_formed()
         names = HostNames(self.groups())
         for number, word in enumerate(self.contacts):
             if not names.named(word):
@@ -253,6 +259,19 @@ class Scenario:
             raise
         except (ConfigError, GraphError) as error:
             raise BadValue(("network", "graph"), f"graph: {error}") from None
+
+    def _check_formed(self) -> None:
+        if self.nodes > self.gossip.members_max:
+            raise BadValue(
+                ("mesh", "formed"),
+                f"formed is true for {self.nodes} hosts, but a node lists {self.gossip.members_max} at most; "
+                "raise gossip.members_max",
+            )
+        if any((self.topology() or preset(self.network.topology, self.nodes)).is_nat):
+            raise BadValue(
+                ("mesh", "formed"),
+                "formed is true, but hosts behind NAT have to join to be reached; remove it",
+            )
 
     def _check_fault(self, path: Path, fault: Fault, names: HostNames) -> None:
         if fault.at_s > self.seconds:

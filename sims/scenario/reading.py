@@ -70,7 +70,7 @@ PLAIN: Final[dict[str, tuple[type, str]]] = {
 """Sections that are one dataclass each -> the class, and the field of the scenario."""
 
 GROUPED: Final[dict[str, tuple[str, ...]]] = {
-    "mesh": ("nodes", "contacts"),
+    "mesh": ("nodes", "contacts", "formed"),
     "time": ("seconds", "seed", "end", "sample_s"),
 }
 """Sections that hold fields of the scenario itself; [mesh] has the groups of hosts besides."""

@@ -35,7 +35,7 @@ from swarm.scheduler.config import SchedulerConfig
 
 CLASSES: Final[dict[str, tuple[type, tuple[str, ...]]]] = {
     "scenario": (Scenario, ("name", "description")),
-    "mesh": (Scenario, ("nodes", "contacts")),
+    "mesh": (Scenario, ("nodes", "contacts", "formed")),
     "mesh.hosts": (HostGroup, ()),
     "time": (Scenario, ("seconds", "seed", "end", "sample_s")),
     "network": (NetworkConfig, ()),

@@ -33,9 +33,9 @@ def document_of_scenario(scenario: Scenario) -> Document:
         mesh["hosts"] = [_difference(group) for group in scenario.hosts]
     document["mesh"] = mesh
     document["time"] = {"seconds": scenario.seconds, "seed": scenario.seed}
-    for key in ("end", "sample_s"):
+    for section, key in (("mesh", "formed"), ("time", "end"), ("time", "sample_s")):
         if getattr(scenario, key) != getattr(plain, key):
-            document["time"][key] = getattr(scenario, key)
+            document[section][key] = getattr(scenario, key)
     for section, (_, name) in PLAIN.items():
         table = _difference(getattr(scenario, name))
         if table:

@@ -91,6 +91,11 @@ class Actor:
             "churn-trace": self._follow_trace,
         }
 
+    def form(self) -> None:
+        """Start the hosts whose `start_s` is 0 as a mesh that has formed."""
+        starts_s = [group.start_s for group in self._scenario.groups() for _ in group.host_names()]
+        self._cluster.start_formed([host for host, at_s in enumerate(starts_s) if at_s == 0], self._contacts)
+
     def plan(self) -> None:
         """Note the starts of all nodes and all faults in the agenda."""
         seed = self._scenario.seed
@@ -98,7 +103,7 @@ class Actor:
         for group in self._scenario.groups():
             rng = Rng(f"{seed}:starts:{group.name}")
             for _ in group.host_names():
-                if group.start_s >= 0:
+                if group.start_s > 0 or (group.start_s == 0 and not self._scenario.formed):
                     time_s = group.start_s + rng.uniform(0.0, group.start_spread_s)
                     self._agenda.note(time_s, partial(self._start, number))
                 number += 1

@@ -70,6 +70,9 @@ class Stage:
             AssertionError: an invariant of a node or of the simulator broke.
         """
         self._on_sample = on_sample
+        if self._scenario.formed:
+            self._actor.form()
+            self.membership.note_formed()
         self._actor.plan()
         self.jobs.plan()
         self._agenda.note(0.0, self._sample)

@@ -72,6 +72,10 @@ class Roster:
         self._leader = leader
         self._ranked = rank_all(candidates, leader, self._config, self._favoured)
 
+    def size(self) -> int:
+        """Return how many seats the council has at most."""
+        return self._config.council_size
+
     def council(self) -> list[tuple[NodeId, Address]]:
         """Return the council, fittest first."""
         return [(node_id, address) for _, node_id, address in self._ranked]

@@ -29,7 +29,7 @@ hashicorp/memberlist for constants; RFC 6206 for the hellos.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Final
 
 from swarm.core.effects import Effect
@@ -63,7 +63,7 @@ from swarm.gossip.probe import FailureDetector, take_ping_req
 from swarm.gossip.sizes import sizes
 from swarm.gossip.table.description import describe
 from swarm.gossip.table.interning import Interner
-from swarm.gossip.table.members import Member, MemberEntry
+from swarm.gossip.table.members import Member, MemberEntry, SharedTable
 from swarm.gossip.table.membership import Membership
 from swarm.gossip.table.remembered import places_in_turn
 from swarm.gossip.table.rumours import ALIVE, DEAD, SUSPECT, is_address
@@ -139,6 +139,22 @@ class Gossip:
         self._detector.start(now)
         self._membership.expire(now)
         self._settle(now)
+
+    def skip_joining(
+        self, table: SharedTable, order: list[NodeId], places: dict[Address, NodeId], now: float
+    ) -> None:
+        """Right after `start`, become a member of a mesh that has formed. For simulations; no change is told.
+
+        Args:
+            table: all members, this node among them.
+            order: the others, shuffled.
+            places: who is at which address.
+            now: monotonic seconds.
+        """
+        assert len(self._membership.table) == 1, "it has met nobody yet"
+        self._membership.assume(table, order)
+        self._detector.order.fill(order)
+        self._discovery.skip_to_rest(places, now)
 
     def set_addresses(self, addresses: list[Address], now: float) -> None:
         """Tell everybody that this node is now reached elsewhere, and look around there.
@@ -527,6 +543,10 @@ class Gossip:
     def entries(self) -> list[MemberEntry]:
         """Return the entries of all members, ours included; no copies: do not change or keep them."""
         return self._membership.table.members()
+
+    def foremost(self, rank: Callable[[MemberEntry], int], count: int) -> list[NodeId]:
+        """Return what `MemberTable.foremost` does: everybody in a daemon, few in a large simulation."""
+        return self._membership.table.foremost(rank, count)
 
     def entry(self, node_id: NodeId) -> MemberEntry | None:
         """Return the entry of one member, None when unknown; see `entries`."""

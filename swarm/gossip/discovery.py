@@ -61,6 +61,12 @@ class HelloSchedule:
         self.answer_count = 0
         return now
 
+    def skip_to_rest(self, now: float) -> float:
+        """Go to the longest interval at once; return when to call `fire`."""
+        config = self._context.config
+        self._burst_next = len(config.hello_burst_s)
+        return self._begin_interval(config.hello_interval_max_s, now)
+
     def is_bursting(self) -> bool:
         """Return whether hellos of the burst are still to come."""
         return self._burst_next < len(self._context.config.hello_burst_s)
@@ -128,6 +134,14 @@ class Discovery:
             elif is_address(place[0], place[1]) and place not in self._membership.own.addresses:
                 self.contacts[place] = b""
         self.burst(now)
+
+    def skip_to_rest(self, members: dict[Address, NodeId], now: float) -> None:
+        """Be as if these members had answered long ago."""
+        for place in self.contacts:
+            self.contacts[place] = members.get(place, b"")
+        self._backoff_s = self._context.config.reconnect_interval_max_s
+        self._context.timers.set(HELLO, b"", self.schedule.skip_to_rest(now))
+        self._plan_reconnection(now)
 
     def burst(self, now: float) -> None:
         """Say hello everywhere now and some times soon; ask the dead again from the shortest interval.
@@ -263,19 +277,15 @@ class Discovery:
 
     def unanswered_contacts(self) -> list[Address]:
         """Return the seeds and remembered addresses at which no alive member is known."""
-        if not self.contacts:
-            return []
         table = self._membership.table
+        silent = [place for place, node_id in self.contacts.items() if table.place_of(node_id) < 0]
+        if not silent:
+            return []
         known: dict[Address, bool] = {}
         for node_id in table.listed():
             for place in table.entry(node_id).addresses:
                 known[place] = True
-        result: list[Address] = []
-        for place, node_id in self.contacts.items():
-            answerer = table.get(node_id)
-            if place not in known and (answerer is None or not answerer.is_listed()):
-                result.append(place)
-        return result
+        return [place for place in silent if place not in known]
 
     # Inside
 

@@ -64,7 +64,7 @@ def _check_members(membership: Membership) -> None:
         assert not entry.is_shared or entry.is_plain(), "I3: a shared entry is its member's own words"
         assert entry.description.incarnation <= entry.incarnation, "I2: a description is not from the future"
     assert table.digest() == table.computed_digest(), "I3: the digest is that of the living"
-    listed = sorted(table.shared_part()[0])
+    listed = sorted(table.living())
     assert table.listed() == listed, "I3: the list is that of the living"
     assert all([table.entry(node_id).is_listed() for node_id in listed]), "I3: only the living are listed"
 

@@ -26,11 +26,16 @@ class ProbeOrder:
         if place < self._next:
             self._next += 1
 
+    def fill(self, shuffled: list[NodeId]) -> None:
+        """Begin a round with these members, which are in random order; the list is not copied."""
+        self._members, self._next = shuffled, 0
+
     def remove(self, node_id: NodeId) -> None:
         """Take a member out; nothing when it is not there."""
-        if node_id not in self._members:
+        try:
+            place = self._members.index(node_id)
+        except ValueError:
             return
-        place = self._members.index(node_id)
         del self._members[place]
         if place < self._next:
             self._next -= 1

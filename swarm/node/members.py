@@ -111,10 +111,22 @@ def tell_election(
     leader = election.leader()
     roster.favour(election.voters())
     if roster.needs_everybody(leader, now):
-        entries = [entry for entry in gossip.entries() if entry.node_id not in foreign]
-        roster.take_everybody([_candidate(entry, now) for entry in entries], leader)
+        choose_council_anew(roster, gossip, foreign, election, now)
     election.on_council(roster.council(), now)
     return roster.grace_left_s(now)
+
+
+def choose_council_anew(
+    roster: Roster, gossip: Gossip, foreign: dict[NodeId, bool], election: ElectionBase, now: float
+) -> None:
+    """Give the roster all who could have a seat: the fittest, and those whose fitness counts as higher."""
+    fittest = gossip.foremost(_unfitness, roster.size() + len(foreign))
+    candidates: list[Candidate] = []
+    for node_id in dict.fromkeys([*fittest, election.leader(), *election.voters()]):
+        entry = gossip.entry(node_id)
+        if entry is not None and node_id not in foreign:
+            candidates.append(_candidate(entry, now))
+    roster.take_everybody(candidates, election.leader())
 
 
 def tell_scheduler(
@@ -143,6 +155,10 @@ def _candidate(entry: MemberEntry, now: float) -> Candidate:
     dead_for_s = now - entry.since if entry.state == DEAD else 0.0
     fitness = _fitness_in(entry.description.facts)
     return Candidate(entry.node_id, entry.place(), fitness, STATE_NAMES[entry.state], dead_for_s)
+
+
+def _unfitness(entry: MemberEntry) -> int:
+    return -_fitness_in(entry.description.facts)
 
 
 def _fitness_in(facts: dict[str, object]) -> int:

@@ -13,22 +13,15 @@ from typing import Final, final
 
 from swarm.core.ids import NodeId, short
 from swarm.gossip.config import GossipConfig
-from swarm.gossip.table.members import MemberEntry, MemberTable
+from swarm.gossip.table.members import MemberEntry, MemberTable, SharedTable
 from swarm.gossip.table.rumours import ALIVE, Rumour, unpack_rumour_untrusted
 from swarm.wire.codec import Frame, FramePacker, unpack_frame_untrusted
 
 SIZE_MAX: Final = 1 << 17
 _FRAMES_MAX: Final = 1 << 8
 _TABLES_MAX: Final = 8
-
-
-@final
-class SharedTable:
-    """The entries of a table, and the sorted ids, that several nodes hold."""
-
-    def __init__(self, entries: dict[NodeId, MemberEntry], listed: list[NodeId]) -> None:
-        self.entries: Final = entries
-        self.listed: Final = listed
+_SHARED_ENOUGH: Final = 32
+"""A table of which only one entry in so many is its own is not worth comparing with others."""
 
 
 @final
@@ -115,7 +108,9 @@ class Interner:
         if table.is_shared or own is None or not own.is_plain():
             return
         self._frames.clear()  # the crowd of hellos is over
-        entries, listed = table.shared_part()
+        if table.unshared_count() * _SHARED_ENOUGH < len(table):
+            return
+        entries = table.living()
         known = self._tables.get(table.digest())
         if known is None:
             # What others hold of this node is what they were told, not the entry that it changes itself.
@@ -125,11 +120,11 @@ class Interner:
             entries[own.node_id] = self.entry(self.rumour(own.description.packed))
             if len(self._tables) >= _TABLES_MAX:
                 self._tables.clear()
-            known = SharedTable(entries, listed)
+            known = SharedTable(entries)
             self._tables[table.digest()] = known
         elif not self._is_equal(entries, known, own):
             return
-        table.adopt(known.entries, known.listed)
+        table.adopt(known)
 
     def _is_equal(self, entries: dict[NodeId, MemberEntry], known: SharedTable, own: MemberEntry) -> bool:
         if len(entries) != len(known.entries):

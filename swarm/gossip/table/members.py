@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from bisect import bisect_left, insort
+from collections.abc import Callable
 from hashlib import blake2b
 from typing import Final, final
 
@@ -268,17 +269,42 @@ def supersedes(state: int, incarnation: int, held_state: int, held_incarnation: 
 
 
 @final
+class SharedTable:
+    """Entries of living members that several nodes of one process hold together; never changed.
+
+    Attributes:
+        entries, listed: by id, and the sorted ids.
+        digest: the fingerprints of all, combined.
+    """
+
+    def __init__(self, entries: dict[NodeId, MemberEntry]) -> None:
+        self.entries: Final = entries
+        self.listed: Final = sorted(entries)
+        self.digest = 0
+        for entry in entries.values():
+            self.digest ^= entry.fingerprint()
+        self._ranked: list[MemberEntry] = []
+
+    def ranked(self, rank: Callable[[MemberEntry], int]) -> list[MemberEntry]:
+        """Return the entries by rising rank, then by id. They are sorted once: all callers rank alike."""
+        if not self._ranked:
+            self._ranked = sorted([self.entries[node_id] for node_id in self.listed], key=rank)
+        return self._ranked
+
+
+@final
 class MemberTable:
     """All entries, kept so that the views that others ask for often are cheap.
 
-    Entries of those that are there and of those that are gone lie apart. The former, and their sorted list,
-    may be one object for several nodes that hold the same (`is_shared`); whoever has to change them takes a
-    copy first. Nothing depends on the order in which entries came.
+    Entries of those that are there and of those that are gone lie apart. Below both may lie a `SharedTable`;
+    then they hold only what differs from it, and `is_shared` says that the living do not. Nothing depends on
+    the order in which entries came.
     """
 
     def __init__(self) -> None:
         self.own: MemberEntry | None = None
         self.is_shared = False
+        self._shared = SharedTable({})
         self._entries: dict[NodeId, MemberEntry] = {}
         self._listed: list[NodeId] = []
         self._gone: dict[NodeId, MemberEntry] = {}
@@ -286,7 +312,7 @@ class MemberTable:
         self._packed_digest = b""
 
     def __len__(self) -> int:
-        return len(self._entries) + len(self._gone)
+        return len(self._listed) + len(self._gone)
 
     def get(self, node_id: NodeId) -> MemberEntry | None:
         """Return the entry of a member."""
@@ -294,7 +320,9 @@ class MemberTable:
         if own is not None and node_id == own.node_id:
             return own
         entry = self._entries.get(node_id)
-        return self._gone.get(node_id) if entry is None else entry
+        if entry is None:
+            entry = self._gone.get(node_id)
+        return self._shared.entries.get(node_id) if entry is None else entry
 
     def entry(self, node_id: NodeId) -> MemberEntry:
         """Return the entry of a member that is known."""
@@ -307,6 +335,11 @@ class MemberTable:
         result = [self.entry(node_id) for node_id in self._listed]
         result.extend(self._gone.values())
         return result
+
+    def foremost(self, rank: Callable[[MemberEntry], int], count: int) -> list[NodeId]:
+        """Return members among whom are all the gone, and the `count` living ones of the lowest rank."""
+        differing = [*self._entries, *self._gone]
+        return differing + [entry.node_id for entry in self._shared.ranked(rank)[: count + len(differing)]]
 
     def add(self, entry: MemberEntry) -> None:
         """Add an entry that lives."""
@@ -380,13 +413,15 @@ class MemberTable:
                 insort(self._listed, entry.node_id)
         elif was_listed:
             self._unshare()
-            del self._entries[entry.node_id]
+            self._entries.pop(entry.node_id, None)
             self._gone[entry.node_id] = entry
             del self._listed[bisect_left(self._listed, entry.node_id)]
         return entry
 
     def remove(self, node_id: NodeId) -> None:
         """Forget a member that is dead or left."""
+        if node_id in self._shared.entries:  # it would show through
+            self._entries, self._shared = self.living(), SharedTable({})
         entry = self._gone.pop(node_id)
         assert not entry.is_listed(), "the living are not forgotten"
 
@@ -443,21 +478,30 @@ class MemberTable:
 
     # Sharing
 
-    def shared_part(self) -> tuple[dict[NodeId, MemberEntry], list[NodeId]]:
-        """Return the entries of those that are there, and the list of their ids."""
-        return (self._entries, self._listed)
+    def living(self) -> dict[NodeId, MemberEntry]:
+        """Return the entries of those that are there, in a new dictionary."""
+        entries = self._shared.entries.copy()
+        for node_id in self._gone:
+            entries.pop(node_id, None)
+        entries.update(self._entries)
+        return entries
 
-    def adopt(self, entries: dict[NodeId, MemberEntry], listed: list[NodeId]) -> None:
-        """Use these entries and this list, which say the same as the own ones, together with other tables."""
-        assert len(entries) == len(self._entries), "what is adopted says the same"
-        self._entries = entries
-        self._listed = listed
+    def unshared_count(self) -> int:
+        """Return how many entries this table holds by itself."""
+        return len(self._entries) + len(self._gone)
+
+    def adopt(self, shared: SharedTable) -> None:
+        """Take a shared table, which lists this node as it is, for all that are there."""
+        own = self.own
+        assert own is not None, "a table that is shared belongs to a node"
+        assert shared.entries[own.node_id].fingerprint() == own.fingerprint(), "others know us as we are"
+        self._shared, self._listed, self._entries = shared, shared.listed, {own.node_id: own}
+        self._digest, self._packed_digest = shared.digest, b""
         self.is_shared = True
 
     def _unshare(self) -> None:
         if self.is_shared:
             self.is_shared = False
-            self._entries = self._entries.copy()
             self._listed = self._listed[:]
 
     def _toggle(self, entry: MemberEntry) -> None:

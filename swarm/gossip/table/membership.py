@@ -31,6 +31,7 @@ from swarm.gossip.table.limits import Allowances
 from swarm.gossip.table.members import (
     MemberEntry,
     MemberTable,
+    SharedTable,
     reachable_addresses,
     sources_after,
     sources_told,
@@ -284,6 +285,13 @@ class Membership:
         self._persist_incarnation()
         self.queue.put(self.own.node_id, self.own.description.packed, True)
         self._note_change(self.own, "unknown", "alive")
+
+    def assume(self, table: SharedTable, peers: list[NodeId]) -> None:
+        """Hold a table that all members hold, so that nothing is news; the first `peers` are remembered."""
+        self.table.adopt(table)
+        self.queue.drop(self.own.node_id)
+        for node_id in peers[: self._context.config.contacts_max]:
+            self._remembered.note(self.table.entry(node_id))
 
     def redescribe(self, addresses: list[Address], facts: dict[str, object]) -> None:
         """Tell everybody other addresses or facts, under a higher incarnation; too late once we leave.

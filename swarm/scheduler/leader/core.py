@@ -253,6 +253,7 @@ class Scheduler:
         self.dispatcher.experience.stop_telling()
         self.ledger.tell([])
         after = Scheduler(self._config, self._me, self._records, self)
+        after.dispatcher.policy = self.dispatcher.policy
         after.names.update(self.names)
         for job_id in self.watches.printed_jobs() if keeps_output else []:
             if self._records.record(job_id) is not None:

@@ -83,6 +83,8 @@ class Dispatcher:
         self._cancel: dict[NodeId, list[object]] = {}
         self._release: dict[NodeId, list[object]] = {}
         self.relay: Callable[[Job, Task, list[Worker], float], str] | None = None  # `Results.relay_inputs`
+        # The simulator's seam: a researcher's policy gives out the tasks of a pass in place of swarm's own.
+        self.policy: Callable[[Dispatcher, list[Job], float], None] | None = None
         self.put_off: Final[dict[JobId, dict[int, str]]] = {}  # tasks that no node can run now -> why
         self._cuts_until = -math.inf
         self.shares: Final = Shares(config, self.estimates)
@@ -99,8 +101,9 @@ class Dispatcher:
         if worker is None:
             worker = Worker(node, facts)
             self.workers[node] = worker
-            for key in sorted(self.workers):  # in place: the parts of the leader share the dictionary
-                self.workers[key] = self.workers.pop(key)
+            if self._listed and node < self._listed[-1].node:  # a new leader is told of all in order
+                for key in sorted(self.workers):  # in place: the parts of the leader share the dictionary
+                    self.workers[key] = self.workers.pop(key)
             self._listed = list(self.workers.values())
         else:
             worker.update(facts)
@@ -171,11 +174,14 @@ class Dispatcher:
         shares = self.shares
         self.experience.forgive(self.workers, now)
         self.planner.begin(jobs, self.workers, self._listed, now)
-        shares.begin(jobs, self.workers, self._listed, now)
-        while (served := shares.next_job()) is not None:
-            shares.end_turn(self._take_turn(served, shares.most, now))
-        for node, attempts in shares.finish(now).items():
-            self.retract(node, attempts)
+        if self.policy is not None:
+            self.policy(self, jobs, now)
+        else:
+            shares.begin(jobs, self.workers, self._listed, now)
+            while (served := shares.next_job()) is not None:
+                shares.end_turn(self._take_turn(served, shares.most, now))
+            for node, attempts in shares.finish(now).items():
+                self.retract(node, attempts)
         self.planner.finish(now)
 
     def _take_turn(self, job: Job, most: int, now: float) -> int:

@@ -59,7 +59,7 @@ class Fetcher:
                 if not transfers.can_send(next(iter(need.source.holders)), node, needed_at):
                     passed.append(heapq.heappop(lane.wanted))
                     continue
-                self._begin(node, need.source, need.name, need.step.task, now).needed_at = needed_at
+                self.begin(node, need.source, need.name, need.step.task, now).needed_at = needed_at
                 has_begun = True
             if (
                 not has_begun
@@ -108,7 +108,7 @@ class Fetcher:
                 name = (plan.job.job, source.index, output)
                 self._seen_at[node], self._trial = now, (node, name)
                 transfers.links.doubt_upload(node)
-                self._begin(node, source, name, task, now)
+                self.begin(node, source, name, task, now)
                 return
 
     def _trial_s(self, node: NodeId, now: float) -> float:
@@ -121,7 +121,8 @@ class Fetcher:
         unused_s = now - max(self._seen_at.setdefault(node, now), transfers.received_at(node))
         return RETRIAL_SHARE * unused_s if unused_s >= RETRIAL_S else 0.0
 
-    def _begin(self, node: NodeId, source: Task, name: ObjectName, consumer: Task, now: float) -> Flight:
+    def begin(self, node: NodeId, source: Task, name: ObjectName, consumer: Task, now: float) -> Flight:
+        """Order a node to fetch an output of `source`, which some node holds, for the task `consumer`."""
         assert source.outputs is not None, "only what is made is fetched"
         made, holders = source.outputs[name[2]], list(source.holders)
         ref = InputRef(name[1], name[2], made.digest, made.size, made.encoding, None, holders)

@@ -75,7 +75,7 @@ def test_tables_that_say_the_same_are_one() -> None:
     interner.share(first)
     interner.share(second)
     assert first.is_shared
-    assert first.shared_part()[0] is second.shared_part()[0]
+    assert first.unshared_count() == second.unshared_count() == 1
     assert first.listed() is second.listed()
     for own, table in ((IDS[0], first), (IDS[3], second)):
         assert table.get(own) is table.own
@@ -102,6 +102,16 @@ def test_who_changes_a_shared_table_gets_a_copy() -> None:
     assert second.get(ONE) is None
     assert not first.is_shared
     assert second.is_shared
+
+
+def test_a_shared_member_that_is_forgotten_stays_so() -> None:
+    interner = Interner(CONFIG)
+    table = table_of(interner, IDS[0], IDS)
+    interner.share(table)
+    table.change(table.entry(IDS[2]), DEAD, 1, IDS[0], 5.0)
+    table.remove(IDS[2])
+    assert table.get(IDS[2]) is None
+    assert sorted(table.living()) == table.listed() == IDS[:2] + IDS[3:]
 
 
 def test_tables_that_differ_in_anything_stay_apart() -> None:
