@@ -161,7 +161,8 @@ class NotedWorld:
     def fetch_object(self, effect: FetchObject) -> None:
         self.done.append(("fetch", effect.name))
 
-    def keep_object(self, name: ObjectName, digest: bytes) -> None:
+    def keep_object(self, effect) -> None:
+        name, digest = effect.name, effect.digest
         self.done.append(("keep", name, digest))
 
     def spill_object(self, name: ObjectName, data: bytes) -> None:

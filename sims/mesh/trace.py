@@ -104,6 +104,7 @@ _FRAMES: Final = [
     (messages.OBJECT_GIVE, "object_give"),
     (messages.OBJECT_KEEP, "object_keep"),
     (messages.OBJECT_PUSH, "object_push"),
+    (messages.BLOCK_REPAIR, "block_repair"),
     (messages.OBJECT_PUSHED, "object_pushed"),
     (messages.OBJECT_KEPT, "object_kept"),
     (messages.RECORD_COMPARE, "record_compare"),

@@ -292,7 +292,7 @@ class GatherSlices(Effect):
 class PushObject(Effect):
     """Copy an object of the own store into that of another node, which a later `FetchObject` there finds.
 
-    Answered by `on_object_pushed`, and by `on_object_missing` before that if the own file is damaged.
+    Answered by `on_object_pushed`, and by `on_object_damaged` before that if the own file is damaged.
     """
 
     __slots__ = ("addresses", "digest", "name", "target")
@@ -312,16 +312,39 @@ class KeepObject(Effect):
     """Bring an object of the own store onto the disk, so that it is found again after a loss of power.
 
     Answered by `on_object_kept` or `on_object_missing`; not when it is replaced meanwhile, or the disk fails.
+    With `must_verify` it is read back first, and the answer may be `on_object_damaged`.
     """
 
-    __slots__ = ("digest", "name")
+    __slots__ = ("digest", "must_verify", "name")
 
-    def __init__(self, name: ObjectName, digest: bytes) -> None:
+    def __init__(self, name: ObjectName, digest: bytes, must_verify: bool = False) -> None:
         self.name: Final = name
         self.digest: Final = digest
+        self.must_verify: Final = must_verify
 
     def fields(self) -> tuple[object, ...]:
-        return (self.name, self.digest)
+        return (self.name, self.digest, self.must_verify)
+
+
+@final
+class RepairBlock(Effect):
+    """Make or improve the own copy of a file's block from the intact chunks of other, damaged copies.
+
+    `starts` are the offsets of the files in it. Answered by `on_object_put` if anything was written.
+    """
+
+    __slots__ = ("name", "size", "sources", "starts")
+
+    def __init__(
+        self, name: ObjectName, size: int, starts: list[int], sources: list[tuple[NodeId, list[Address]]]
+    ) -> None:
+        self.name: Final = name
+        self.size: Final = size
+        self.starts: Final = starts
+        self.sources: Final = sources
+
+    def fields(self) -> tuple[object, ...]:
+        return (self.name, self.size, self.starts, self.sources)
 
 
 @final

@@ -37,10 +37,13 @@ from swarm.daemon.sensors.capacity import Capacity, CapacityKeeper, SystemSensor
 from swarm.daemon.sensors.commands import PHONE_PAUSE_S, CommandSensors
 from swarm.daemon.sensors.core_speeds import measure_cores
 from swarm.daemon.sensors.power import MAINS_TAG, is_on_mains, tags_beside_power
+from swarm.daemon.storage.block_files import blocks_in
+from swarm.daemon.storage.disk_faults import DiskFaults
 from swarm.daemon.storage.identity_renewal import identity_facts
 from swarm.daemon.storage.journal import Journal, Row
 from swarm.daemon.storage.kept_objects import KeptObject, KeptObjects
 from swarm.daemon.storage.result_keeper import ResultKeeper
+from swarm.daemon.storage.scrubber import Scrubber
 from swarm.daemon.storage.store_quota import StoreRoom
 from swarm.election.config import ElectionConfig
 from swarm.election.voters.ledger import LEDGER_KEY, LEDGER_TABLE, founding_row
@@ -63,6 +66,7 @@ from swarm.net.sockets import NodeSockets, open_sockets
 from swarm.net.udp import UdpEndpoint
 from swarm.node import Node
 from swarm.node.capacity import IDLE
+from swarm.node.claims import claim_row
 from swarm.node.config import NodeConfig
 from swarm.node.facts import merged
 from swarm.node.views import own_facts
@@ -132,6 +136,8 @@ class Assembly:
             Persist(NODE_TABLE, INCARNATION_KEY, pack(self.incarnation), True),
             *self._first_ledger(loaded.rows),
         ]
+        if self.damage:  # any block may have lost its claim
+            first += [claim_row(name) for name in blocks_in(self.home.store)]
         journal.commit([*first], durable=True)
         rows = merge_rows(loaded.rows, first)
         journal.on_committed = MembersFile(self.home.members, rows).on_committed
@@ -139,6 +145,7 @@ class Assembly:
         if self.damage:
             self.log.event("journal_damaged", {"damage": self.damage, "lost": loaded.lost_count})
         self._make_node(journal, rows)
+        self._make_store(rows, DiskFaults(rows, self.driver, bool(loaded.damage)))
 
     def _load_settings(self) -> Settings:
         home = self.home
@@ -216,7 +223,6 @@ class Assembly:
         self.driver: Driver = Driver(self.node, journal, self.log, Watch(SystemClock()), recorder)
         self._exit.callback(self.driver.close)
         self._make_keeper(sensors, capacity, told, speeds.mean, tags)
-        self._make_store(rows)
 
     def _election_config(self) -> ElectionConfig:
         """Return the settings of the election; the first node of a new mesh has nobody to wait for."""
@@ -294,7 +300,7 @@ class Assembly:
             settings.limits.inside(home.root, home.guests),
         )
 
-    def _make_store(self, rows: list[Row]) -> None:
+    def _make_store(self, rows: list[Row], faults: DiskFaults) -> None:
         """Make what looks after the objects, and find those that an earlier run has kept."""
         self.kept: KeptObjects = KeptObjects(self.home.store, self.driver.persist)
         self.restored_objects: list[KeptObject] = []
@@ -317,6 +323,7 @@ class Assembly:
         )
         find = self.node.exec.find_object
         self.results: ResultKeeper = ResultKeeper(store, self.kept, find, self.room, self.driver, self.log)
+        self.scrubber: Scrubber = Scrubber(store, self.kept, find, self.driver, faults, self.log)
 
     def is_wanted(self, name: ObjectName) -> bool:
         """Return whether a task of this node, a client or the leader needs an object here."""

@@ -6,19 +6,30 @@ The other way round, what happens in the world becomes inputs of the driver. Not
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Callable
+from collections.abc import AsyncIterator, Callable
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, Protocol, final
 
 import trio
 
-from swarm.core.effects import NOT_KEPT, FetchObject, GatherSlices, PushObject, RecallTasks, RunTasks
+from swarm.core.effects import (
+    NOT_KEPT,
+    FetchObject,
+    GatherSlices,
+    KeepObject,
+    PushObject,
+    RecallTasks,
+    RepairBlock,
+    RunTasks,
+)
 from swarm.core.errors import RemoteProtocolError, StorageError, TransportError
 from swarm.core.ids import Address, NodeId, ObjectName, object_path
 from swarm.daemon.api.server import LocalApi
 from swarm.daemon.driver import Driver
+from swarm.daemon.storage.block_files import repair
 from swarm.daemon.storage.kept_objects import KeptObjects
 from swarm.daemon.storage.result_keeper import ResultKeeper
+from swarm.daemon.storage.scrubber import Scrubber
 from swarm.daemon.storage.store_quota import StoreRoom
 from swarm.exec.pool.executors import ExecutorPool
 from swarm.home.logs import Log
@@ -61,6 +72,7 @@ class MeshWorld:
         driver: gets the answers.
         room: makes room for copies.
         results: brings objects onto the disk, copies that have come among them.
+        scrubber: reads them back.
         log: gets what goes wrong.
         owner: says when objects may be copied; None: always.
         is_wanted: returns whether somebody here still needs an object.
@@ -82,6 +94,7 @@ class MeshWorld:
         driver: Driver,
         room: StoreRoom,
         results: ResultKeeper,
+        scrubber: Scrubber,
         log: Log,
         channels: Callable[[], ChannelLinks] | None = None,
         owner: Transfers | None = None,
@@ -103,9 +116,11 @@ class MeshWorld:
         self._is_wanted = is_wanted
         self._room = room
         self._results = results
+        self._scrubber = scrubber
         self._log = log
         self._fetches: trio.Nursery | None = None
         self._fetch_limit = trio.CapacityLimiter(FETCH_COUNT_MAX)
+        self._repairs: dict[ObjectName, RepairBlock] = {}
         self._under_way: dict[ObjectName, trio.Event] = {}
         self._counts = {"objects_fetched": 0, "objects_missing": 0, "objects_given_up": 0}
 
@@ -141,10 +156,30 @@ class MeshWorld:
         else:
             self._sessions.send_nowait(session, payload)
 
-    def fetch_object(self, effect: FetchObject | GatherSlices) -> None:
+    def fetch_object(self, effect: FetchObject | GatherSlices | RepairBlock) -> None:
         """Begin to copy an object into the store."""
         assert self._fetches is not None, "objects are fetched while the world runs"
-        self._fetches.start_soon(self._fetch_in_turn, effect)
+        if isinstance(effect, RepairBlock):
+            if not self._repairs:
+                self._fetches.start_soon(self._repair_all)
+            self._repairs[effect.name] = effect
+        else:
+            self._fetches.start_soon(self._fetch_in_turn, effect)
+
+    async def _repair_all(self) -> None:
+        """Repair blocks one at a time, since each is held in memory. The leader repeats what fails."""
+        while self._repairs:
+            order = next(iter(self._repairs.values()))
+            is_allowed = self._owner is None or not await self._owner.wait_for_transfers()
+            try:
+                is_placed = (self._store / object_path(order.name)).exists()
+                if is_allowed and (is_placed or await self._room.make_room(order.size)):
+                    async with self._turn(order.name):
+                        if await repair(self._objects, order, self._store):
+                            await self._scrubber.adopt(order.name)
+            except OSError as error:
+                self._log.event("object_refused", {"object": object_path(order.name), "error": str(error)})
+            del self._repairs[order.name]
 
     def push_object(self, effect: PushObject) -> None:
         """Begin to copy an object to another node."""
@@ -156,15 +191,15 @@ class MeshWorld:
         try:
             is_done = await self._objects.push_object(effect, self._store)
             if not is_done:
-                self._log.event("object_damaged", {"object": object_path(effect.name)})
-                self._driver.on_object_missing(effect.name, [])
+                await self._scrubber.verify(effect.name)
         except (TransportError, RemoteProtocolError, StorageError, OSError) as error:
             self._log.event("object_not_pushed", {"object": object_path(effect.name), "error": str(error)})
         self._driver.on_object_pushed(effect.name, effect.target, is_done)
 
-    def keep_object(self, name: ObjectName, digest: bytes) -> None:
+    def keep_object(self, effect: KeepObject) -> None:
         """Begin to bring an object of the store onto the disk."""
-        self._results.keep_soon(name, digest)
+        keep = self._scrubber.confirm_soon if effect.must_verify else self._results.keep_soon
+        keep(effect.name, effect.digest)
 
     def spill_object(self, name: ObjectName, data: bytes) -> None:
         """Write a small object into the store; a store that is full says so in the log."""
@@ -224,10 +259,7 @@ class MeshWorld:
 
     async def _fetch_in_turn(self, effect: FetchObject | GatherSlices) -> None:
         """Let an object that a task and the record of its job both want come once: the second finds it."""
-        while effect.name in self._under_way:
-            await self._under_way[effect.name].wait()
-        self._under_way[effect.name] = trio.Event()
-        try:
+        async with self._turn(effect.name):
             while not await self._fetch_while_wanted(effect):
                 if not self._is_awaited(effect.name):  # else somebody came while the transfer was ended
                     self._counts["objects_given_up"] += 1
@@ -235,8 +267,16 @@ class MeshWorld:
                         delete_draft(self._store, object_path(effect.name), effect.digest)
                     self._driver.on_object_missing(effect.name, [self._node_id])
                     return
+
+    @contextlib.asynccontextmanager
+    async def _turn(self, name: ObjectName) -> AsyncIterator[None]:
+        while name in self._under_way:
+            await self._under_way[name].wait()
+        self._under_way[name] = trio.Event()
+        try:
+            yield
         finally:
-            self._under_way.pop(effect.name).set()
+            self._under_way.pop(name).set()
 
     async def _fetch_while_wanted(self, effect: FetchObject | GatherSlices) -> bool:
         """Return whether the node was told how a fetch has ended; False when nobody wanted it any more."""

@@ -8,7 +8,15 @@ from __future__ import annotations
 
 from typing import Protocol
 
-from swarm.core.effects import FetchObject, GatherSlices, PushObject, RecallTasks, RunTasks
+from swarm.core.effects import (
+    FetchObject,
+    GatherSlices,
+    KeepObject,
+    PushObject,
+    RecallTasks,
+    RepairBlock,
+    RunTasks,
+)
 from swarm.core.ids import Address, NodeId, ObjectName
 
 
@@ -31,15 +39,15 @@ class World(Protocol):
         """Queue a frame for a client's session."""
         ...
 
-    def fetch_object(self, effect: FetchObject | GatherSlices) -> None:
-        """Begin to copy an object; answered by `on_object_fetched` or `on_object_missing`."""
+    def fetch_object(self, effect: FetchObject | GatherSlices | RepairBlock) -> None:
+        """Begin to copy an object; each effect says how it is answered."""
         ...
 
     def push_object(self, effect: PushObject) -> None:
         """Begin to copy an object to another node; answered by `on_object_pushed`."""
         ...
 
-    def keep_object(self, name: ObjectName, digest: bytes) -> None:
+    def keep_object(self, effect: KeepObject) -> None:
         """Begin to bring an object onto the disk; see `swarm.core.effects.KeepObject`."""
         ...
 

@@ -168,7 +168,7 @@ class Daemon:
             parts.inputs.on_object_put,
             parts.settings.store_bytes_max,
             self._health,
-            {**self.services.answers(), "watch": self._answer_watcher},
+            {**self.services.answers(), "watch": self._answer_watcher, "verify": parts.scrubber.answer},
             parts.owner.why_no_transfers,
             self.object_client.drafts,
             parts.room.make_room,
@@ -227,6 +227,7 @@ class Daemon:
             is_wanted=parts.is_wanted,
             room=parts.room,
             results=parts.results,
+            scrubber=parts.scrubber,
             log=parts.log,
         )
 
@@ -380,6 +381,7 @@ class Daemon:
             await nursery.start(functools.partial(_run_part, service))
         for name, digest, size, encoding in parts.restored_objects:
             parts.driver.on_object_put(name, digest, size, encoding)
+        nursery.start_soon(parts.scrubber.run)
         if parts.mesh.is_new_here:
             keep_mesh(parts.home, parts.mesh.invitation, parts.mesh.invitation.addresses)
         keep_options(parts.home.options, parts.options)
@@ -462,8 +464,10 @@ class Daemon:
             parts = self._assembly
             ask = functools.partial(call_local, parts.home, "only_on", {"node": parts.key.node_id})
             rate = parts.owner.decision.upload_rate
+            is_for_good = self.maintenance.order is None
+            leaving = Leaving(parts.node.status, driver.hold_back, ask, parts.log, rate, is_for_good)
             with self._draining:
-                await Leaving(parts.node.status, driver.hold_back, ask, parts.log, rate).drain(self._drain_s)
+                await leaving.drain(self._drain_s)
         driver.leave()
         with trio.move_on_after(GOODBYE_TIMEOUT_S):
             await driver.left.wait()

@@ -40,6 +40,7 @@ class Leaving:
         ask: returns the answer of the leader to "only_on" about this node; blocks, for a thread.
         log: hears what is left on this disk alone.
         upload_rate: how many bytes may leave per second, 0 for any number.
+        is_for_good: whether it also waits until the blocks of files have all their copies elsewhere.
     """
 
     def __init__(
@@ -49,8 +50,10 @@ class Leaving:
         ask: Callable[[], dict[str, object]],
         log: Log,
         upload_rate: int = 0,
+        is_for_good: bool = True,
     ) -> None:
         self._status: Final = status
+        self._is_for_good: Final = is_for_good
         self._hold_back: Final = hold_back
         self._ask_leader: Final = ask
         self._log: Final = log
@@ -82,6 +85,8 @@ class Leaving:
         while True:
             self._alone = await self._ask()
             count, size = _count(self._alone), self._alone.get("bytes", 0)
+            if self._is_for_good and isinstance(needed := self._alone.get("needed"), int):
+                count += needed
             is_known = self._alone.get("is_known") is not False  # a new leader may still be hearing of it
             if (is_known and count == 0) or not self._alone.get("others"):
                 return

@@ -38,6 +38,7 @@ from swarm.core.effects import (
     ReadObject,
     RecallTasks,
     RenewIdentity,
+    RepairBlock,
     RunTasks,
     SendHello,
     SendMessage,
@@ -256,6 +257,11 @@ class Driver:
         now = self._input("on_object_put", (name, digest, size, encoding))
         self._node.on_object_put(name, digest, size, encoding, now)
 
+    def on_object_damaged(self, name: ObjectName, digest: bytes, size: int) -> None:
+        """See `Node.on_object_damaged`."""
+        now = self._input("on_object_damaged", (name, digest, size))
+        self._node.on_object_damaged(name, digest, size, now)
+
     def on_object_kept(self, name: ObjectName, digest: bytes) -> None:
         """See `Node.on_object_kept`; the node is told when all rows so far, the object's too, are on disk."""
         self._kept.append((name, digest))
@@ -393,10 +399,10 @@ class Driver:
                 world.send_to_client(effect.session, effect.payload)
             case SendHello():
                 world.send_hello(effect.payload)
-            case FetchObject() | GatherSlices():
+            case FetchObject() | GatherSlices() | RepairBlock():
                 world.fetch_object(effect)
             case KeepObject():
-                world.keep_object(effect.name, effect.digest)
+                world.keep_object(effect)
             case SpillObject():
                 world.spill_object(effect.name, effect.data)
             case DropObject():

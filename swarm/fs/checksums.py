@@ -2,16 +2,14 @@
 
 from __future__ import annotations
 
-import zlib
-from typing import Final
+from swarm.net.transfer.chunks import CHUNK_BYTES, SUM_BYTES, checksum
 
-CHUNK_BYTES: Final = 64 * 1024
-_SUM_BYTES: Final = 4
+__all__ = ["CHUNK_BYTES", "stored_size", "with_sums"]
 
 
 def stored_size(size: int) -> int:
     """Return how many bytes `size` bytes of content take."""
-    return size + _SUM_BYTES * -(-size // CHUNK_BYTES)
+    return size + SUM_BYTES * -(-size // CHUNK_BYTES)
 
 
 def with_sums(content: bytes | bytearray) -> bytes:
@@ -20,16 +18,5 @@ def with_sums(content: bytes | bytearray) -> bytes:
     pieces: list[bytes | memoryview] = []
     for start in range(0, len(view), CHUNK_BYTES):
         chunk = view[start : start + CHUNK_BYTES]
-        pieces += (chunk, zlib.crc32(chunk).to_bytes(_SUM_BYTES, "big"))
+        pieces += (chunk, checksum(chunk))
     return b"".join(pieces)
-
-
-def checked(stored: memoryview) -> bytes:
-    """Return the content of whole stored chunks; ValueError if one is damaged."""
-    chunks: list[memoryview] = []
-    for start in range(0, len(stored), CHUNK_BYTES + _SUM_BYTES):
-        piece = stored[start : start + CHUNK_BYTES + _SUM_BYTES]
-        chunks.append(piece[:-_SUM_BYTES])
-        if zlib.crc32(chunks[-1]) != int.from_bytes(piece[-_SUM_BYTES:], "big"):
-            raise ValueError("its copy is damaged")
-    return b"".join(chunks)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import errno
 import itertools
 import os
@@ -10,7 +11,7 @@ import time
 import warnings
 from collections.abc import Iterator
 from functools import partial
-from typing import Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple, cast
 
 from swarm.client.errors import CODE_NO_MESH, Refused
 from swarm.client.mesh import Mesh, current_mesh, open_meshes, unopened_mesh
@@ -23,8 +24,8 @@ from swarm.core.errors import (
 )
 from swarm.core.ids import Address, NodeId, object_path
 from swarm.exec.runtime.this_task import is_in_task
-from swarm.fs.checksums import checked
 from swarm.fs.paths import error_about
+from swarm.net.transfer.chunks import SUM_BYTES, chunks_in, fetch_chunks, is_intact
 from swarm.wire.files import FILES_OP, ROOT, BlockRef, Row, row_untrusted
 from swarm.wire.messages import ENCODING_RAW
 
@@ -40,6 +41,7 @@ _TEXTS: Final = {"EDQUOT": "the mesh has 500,000 files and folders, the most it 
 _INCOMPLETE: Final = (
     "{} nodes are down, so files in the mesh may be missing or out of date; start them (see `swarm nodes`)"
 )
+DAMAGED: Final = "this file is damaged on every node that is up; put it again (`swarm fs check` lists all)"
 _TOO_OLD: Final = "files need swarm 0.3 on the leader and on the node that you connect to; upgrade all nodes"
 
 _lock = threading.Lock()
@@ -153,59 +155,84 @@ class Remote:
         raise error_about(path, number, f"no node takes the file ({why}); {cure}")
 
     def read(self, path: str, block: BlockRef, holders: list[NodeId], spans: list[range]) -> list[bytes]:
-        """Return the checked content of spans of a block, with one request; `holders` is kept up to date.
+        """Return the checked content of spans of a block; `holders` is kept up to date.
 
         Raises:
             OSError: EIO if no node gives them.
         """
+        contents = self.salvage(path, block, holders, spans)
+        if None in contents:
+            raise damaged_error(path)
+        return cast("list[bytes]", contents)
+
+    def salvage(
+        self, path: str, block: BlockRef, holders: list[NodeId], spans: list[range]
+    ) -> list[bytes | None]:
+        """As :meth:`read`, but with None for a span that has a chunk which is damaged in every copy."""
         give_up, pause_s = time.monotonic() + MISSING_S, 0.0
+        places = [chunks_in(span) for span in spans]
+        lacking = list(itertools.chain(*places))
+        found: dict[range, memoryview] = {}
         while True:
-            contents, why = self._read_any(path, block, holders, spans)
-            if contents:
-                return contents
-            if time.monotonic() > give_up:
-                raise error_about(path, errno.EIO, why)
+            why = self._gather(block, holders, lacking, found)
+            if not lacking:
+                break
             time.sleep(pause_s)
             known = self.ask("locate", path, block=block.to_wire(), bring=pause_s > 0)
             if known["is_removed"]:
                 raise error_about(path, errno.ESTALE, "the file was replaced or removed while it was read")
+            is_late = time.monotonic() > give_up
+            if not why and (is_late or (known.get("is_damaged") and set(known["holders"]) <= set(holders))):
+                break
+            if is_late:
+                raise error_about(path, errno.EIO, why)
             holders[:], pause_s = known["holders"], PAUSE_S
+        return [
+            b"".join([found[one] for one in some]) if all(one in found for one in some) else None
+            for some in places
+        ]
 
-    def _read_any(
-        self, path: str, block: BlockRef, holders: list[NodeId], spans: list[range]
-    ) -> tuple[list[bytes], str]:
-        mesh, damaged = self.mesh(), []
-        whole = range(min(span.start for span in spans), max(span.stop for span in spans))
-        why = "no node that is up has a block of this file; start the missing nodes (`swarm nodes`)"
-        for node, address in _places(mesh, holders):
+    def _gather(
+        self, block: BlockRef, holders: list[NodeId], lacking: list[range], found: dict[range, memoryview]
+    ) -> str:
+        """Move chunks from `lacking` to `found`, from whoever has them; return why some node gave none."""
+        mesh = self.mesh()
+        nodes = _places(mesh, holders)
+        why = (
+            ""
+            if nodes
+            else "no node that is up has a block of this file; start the missing nodes (`swarm nodes`)"
+        )
+        for node, address in nodes:
+            fetch = partial(fetch_chunks, mesh.engine.objects, (node, [address]), block.name, lacking)
             try:
-                data = memoryview(mesh.run_trio(partial(_get, mesh, (node, [address]), block, whole)))
-                contents = [checked(data[one.start - whole.start : one.stop - whole.start]) for one in spans]
-            except ValueError:
-                damaged.append(node)
-                why = f"a block of this file is damaged on {mesh.node_name(node)}; put the file again"
+                chunks = mesh.run_trio(fetch) if lacking else {}
             except (TransportError, RemoteProtocolError) as error:
                 _failed[node] = time.monotonic() + AVOID_S
                 why = f"{mesh.node_name(node)} does not give a block of this file ({error})"
             else:
-                for other in damaged:
-                    self.ask("locate", path, block=block.to_wire(), damaged=other, intact=node)
-                return contents, ""
-        return [], why
+                found.update({at: one[:-SUM_BYTES] for at, one in chunks.items() if is_intact(one, at)})
+                lacking[:] = [place for place in lacking if place not in found]
+            if not lacking:
+                break
+            # Without "intact", for which a leader of 0.3.0 would delete the copy, such a leader refuses this.
+            with contextlib.suppress(Refused):
+                mesh.call(FILES_OP, {"do": "locate", "block": block.to_wire(), "damaged": node})
+        return why
+
+    def verify(self, block: BlockRef, node: NodeId) -> bool | None:
+        """Have a node read a block back from its disk; return whether it is intact, None for no answer."""
+        mesh, target = self.mesh(), f"/verify/{object_path(block.name)}"
+        for _, address in _places(mesh, [node]):
+            ask = partial(mesh.engine.objects.get_json, node, [address], target, 1000, PATIENCE_S)
+            with contextlib.suppress(TransportError, RemoteProtocolError):
+                return mesh.run_trio(ask) == block.digest.hex()
+        return None
 
 
-async def _get(mesh: Mesh, source: tuple[NodeId, list[Address]], block: BlockRef, span: range) -> bytearray:
-    """Return a range of a block; ValueError if the node does not have it."""
-    data, wanted = bytearray(), [(b"range", b"bytes=%d-%d" % (span.start, span.stop - 1))]
-    async with mesh.engine.objects.request(
-        source, "GET", f"/objects/{object_path(block.name)}", wanted
-    ) as http:
-        if http.status in (404, 416) or (http.status == 206 and http.size != len(span)):
-            raise ValueError("its copy is gone or short")
-        if http.status != 206:
-            raise ConnectionLost("its owner lets it send nothing now")
-        await http.receive_body(data.extend, len(span))
-    return data
+def damaged_error(path: str) -> OSError:
+    """Return the error for a file with a chunk that is intact on no node."""
+    return error_about(path, errno.EIO, DAMAGED)
 
 
 def _places(mesh: Mesh, nodes: list[NodeId]) -> list[tuple[NodeId, Address]]:

@@ -34,9 +34,10 @@ class ObjectConflict(StorageError):
 class IncomingObject:
     """A file that is being received: written in order, digested on the way, then moved into place."""
 
-    def __init__(self, path: Path, number: int) -> None:
+    def __init__(self, path: Path, number: int, may_replace: bool = False) -> None:
         """Begin a file that will become `path`; `number` tells it from other beginnings."""
         self._path: Final = path
+        self._may_replace: Final = may_replace
         self._draft: Final = path.with_name(f".put-{os.getpid()}-{number}-{path.name}")
         self._file: BinaryIO | None = None
         self._hash: Final = blake2b(digest_size=DIGEST_SIZE)
@@ -64,10 +65,10 @@ class IncomingObject:
         """Give the synced file its name, unless the same object has it; the caller syncs the folder.
 
         Raises:
-            ObjectConflict: another object has this name.
+            ObjectConflict: another object has this name, and may not be replaced.
         """
         try:
-            name_new_file(self._draft, self._path)
+            (os.replace if self._may_replace else name_new_file)(self._draft, self._path)
         except FileExistsError:
             if digest_file(self._path) != self.digest():
                 raise ObjectConflict(f"the object {self._path.name} exists with other content") from None

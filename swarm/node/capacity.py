@@ -43,6 +43,9 @@ COPIES_NOTHING: Final = "no_copies"
 SHARE: Final = "share"
 """Fact: share of the time for which the owner lets tasks run; missing for all. ``speed`` has it in it."""
 
+DISK_FAULTS: Final = "disk_faults"
+"""Fact: how often its disk has damaged data lately; missing for never."""
+
 CHANGING: Final = (CHARGING, REASON, BATTERY, NETWORK, TEMPERATURE, SLOTS_FREE, LOAD, MEMORY_FREE)
 """All of them, those first that matter most when a description has no room for all."""
 
@@ -79,6 +82,7 @@ def capacity_row(facts: dict[str, object], is_there: bool) -> dict[str, object]:
     row: dict[str, object] = dict.fromkeys(CHANGING)
     row[REASON] = row[STRAIN] = ""
     row[RESOURCES_FREE] = None
+    row[DISK_FAULTS] = _whole(facts.get(DISK_FAULTS))
     if not is_there:
         return row
     row[SLOTS_FREE] = _whole(facts.get(SLOTS_FREE))

@@ -31,11 +31,16 @@ class Claims:
         if not is_block(name[0]) or self.has(name):
             return []
         self._keys[_key(name)] = True
-        return [Persist(TABLE, _key(name), b"", True)]
+        return [claim_row(name)]
 
     def remove(self, name: ObjectName) -> list[Effect]:
         """Forget an object that is deleted."""
         return [Erase(TABLE, _key(name))] if self._keys and self._keys.pop(_key(name), False) else []
+
+
+def claim_row(name: ObjectName) -> Persist:
+    """Return the row that claims a block."""
+    return Persist(TABLE, _key(name), b"", True)
 
 
 def _key(name: ObjectName) -> bytes:

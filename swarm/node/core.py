@@ -32,6 +32,7 @@ from swarm.core.effects import (
     Message,
     Packet,
     PushObject,
+    RepairBlock,
     SendHello,
     SendPacket,
     SendToClient,
@@ -57,7 +58,7 @@ from swarm.node.facts import check_room, fitted, merged
 from swarm.node.handover import Handover
 from swarm.node.members import addresses_of, reachable, tell_election, tell_scheduler, view_of
 from swarm.node.orders import obey
-from swarm.node.reports import Asked, give_back, inventory_of, leadership_news, report_rows
+from swarm.node.reports import Asked, copy_rows, give_back, inventory_of, leadership_news, report_rows
 from swarm.node.restore import remembered_members
 from swarm.node.routing import Router
 from swarm.node.views import has_told, mesh_status, node_row, own_capacity, own_facts, work_status
@@ -80,6 +81,7 @@ from swarm.wire.messages import (
     JOB_ENDED,
     MORE_FACTS,
     NEWS_FROM_LEADER,
+    OBJECT_COPIED,
     OBJECT_KEPT,
     OBJECT_LOST,
     OBJECT_PUSHED,
@@ -393,8 +395,20 @@ class Node:
         self.records.on_object_missing(name, now)
         if is_block(name[0]) and failed == [self._me] and self.election.leader():  # a writer may be waiting
             self._own.append(Message(self.election.leader(), OBJECT_LOST, [[[*name, self._me]]]))
+            if damaged := copy_rows(self.exec, [name]):
+                self._own.append(Message(self.election.leader(), OBJECT_COPIED, [damaged]))
         if self.records.keeping.take_spared(name) and self.exec.find_object(name) is None:
             self._out.append(DropObject(name))
+
+    def on_object_damaged(self, name: ObjectName, digest: bytes, size: int, now: float) -> None:
+        """The file of an object has changed, and has this digest and size now.
+
+        A result is dropped and made again. A block stays, since its other chunks may be the last ones.
+        """
+        if is_block(name[0]):
+            self.on_object_put(name, digest, size, ENCODING_RAW, now)
+        else:
+            self.on_object_missing(name, [], now)
 
     def on_slices_missing(self, name: ObjectName, missing: list[ObjectName], now: float) -> None:
         """A `GatherSlices` failed for these members."""
@@ -586,6 +600,10 @@ class Node:
             sources = [(node, places or self.gossip.addresses_of(node)) for node, places in effect.sources]
             kept = effect.kept_encoding
             self._out.append(FetchObject(effect.name, effect.digest, effect.size, sources, kept))
+        elif isinstance(effect, RepairBlock):
+            sources = [(node, self.gossip.addresses_of(node)) for node, _ in effect.sources]
+            self._out.extend(self._brought.claims.add(effect.name))
+            self._out.append(RepairBlock(effect.name, effect.size, effect.starts, sources))
         elif isinstance(effect, PushObject):
             places = self.gossip.addresses_of(effect.target)
             self._out.append(PushObject(effect.name, effect.digest, effect.target, places))

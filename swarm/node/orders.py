@@ -2,17 +2,20 @@
 
 from __future__ import annotations
 
-from swarm.core.effects import Effect, KeepObject, Message, PushObject
+from swarm.core.effects import Effect, KeepObject, Message, PushObject, RepairBlock
 from swarm.core.errors import DecodeError
 from swarm.core.ids import NODE_ID_SIZE, Ballot, JobId, NodeId, ObjectName
 from swarm.exec.worker.core import ExecCore
+from swarm.node.claims import Claims
 from swarm.node.exchange import Brought
 from swarm.node.reports import copy_rows
 from swarm.scheduler.records.core import JobRecords
 from swarm.scheduler.recovery.inventory import Found
 from swarm.wire.codec import Body
+from swarm.wire.files import BLOCK_BYTES, blocks_untrusted, is_block
 from swarm.wire.messages import (
     ASSIGN,
+    BLOCK_REPAIR,
     CANCEL_ATTEMPTS,
     ENCODING_GROUP,
     JOB_FORGET,
@@ -65,11 +68,7 @@ def obey(
     if kind == ASSIGN:
         return _assign(core, records, leader, body.take_list(), now)
     if kind == OBJECT_GIVE:
-        for name, output in given_objects_untrusted(body.take_list()):
-            if output.encoding == ENCODING_GROUP:
-                core.groups.add(name[0], name[1], GroupDescription(output.data or b""))
-            else:
-                core.put_object(name, output, now)
+        _take_given(core, body.take_list(), now)
         return []
     if kind == QUARANTINED:
         core.quarantine = (ballot, body.take_text())
@@ -78,7 +77,9 @@ def obey(
         wanted = wanted_objects_untrusted(body.take_list())
         return _fetch(core, leader, wanted, body.has_more() and body.take_bool(), now)
     if kind in (OBJECT_KEEP, OBJECT_PUSH):
-        return _keep_or_push(core, leader, kind == OBJECT_PUSH, body.take_list())
+        return _keep_or_push(core, brought.claims, leader, kind == OBJECT_PUSH, body.take_list())
+    if kind == BLOCK_REPAIR:
+        return [_repair(body)]
     attempts = attempts_untrusted(body.take_list())
     if kind == CANCEL_ATTEMPTS:
         core.cancel(attempts, now)
@@ -92,6 +93,22 @@ def obey(
     return []
 
 
+def _take_given(core: ExecCore, rows: list[object], now: float) -> None:
+    for name, output in given_objects_untrusted(rows):
+        if output.encoding == ENCODING_GROUP:
+            core.groups.add(name[0], name[1], GroupDescription(output.data or b""))
+        else:
+            core.put_object(name, output, now)
+
+
+def _repair(body: Body) -> Effect:
+    block = blocks_untrusted([body.take_any()])[0]
+    starts = [Body([start]).take_int() for start in body.take_list()]
+    if not max(starts, default=0) < block.size <= 2 * BLOCK_BYTES:
+        raise DecodeError(f"no block has {block.size} bytes and files at these offsets")
+    return RepairBlock(block.name, block.size, starts, [(node, []) for node in body.take_ids(NODE_ID_SIZE)])
+
+
 def _fetch(
     core: ExecCore, leader: NodeId, wanted: list[tuple[ObjectName, InputRef]], is_ahead: bool, now: float
 ) -> list[Effect]:
@@ -99,20 +116,24 @@ def _fetch(
     return [Message(leader, OBJECT_COPIED, [copy_rows(core, here)])] if here else []
 
 
-def _keep_or_push(core: ExecCore, leader: NodeId, is_push: bool, rows: list[object]) -> list[Effect]:
+def _keep_or_push(
+    core: ExecCore, claims: Claims, leader: NodeId, is_push: bool, rows: list[object]
+) -> list[Effect]:
     effects: list[Effect] = []
     lost: list[object] = []
     for fields in rows:
         row = Found.copy_untrusted(core.node_id, fields)
         name = (row.job, row.task, row.output)
         output = core.find_object(name)
-        if output is None or output.digest != row.digest:
+        if output is not None and output.digest != row.digest and is_block(row.job):
+            effects.append(Message(leader, OBJECT_COPIED, [copy_rows(core, [name])]))
+        elif output is None or output.digest != row.digest:
             lost.append([*name, row.node])
         elif is_push:
             target = Body(Body([fields]).take_list()[4:]).take_id(NODE_ID_SIZE)
             effects.append(PushObject(name, row.digest, target, []))
-        else:
-            effects.append(KeepObject(name, row.digest))
+        else:  # a block without a claim has just arrived, with the right digest
+            effects.append(KeepObject(name, row.digest, claims.has(name)))
     if lost:
         effects.append(Message(leader, OBJECT_LOST, [lost]))
     return effects

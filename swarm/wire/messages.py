@@ -246,6 +246,9 @@ OBJECT_KEEP: Final = 106
 OBJECT_PUSH: Final = 112
 """[list of [job, task, output, digest, target: NodeId]] an order of level 3: put these into the store of a
 node that cannot fetch them from you, and say how that went (OBJECT_PUSHED)"""
+BLOCK_REPAIR: Final = 114
+"""[block, starts: list of int, holders: list of NodeId] an order of level 4: all copies of this block of a
+file are damaged, so gather their intact chunks, and report the digest of the outcome (OBJECT_COPIED)"""
 
 SPARING: Final = (RECORD_SPARE, RECORD_CHECK, RECORD_CHECKED)
 MORE_FACTS: Final = (RECORD_COMPARE, TASK_INTENTS, JOB_TRIM, JOB_LOG)
@@ -260,6 +263,7 @@ ORDERS: Final = (
     OBJECT_WANTED,
     OBJECT_KEEP,
     OBJECT_PUSH,
+    BLOCK_REPAIR,
     QUARANTINED,
 )
 

@@ -127,6 +127,7 @@ class Station:
             driver=driver,
             room=room,
             results=cast(Any, SimpleNamespace(look_soon=lambda: None)),
+            scrubber=nothing,
             log=driver,
         )
         inputs.attach(driver, nothing)

@@ -21,6 +21,7 @@ from typing import Final, TypeAlias, final
 from swarm.core.effects import Erase, Persist
 from swarm.core.errors import DecodeError
 from swarm.core.ids import JobId, ObjectName, object_path, parse_object_path
+from swarm.daemon.storage.block_files import blocks_in
 from swarm.daemon.storage.journal import Row, Write
 from swarm.daemon.storage.trash import Trash
 from swarm.net.transfer.partial_downloads import is_stale
@@ -45,12 +46,16 @@ class KeptObjects:
     Args:
         store: the directory.
         persist: writes a row with the next batch.
+
+    Attributes:
+        orphans: blocks of files that :meth:`restore` found without a fitting note. They may be last copies.
     """
 
     def __init__(self, store: Path, persist: Callable[[Write], None]) -> None:
         self._store = store
         self._persist = persist
         self._trash = Trash()
+        self.orphans: list[ObjectName] = []
         self._noted: dict[str, int] = {}  # -> when a result was modified, in ns; 0 for what was brought
 
     def note(self, name: ObjectName, digest: bytes, size: int, encoding: int) -> None:
@@ -82,7 +87,7 @@ class KeptObjects:
             self._persist(Erase(STORE_TABLE, path.encode() + _KEY_END))
 
     def restore(self, rows: list[Row], is_recorded: Callable[[JobId], bool]) -> list[KeptObject]:
-        """Return the noted objects that are still there, and delete other files of the store.
+        """Return the noted objects that are still there, and delete other files of the store but blocks.
 
         What was being received goes on from there, if that is soon (`swarm.net.transfer.partial_downloads`).
         Results that nobody noted are made again when someone needs them.
@@ -97,8 +102,10 @@ class KeptObjects:
                 kept = self._restored(key, value, is_recorded)
                 if kept is not None:
                     found.append(kept)
+        self.orphans = [name for name in blocks_in(self._store) if object_path(name) not in self._noted]
+        spared = {object_path(name) for name in self.orphans}
         for file in sorted(self._store.iterdir()):
-            if file.name not in self._noted and is_stale(file):
+            if file.name not in self._noted and file.name not in spared and is_stale(file):
                 with contextlib.suppress(OSError):
                     file.unlink()
         return found

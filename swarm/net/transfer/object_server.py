@@ -40,6 +40,7 @@ from swarm.net.transfer.block_fetch import (
 from swarm.net.transfer.block_sender import BlockGiver, Wait, pack_if_worth
 from swarm.net.transfer.hard_links import HEADER_FILE, write_place
 from swarm.net.transfer.partial_downloads import Drafts
+from swarm.wire.files import is_block
 from swarm.wire.messages import ENCODINGS
 
 S = TypeVar("S")
@@ -302,9 +303,11 @@ class ObjectServer:
             raise _Refused(400, f"the Content-Length of this batch has to be {size}", "bad_requests")
         await self._check_quota(size)
         self._put_count += 1
-        files = [IncomingObject(self._store / object_path(item.name), self._put_count) for item in objects]
         # Another node pushes a replica, and the leader tells this one to look for it.
         replica = http.headers.get(b"x-swarm-replica")
+        is_repair = replica is not None and len(objects) == 1 and is_block(objects[0].name[0])
+        paths = [self._store / object_path(item.name) for item in objects]
+        files = [IncomingObject(path, self._put_count, is_repair) for path in paths]
         self._incoming_bytes += size
         try:
             self._store.mkdir(parents=True, exist_ok=True)

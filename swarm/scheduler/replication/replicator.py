@@ -194,6 +194,11 @@ class Replicator(Part):
         replicas = [one for one in entry.replicas.values() if one.digest == digest]
         return [one.worker for one in replicas if self._workers.get(one.worker.node) is one.worker]
 
+    def differing(self, entry: Entry) -> list[Worker]:
+        """Return the members that have other bytes under the name of a tracked entry."""
+        replicas = [one for one in entry.replicas.values() if one.digest != entry.refs[0].digest]
+        return [one.worker for one in replicas if self._workers.get(one.worker.node) is one.worker]
+
     def holders_of(self, job: JobId, ref: InputRef) -> list[NodeId]:
         """Return the members that have one object, tracked or not."""
         entry = self._table.get(job, {}).get((ref.task, ref.output))
@@ -231,6 +236,8 @@ class Replicator(Part):
         worker, known, route = self._workers.get(node), entry.replicas.get(node), entry.route
         if worker is not None and (known is None or known.worker is not worker or known.digest != digest):
             entry.replicas[node] = Replica(worker, digest, is_pinned)
+            if known is not None and known.digest != digest and entry.failures:  # it was not the network
+                self._forget_cuts(node)
         if worker is None or route is None or route.target is not worker or digest != entry.refs[0].digest:
             return
         self._end_transfer(entry)
@@ -343,6 +350,12 @@ class Replicator(Part):
             del entry.replicas[node]
             rows = self._rows(node, RELEASE_OBJECTS, unless_claimed)
             rows.extend([[entry.key[0], ref.task, ref.output] for ref in entry.refs])
+
+    def reconfirm(self, entry: Entry, holders: list[Worker]) -> None:
+        """Have holders confirm an entry anew; what they have confirmed so far no longer counts."""
+        for worker in holders:
+            entry.replicas[worker.node].asked_in = _NEVER
+        self._sync(entry, holders)
 
     def look(self, entry: Entry, when: float) -> None:
         """Have the loop look at an entry at this time at the latest."""

@@ -187,6 +187,7 @@ def world_of(answers: Answers, store: Path = Path("store")) -> MeshWorld:
         driver=anything,
         room=anything,
         results=anything,
+        scrubber=cast(Any, None),
         log=anything,
         owner=anything,
         is_wanted=answers.is_wanted,

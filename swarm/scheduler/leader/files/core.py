@@ -163,7 +163,9 @@ class Files(Part):
         return held
 
     def add_only_on(self, node: object, alone: dict[str, object]) -> None:
-        """Add to the answer to "only_on" the blocks that no other node has that stays."""
+        """Add to the answer to "only_on" the blocks that no node has that stays, or too few."""
+        if isinstance(node, bytes) and self.blocks.needed.get(node):
+            alone["needed"] = self.blocks.needed[node]
         count, size = self.blocks.alone.get(node, (0, 0)) if isinstance(node, bytes) else (0, 0)
         if count:
             alone["blocks"], alone["bytes"] = count, Body([alone["bytes"]]).take_int() + size
@@ -216,6 +218,7 @@ class Files(Part):
         if what == "usage":
             told: dict[str, object] = {"files": self.names.files, "size": self.names.size}
             told.update({"stored": blocks.stored, "missing": blocks.missing, "lost": blocks.lost})
+            told["damaged"] = len(blocks.damaged)
             return {**told, "nodes": [one.node for one in blocks.takers()]}
         if what == "locate":
             return self._locate(call)
@@ -241,9 +244,12 @@ class Files(Part):
         if call.flag("bring"):
             self.blocks.bring(name, call.asked.node, now)
         if "damaged" in call.asked.args:
-            intact = call.arg("intact").take_id(NODE_ID_SIZE)
-            self.blocks.discard(name, call.arg("damaged").take_id(NODE_ID_SIZE), intact, now)
-        return {"holders": self.blocks.holders(name), "is_removed": self.blocks.is_removed(name)}
+            self.blocks.verify(name, call.arg("damaged").take_id(NODE_ID_SIZE))
+        return {
+            "holders": self.blocks.holders(name),
+            "is_removed": self.blocks.is_removed(name),
+            "is_damaged": name in self.blocks.damaged,
+        }
 
     def _existing(self, path: str) -> Row:
         row = self.names.nearest(path)
