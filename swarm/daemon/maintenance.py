@@ -105,7 +105,8 @@ class Maintenance:
             StorageError: the interpreter cannot be started.
         """
         parts = self._parts
-        arguments = dataclasses.replace(parts.options, new=False).to_arguments()
+        # The home remembers the consent, and an older release would refuse that option.
+        arguments = dataclasses.replace(parts.options, new=False, allow_upgrades=False).to_arguments()
         command = json.dumps(parts.settings.maintenance[order.action])
         words = [sys.executable, "-P", "-m", "swarm.fleet.restart", order.to_text(), command, *arguments]
         with contextlib.suppress(OSError):

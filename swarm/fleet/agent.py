@@ -6,12 +6,8 @@ name, so their names and arguments stay as they are.
 
 from __future__ import annotations
 
-import importlib.metadata
-import os
-import shutil
 import sys
 import sysconfig
-import tempfile
 import time
 from pathlib import Path
 from typing import Any, Final
@@ -22,23 +18,16 @@ from swarm.fleet.commands import node_home
 from swarm.home import maintenance as orders
 from swarm.home.api_client import CallRefused, call_local
 from swarm.home.directory import Home
-from swarm.provision.installer import (
-    InstallError,
-    choose,
-    describe,
-    install,
-    normalized,
-    own_prefix,
-    this_platform,
-)
-from swarm.provision.wheelhouse import repack_installed
+from swarm.provision.installer import own_prefix
+from swarm.provision.interpreters import PythonArchive
+from swarm.provision.successor import make_successor
+from swarm.provision.wheel_choice import InstallError, normalized, this_platform
 from swarm.version import __version__, is_compiled
 
 LATE_S: Final = 600.0
 """An order for a set time lapses so long after it."""
 REFUSED: Final = "it refuses: "
 """Begins the error of :func:`deliver` when the node has certainly not acted."""
-_INHERITED: Final = "swarm-inherited.pth"
 
 
 def inspect(home: Home | None) -> tuple[dict[str, Any] | None, str]:
@@ -48,7 +37,9 @@ def inspect(home: Home | None) -> tuple[dict[str, Any] | None, str]:
     except SwarmError as error:
         return None, str(error)
     build = {"version": __version__, "compiled": is_compiled(), "has_prefix": own_prefix() is not None}
-    return {**state, **build, "platform": tuple(this_platform())}, ""
+    listed = [path.stem for folder in sys.path for path in Path(folder).glob("*.*-info")]
+    packages = sorted({normalized(name.partition("-")[0]) for name in listed})
+    return {**state, **build, "packages": packages, "platform": tuple(this_platform())}, ""
 
 
 def deliver(home: Home | None, text: str, proof: str) -> tuple[None, str]:
@@ -71,45 +62,19 @@ def deliver_at(text: str, proof: str, clock_s: float) -> None:
         sys.stderr.write(f"swarm: the order is dropped: {error}\n")
 
 
-def stage(home: Home | None, wheels: dict[str, bytes]) -> tuple[str | None, str]:
+def stage(
+    home: Home | None, wheels: dict[str, bytes], python: tuple[list[Any], bytes] | None = None
+) -> tuple[str | None, str]:
     """Install wheels, by file name, as a release beside the running one; return its folder.
 
-    The dependencies that are not among them are taken from the running installation.
+    The dependencies that are not among them are taken from the running installation. From `LEVEL_0_4` on,
+    `python` can have the fields and the content of a `PythonArchive` for the release.
     """
     prefix = own_prefix() or orders.home_prefix(home or node_home())
+    archive = (PythonArchive(*python[0]), python[1]) if python else None
     try:
-        with tempfile.TemporaryDirectory() as scratch:
-            paths = [Path(scratch, Path(name).name) for name in wheels]
-            for path, data in zip(paths, wheels.values(), strict=True):
-                path.write_bytes(data)
-            repacked = repack_installed(Path(scratch), skip={describe(path).name for path in paths})
-            fitting = choose([describe(path) for path in repacked], this_platform())
-            release = install([*paths, *[Path(scratch, wheel.file) for wheel in fitting]], prefix)
-        _keep_packages(release)
+        return str(make_successor(prefix, Path(sysconfig.get_path("purelib")), wheels, archive).resolve()), ""
     except InstallError as error:
         return None, str(error)
     except OSError as error:
         return None, error_text(error)
-    return str(release.resolve()), ""
-
-
-def _keep_packages(release: Path) -> None:
-    """Let tasks import from a new release whatever else the owner has installed beside swarm."""
-    old = Path(sysconfig.get_path("purelib"))
-    (new,) = release.glob("lib/python*/site-packages")
-    if own_prefix() is None:
-        (new / _INHERITED).write_text(f"import site; site.addsitedir({str(old)!a})\n", encoding="ascii")
-        return
-    present = {normalized(found.name) for found in importlib.metadata.distributions(path=[str(new)])}
-    files = [Path(_INHERITED)]
-    for found in importlib.metadata.distributions(path=[str(old)]):
-        if normalized(found.name) not in present:  # its metadata last, so that a second try completes it
-            inside = [Path(file) for file in found.files or [] if file.parts[0] != ".."]
-            files += sorted(inside, key=lambda file: file.parts[0].endswith(".dist-info"))
-    for file in files:
-        if (old / file).is_file() and not (new / file).exists():
-            (new / file).parent.mkdir(parents=True, exist_ok=True)
-            try:
-                os.link(old / file, new / file)
-            except OSError:  # Android has no hard links
-                shutil.copy2(old / file, new / file)

@@ -30,7 +30,9 @@ from swarm.home.directory import Home, write_private
 from swarm.home.launch import ready_of
 from swarm.home.logs import Log
 from swarm.home.options import parse_arguments
-from swarm.provision.installer import InstallError, activate
+from swarm.provision.installer import activate
+from swarm.provision.interpreters import prune_pythons
+from swarm.provision.wheel_choice import InstallError
 
 TRIAL_LOG: Final = "trial.log"
 POLL_S: Final = 0.2
@@ -161,6 +163,7 @@ def _prune(releases: Path, is_unwanted: Callable[[Path], bool]) -> None:
     for release in releases.glob("[!.]*"):
         if is_unwanted(release) and release.resolve() not in needed:
             shutil.rmtree(release, ignore_errors=True)
+    prune_pythons(releases.parent)
 
 
 if __name__ == "__main__":

@@ -24,8 +24,10 @@ from swarm.home.api_client import call_local
 from swarm.home.directory import Home, default_home
 from swarm.home.launch import ready_of
 from swarm.home.mesh_file import NotAllowed
-from swarm.provision.installer import PROJECT, Platform, Wheel, choose, rank
-from swarm.wire.levels import LEVEL_0_3, level_of
+from swarm.provision.python_source import PythonSource
+from swarm.provision.wheel_choice import PROJECT, Platform, choose, rank
+from swarm.provision.wheelhouse import Wheelhouse, complete, download_command, missing
+from swarm.wire.levels import LEVEL_0_3, LEVEL_0_4, level_of
 
 Row = Mapping[str, Any]
 
@@ -92,10 +94,13 @@ class Rollout:
             waiting.sort(key=lambda node: (self._goes_down_with_us(node), node["id"] in leaders))
             yield waiting.pop(0)
 
-    def upgrade(self, node: Row, wheels: Mapping[Wheel, Path], may_go_back: bool = True) -> str:
+    def upgrade(
+        self, node: Row, wheels: Wheelhouse, may_go_back: bool = True, python: PythonSource | None = None
+    ) -> str:
         """Upgrade a node and return what was done; raises `Skipped` or `Failed`.
 
         Unless it `may_go_back`, a node keeps a newer release, and the compiled build of the same one.
+        With `python` it moves to that interpreter, and `wheels` is completed for it.
         """
         state = self._check(node)
         if state["isolated"] and not (state["has_prefix"] and node["id"] == self._direct_id):
@@ -104,26 +109,54 @@ class Rollout:
             )
             raise Skipped(f"it isolates its tasks, so no task can install anything; {cure}")
         platform = Platform(*state["platform"][: len(Platform._fields)])
+        is_compiled = state["compiled"] and (python is None or python.version == platform.python)
+        more = []
+        if python is not None:
+            platform = platform._replace(python=python.version)
+            more.append(self._python_for(node, platform, python, wheels))
         chosen = {wheel.name: wheel for wheel in choose(wheels, platform)}
         if PROJECT not in chosen:
             raise Skipped(f"no wheel of swarm fits {platform}; add the pure one")
         offer = chosen[PROJECT]
-        if not may_go_back and rank(state["version"], state["compiled"]) > rank(
-            offer.version, not offer.is_pure
-        ):
+        if not may_go_back and rank(state["version"], is_compiled) > rank(offer.version, not offer.is_pure):
             build = "compiled" if state["compiled"] else "pure"
             raise Skipped(
                 f"it runs swarm {state['version']} ({build}), and this computer has only "
                 f"{offer.file} for it; name the wheels that you want, as in `swarm upgrade dist/`"
             )
         files = {wheel.file: wheels[wheel].read_bytes() for wheel in chosen.values()}
-        release, error = self._call(node, agent.stage, files)
+        release, error = self._call(node, agent.stage, files, *more)
         if error:
             raise Failed(error)
+        runs = f"runs {offer.file}" + (f" on Python {python.version}" if python else "")
         if release == state["release"]:
-            return f"already runs {offer.file}"
-        self._await_outcome(node, self._give(node, state, release))
-        return f"now runs {offer.file}"
+            return f"already {runs}"
+        after = self._await_outcome(node, self._give(node, state, release))
+        if python and (lost := sorted({*state["packages"]} - {*after.get("packages", state["packages"])})):
+            runs += f", without these packages of its old Python: {', '.join(lost)}"
+        return f"now {runs}"
+
+    def _python_for(
+        self, node: Row, platform: Platform, python: PythonSource, wheels: Wheelhouse
+    ) -> tuple[list[Any], bytes]:
+        """Return the archive for a node as `agent.stage` takes it, and add the wheels that it needs."""
+        if level_of(dict(node)) < LEVEL_0_4:
+            raise Skipped("its release cannot change its Python; run `swarm upgrade` without --python first")
+        if platform.system != "linux" or not platform.glibc:
+            raise Skipped("--python is for Linux with glibc; upgrade its Python with its package manager")
+        if platform.machine not in python.machines:
+            raise Skipped(
+                f"this Python is for {' and '.join(python.machines)}; "
+                f"give --python an archive for {platform.machine}"
+            )
+        about, path = python.archive_for(platform.machine)
+        complete(wheels, [platform], self._home.root / "downloads/wheels", download=True)
+        if names := missing(wheels, platform):
+            raise Skipped(
+                f"the package index gave no wheel of {', '.join(names)} for {platform}; where one does, run "
+                f"`{download_command(names, platform)}`, and name that folder after `swarm upgrade`"
+            )
+        return list(about), path.read_bytes()
 
     def shut_down(self, node: Row) -> str:
         """Reboot or power off a node's machine and return what was done; raises `Skipped` or `Failed`."""
@@ -166,6 +199,10 @@ class Rollout:
             is_idle = error.startswith("the node runs no tasks")
             raise Skipped(error + (f"; run `swarm {self._action} --on {node['name']}` on it" * is_idle))
         if self._action not in state["allowed"]:
+            if self._action == orders.UPGRADE and level_of(dict(node)) >= LEVEL_0_4:
+                raise Skipped(
+                    "its owner has not allowed it; run `swarm stop; swarm join --allow-upgrades` on it"
+                )
             raise Skipped(
                 f"its owner has not allowed it; put `{self._action} = true` under [maintenance] in "
                 f"{state['config']}, and restart the node"

@@ -35,6 +35,7 @@ _SWITCHES: Final = (
     "no_multicast",
     "scan",
     "marcopolo",
+    "allow_upgrades",
     "record",
     "new",
     "foreground",
@@ -73,6 +74,7 @@ class DaemonOptions:
         resource: texts ``name=units``.
         services: folder of the services of this machine, where service files are looked for.
         marcopolo: answer and ask in MarcoPolo's way as well.
+        allow_upgrades: let members run `swarm upgrade` on it.
         sandbox: how tasks are kept to their limits: ``none``, ``limits`` or ``isolated``.
         quorum: ``strict`` or ``available``: what a mesh that is founded shall be, or a joined one is.
         new: found a mesh even when one is heard nearby.
@@ -101,6 +103,7 @@ class DaemonOptions:
     resource: tuple[str, ...] = ()
     services: str | None = None
     marcopolo: bool = False
+    allow_upgrades: bool = False
     sandbox: str | None = None
     quorum: str | None = None
     new: bool = False

@@ -30,6 +30,8 @@ COMMAND_TIMEOUT_S: Final = 60.0
 NOTICE_TIMEOUT_S: Final = 12.0
 """For termux-services to see a new folder; it looks every five seconds."""
 SYSTEM_UNITS: Final = Path("/etc/systemd/system")
+SYSTEMD_RUNNING: Final = Path("/run/systemd/system")
+"""Exists if the machine was booted with systemd; see sd_booted(3)."""
 
 _RESTING_CODES: Final = (0, 2, 4)
 _NAME: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9_-]{0,40}")
@@ -89,15 +91,16 @@ def find_supervisor(name: str, home: Home, environment: Mapping[str, str], user:
             )
         return TermuxService(service, home, Path(prefix))
     if shutil.which("systemctl") is None:
-        raise ConfigError(
-            "neither systemd nor termux-services is here: let what starts programs on this machine run"
-            f" `{shlex.join(node_command(home))}`"
-        )
+        raise ConfigError(f"neither systemd nor termux-services is here: {_by_other_means(home)}")
     path = environment.get("PATH", "")
     if user:
         return SystemdUnit(service, home, SYSTEM_UNITS, path, user)
     own = environment.get("XDG_CONFIG_HOME")
     return SystemdUnit(service, home, Path(own) if own else Path.home() / ".config", path)
+
+
+def _by_other_means(home: Home) -> str:
+    return f"let what starts programs on this machine run `{shlex.join(node_command(home))}`"
 
 
 def account_for(home: Home, user: str) -> str:
@@ -123,7 +126,10 @@ def account_for(home: Home, user: str) -> str:
 
 def node_command(home: Home) -> list[str]:
     """Return the command that is the node of a home, in the mesh and with the options that the home knows."""
-    return [sys.executable, "-P", "-m", "swarm.daemon", "--home", str(home.root.absolute())]
+    # The install line's launcher outlives the system's Python; see `swarm.provision.installer`.
+    launcher = Path(sys.prefix).parent / "launch"
+    python = str(launcher) if Path(sys.prefix).name == "current" and launcher.is_file() else sys.executable
+    return [python, "-P", "-m", "swarm.daemon", "--home", str(home.root.absolute())]
 
 
 @final
@@ -190,6 +196,8 @@ class SystemdUnit(Supervisor):
         except SwarmError as error:
             self._put(before)
             cure = "" if self._user else "; log in as this user, not by su or sudo, or add --system"
+            if not SYSTEMD_RUNNING.is_dir():
+                cure = f"; systemd does not run here: {_by_other_means(self._home)}"
             raise StorageError(f"{error}{cure}") from None
 
     def start(self) -> None:

@@ -6,7 +6,7 @@ import contextlib
 import json
 import shutil
 import tempfile
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final, final
 
@@ -45,10 +45,11 @@ class Card:
         except OSError as error:
             raise StorageError(f"cannot read {path}: {error.strerror}") from None
 
-    def write(self, wheels: Wheelhouse, settings: Mapping[str, Any]) -> int:
+    def write(self, wheels: Wheelhouse, settings: Mapping[str, Any], packages: Sequence[str] = ()) -> int:
         """Put the wheels and the settings of the enrollment on it, in place of earlier ones.
 
-        Everything is copied under another name first, so a failure leaves the partition as it was.
+        Everything is copied under another name first, so a failure leaves the partition as it was. The board
+        installs `packages` with apt.
 
         Returns:
             The bytes written.
@@ -62,7 +63,7 @@ class Card:
             (draft / FOLDER / "wheels").mkdir(parents=True)
             for wheel, path in wheels.items():
                 shutil.copyfile(path, draft / FOLDER / "wheels" / wheel.file)
-            (draft / FOLDER / SCRIPT).write_bytes(install_script(wheels))
+            (draft / FOLDER / SCRIPT).write_bytes(install_script(wheels, packages=list(packages)))
             (draft / FOLDER / SETTINGS).touch(0o600)
             (draft / FOLDER / SETTINGS).write_text(json.dumps(settings), encoding="utf-8")
             for name, data in self.hooks.items():

@@ -30,31 +30,22 @@ from typing import Any, Final
 
 from swarm.core.errors import ConfigError, SwarmError
 from swarm.home.directory import Home, default_home, running_pid, write_private
+from swarm.home.launch import ready_of
 from swarm.net.fsync import full_fsync
-from swarm.provision.installer import InstallError, activate, this_platform
+from swarm.provision.boot_units import add_step, start_step
+from swarm.provision.installer import LAUNCHER, activate
+from swarm.provision.wheel_choice import InstallError, this_platform
+from swarm.provision.wheelhouse import DEBIAN_MACHINES, DEBIAN_PYTHONS
+from swarm.version import is_compiled
 
 ACCOUNT: Final = "swarm"
 ACCOUNT_HOME: Final = Path("/var/lib/swarm")
 SETTINGS: Final = "enrollment.json"
-"""On a card: {invitation or code, name, is_shared, config}."""
+"""On a card: {invitation or code, name, is_shared, config, and perhaps allow_upgrades}."""
 
 _KEPT_ORDER: Final = Path("/etc/swarm/enrollment.json")
-_UNIT: Final = Path("/etc/systemd/system/swarm-enrollment.service")
-_UNIT_TEXT: Final = """[Unit]
-Description=Join the swarm mesh that the card was prepared for
-Wants=network-online.target
-After=network-online.target
-
-[Service]
-ExecStart={python} -I -m swarm.provision.enrollment
-StandardInput=file:{order}
-StandardOutput=journal+console
-Restart=on-failure
-RestartSec=10
-
-[Install]
-WantedBy=multi-user.target
-"""
+_STEP: Final = "swarm-enrollment"
+_HARDWARE_GROUPS: Final = ("gpio", "spi", "i2c", "video", "render", "audio", "dialout", "plugdev")
 _STOCK_NAMES: Final = ("raspberrypi", "debian", "ubuntu", "localhost")
 _MARK: Final = "# Written by swarm's installer."
 
@@ -73,7 +64,7 @@ def enroll_user(release: Path, invitation: str, words: Sequence[str]) -> int:
     swarm = _activated(release)
     is_phone = this_platform().system == "android"
     command = Path(sys.base_prefix, "bin/swarm") if is_phone else Path.home() / ".local/bin/swarm"
-    if not _write_command(command, [swarm]):
+    if not _write_command(command, [_launcher(release), swarm]):
         print(f"{command} is another installation; this one is {swarm}", flush=True)
     elif shutil.which("swarm") != str(command):
         print(f"the command is {command}; add its folder to PATH if a new login does not", flush=True)
@@ -82,7 +73,24 @@ def enroll_user(release: Path, invitation: str, words: Sequence[str]) -> int:
     code = subprocess.run([swarm, "join", invitation, *place, *preset, *options], check=False).returncode
     if not code and not own.no_service:
         _start_at_boot(swarm, place, is_phone)
+    if not code and (ready := ready_of(home)):
+        print(_build_text(str(ready["name"])), file=sys.stderr)
     return code
+
+
+def _build_text(name: str) -> str:
+    """Return which build this is, and how the node gets the compiled one if `make wheels` has it."""
+    if is_compiled():
+        return "it runs the compiled build"
+    platform = this_platform()
+    suite = {python: suite for suite, python in DEBIAN_PYTHONS.items()}.get(platform.python)
+    arch = {machine: arch for arch, machine in DEBIAN_MACHINES.items()}.get(platform.machine)
+    if not (suite and arch and platform.glibc):
+        return "it runs the pure build"
+    return (
+        "it runs the pure build; for the compiled one, run this in swarm's clone on a PC: "
+        f"make wheels TARGETS={suite}-{arch} && swarm upgrade dist --on {name}"
+    )
 
 
 def _start_at_boot(swarm: str, place: list[str], is_phone: bool) -> None:
@@ -118,33 +126,45 @@ def take_over_card(release: Path, card: Path, is_later: bool) -> None:
     settings = json.loads((card / SETTINGS).read_text(encoding="utf-8"))
     swarm = _activated(release)
     if _trouble_of("id", ACCOUNT):
-        options = ["--system", "--user-group", "--create-home", "--shell", "/usr/sbin/nologin"]
+        options = ["--system", "--user-group", "--create-home", "--shell", shutil.which("bash") or "/bin/sh"]
         _run("useradd", *options, "--home-dir", str(ACCOUNT_HOME), ACCOUNT)
+    for group in _HARDWARE_GROUPS:
+        if not _trouble_of("getent", "group", group):
+            _run("usermod", "--append", "--groups", group, ACCOUNT)
     # The account will own the code, to upgrade it, so nobody else may run that code with their own rights.
-    _write_command(Path("/usr/local/bin/swarm"), ["sudo", "-H", "-u", ACCOUNT, swarm])
+    _write_command(Path("/usr/local/bin/swarm"), ["sudo", "-H", "-u", ACCOUNT, _launcher(release), swarm])
     allowed = tomllib.loads(settings["config"]).get("maintenance", {})
     programs = [f"/usr/sbin/{name}" for name in ("reboot", "poweroff") if allowed.get(name) is True]
     if programs and Path("/etc/sudoers.d").is_dir():
         write_private(Path("/etc/sudoers.d/swarm"), f"{ACCOUNT} ALL=(root) NOPASSWD: {', '.join(programs)}\n")
     _KEPT_ORDER.parent.mkdir(exist_ok=True)
-    write_private(_KEPT_ORDER, json.dumps({**settings, "step": "system", "suffix": secrets.token_hex(2)}))
-    _UNIT.write_text(_UNIT_TEXT.format(python=release / "bin/python", order=_KEPT_ORDER), encoding="utf-8")
-    _run("systemctl", "enable", _UNIT.name)
-    os.sync()
-    with (card / SETTINGS).open("r+b") as file:  # deleting it would leave the secret in the free space
-        file.write(bytes((card / SETTINGS).stat().st_size))
-        file.flush()
-        full_fsync(file.fileno())
-    (card / SETTINGS).unlink()
-    (card / "install.py").unlink()
-    shutil.rmtree(card / "wheels")
+    write_private(
+        _KEPT_ORDER,
+        json.dumps({**settings, "step": "system", "card": str(card), "suffix": secrets.token_hex(2)}),
+    )
+    # Once the order is gone the account may own the code, which root must then not run.
+    enroll = f"[ ! -f {_KEPT_ORDER} ] || {release}/bin/python -I -m swarm.provision.enrollment <{_KEPT_ORDER}"
+    add_step(_STEP, f"{enroll}\nsync\nchown -R {ACCOUNT}: {release.parent.parent}", pause_s=10)
+    _empty(card)
     if not is_later:
-        _run("systemctl", "start", "--no-block", _UNIT.name)
-    print(f"installed; `journalctl -u {_UNIT.name}` shows the rest")
+        start_step(_STEP)
+    print(f"installed; `journalctl -u {_STEP}` shows the rest")
+
+
+def _empty(card: Path) -> None:
+    (card / "install.py").unlink(missing_ok=True)
+    if (card / SETTINGS).exists():
+        with (card / SETTINGS).open("r+b") as file:  # deleting it would leave the secret in the free space
+            file.write(bytes((card / SETTINGS).stat().st_size))
+            file.flush()
+            full_fsync(file.fileno())
+        (card / SETTINGS).unlink()
+    shutil.rmtree(card / "wheels", ignore_errors=True)
 
 
 def enroll_system(release: Path, order: dict[str, Any]) -> None:
-    """Join as the account, install the system unit, and remove the unit that runs this."""
+    """Join as the account, and install the system unit."""
+    _empty(Path(order["card"]))  # the power may have failed before that
     swarm = _activated(release)
     home = Home(ACCOUNT_HOME / ".local/state/swarm")
     as_account = ["runuser", "-u", ACCOUNT, "--"]
@@ -159,21 +179,23 @@ def enroll_system(release: Path, order: dict[str, Any]) -> None:
         way_in = (
             ["--pair", "--wait", "1h", "--code", order["code"]] if "code" in order else [order["invitation"]]
         )
+        way_in += ["--allow-upgrades"] if order.get("allow_upgrades") else []
         if subprocess.run(
             [*as_account, swarm, "join", *way_in, *place, f"--name={name}"], check=False
         ).returncode:
             raise SwarmError("the node has not joined yet; trying again")
     _run(swarm, "service", "install", "--system", *place)
-    _run("systemctl", "disable", _UNIT.name)
-    _UNIT.unlink()
     _KEPT_ORDER.unlink()
-    _run("chown", "-R", f"{ACCOUNT}:", str(release.parent.parent))
 
 
 def _activated(release: Path) -> str:
     """Make a release the current one; return the command `swarm` of whichever release is current."""
     activate(release.parent.parent, release)
     return str(release.parent.parent / "current/bin/swarm")
+
+
+def _launcher(release: Path) -> str:
+    return str(release.parent.parent / LAUNCHER)
 
 
 def _write_command(path: Path, words: list[str]) -> bool:
@@ -211,7 +233,7 @@ def main() -> int:
             take_over_card(release, Path(order["card"]), order["later"])
         else:
             enroll_system(release, order)
-    except (SwarmError, InstallError, OSError) as error:
+    except (SwarmError, InstallError, OSError, subprocess.CalledProcessError) as error:
         print(f"swarm: {error}", file=sys.stderr)
         return 1
     except KeyboardInterrupt:

@@ -87,13 +87,18 @@ def _in_user_data(text: str) -> str:
         raise ConfigError(
             f"user-data on the card is not valid YAML: {' '.join(str(error).split())}"
         ) from None
-    if not isinstance(settings, dict) or not isinstance(settings.get("runcmd") or [], list):
-        raise ConfigError("user-data on the card must be a mapping, with a list as its runcmd")
-    commands, hook = settings.get("runcmd") or [], _HOOK.format("")
+    # Without a user, Lite waits at the console for ever, and runcmd with it.
+    has_user = isinstance(settings, dict) and (settings.get("user") or settings.get("users"))
+    key, hook = ("runcmd", _HOOK.format("")) if has_user else ("bootcmd", _HOOK.format(" --early"))
+    if not isinstance(settings, dict) or not all(
+        isinstance(settings.get(name) or [], list) for name in ("runcmd", "bootcmd")
+    ):
+        raise ConfigError("user-data on the card must be a mapping, with lists as its runcmd and bootcmd")
+    commands = settings.get(key) or []
     if hook in commands:
         return text
-    wanted = {**settings, "runcmd": [*commands, hook]}
-    edited = _with_command(text, json.dumps(hook))
+    wanted = {**settings, key: [*commands, hook]}
+    edited = _with_command(text, key, json.dumps(hook))
     try:
         is_right = yaml.safe_load(edited) == wanted
     except yaml.YAMLError:
@@ -102,12 +107,12 @@ def _in_user_data(text: str) -> str:
     return edited if is_right else f"#cloud-config\n{yaml.safe_dump(wanted, **options)}"
 
 
-def _with_command(text: str, command: str) -> str:
-    """Return the text with one more item in a `runcmd` of the usual layout; the caller checks the result."""
+def _with_command(text: str, key: str, command: str) -> str:
+    """Return the text with one more item in a list of the usual layout; the caller checks the result."""
     newline = "\r\n" if "\r\n" in text else "\n"
     text = text if text.endswith("\n") else text + newline
-    block = re.search(r"^runcmd:.*\n((?:[ #-].*\n|\r?\n)*)", text, re.MULTILINE)
+    block = re.search(rf"^{key}:.*\n((?:[ #-].*\n|\r?\n)*)", text, re.MULTILINE)
     if block is None:
-        return f"{text}runcmd:{newline}  - {command}{newline}"
+        return f"{text}{key}:{newline}  - {command}{newline}"
     item = re.search(r"^ *(?=-)", block[1], re.MULTILINE)
     return f"{text[: block.end()]}{item[0] if item else '  '}- {command}{newline}{text[block.end() :]}"

@@ -1,9 +1,11 @@
-"""Choosing wheels for a platform and installing them, without pip, ensurepip or a package index.
+"""Installing wheels without pip, ensurepip or a package index.
 
 An installation is a folder, the *prefix*::
 
     releases/ID/    a virtual environment that also sees the system's packages
     current         a link to one release; nodes run current/bin/python
+    pythons/ID/     an interpreter from ``--python``, for as long as a release uses it
+    launch          runs current/bin/python, after a repair if the system has removed that Python
 
 This module also runs where swarm is not installed yet (`swarm.provision.offer`), so it imports only the
 standard library.
@@ -14,24 +16,25 @@ from __future__ import annotations
 import configparser
 import contextlib
 import hashlib
+import json
 import os
-import platform
 import re
 import shutil
-import struct
 import subprocess
 import sys
 import zipfile
 import zlib
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from pathlib import Path
-from typing import Final, NamedTuple
+from typing import Final
 
-PROJECT: Final = "swarm_mesh"
+from swarm.provision.interpreters import PythonArchive, prune_pythons, unpack_python
+from swarm.provision.system_packages import outdone
+from swarm.provision.wheel_choice import PROJECT, InstallError, Platform, describe, this_platform
+
+LAUNCHER: Final = "launch"
 CHECK_TIMEOUT_S: Final = 600.0
 
-_FILE: Final = re.compile(r"[\w.]+-[\w.!+]+(-\d\w*)?(-[\w.]+){3}\.whl", re.ASCII)
-_OLD_MANYLINUX: Final = {"manylinux1": 5, "manylinux2010": 12, "manylinux2014": 17}
 _CHECK: Final = """
 import importlib.metadata, re
 import swarm.cli.main, swarm.daemon.daemon
@@ -47,151 +50,20 @@ import sys
 from {module} import {name}
 sys.exit({function}())
 """
-
-
-class InstallError(Exception):
-    """Wheels cannot be read or installed; the message is one line."""
-
-
-class Platform(NamedTuple):
-    """What decides which wheels a Python can use.
-
-    Attributes:
-        python: such as ``3.11``.
-        system: ``linux``, ``darwin`` or ``android``.
-        machine: the architecture of the userland, such as ``aarch64`` or ``armv7l``.
-        glibc: the minor version of glibc 2, 0 for another C library.
-    """
-
-    python: str
-    system: str
-    machine: str
-    glibc: int
-
-    def __str__(self) -> str:
-        return f"{self.python}-{self.system}-{self.machine}"
-
-
-class Wheel(NamedTuple):
-    """A wheel, described well enough to choose it before it is fetched.
-
-    Attributes:
-        file: its name, without a folder.
-        sha256: its digest, in hexadecimal.
-        size: in bytes.
-        requires_python: as in its metadata; may be "".
-    """
-
-    file: str
-    sha256: str
-    size: int
-    requires_python: str
-
-    @property
-    def name(self) -> str:
-        """The normalized name of its distribution, such as ``swarm_mesh``."""
-        return normalized(self.file.split("-")[0])
-
-    @property
-    def version(self) -> str:
-        """The version of its distribution."""
-        return self.file.split("-")[1]
-
-    @property
-    def is_pure(self) -> bool:
-        """Whether it has no machine code."""
-        return self.file.endswith("-any.whl")
-
-
-def normalized(name: str) -> str:
-    """Return the name of a distribution as the file names of wheels have it."""
-    return re.sub(r"[-_.]+", "_", name).lower()
-
-
-def this_platform() -> Platform:
-    """Return the platform of this Python. A 32-bit system on a 64-bit kernel counts as 32-bit."""
-    machine = platform.machine()
-    if struct.calcsize("P") == 4:
-        machine = {"aarch64": "armv7l", "armv8l": "armv7l", "x86_64": "i686"}.get(machine, machine)
-    glibc = 0
-    with contextlib.suppress(AttributeError, IndexError, OSError, ValueError):
-        glibc = int((os.confstr("CS_GNU_LIBC_VERSION") or "").split(".")[1])
-    system = "android" if hasattr(sys, "getandroidapilevel") else sys.platform
-    python = f"{sys.version_info.major}.{sys.version_info.minor}"
-    return Platform(python, system, "aarch64" if machine == "arm64" else machine, glibc)
-
-
-def describe(path: Path) -> Wheel:
-    """Return the description of a wheel.
-
-    Raises:
-        InstallError: it cannot be read, or is no wheel.
-    """
-    if not _FILE.fullmatch(path.name):
-        raise InstallError(f"{path} is not named like a wheel, such as {PROJECT}-1.0-py3-none-any.whl")
-    try:
-        with zipfile.ZipFile(path) as archive:
-            about = [name for name in archive.namelist() if re.fullmatch(r"[^/]+\.dist-info/METADATA", name)]
-            metadata = archive.read(about[0]).decode(errors="replace")
-        data = path.read_bytes()
-    except OSError as error:
-        raise InstallError(f"cannot read {path}: {error.strerror}") from None
-    except (zipfile.BadZipFile, zlib.error, IndexError):
-        raise InstallError(f"{path} is damaged or is not a wheel; build or copy it again") from None
-    needs = re.search(r"^Requires-Python:(.*)$", metadata, re.MULTILINE)
-    return Wheel(path.name, hashlib.sha256(data).hexdigest(), len(data), needs[1].strip() if needs else "")
-
-
-def choose(wheels: Iterable[Wheel], target: Platform) -> list[Wheel]:
-    """Return the best wheel of each distribution for a platform: the newest, then a compiled one.
-
-    Of equally good wheels the first wins. A distribution with no suitable wheel is left out.
-    """
-    best: dict[str, Wheel] = {}
-    for wheel in wheels:
-        if _fits(wheel, target) and (wheel.name not in best or _rank(wheel) > _rank(best[wheel.name])):
-            best[wheel.name] = wheel
-    if "cffi" not in best:  # useless without it, and would hide the system's cryptography
-        best.pop("cryptography", None)
-    return [best[name] for name in sorted(best)]
-
-
-def _numbers(version: str) -> tuple[int, ...]:
-    release = re.match(r"\d+(\.\d+)*", version)
-    return tuple([int(part) for part in release[0].split(".")]) if release else ()
-
-
-def rank(version: str, is_compiled: bool) -> tuple[tuple[int, ...], bool, bool]:
-    """Return what is greater for the better of two builds: the newer, then the compiled one."""
-    is_final = re.search(r"\d\.?(a|b|rc|dev)\d", version) is None
-    return _numbers(version), is_final, is_compiled
-
-
-def _rank(wheel: Wheel) -> tuple[tuple[int, ...], bool, bool]:
-    return rank(wheel.version, not wheel.is_pure)
-
-
-def _fits(wheel: Wheel, target: Platform) -> bool:
-    pythons, abis, systems = [part.split(".") for part in wheel.file[: -len(".whl")].split("-")[-3:]]
-    lowest = re.search(r">=?\s*([\d.]+)", wheel.requires_python)
-    if lowest and _numbers(lowest[1])[:2] > _numbers(target.python):
-        return False
-    minor = _numbers(target.python)[1]
-    if "abi3" in abis:
-        is_runnable = any(f"cp3{older}" in pythons for older in range(minor + 1))
-    else:
-        is_runnable = f"cp3{minor}" in abis or ("none" in abis and bool({"py3", f"cp3{minor}"} & {*pythons}))
-    return is_runnable and any(_fits_system(tag, target) for tag in systems)
-
-
-def _fits_system(tag: str, target: Platform) -> bool:
-    if tag == "any":
-        return True
-    if target.system == "darwin":
-        machine = "arm64" if target.machine == "aarch64" else target.machine
-        return tag.startswith("macosx_") and tag.endswith((machine, "universal2"))
-    found = re.fullmatch(rf"(linux|manylinux\d+|manylinux_2_(\d+))_{re.escape(target.machine)}", tag)
-    return found is not None and target.glibc >= int(found[2] or _OLD_MANYLINUX.get(found[1], 1))
+_LAUNCH: Final = """
+prefix=${0%/*}
+if [ ! -x "$prefix/current/bin/python" ]; then
+    if ! python3 -P -c '' 2>/dev/null; then
+        echo "swarm: the Python of $prefix is gone; install python3, version 3.11 or later" >&2
+        exit 2
+    fi
+    for packages in "$prefix"/current/lib/python*/site-packages; do
+        PYTHONPATH=$packages python3 -BP -m swarm.provision.successor "$prefix" </dev/null || exit 2
+    done
+fi
+exec "$prefix/current/bin/python" "$@"
+"""
+_SEARCH_PATH: Final = "import json, sys; print(json.dumps(sys.path))"
 
 
 def default_prefix() -> Path:
@@ -206,38 +78,67 @@ def own_prefix() -> Path | None:
     return prefix if release.parent.name == "releases" and (prefix / "current").is_symlink() else None
 
 
-def install(paths: Sequence[Path], prefix: Path) -> Path:
-    """Make a release of some wheels for this Python, check that it loads, and return its folder.
+def install(paths: Sequence[Path], prefix: Path, python: tuple[PythonArchive, bytes] | None = None) -> Path:
+    """Make a release of some wheels, check that it loads, and return its folder.
 
-    `current` does not change; see :func:`activate`. The same wheels give the same release.
+    `current` does not change; see :func:`activate`. The same wheels give the same release. A wheel is left
+    out where the system has a better version that works.
+
+    Args:
+        paths: the wheels.
+        prefix: of the installation.
+        python: an archive and its content, to use in place of this Python.
 
     Raises:
         InstallError: it failed, and nothing of it is left.
     """
-    wheels = [describe(path) for path in paths]
-    own = [wheel for wheel in wheels if wheel.name == PROJECT]
-    if not own:
-        raise InstallError(f"there is no wheel of swarm for {this_platform()}; add the pure one")
-    python = Path(getattr(sys, "_base_executable", sys.executable)).resolve()
-    digest = hashlib.sha256(repr((python, sorted(wheels))).encode()).hexdigest()
-    release = prefix.absolute() / "releases" / f"{own[0].version}-{digest[:10]}"
-    if release.exists():
-        return release
-    draft = release.with_name(f".{release.name}.{os.getpid()}")
-    made = [folder for folder in release.parents if not folder.exists()]
+    made = [folder for folder in (prefix.absolute() / "releases/new").parents if not folder.exists()]
     try:
-        make_environment(paths, draft, python, this_platform().python)
-        _check(draft, own[0])
-        os.sync()  # boards lose power, and a release must be whole before it has its name
-        draft.rename(release)
+        if python is None:
+            base = Path(getattr(sys, "_base_executable", sys.executable)).resolve()
+            return _make_release(paths, prefix, base, this_platform())
+        platform = this_platform()._replace(python=python[0].version)
+        return _make_release(paths, prefix, unpack_python(*python, prefix), platform)
     except OSError as error:
         raise InstallError(f"cannot install into {prefix}: {error.strerror}") from None
     finally:
-        shutil.rmtree(draft, ignore_errors=True)
+        prune_pythons(prefix)
         for folder in made:
             with contextlib.suppress(OSError):
                 folder.rmdir()
-    return release
+
+
+def _make_release(paths: Sequence[Path], prefix: Path, python: Path, platform: Platform) -> Path:
+    wheels = [describe(path) for path in paths]
+    own = next((wheel for wheel in wheels if wheel.name == PROJECT), None)
+    if own is None:
+        raise InstallError(f"there is no wheel of swarm for {platform}; add the pure one")
+    said, error = _run(python, _SEARCH_PATH)
+    if error:
+        raise InstallError(f"the Python for {platform} does not run on this machine: {error}")
+    worse = outdone(paths, json.loads(said.splitlines()[-1]))
+    identity = (str(python), platform.python, sorted(wheels), sorted(path.name for path in worse))
+    digest = hashlib.sha256(repr(identity).encode()).hexdigest()
+    release = prefix.absolute() / "releases" / f"{own.version}-{digest[:10]}"
+    if release.exists():
+        return release
+    draft = release.with_name(f".{release.name}.{os.getpid()}")
+    for left_out in (worse, []) if worse else ([],):  # a package of the system may be broken
+        try:
+            make_environment([path for path in paths if path not in left_out], draft, python, platform.python)
+            if not (error := _run(draft / "bin/python", _CHECK)[1]):
+                os.sync()  # boards lose power, and a release must be whole before it has its name
+                return release if release.exists() else draft.rename(release)
+        finally:
+            shutil.rmtree(draft, ignore_errors=True)
+    if missing := re.search(r"(?:No module named '|No package metadata was found for )([\w-]+)'?$", error):
+        error = f"there is no wheel of {missing[1]}; "
+        if missing[1] in ("cryptography", "msgpack") and not python.is_relative_to(prefix.resolve()):
+            command = "pkg install python-" if platform.system == "android" else "sudo apt install python3-"
+            error += f"run `{command}{missing[1]}` first"
+        else:
+            error += "add one to the wheels on the member (docs/operations/offline.md)"
+    raise InstallError(f"{own.file} does not load on {platform}: {error}")
 
 
 def make_environment(paths: Sequence[Path], folder: Path, python: Path, version: str) -> Path:
@@ -265,17 +166,22 @@ def make_environment(paths: Sequence[Path], folder: Path, python: Path, version:
             _unpack(path, packages)
         except (zipfile.BadZipFile, zlib.error):
             raise InstallError(f"{path} is damaged; build or copy it again") from None
-    shell = "/bin/sh" if Path("/bin/sh").exists() else shutil.which("sh")
     for file in packages.glob("*.dist-info/entry_points.txt"):
         points = configparser.ConfigParser(delimiters="=", interpolation=None, strict=False)
         points.read(file, encoding="utf-8")
         for name, value in points.items("console_scripts") if "console_scripts" in points else []:
             module, _, function = value.split("[")[0].strip().partition(":")
             script = folder / "bin" / Path(name).name
-            text = _SCRIPT.format(shell=shell, module=module, name=function.split(".")[0], function=function)
+            text = _SCRIPT.format(
+                shell=_shell(), module=module, name=function.split(".")[0], function=function
+            )
             script.write_text(text, encoding="utf-8")
             script.chmod(0o755)
     return packages
+
+
+def _shell() -> str:
+    return "/bin/sh" if Path("/bin/sh").exists() else str(shutil.which("sh"))
 
 
 def _unpack(path: Path, packages: Path) -> None:
@@ -288,22 +194,19 @@ def _unpack(path: Path, packages: Path) -> None:
                     written.chmod(0o755)
 
 
-def _check(release: Path, wheel: Wheel) -> None:
-    command = [str(release / "bin/python"), "-I", "-c", _CHECK]
+def _run(python: Path, source: str) -> tuple[str, str]:
+    """Return what some source prints, and why it failed or ""."""
+    command = [str(python), "-I", "-c", source]
     try:
         done = subprocess.run(
             command, capture_output=True, text=True, errors="replace", timeout=CHECK_TIMEOUT_S, check=False
         )
     except subprocess.TimeoutExpired:
-        raise InstallError(f"{wheel.file} does not load within {CHECK_TIMEOUT_S:.0f} s") from None
-    if not done.returncode:
-        return
-    said = (done.stderr.strip().splitlines() or [f"exit code {done.returncode}"])[-1]
-    if native := re.search(r"No module named '(cryptography|msgpack)'", said):
-        is_phone = this_platform().system == "android"
-        cure = ("pkg install python-" if is_phone else "sudo apt install python3-") + native[1]
-        raise InstallError(f"there is no wheel of {native[1]} for {this_platform()}; run `{cure}` first")
-    raise InstallError(f"{wheel.file} does not load on {this_platform()}: {said}")
+        return "", f"no answer within {CHECK_TIMEOUT_S:.0f} s"
+    except OSError as error:
+        return "", str(error.strerror)
+    said = done.stderr.strip().splitlines() or [f"exit code {done.returncode}"]
+    return done.stdout, said[-1] if done.returncode else ""
 
 
 def activate(prefix: Path, release: Path) -> Path | None:
@@ -316,6 +219,11 @@ def activate(prefix: Path, release: Path) -> Path | None:
     try:
         before = prefix.absolute() / current.readlink() if current.is_symlink() else None
         draft.unlink(missing_ok=True)
+        if not (prefix / LAUNCHER).exists():
+            draft.write_text(f"#!{_shell()}{_LAUNCH}", encoding="utf-8")
+            draft.chmod(0o755)
+            os.sync()
+            draft.replace(prefix / LAUNCHER)
         draft.symlink_to(Path("releases", release.name))
         draft.replace(current)
     except OSError as error:

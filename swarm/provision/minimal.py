@@ -25,7 +25,8 @@ from typing import IO, Final, NamedTuple
 
 from swarm.core.errors import ConfigError, SwarmError
 from swarm.provision import debian
-from swarm.provision.installer import Platform, choose, make_environment
+from swarm.provision.installer import make_environment
+from swarm.provision.wheel_choice import Platform, choose
 from swarm.provision.wheelhouse import DEBIAN_MACHINES, DEBIAN_PYTHONS, Wheelhouse, debian_platform
 
 KERNEL: Final = "vmlinuz"

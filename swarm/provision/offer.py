@@ -16,13 +16,14 @@ import socket
 import subprocess
 import sys
 import time
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
 from swarm.core.errors import ConfigError
 from swarm.provision.bootstrap import masked, token_of
-from swarm.provision.installer import Wheel
+from swarm.provision.interpreters import PythonArchive
+from swarm.provision.wheel_choice import Wheel
 from swarm.provision.wheelhouse import Wheelhouse
 
 SCRIPT: Final = "install.py"
@@ -68,7 +69,14 @@ def install_script(wheels: Iterable[Wheel], **more: Any) -> bytes:
     """Return the script that installs the best of some wheels; `more` is for `bootstrap.main`."""
     sources = [
         (f"{__package__}.{name}", Path(__file__).with_name(f"{name}.py").read_text(encoding="utf-8"))
-        for name in ("installer", "bootstrap")
+        for name in (
+            "wheel_choice",
+            "interpreters",
+            "system_packages",
+            "installer",
+            "boot_units",
+            "bootstrap",
+        )
     ]
     offer = {"wheels": [list(wheel) for wheel in wheels], **more}
     return _LOADER.format(sources=sources, offer=offer).encode()
@@ -89,7 +97,13 @@ def listen(host: str, port: int) -> socket.socket:
 
 
 def start_offer(
-    listener: socket.socket, folder: Path, wheels: Wheelhouse, invitation: str, lifetime_s: float, home: Path
+    listener: socket.socket,
+    folder: Path,
+    wheels: Wheelhouse,
+    invitation: str,
+    lifetime_s: float,
+    home: Path,
+    pythons: Mapping[PythonArchive, Path] | None = None,
 ) -> Offer:
     """Serve wheels and an invitation from a background process.
 
@@ -100,17 +114,26 @@ def start_offer(
         invitation: of the mesh.
         lifetime_s: the server ends after this time.
         home: of the member; the server also ends when it is deleted.
+        pythons: archives for the boards to use in place of their own Python; they are copied too.
 
     Raises:
         OSError: the folder cannot be written.
     """
+    pythons = pythons or {}
+    for about, path in pythons.items():
+        shutil.copyfile(path, folder / about.file)
     for wheel, path in wheels.items():
         if path.parent != folder:
             shutil.copyfile(path, folder / wheel.file)
     key = secrets.token_hex(16)
     host, port = listener.getsockname()[:2]
     place = {"host": host, "port": port, "token": token_of(key)}
-    script = install_script(wheels, **place, invitation=masked(invitation.encode(), key).hex())
+    script = install_script(
+        wheels,
+        **place,
+        pythons=[list(about) for about in pythons],
+        invitation=masked(invitation.encode(), key).hex(),
+    )
     (folder / SCRIPT).write_bytes(script)
     expires = time.time() + lifetime_s
     order = {"folder": str(folder), "token": place["token"], "expires": expires, "home": str(home.absolute())}

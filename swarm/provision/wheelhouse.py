@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import base64
-import contextlib
 import hashlib
 import importlib.metadata
 import importlib.util
@@ -15,7 +14,17 @@ from typing import Final
 
 from swarm.core.errors import ConfigError
 from swarm.exec.ipc.wheels import PipFailed, download_wheels
-from swarm.provision.installer import PROJECT, Platform, Wheel, choose, describe, normalized, this_platform
+from swarm.provision.wheel_choice import (
+    FOR_EXTRA,
+    PROJECT,
+    Platform,
+    Wheel,
+    choose,
+    describe,
+    name_in,
+    requirements_of,
+    this_platform,
+)
 
 Wheelhouse = dict[Wheel, Path]
 """Wheels and where they are, the preferred ones first."""
@@ -70,7 +79,7 @@ def complete(wheels: Wheelhouse, platforms: Iterable[Platform], cache: Path, dow
 
     Args:
         wheels: is extended.
-        platforms: the download stops at the first one that fails, since the index is then out of reach.
+        platforms: of the boards.
         cache: the folder of earlier downloads.
         download: whether to ask the index.
     """
@@ -82,24 +91,45 @@ def complete(wheels: Wheelhouse, platforms: Iterable[Platform], cache: Path, dow
         )
 
     add_cached()
-    with contextlib.suppress(PipFailed):
-        for platform in platforms if download else []:
-            chosen = {wheel.name: wheel for wheel in choose(wheels, platform)}
-            lines = [line for line in _requirements(PROJECT) if _is_lacking(_name_in(line), chosen)]
-            if lines:
-                cache.mkdir(parents=True, exist_ok=True)
-                is_whole = download_wheels(lines, [str(platform)], cache, [], cache)
-                add_cached()
-                if not is_whole:
+    is_whole = True
+    for platform in platforms if download else []:
+        chosen = {wheel.name: wheel for wheel in choose(wheels, platform)}
+        names = missing(wheels, platform) + ([] if "pip" in chosen else ["pip"])
+        if "msgpack" in chosen and chosen["msgpack"].is_pure:  # its fallback is many times slower
+            names.append("msgpack")
+        for name in names:  # one by one: pip keeps nothing if one fails
+            lines = [line for line in _needs(wheels, chosen.values()) if name_in(line) == name] or [name]
+            cache.mkdir(parents=True, exist_ok=True)
+            try:
+                is_whole &= download_wheels(lines, [str(platform)], cache, [], cache)
+            except PipFailed as error:
+                if "Retrying" in str(error):  # the index is out of reach, and each try takes long
                     return False
-        return True
-    return False
+                is_whole = False
+            add_cached()
+    return is_whole
 
 
-def _is_lacking(name: str, chosen: Mapping[str, Wheel]) -> bool:
-    if name == "msgpack":  # its fallback is many times slower
-        return name not in chosen or chosen[name].is_pure
-    return name not in chosen and name not in ("cbor2", "ujson")
+def missing(wheels: Wheelhouse, platform: Platform) -> list[str]:
+    """Return the distributions that swarm needs and that have no wheel for a platform."""
+    chosen = {wheel.name: wheel for wheel in choose(wheels, platform)}
+    names = [PROJECT, "cryptography"]  # swarm runs without the other requirements that have markers
+    for name in names:
+        lines = _needs(wheels, [chosen[name]]) if name in chosen else []
+        names += sorted({name_in(line) for line in lines if ";" not in line} - {*names})
+    return sorted({*names} - {*chosen})
+
+
+def download_command(names: Sequence[str], platform: Platform) -> str:
+    """Return the command that puts wheels for a Linux platform into the folder ``wheels``."""
+    tags = [f"--platform {tag}_{platform.machine}" for tag in ("manylinux2014", "manylinux_2_28")]
+    return " ".join(
+        ["pip download -d wheels --only-binary=:all: --python-version", platform.python, *tags, *names]
+    )
+
+
+def _needs(wheels: Wheelhouse, chosen: Iterable[Wheel]) -> list[str]:
+    return [line for wheel in chosen for line in requirements_of(wheels[wheel])]
 
 
 def repack_installed(folder: Path, skip: Collection[str] = ()) -> list[Path]:
@@ -122,7 +152,8 @@ def repack_installed(folder: Path, skip: Collection[str] = ()) -> list[Path]:
             found = importlib.metadata.distribution(name)
         except importlib.metadata.PackageNotFoundError:
             continue
-        names += [other for other in dict.fromkeys(map(_name_in, _requirements(name))) if other not in names]
+        needed = [name_in(line) for line in found.requires or [] if not FOR_EXTRA.search(line)]
+        names += [other for other in dict.fromkeys(needed) if other not in names]
         if name in skip or not found.read_text("RECORD"):
             continue
         files = _files_of(name, found)
@@ -132,14 +163,6 @@ def repack_installed(folder: Path, skip: Collection[str] = ()) -> list[Path]:
         if len(pure) < len(files) and (tag := _tag_of(found)):
             made.append(_write_wheel(folder, name, found.version, tag, files))
     return made
-
-
-def _requirements(name: str) -> list[str]:
-    return [line for line in importlib.metadata.requires(name) or [] if not re.search(r"\bextra\s*==", line)]
-
-
-def _name_in(requirement: str) -> str:
-    return normalized(re.split(r"[^\w.-]", requirement)[0])
 
 
 def _files_of(name: str, found: importlib.metadata.Distribution) -> dict[str, Path]:

@@ -261,7 +261,7 @@ def run_build(gateway: Gateway, words: Sequence[str], cache: Path, is_pumping: b
             SOCKET_VARIABLE: f"{folder}/socket",
             "PATH": wrapped_path(cache),
             "DISTCC_DIR": folder,
-            "DISTCC_SSH": str(write_script(Path(folder, "relay"), f"#!/bin/sh\nexec {relay}\n")),
+            "DISTCC_SSH": str(write_script(Path(folder, "relay"), f"exec {relay}\n")),
             "DISTCC_HOSTS": f"@mesh/{REQUESTS_MAX},lzo" + ",cpp" * is_pumping,
         }
         if is_pumping:  # pump puts distcc's folder, which has the real compilers, in front of the wrappers

@@ -14,6 +14,7 @@ from collections.abc import Mapping, Sequence
 from typing import IO, Any
 
 from swarm.tools.agents import CHUNK_BYTES, DATA, END, ERRORS, Stream, in_thread
+from swarm.tools.programs import system_shell
 
 
 def read_some(descriptor: int) -> bytes:
@@ -83,7 +84,7 @@ def run_command(
         master, slave = os.openpty()
         _resize(master, size)
         # The first terminal that the leader of a session opens becomes its controlling one.
-        opening = ["/bin/sh", "-c", 'exec "$@" <>"$0" >&0 2>&0', os.ttyname(slave)]
+        opening = [system_shell(), "-c", 'exec "$@" <>"$0" >&0 2>&0', os.ttyname(slave)]
         child = subprocess.Popen([*opening, *words], start_new_session=True, stdin=slave, **how)
         os.close(slave)
         target = os.fdopen(os.dup(master), "wb", 0)

@@ -13,7 +13,7 @@ from swarm.tools.programs import find_program, output_of, write_script
 
 SOCKET_VARIABLE: Final = "SWARM_CC_SOCKET"
 _NAMES: Final = re.compile(r"(\w+(-\w+){1,3}-)?(cc|c\+\+|gcc|g\+\+|clang|clang\+\+)(-[\d.]+)?")
-_WRAPPER: Final = """#!/bin/sh
+_WRAPPER: Final = """\
 # {stamp}
 [ -z "${socket}" ] || [ -n "$_DISTCC_SAFEGUARD" ] || exec distcc {compiler} "$@"
 exec {compiler} "$@"

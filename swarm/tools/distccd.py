@@ -22,7 +22,7 @@ _COUNTS: Final = (b"DIST", b"ARGC", b"NFIL")
 """The tokens without bytes."""
 WAKE_S: Final = 0.001
 
-_WRAPPER: Final = """#!/bin/sh
+_WRAPPER: Final = """\
 for errors in "$TMPDIR"/*.stderr; do rm "$errors"; exec {compiler} "$@" 2>"$errors" 9>"$TMPDIR/ended"; done
 """
 """`distccd --inetd` looks for the compiler's end once a second, and whenever a byte arrives, so it is sent

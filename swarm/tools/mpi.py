@@ -44,7 +44,7 @@ _RANK: Final = "SWARM_MPI_RANK"
 _NAMED_BY_HOST: Final = '--prtemca ess "env"'
 _SCRIPT: Final = "./launch"
 """Relative, because Open MPI would split a path at its spaces."""
-_RECORDER: Final = """#!/bin/sh
+_RECORDER: Final = """\
 while [ "${1#-}" != "$1" ]; do shift; done
 printf %s "$*" > "$0.$$"
 mkfifo "$0.$$.end"
@@ -216,7 +216,7 @@ def _attempt(allocation: Allocation, runs: Mapping[str, Run], given: Input, is_l
             address, _, line = request.partition(" ")
             member = by_address[address]
             line = _daemon_line(line, member.site, [one.site for one in allocation.members])
-            daemon = start(member, ["/bin/sh", "-c", line])
+            daemon = start(member, ["sh", "-c", line])
             allocation.start_daemon(member, "MPI's daemon", daemon)
             in_thread(end_with, daemon, pipe)
 
@@ -266,7 +266,7 @@ def _command(allocation: Allocation) -> list[str]:
         words += [word for name, value in settings.items() for word in (flag, name, value)]
         # A daemon that detaches would be killed as a leftover. Other jobs may use the same cores.
         words += ["--leave-session-attached", "--bind-to", "none", "--allow-run-as-root", "--host", hosts]
-    return [*words, "-wdir", "/", "-n", str(slots.total()), "/bin/sh", "-c", f'eval "${_RANK}"']
+    return [*words, "-wdir", "/", "-n", str(slots.total()), "sh", "-c", f'eval "${_RANK}"']
 
 
 def _run(stream: Stream, words: list[str], site: Site, run: Run, folder: str | None) -> int:

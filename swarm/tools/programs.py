@@ -22,6 +22,12 @@ def find_program(name: str) -> str | None:
     return shutil.which(name, path=search_path())
 
 
+def system_shell() -> str:
+    """Return the path of this node's `sh`. Termux has its own; Android's is missing or another shell."""
+    own = Path(sys.base_prefix, "bin/sh")
+    return str(own) if own.exists() else "/bin/sh"
+
+
 def output_of(*words: str) -> str | None:
     """Return what a short command prints on both streams, None if it fails."""
     try:
@@ -39,7 +45,7 @@ def output_of(*words: str) -> str | None:
 
 
 def write_script(path: Path, text: str) -> Path:
-    """Write an executable file, and return its path."""
-    path.write_text(text)
+    """Write an executable shell script, and return its path."""
+    path.write_text(f"#!{system_shell()}\n{text}")
     path.chmod(0o755)
     return path

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import getpass
 import os
+import shutil
 import signal
 import termios
 import tty
@@ -47,6 +48,8 @@ def _shell(stream: Stream, line: str, user: str, size: tuple[int, int] | None, t
     if user and user != getpass.getuser():
         raise SwarmError(f"the node runs as {getpass.getuser()!r}, not as {user!r}; leave out the user")
     shell = os.environ.get("SHELL") or "sh"
+    if Path(shell).name in ("nologin", "false") or not shutil.which(shell):  # as system accounts have
+        shell = shutil.which("bash") or "sh"
     try:
         next(Path.home().iterdir(), None)
         folder = str(Path.home())

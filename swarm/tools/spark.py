@@ -172,7 +172,7 @@ def _run(stream: Stream, site: Site, settings: dict[str, str], words: list[str])
     (own / "spark-defaults.conf").write_text("".join([f"{key} {value}\n" for key, value in settings.items()]))
     (own / "log4j2.properties").write_text(_LOGGING)
     # The driver tells the executors which Python to run, so its name must be valid on every node.
-    write_script(own / "swarm-python", '#!/bin/sh\nexec "$SWARM_SPARK_PYTHON" "$@"\n')
+    write_script(own / "swarm-python", 'exec "$SWARM_SPARK_PYTHON" "$@"\n')
     variables = {
         "PATH": os.pathsep.join([str(own), *os.get_exec_path()]),
         "PYSPARK_PYTHON": "swarm-python",

@@ -23,7 +23,8 @@ from pathlib import Path
 
 import pytest
 
-from swarm.provision.installer import PROJECT, choose, describe, make_environment, normalized, this_platform
+from swarm.provision.installer import make_environment
+from swarm.provision.wheel_choice import PROJECT, choose, describe, normalized, this_platform
 from swarm.provision.wheelhouse import repack_installed
 from tests.mesh_processes import COMMAND_TIMEOUT_S, agreed_leader, finished, finished_json, wait_for
 from tests.netns import boards, lab
@@ -128,10 +129,11 @@ class Household(boards.Boards):
         home = self.client.folder / "laptop"
         _log_in(self.client, venv / "bin/python", home, f"PIP_INDEX_URL={self.index.as_uri()}")
 
-    def start(self, laptop_node: bool = False) -> None:
+    def start(self, *invite_options: str, laptop_node: bool = False) -> None:
         """Create the mesh on the laptop, and paste its install line on every board.
 
         Args:
+            invite_options: more arguments of `swarm invite --install`.
             laptop_node: keep the laptop's node, "laptop". By default it leaves and the laptop logs in as a
                 client, so that only boards can do the work.
         """
@@ -139,7 +141,7 @@ class Household(boards.Boards):
         founder.join("--new")
         home = f"--home={founder.home.root}"
         invite = ("invite", "--install", "--json", "--offline", f"--wheels={self._offered}", home)
-        offer = finished_json(self.client.swarm(*invite))
+        offer = finished_json(self.client.swarm(*invite, *invite_options))
         pasted = []
         for board in self:
             options = shlex.join(["--no-service", "--json", "--name", board.name, *board.node.options])

@@ -70,6 +70,16 @@ def install_python(version: str) -> None:
             subprocess.run([*create, "-p", PYTHONS / version, f"python={version}", "pip"], check=True)
 
 
+def python_archive(version: str) -> Path:
+    """Return an archive for ``--python``, laid out as those of python-build-standalone are."""
+
+    def pack(path: Path) -> None:
+        tar = ["tar", "-cf", path, "-I", "gzip -1", "--exclude=__pycache__", "--transform=s,^,python/,S"]
+        subprocess.run([*tar, "-C", PYTHONS / version, "bin", "lib"], check=True)
+
+    return cached(f"python-{version}.tar.gz", pack)
+
+
 def runtime_requirements() -> list[str]:
     """Return what an environment with swarm has."""
     return ["pip", *(line for line in importlib.metadata.requires("swarm-mesh") if "extra ==" not in line)]

@@ -13,13 +13,14 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
+from swarm.cli.node.provisioning import explained, python_option, python_source
 from swarm.cli.selection import check_selection, choose_nodes, node_options
 from swarm.cli.shared import C, Duration, complain, json_option, mesh_options, print_json
 from swarm.cli.text import printable
 
 if TYPE_CHECKING:
     from swarm.fleet.rollout import Rollout, Row
-    from swarm.provision.installer import Wheel
+    from swarm.provision.wheel_choice import Wheel
 
 DAY_S = 86_400
 
@@ -59,19 +60,26 @@ at_option = click.option(
 
 @click.command("upgrade")
 @click.argument("wheels", metavar="[WHEEL]...", nargs=-1, type=click.Path(exists=True, path_type=Path))
+@python_option
 @order_options("How long an upgraded node has to rejoin before it switches back.")
-def upgrade_command(wheels: tuple[Path, ...], **given: Any) -> int:
+def upgrade_command(wheels: tuple[Path, ...], python: str | None, **given: Any) -> int:
     """Upgrade the nodes one at a time, the leader last. Jobs keep running.
 
     Each node gets the best WHEEL for its platform; a folder stands for its wheels. Without any, the nodes get
     the release of this computer. A node that does not rejoin switches back, and the upgrade stops there.
 
-    The owner of each node must allow it with `upgrade = true` under [maintenance] in swarm.toml.
+    The owner of each node must allow it with `swarm join --allow-upgrades`.
     """
+    from swarm.provision.wheel_choice import PROJECT
+
     check_selection(given["everywhere"] or not given["selected"], given["selected"])
-    with tempfile.TemporaryDirectory() as scratch:
-        found = _read_wheels(wheels, Path(scratch))
-        return _roll("upgrade", given, lambda rollout, node: rollout.upgrade(node, found, bool(wheels)))
+    with explained(), tempfile.TemporaryDirectory() as scratch:
+        source = python_source(python, given["home"])
+        found = _read_wheels(wheels, Path(scratch), with_own=not wheels or source is not None)
+        is_named = any(
+            wheel.name == PROJECT and path.parent != Path(scratch) for wheel, path in found.items()
+        )
+        return _roll("upgrade", given, lambda rollout, node: rollout.upgrade(node, found, is_named, source))
 
 
 @click.command("reboot")
@@ -126,16 +134,17 @@ def moment_of(text: str, now: float) -> float:
     return moment
 
 
-def _read_wheels(given: tuple[Path, ...], scratch: Path) -> dict[Wheel, Path]:
+def _read_wheels(given: tuple[Path, ...], scratch: Path, with_own: bool) -> dict[Wheel, Path]:
+    """Return the given wheels, and `with_own` those of this installation, unless swarm itself is given."""
     from swarm.core.errors import ConfigError
-    from swarm.provision.installer import PROJECT, InstallError, describe
+    from swarm.provision.wheel_choice import PROJECT, describe
     from swarm.provision.wheelhouse import gather
 
     paths = [path for place in given for path in (sorted(place.glob("*.whl")) if place.is_dir() else [place])]
-    try:
-        found = {describe(path): path for path in paths} if given else gather([], scratch)
-    except (InstallError, OSError) as error:
-        raise ConfigError(str(error)) from None
+    found = {describe(path): path for path in paths}
+    if with_own:
+        named = {wheel.name for wheel in found} & {PROJECT}
+        found |= {wheel: path for wheel, path in gather(given, scratch).items() if wheel.name not in named}
     if all([wheel.name != PROJECT for wheel in found]):
         place = ", ".join(map(str, given)) or "this installation"
         raise ConfigError(f"there is no wheel of swarm in {place}; `make wheels` puts them into dist")

@@ -11,12 +11,21 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from swarm.cli.node.provisioning import builds_of, builds_text, explained, wheel_options, wheels_for
+from swarm.cli.node.provisioning import (
+    builds_of,
+    builds_text,
+    consent_option,
+    explained,
+    wheel_options,
+    wheels_for,
+)
 from swarm.cli.shared import complain, home_option, json_option, print_json, size_text
 
 if TYPE_CHECKING:
-    from swarm.provision.installer import Platform
+    from swarm.provision.wheel_choice import Platform
 
+_FOR_CARDS = ("pair", "platforms", "packages", "allow_upgrades")
+_FOR_MINIMAL = ("arch", "suite", "mirror", "module")
 _MACHINES = ("aarch64", "armv7l", "armv6l", "x86_64", "i686", "riscv64")
 
 
@@ -36,6 +45,14 @@ _MACHINES = ("aarch64", "armv7l", "armv6l", "x86_64", "i686", "riscv64")
     metavar="PLATFORM",
     help="Of the board, e.g. 3.13-linux-aarch64 (default: those of Raspberry Pi OS 12 and 13). Repeatable.",
 )
+@click.option(
+    "--package",
+    "packages",
+    multiple=True,
+    metavar="NAME",
+    help="A system package that the board installs with apt, e.g. openmpi-bin; needs internet. Repeatable.",
+)
+@consent_option
 @wheel_options
 @click.option("--minimal", is_flag=True, help="Build a kernel and an initramfs in the folder PATH.")
 @click.option(
@@ -64,11 +81,10 @@ def image_command(path: Path, minimal: bool, config: Path | None, home: Path | N
     """
     from swarm.home.directory import default_home
 
-    for name in ("pair", "platforms") if minimal else ("arch", "suite", "mirror", "module"):
+    for name in _FOR_CARDS if minimal else _FOR_MINIMAL:
         if options[name]:
-            raise click.UsageError(
-                f"--{name.removesuffix('s')} {'excludes' if minimal else 'needs'} --minimal"
-            )
+            option = next(each.opts[0] for each in image_command.params if each.name == name)
+            raise click.UsageError(f"{option} {'excludes' if minimal else 'needs'} --minimal")
     with explained(), tempfile.TemporaryDirectory(prefix="swarm-image-") as scratch:
         options.update(
             home=home or default_home(),
@@ -110,10 +126,14 @@ def _platform(text: str) -> Platform:
 def _prepare_card(path: Path, options: dict[str, Any]) -> None:
     from swarm.net.security.pairing import Code
     from swarm.provision.card import Card
-    from swarm.provision.installer import choose
+    from swarm.provision.wheel_choice import choose
     from swarm.provision.wheelhouse import debian_platforms
 
     platforms = [_platform(text) for text in options["platforms"]] or debian_platforms("aarch64", "armv7l")
+    packages = " ".join(options["packages"]).replace(",", " ").split()
+    for package in packages:
+        if not re.fullmatch(r"[a-z0-9][a-z0-9+.-]*[a-z0-9+](:[a-z0-9]+)?", package):
+            raise click.UsageError(f"--package is {package!r}; write a Debian package, such as openmpi-bin")
     card = Card(path)
     code = {"code": Code.generate().to_text()} if options["pair"] else {}
     way_in = code or {"invitation": _invitation(options["home"])}
@@ -122,7 +142,9 @@ def _prepare_card(path: Path, options: dict[str, Any]) -> None:
     wheels = {wheel: file for wheel, file in found.items() if wheel in chosen or wheel.is_pure}
     is_shared = path.is_file() and not options["name"]  # an image file may go onto many cards
     settings = {**way_in, "name": options["name"], "is_shared": is_shared, "config": options["config"]}
-    size = card.write(wheels, settings)
+    if options["allow_upgrades"]:
+        settings["allow_upgrades"] = True
+    size = card.write(wheels, settings, packages)
     builds = builds_of(wheels, platforms)
     if options["as_json"]:
         print_json({"path": str(path), "bytes": size, "changed": list(card.hooks), **code, **builds})
@@ -130,7 +152,7 @@ def _prepare_card(path: Path, options: dict[str, Any]) -> None:
     click.echo(
         f"{path} is ready: {size_text(size)} in its folder swarm, started by {next(iter(card.hooks))}."
     )
-    click.echo(builds_text(builds))
+    click.echo(builds_text(builds, is_card=True))
     if code:
         click.echo(f"When the board has booted, run this on any member:\n\n  swarm admit {code['code']}")
     else:
@@ -143,7 +165,7 @@ def _build_minimal(out: Path, options: dict[str, Any]) -> None:
     from swarm.core.quorums import STRICT
     from swarm.net.security.invitation import Invitation
     from swarm.provision import debian, minimal
-    from swarm.provision.installer import this_platform
+    from swarm.provision.wheel_choice import this_platform
 
     if out.exists() and not out.is_dir():
         raise ConfigError(f"{out} is not a folder; --minimal writes two files into one")
@@ -172,4 +194,5 @@ def _build_minimal(out: Path, options: dict[str, Any]) -> None:
         return
     for what, file in files.items():
         click.echo(f"{what:9}  {file} ({size_text(file.stat().st_size)})")
-    click.echo(f"{builds_text(builds)}\nThe initramfs holds the mesh's secret: anyone who reads it can join.")
+    click.echo(f"It has the {'compiled build' if builds['compiled'] else 'pure build; see --wheels'}.")
+    click.echo("The initramfs holds the mesh's secret: anyone who reads it can join.")

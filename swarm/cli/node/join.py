@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from swarm.cli.node.provisioning import print_install_line, wheel_options
+from swarm.cli.node.provisioning import consent_option, print_install_line, python_option, wheel_options
 from swarm.cli.shared import (
     Duration,
     home_option,
@@ -53,6 +53,7 @@ MEETING_PAUSE_S = 0.1
     "only where a majority of the voters is reachable.",
 )
 @click.option("--new", is_flag=True, help="Create a new mesh even if one is discovered nearby.")
+@consent_option
 @click.option("--name", help="Node name (default: the hostname).")
 @click.option(
     "--port", type=click.IntRange(1, 65535), help="TCP and UDP port (default: 7117 or the next free one)."
@@ -345,6 +346,8 @@ def _only_there(home: Home, pid: int) -> dict[str, Any]:
     "--port", type=click.IntRange(0, 65535), default=0, help="With --install: TCP port (default: a free one)."
 )
 @wheel_options
+@python_option
+@consent_option
 @home_option
 @json_option
 def invite_command(
@@ -364,7 +367,7 @@ def invite_command(
         raise click.UsageError(f"--install excludes {'--client' if client else '--qr'}")
     for name in () if install else serving:
         if click.get_current_context().get_parameter_source(name) is click.core.ParameterSource.COMMANDLINE:
-            raise click.UsageError(f"--{name} needs --install")
+            raise click.UsageError(f"--{name.replace('_', '-')} needs --install")
     text = _invitation(home or default_home(), client)
     if install:
         print_install_line(text, home or default_home(), as_json, **serving)

@@ -1,4 +1,4 @@
-"""What `swarm invite --install` and `swarm image` share: the choice of wheels; and the install line."""
+"""What the commands that install swarm share: the choice of wheels and of a Python; and the install line."""
 
 from __future__ import annotations
 
@@ -15,8 +15,29 @@ import click
 from swarm.cli.shared import C, complain, print_json
 
 if TYPE_CHECKING:
-    from swarm.provision.installer import Platform
+    from swarm.provision.python_source import PythonSource
+    from swarm.provision.wheel_choice import Platform
     from swarm.provision.wheelhouse import Wheelhouse
+
+consent_option = click.option(
+    "--allow-upgrades",
+    is_flag=True,
+    help="Let members upgrade the node's swarm and Python with `swarm upgrade`.",
+)
+python_option = click.option(
+    "--python",
+    metavar="VERSION|ARCHIVE",
+    help="Give Linux nodes their own Python: a version to download, e.g. 3.14, or a relocatable .tar.gz.",
+)
+
+
+def python_source(request: str | None, home: Path | None, offline: bool = False) -> PythonSource | None:
+    """Return what ``--python`` names, if it is given; raises InstallError."""
+    from swarm.home.directory import default_home
+    from swarm.provision.python_source import PythonSource
+
+    cache = (home or default_home()) / "downloads/pythons"
+    return None if request is None else PythonSource(request, cache, offline)
 
 
 def wheel_options(command: C) -> C:
@@ -35,7 +56,7 @@ def wheel_options(command: C) -> C:
 def explained() -> Iterator[None]:
     """Turn the errors of the installer and of the disk into those that end a command with one line."""
     from swarm.core.errors import ConfigError, StorageError
-    from swarm.provision.installer import InstallError
+    from swarm.provision.wheel_choice import InstallError
 
     try:
         yield
@@ -46,21 +67,38 @@ def explained() -> Iterator[None]:
 
 
 def wheels_for(
-    platforms: Sequence[Platform], given: Sequence[Path], offline: bool, home: Path, scratch: Path
+    platforms: Sequence[Platform],
+    given: Sequence[Path],
+    offline: bool,
+    home: Path,
+    scratch: Path,
+    has_system_packages: bool = True,
 ) -> Wheelhouse:
-    """Return all wheels at hand, after trying to download those that some platforms lack."""
-    from swarm.provision.wheelhouse import complete, gather
+    """Return all wheels at hand, after trying to download those that some platforms lack.
+
+    It names those that are still missing, except cryptography if the boards' Python `has_system_packages`.
+    """
+    from swarm.provision.wheelhouse import complete, download_command, gather, missing
 
     wheels = gather(given, scratch)
     served = [platform for platform in platforms if platform.machine in ("x86_64", "aarch64")]  # by the index
     if not complete(wheels, served, home / "downloads/wheels", download=not offline):
         complain("some wheels could not be downloaded from the package index; --offline skips the attempt")
+    for platform in platforms:
+        names = missing(wheels, platform)
+        if has_system_packages and "cryptography" in names:
+            names.remove("cryptography")
+        if names:
+            complain(
+                f"{platform} lacks wheels of {', '.join(names)}; for such boards, run "
+                f"`{download_command(names, platform)}` and add `--wheels wheels`"
+            )
     return wheels
 
 
 def builds_of(wheels: Wheelhouse, platforms: Sequence[Platform]) -> dict[str, list[str]]:
     """Return which platforms get the compiled build, and which need the system's cryptography."""
-    from swarm.provision.installer import PROJECT, choose
+    from swarm.provision.wheel_choice import PROJECT, choose
 
     chosen = {str(platform): {one.name: one for one in choose(wheels, platform)} for platform in platforms}
     return {
@@ -69,15 +107,19 @@ def builds_of(wheels: Wheelhouse, platforms: Sequence[Platform]) -> dict[str, li
     }
 
 
-def builds_text(builds: dict[str, list[str]]) -> str:
+def builds_text(builds: dict[str, list[str]], is_card: bool = False) -> str:
     """Return the result of :func:`builds_of` for people."""
-    lines = ["Boards get the pure build; for the compiled one, see --wheels."]
+    lines = ["Boards get the pure build; `make wheels && swarm upgrade dist` gives them the compiled one."]
     if builds["compiled"]:
         lines = [f"The build is compiled for {', '.join(builds['compiled'])}, and pure elsewhere."]
     if builds["needs_cryptography"]:
         lines.append(
             f"There is no wheel of cryptography for {', '.join(builds['needs_cryptography'])}: such boards "
-            "must already have the package python3-cryptography."
+            + (
+                "join only once apt can fetch python3-cryptography; without internet, use a 64-bit system."
+                if is_card
+                else "must already have the package python3-cryptography."
+            )
         )
     return "\n".join(lines)
 
@@ -92,11 +134,13 @@ def print_install_line(
     expires: float,
     listen: str,
     port: int,
+    python: str | None,
+    allow_upgrades: bool,
 ) -> None:
     """Start the server of `swarm invite --install`, and print the line to paste."""
     from swarm.net.security.invitation import Invitation
     from swarm.provision import offer
-    from swarm.provision.wheelhouse import DEBIAN_MACHINES, debian_platforms
+    from swarm.provision.wheelhouse import DEBIAN_MACHINES, debian_platform, debian_platforms
 
     own = Invitation.from_text(invitation).addresses
     is_wildcard = listen in ("", "0.0.0.0", "::")  # noqa: S104 - no board can connect to these
@@ -105,10 +149,17 @@ def print_install_line(
     with explained(), offer.listen(host, port) as listener, contextlib.ExitStack() as undo:
         folder = Path(tempfile.mkdtemp(prefix="swarm-offer-"))
         undo.callback(shutil.rmtree, folder, ignore_errors=True)
-        found = wheels_for(platforms, wheels, offline, home, folder)
-        made = offer.start_offer(listener, folder, found, invitation, expires, home)
+        pythons = {}
+        if source := python_source(python, home, offline):
+            pythons = dict(map(source.archive_for, source.machines))
+            oldest = [debian_platform("3.11", machine) for machine in source.machines]
+            platforms = [platform._replace(python=source.version) for platform in oldest]
+        found = wheels_for(platforms, wheels, offline, home, folder, has_system_packages=not pythons)
+        made = offer.start_offer(listener, folder, found, invitation, expires, home, pythons)
         undo.pop_all()
-    builds = builds_of(found, platforms)
+    if allow_upgrades:  # at the end, where the owner who pastes it can see and remove it
+        made = made._replace(command=f"{made.command} --allow-upgrades")
+    builds = builds_of(found, platforms) | ({"needs_cryptography": []} if pythons else {})
     if as_json:
         print_json({**made._asdict(), **builds})
         return
@@ -117,6 +168,7 @@ def print_install_line(
     click.echo(
         f"\nPaste this on each new machine; options of `swarm join` can follow it. It works until {until} "
         f"or `kill {made.pid}`.\nUntil then, anyone with the line can join: treat it like a password.\n"
+        + ("" if allow_upgrades else "Add --allow-upgrades to it, or `swarm upgrade` will skip that node.\n")
         + builds_text(builds),
         err=True,
     )

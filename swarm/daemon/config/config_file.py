@@ -44,6 +44,7 @@ from swarm.formats.text import read_text
 from swarm.gossip.config import PRESETS
 from swarm.home.directory import Home, read_json_file, signing_key_path, write_private
 from swarm.home.json_text import to_json
+from swarm.home.maintenance import UPGRADE
 from swarm.home.options import DaemonOptions
 from swarm.marcopolo.settings import MarcoPoloSettings, marcopolo_settings
 from swarm.policy.rules import PHONE, Rules, with_values
@@ -80,13 +81,14 @@ _SETTINGS: Final = (
     "services",
     "marcopolo",
     "sandbox",
+    "allow_upgrades",
     "quorum",
     "record",
 )
 _KEPT: Final = _SETTINGS[:-2]
 """Without `quorum`, which the file of the mesh keeps, and `record`, which is for one start."""
 _LISTS: Final = ("peer", "interface", "tag", "resource")
-_SWITCHES: Final = ("no_multicast", "scan", "marcopolo", "record")
+_SWITCHES: Final = ("no_multicast", "scan", "marcopolo", "allow_upgrades", "record")
 _NAME: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]*")
 
 
@@ -236,7 +238,7 @@ def load_settings(
         executors=source.executors,
         policy=Rules() if options.temporary else source.policy,
         trusted_keys=source.trusted_keys,
-        maintenance=source.maintenance,
+        maintenance=source.maintenance | ({UPGRADE: []} if source.switch("allow_upgrades") else {}),
     )
 
 
@@ -362,6 +364,8 @@ def _add_table(source: _Source, key: str, value: Any, file: Path) -> bool:
         source.trusted_keys = _trusted_keys(value, where)
     elif setting == "maintenance":
         source.maintenance = maintenance_settings(value, where)
+        if UPGRADE in value:  # another spelling of the option
+            source.add("allow_upgrades", source.maintenance.pop(UPGRADE, None) is not None, where)
     elif setting == "policy":
         source.policy = with_values(source.policy, value, where)
     elif setting == "limits":

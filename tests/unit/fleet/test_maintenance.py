@@ -19,7 +19,7 @@ from swarm.fleet import restart
 from swarm.fleet.rollout import Rollout, Skipped
 from swarm.home.directory import Home
 from swarm.home.maintenance import Order
-from swarm.provision.installer import Wheel, this_platform
+from swarm.provision.wheel_choice import Wheel, this_platform
 from tests.mesh_processes import new_invitation
 
 NOON = datetime.fromisoformat("2030-01-15 12:00").timestamp()

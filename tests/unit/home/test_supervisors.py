@@ -98,10 +98,12 @@ def test_people_without_polkit_are_told_how_to_linger(home: Home, tmp_path: Path
     assert "`sudo loginctl enable-linger $USER`" in SystemdUnit("swarm", home, tmp_path).advice()
 
 
-def test_nothing_stays_where_systemd_does_not_run(home: Home, tmp_path: Path, called: Path) -> None:
+@pytest.mark.parametrize(("folder", "cure"), [(".", "log in as this user"), ("none", ".* -m swarm.daemon")])
+def test_nothing_stays_where_systemd_does_not_answer(home, tmp_path, called, monkeypatch, folder, cure):
+    monkeypatch.setattr(supervisors, "SYSTEMD_RUNNING", tmp_path / folder)
     (called.parent / "tools/systemctl").write_text("#!/bin/sh\necho 'no bus here' >&2\nexit 1\n")
     unit = SystemdUnit("swarm", home, tmp_path / "config")
-    with pytest.raises(StorageError, match="no bus here; log in as this user"):
+    with pytest.raises(StorageError, match=f"no bus here; {cure}"):
         unit.write()
     assert not unit.is_installed()
 

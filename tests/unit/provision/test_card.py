@@ -16,7 +16,7 @@ from swarm.cli.node.image import _platform
 from swarm.core.errors import ConfigError, StorageError
 from swarm.provision.card import Card
 from swarm.provision.first_boot import hooks
-from swarm.provision.installer import describe
+from swarm.provision.wheel_choice import describe
 from tests import cards
 from tests.wheels import make_wheel
 
@@ -41,19 +41,23 @@ def merged(files: dict[str, str]) -> dict[str, str]:
         "#cloud-config\n# only comments\n#runcmd:\n#- ls",
         "#cloud-config\nruncmd:\n- |\n  echo ü\n\n# next\ntimezone: UTC",
         "#cloud-config\nruncmd:\n",
+        "#cloud-config\nbootcmd:\n- |\n  echo ü\n\n# next\ntimezone: UTC",
     ],
 )
 def test_user_data_keeps_every_line_and_gets_one_more_command(text: str) -> None:
     after = merged({**cards.CLOUD_INIT, "user-data": text})["user-data"]
     old, new = yaml.safe_load(text) or {}, yaml.safe_load(after)
-    assert "/swarm/install.py" in new["runcmd"].pop()
-    assert new == {**old, "runcmd": old.get("runcmd") or []}
+    key = "runcmd" if "users" in old else "bootcmd"
+    assert "/swarm/install.py" in new[key].pop()
+    assert new == {**old, key: old.get(key) or []}
     assert after.startswith("#cloud-config")
     assert set(text.splitlines()) <= set(after.splitlines())
 
 
 def test_user_data_in_an_unusual_layout_keeps_its_values() -> None:
-    after = merged({**cards.CLOUD_INIT, "user-data": "#cloud-config\n{runcmd: [ls], hostname: '007'}\n"})
+    after = merged(
+        {**cards.CLOUD_INIT, "user-data": "#cloud-config\n{runcmd: [ls], user: ada, hostname: '007'}\n"}
+    )
     settings = yaml.safe_load(after["user-data"])
     assert (settings["hostname"], settings["runcmd"][0], len(settings["runcmd"])) == ("007", "ls", 2)
 

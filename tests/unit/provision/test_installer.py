@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+import os
 import subprocess
 import zipfile
 from pathlib import Path
 
 import pytest
 
-from swarm.provision import installer
-from swarm.provision.installer import InstallError, Platform, Wheel, activate, choose, describe, install
+from swarm.provision import installer, successor, wheel_choice
+from swarm.provision.installer import activate, install
+from swarm.provision.system_packages import outdone
+from swarm.provision.wheel_choice import InstallError, Platform, Wheel, choose, describe
 from tests.wheels import make_wheel
 
 PURE = "swarm_mesh-1.0-py3-none-any.whl"
@@ -59,9 +62,9 @@ def test_cryptography_comes_only_with_cffi() -> None:
 
 
 def test_a_32_bit_system_on_a_64_bit_kernel_is_32_bit(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(installer.platform, "machine", lambda: "aarch64")
-    monkeypatch.setattr(installer.struct, "calcsize", lambda _: 4)
-    assert installer.this_platform().machine == "armv7l"
+    monkeypatch.setattr(wheel_choice.platform, "machine", lambda: "aarch64")
+    monkeypatch.setattr(wheel_choice.struct, "calcsize", lambda _: 4)
+    assert wheel_choice.this_platform().machine == "armv7l"
 
 
 def small_swarm(folder: Path, version: str, daemon: str = "", needs=()) -> Path:
@@ -112,3 +115,63 @@ def test_what_is_no_wheel_is_named(tmp_path: Path, name: str, words: str) -> Non
     (tmp_path / name).write_text("text")
     with pytest.raises(InstallError, match=f"{name} .*{words}"):
         describe(tmp_path / name)
+
+
+def test_the_pip_of_debian_12_is_not_for_later_pythons() -> None:
+    files = ["pip-23.0.1-py3-none-any.whl"]
+    assert (chosen(files), chosen(files, PI._replace(python="3.12"))) == (files, [])
+
+
+def installed(packages: Path, name: str, version: str, *files: str) -> None:
+    about = f"{name}-{version}.dist-info"
+    texts = {f"{about}/METADATA": f"Name: {name}\nVersion: {version}\n", **dict.fromkeys(files, "")}
+    texts[f"{about}/RECORD"] = "".join(f"{file},,\n" for file in texts)
+    for file, text in texts.items():
+        (packages / file).parent.mkdir(parents=True, exist_ok=True)
+        (packages / file).write_text(text)
+
+
+@pytest.mark.parametrize(
+    ("version", "file", "bounds", "is_better"),
+    [
+        ("2.10", "a.py", "", True),
+        ("2.9.0", "a.py", "", False),
+        ("1.5", "a.py", ">=1", False),
+        ("1.5", "a.so", ">=1", True),
+        ("1.5", "a.so", ">=2", False),
+        ("3", "a.py", " (>=1,<3.0)", False),
+        ("3.0", "a.py", "~=2.1", False),
+        ("2.10", "a.py", "~=2.1", True),
+        ("2.10", "a.py", "==2.*", True),
+        ("3.0", "a.py", "<3; sys_platform == 'aix'", True),
+        ("3.0", "a.py", "<3; extra == 'test'", True),
+    ],
+)
+def test_a_better_package_of_the_system_is_not_hidden(tmp_path, version, file, bounds, is_better) -> None:
+    installed(tmp_path / "system", "gauge", version, f"gauge/{file}")
+    installed(tmp_path / "system", "swarm_mesh", "99")
+    wheels = [
+        make_wheel(tmp_path, "gauge", "2.9"),
+        make_wheel(tmp_path, "swarm_mesh", needs=[f"gauge{bounds}"]),
+    ]
+    assert outdone(wheels, [str(tmp_path / "system")]) == (wheels[:1] if is_better else [])
+
+
+@pytest.mark.parametrize("daemon", ["", "import gauge"])
+def test_a_wheel_is_left_out_only_if_swarm_loads_without_it(tmp_path, monkeypatch, daemon) -> None:
+    gauge = make_wheel(tmp_path, "gauge")
+    monkeypatch.setattr(installer, "outdone", lambda *_: [gauge])
+    release = install([small_swarm(tmp_path, "1.0", daemon), gauge], tmp_path / "prefix")
+    assert any(release.rglob("gauge.py")) == bool(daemon)
+
+
+def test_the_owners_packages_follow_if_they_can_run_also_without_hard_links(tmp_path, monkeypatch, capsys):
+    monkeypatch.delattr(os, "link")
+    old = tmp_path / "old/python3.13/site-packages"
+    installed(old, "plain", "1", "plain.py")
+    installed(old, "native", "1", "native.py", "_native.cpython-313-aarch64-linux-android.so")
+    for version, expected in (("3.13", {"plain", "native"}), ("3.14", {"plain"})):
+        new = tmp_path / f"new/python{version}/site-packages"
+        successor._keep_packages(old, new, ())
+        assert {path.stem for path in new.glob("*.py")} == expected
+        assert ("native" in capsys.readouterr().err) == ("native" not in expected)
