@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import IO, Any
 
 from swarm.serialization import serialize
+from swarm.serialization.python_needs import stricter_python
 from swarm.serialization.serialize import Reference, reducing, take_as_installed
 
 __all__ = [
@@ -17,6 +18,7 @@ __all__ = [
     "load_argument",
     "load_result",
     "reducing",
+    "stricter_python",
     "take_as_installed",
     "unpack_directory",
 ]
@@ -25,20 +27,18 @@ __all__ = [
 def dump_function(function: Callable[..., Any]) -> tuple[bytes, str]:
     """Return a function as `pickle.loads` reads it on any node, and the option `python` that it needs.
 
-    That is "" unless something in it has no source text.
+    That is "" unless something in it has newer syntax or no source text; `stricter_python` combines two.
 
     Raises:
         SerializationError: it cannot be pickled, or captures a `Reference`.
     """
     serialize.prepare()
-    data, sourceless = serialize.dump_function(function)
-    return data, sourceless and serialize.PYTHON_VERSION
+    return serialize.dump_function(function)
 
 
 def dump_argument(value: object, number_of: Callable[[Reference], int]) -> tuple[bytes, str]:
     """Do the same for a value and :func:`load_argument`, with a number in place of each `Reference`."""
-    data, sourceless = serialize.dump_call((value,), {}, number_of)
-    return data, sourceless and serialize.PYTHON_VERSION
+    return serialize.dump_call((value,), {}, number_of)
 
 
 def load_argument(data: bytes, value_of: Callable[[Any], object]) -> Any:

@@ -19,7 +19,7 @@ from swarm.client.specs.snapshots import Batch, LazyBatch, Snapshots
 from swarm.client.specs.tasks import Call, Preset, Program, split_options, why_no_more, with_options
 from swarm.core.errors import ConfigError, LocalProtocolError
 from swarm.serialization.sent_modules import SentModules, sending
-from swarm.serialization.serialize import PYTHON_VERSION, dump_plain_call, function_name
+from swarm.serialization.serialize import dump_plain_call, function_name
 from swarm.wire.job_part import TaskOptions
 
 if TYPE_CHECKING:
@@ -189,10 +189,10 @@ class Submitter:
         function = function.function if isinstance(function, Preset) else function
         job = cast(ClientJob, head[-1].job)
         snapshots = job.builder.snapshots
-        data, sourceless, is_constant, _ = snapshots.take(function, outputs, batch)
+        data, python, is_constant, _ = snapshots.take(function, outputs, batch)
         if data is None or outputs or not fits_ranges(options) or not job.builder.is_plain():
             return None
-        options = pinned_to_python(options, PYTHON_VERSION) if sourceless else options
+        options = pinned_to_python(options, python) if python else options
         array = ArrayTask(job, self.target, data, head[-1].task_name(), options)
 
         def dump(args: tuple[Any, ...]) -> bytes | None:

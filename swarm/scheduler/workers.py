@@ -26,6 +26,7 @@ UNKNOWN_S: Final = 1.0
 """What a task of which nothing is known is taken for where a node is kept free for another one."""
 RUNS_NOTHING: Final = "it runs no tasks"
 """Why a node without cores fits no task, not even one that asks for none."""
+_AVOIDED_MAX: Final = 256
 _OF_ALL_NODES: Final = (TRANSFERS_TAG, PROCESS_TAG)
 THROTTLED: Final = 0.5
 """Share of its speed that a node is taken to have while it is too hot; a Raspberry Pi halves its clock."""
@@ -109,7 +110,8 @@ class Worker:
             until when that is believed.
         has_relayed, unrouted_at: whether it has been a relay; when no route to it was left.
         failing: different tasks that failed on it since one succeeded.
-        failed_builds: environment that it could not build -> until when tasks that need it go elsewhere.
+        failed_builds: environment that it could not build, or program that it lacks -> until when tasks that
+            need it go elsewhere, and why.
         blames_tasks: whether one of them was to blame itself, as the node says.
         quarantine: why it is given nothing, "" when it is (`swarm.scheduler.placement.quarantine`).
         is_probed: whether a quarantined node may be given one task.
@@ -169,7 +171,7 @@ class Worker:
         self.has_relayed, self.unrouted_at = False, 0.0
         self.failing = 0
         self.blames_tasks = False
-        self.failed_builds: dict[bytes, float] = {}
+        self.failed_builds: dict[bytes, tuple[float, str]] = {}
         self.quarantine = ""
         self.is_probed, self.is_trusted = False, False
         self.suspect_pause_s, self.probe_at = 0.0, 0.0
@@ -278,8 +280,6 @@ class Worker:
             return f"it has {self.cores:g} cores of the {options.cpus:g} asked for"
         if options.memory_bytes and options.memory_bytes > self.memory_bytes:
             return f"it has {self.memory_bytes} bytes of memory of the {options.memory_bytes} asked for"
-        if options.python and options.python != self.python:
-            return f"it runs Python {self.python}, not {options.python}"
         for tag in options.tags:
             if why := self._why_lacks(tag):
                 return why
@@ -290,7 +290,15 @@ class Worker:
             why := why_too_old(self.level, _level_needed(options))
         ):
             return why
+        if options.python and (why := self.why_other_python(options)):
+            return why
         return self.why_distrusts(options) if self.trusts else ""
+
+    def why_other_python(self, options: TaskOptions) -> str:
+        """Return why its Python does not suit a task with these options, "" when it does."""
+        if not options.python or options.python == self.python or "" < options.python_min <= self.python:
+            return ""
+        return f"it runs Python {self.python}, not {options.python_need()}"
 
     def why_distrusts(self, options: TaskOptions) -> str:
         """Return why it would refuse the signature of a task with these options, "" when it would not."""
@@ -317,14 +325,15 @@ class Worker:
         """Return whether it is there, stays, and fits a task with these options."""
         return self.has_reported and not self.is_draining and self.is_open_to(options)
 
-    def avoid_environment(self, environment: bytes, now: float, until: float) -> None:
-        """Take that this node could not build an environment, and is not to try again for a while."""
-        self.failed_builds = {other: end for other, end in self.failed_builds.items() if end > now}
-        self.failed_builds[environment] = until
+    def avoid(self, need: bytes, why: str, now: float, until: float) -> None:
+        """Take that this node lacks an environment or a program, and is not to try again for a while."""
+        kept = [item for item in self.failed_builds.items() if item[1][0] > now]
+        self.failed_builds = dict(kept[1 - _AVOIDED_MAX :])
+        self.failed_builds[need] = (until, why)
 
-    def may_build(self, environment: bytes, now: float) -> bool:
-        """Return whether it has not lately failed to build an environment."""
-        return self.failed_builds.get(environment, now) <= now
+    def may_build(self, need: bytes, now: float) -> bool:
+        """Return whether it has not lately failed to build an environment, or to find a program."""
+        return need not in self.failed_builds or self.failed_builds[need][0] <= now
 
     def takes(self, can_be_retried: bool) -> bool:
         """Return whether a task may be given to it as far as quarantine goes; a probe may fail."""

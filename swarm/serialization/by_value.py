@@ -31,6 +31,7 @@ import cloudpickle
 from cloudpickle import cloudpickle as tracking
 
 from swarm.core.errors import SerializationError
+from swarm.serialization.annotations import with_annotation_values, with_readable_annotations
 from swarm.serialization.bare_classes import is_installed, make_class, make_enum, members_of, outline_of
 from swarm.serialization.buffers import Buffers
 from swarm.serialization.class_fields import (
@@ -44,8 +45,9 @@ from swarm.serialization.hidden_globals import overlooked_variables
 from swarm.serialization.imports import Imports
 from swarm.serialization.instances import reduce_instance
 from swarm.serialization.namespaces import is_shared, is_special, note_class, shared_module
+from swarm.serialization.python_needs import PYTHON_VERSION, note_cause, stricter_python
 from swarm.serialization.sent_modules import SENT, imported_class
-from swarm.serialization.sources import Piece, compiled, note_piece, piece_of
+from swarm.serialization.sources import Piece, compiled, note_piece, piece_of, python_for
 from swarm.serialization.stand_ins import (
     MOVED,
     EmptyCells,
@@ -67,7 +69,8 @@ _MARSHAL_VERSION: Final = 2
 _HAS_SLICES: Final = sys.version_info >= (3, 14)
 """Whether ``x[1:]`` has a slice among its constants: that version of marshal knows none, so it is written as
 a list, which no constant is otherwise."""
-_MODULE_ONLY_HERE: Final = ("__builtins__", "__cached__", "__loader__", "__spec__")
+_UNION: Final[object] = typing.Union
+_MODULE_ONLY_HERE: Final = ("__annotate__", "__builtins__", "__cached__", "__loader__", "__spec__")
 _named: Final[dict[str, int]] = {}
 """How many classes of a script have a name: functions may make several."""
 
@@ -100,8 +103,7 @@ class ByValuePickler(cloudpickle.Pickler):
             methods always are: the class outlives the task, and would keep the file mapped.
 
     Attributes:
-        sourceless: names a function without source text, "" for none; with one, only this minor version of
-            Python can load the bytes.
+        python: which Pythons can load the bytes; see `swarm.serialization.python_needs`.
         first_reducer: is asked about each object before this pickler's own `reducer_override`.
     """
 
@@ -109,7 +111,7 @@ class ByValuePickler(cloudpickle.Pickler):
         self._unfinished = unfinished = Unfinished()
         take = buffers and (lambda buffer: unfinished.is_in_class() or buffers.take(buffer))
         super().__init__(file, protocol=protocol, buffer_callback=take)
-        self.sourceless = ""
+        self.python = ""
         self.first_reducer: Callable[[Any], Any] | None = None
         self._own_folder = own_folder
         self._buffers = buffers
@@ -139,7 +141,8 @@ class ByValuePickler(cloudpickle.Pickler):
         if not isinstance(item, (type, FunctionType)):
             return shared_generator(item) or reduce_store(item) or reduce_instance(item)
         if item in tracking._BUILTIN_TYPE_NAMES or is_installed(item):  # noqa: SLF001 - such as NoneType
-            return super().reducer_override(item)
+            # Since Python 3.14 cloudpickle calls it `types.UnionType`, which older ones cannot subscript.
+            return NotImplemented if item is _UNION else super().reducer_override(item)
         if isinstance(item, FunctionType):
             return self._reduce_function(item)
         if self._own_folder:
@@ -155,6 +158,7 @@ class ByValuePickler(cloudpickle.Pickler):
 
     def _reduce_function(self, function: FunctionType) -> Any:
         """Return how to make a function again: as cloudpickle would, but as a part of its module."""
+        function = with_readable_annotations(function)
         make, (code, first, name, defaults, _), state, *rest = self._dynamic_function_reduce(function)
         used = state[1]["__globals__"]
         used |= overlooked_variables(function, used)
@@ -176,7 +180,7 @@ class ByValuePickler(cloudpickle.Pickler):
         pickler = ByValuePickler(file := io.BytesIO(), 5, self._own_folder, None)
         pickler._sent = self._sent and Imports(self._sent.modules, None)
         pickler.dump(value)
-        self.sourceless = self.sourceless or pickler.sourceless
+        self.python = stricter_python(self.python, pickler.python)
         return file.getvalue()
 
     def reduce_cached(self, cached: Any) -> Any:
@@ -191,8 +195,9 @@ class ByValuePickler(cloudpickle.Pickler):
     def reduce_code(self, code: CodeType) -> Any:
         """Return how to make the code of a function again, here or in another Python."""
         piece = piece_of(code)
-        if piece is None:
-            self.sourceless = f"{code.co_qualname!r} of {code.co_filename}"
+        if python := PYTHON_VERSION if piece is None else python_for(piece):
+            self.python = stricter_python(self.python, python)
+            note_cause(python, f"{code.co_qualname!r} ({code.co_filename}, line {code.co_firstlineno})")
         if self._own_folder:
             code = self._with_short_file(code)
         if _HAS_SLICES:
@@ -330,6 +335,7 @@ def _reduce_class(kind: type, unfinished: Unfinished) -> Any:
             if name not in members and any([vars(base).get(name, kind) is value for base in kind.__bases__])
         }
     members = {name: value for name, value in members.items() if not _is_made_with_class(name, value)}
+    members = with_annotation_values(kind, members)
     if vars(kind).get("_is_protocol"):
         members = {name: value for name, value in members.items() if name not in _OF_PROTOCOLS}
     unfinished.begin(kind)

@@ -8,6 +8,8 @@ import inspect
 from types import FunctionType
 from typing import Any, Final, TypeAlias
 
+from swarm.serialization.annotations import annotations_of
+
 FieldState: TypeAlias = tuple[str, str, dict[str, Any]]
 """The name of a field, its sort, and the keywords that make it."""
 
@@ -23,7 +25,7 @@ def dataclass_state(kind: type, state: Any) -> tuple[Any, dict[str, bool], list[
     members = {name: value for name, value in members.items() if not _is_generated(name, value)}
     if "__doc__" in members:
         members["__doc__"] = kind.__doc__  # Python 3.15 writes it when it is first looked at
-    own = inspect.get_annotations(kind)
+    own = annotations_of(kind)
     fields = [
         _field_state(field) for name, field in kind.__dict__["__dataclass_fields__"].items() if name in own
     ]

@@ -46,12 +46,12 @@ def _classes_below(kind: type) -> Iterator[type]:
 
 def _names_in_classes(code: CodeType) -> Iterator[str]:
     """Yield the names that the bodies of classes in a function read before they set them."""
-    if not code.co_flags & inspect.CO_OPTIMIZED:
+    if not code.co_flags & inspect.CO_OPTIMIZED or "__classdict__" in code.co_freevars:  # lazy annotations
         own = {"__name__", "__annotations__"}
         for step in dis.get_instructions(code):
             if step.opname == "STORE_NAME":
                 own.add(step.argval)
-            elif step.opname == "LOAD_NAME" and step.argval not in own:
+            elif step.opname in ("LOAD_NAME", "LOAD_FROM_DICT_OR_GLOBALS") and step.argval not in own:
                 yield step.argval
     for constant in code.co_consts:
         if isinstance(constant, CodeType):

@@ -8,10 +8,17 @@ from __future__ import annotations
 import contextlib
 import functools
 import pickle
+import re
 import sys
 import traceback
 from typing import Final
 
+from swarm.serialization.python_needs import PYTHON_VERSION
+
+PYTHONS_DIFFER: Final = "; Python versions differ: "
+
+_OF_PYTHONS: Final = re.compile(r"\b(?:Attribute|Import|Name|Syntax|Type)Error\b|No module named '(\w+)")
+"""What code that was written for another Python raises."""
 _MARK: Final = b"\0versions\0"
 _SHOWN_MAX: Final = 5
 _SENT_MAX: Final = 100
@@ -38,9 +45,29 @@ def with_versions(pickled: bytes, error: BaseException, is_loading: bool) -> byt
         names += sys.modules.copy()
     packages = dict.fromkeys([str(name).partition(".")[0] for name in names])
     rows = [f"{name} {version}" for name in packages if (version := _version_of(name))]
+    if is_loading or isinstance(error, (*_OF_INTERFACES, NameError, SyntaxError)):
+        rows.insert(0, f"Python {PYTHON_VERSION}")
     if not rows:
         return pickled
     return (pickled or pickle.dumps(None)) + _MARK + "\n".join(rows[:_SENT_MAX]).encode(errors="replace")
+
+
+def python_of_script(argv: list[str], output: str) -> bytes:
+    """Return what stands for the pickle of an error if this Python ran a failed program, else b""."""
+    if argv[0] != sys.executable or not _OF_PYTHONS.search(output):
+        return b""
+    return pickle.dumps(None) + _MARK + f"Python {PYTHON_VERSION}".encode()
+
+
+def differing_pythons(pickled: bytes, node: str, text: str) -> str:
+    """Return the end of an error's message if, by its text, the node's Python may be the cause."""
+    theirs = re.search(_MARK + rb"Python ([\d.]+)", pickled)
+    if theirs is None or theirs[1].decode() == PYTHON_VERSION:
+        return ""
+    missing = _OF_PYTHONS.findall(text)[-1:]
+    if any(missing) and missing[0] not in sys.stdlib_module_names:
+        return ""
+    return f"{PYTHONS_DIFFER}{theirs[1].decode()} on {node or 'the node'} and {PYTHON_VERSION} here"
 
 
 def differing_versions(pickled: bytes, node: str) -> str:

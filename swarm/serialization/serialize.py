@@ -48,7 +48,6 @@ if TYPE_CHECKING:
 
 PROTOCOL: Final = 5
 """The pickle protocol; every supported Python reads it."""
-PYTHON_VERSION: Final = f"{sys.version_info[0]}.{sys.version_info[1]}"
 RECORDS_HEAD: Final = struct.Struct("<QB")
 """Size and encoding of a batch of records."""
 
@@ -154,9 +153,9 @@ def dump_plain_call(args: tuple[object, ...], kwargs: dict[str, object]) -> byte
 def dump_call(
     args: tuple[object, ...], kwargs: dict[str, object], input_of: InputOf, parts: PartOf = None
 ) -> tuple[bytes, str]:
-    """Return the bytes of a call's arguments, and what in them has no source text.
+    """Return the bytes of a call's arguments, and the Pythons that can load them.
 
-    The latter names one such function, or is "". With one, only an equal minor Python can read the bytes.
+    The latter is a value of the option `python`; see `swarm.serialization.python_needs`.
 
     Args:
         args: positional arguments, with references anywhere inside.
@@ -186,7 +185,7 @@ def dump_call(
 
 
 def dump_value(value: object, what: str = "the value") -> tuple[bytes, int, str]:
-    """Return a value without references as (bytes, encoding, what in it has no source text).
+    """Return a value without references as (bytes, encoding, the Pythons that can load it).
 
     Args:
         value: what a task returned, or what a client stores; bytes stay as they are.
@@ -195,10 +194,10 @@ def dump_value(value: object, what: str = "the value") -> tuple[bytes, int, str]
     Raises:
         SerializationError: it cannot travel, or holds a reference; names what in it is why.
     """
-    pieces, encoding, sourceless = dump_pieces(value, what)
+    pieces, encoding, python = dump_pieces(value, what)
     data = pieces[0] if len(pieces) == 1 else b"".join(pieces)
     assert isinstance(data, bytes), "a single piece is no buffer of the value"
-    return data, encoding, sourceless
+    return data, encoding, python
 
 
 def dump_pieces(value: object, what: str) -> tuple[Sequence[Piece], int, str]:
@@ -208,14 +207,14 @@ def dump_pieces(value: object, what: str) -> tuple[Sequence[Piece], int, str]:
     if type(value) in _SCALARS:
         return [pickle.dumps(value, PROTOCOL)], ENCODING_PICKLE, ""
     buffers = Buffers()
-    data, sourceless = _dump(without_gaps(value), what, buffers)
+    data, python = _dump(without_gaps(value), what, buffers)
     if buffers.views:
-        return buffers.pieces(data), ENCODING_BUFFERS, sourceless
-    return [data], ENCODING_PICKLE, sourceless
+        return buffers.pieces(data), ENCODING_BUFFERS, python
+    return [data], ENCODING_PICKLE, python
 
 
 def dump_function(function: Callable[..., object]) -> tuple[bytes, str]:
-    """Return the bytes of a callable, and what in them has no source text.
+    """Return the bytes of a callable, and the Pythons that can load them.
 
     Raises:
         ReferenceInside: it captures one; as an argument of a call it may.
@@ -332,11 +331,11 @@ def _dump(value: object, what: str, buffers: Buffers | None = None) -> tuple[byt
 def _dump_by_value(
     value: object, input_of: InputOf, buffers: Buffers | None = None, parts: PartOf = None
 ) -> tuple[bytes, str]:
-    """Return the bytes, and what in them has no source text."""
+    """Return the bytes, and the Pythons that can load them."""
     file = io.BytesIO()
     pickler = _by_value_pickler(file, input_of, buffers, parts)
     pickler.dump(value)
-    return with_release_check(file.getvalue()), pickler.sourceless
+    return with_release_check(file.getvalue()), pickler.python
 
 
 def _dump_plain(

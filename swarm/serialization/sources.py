@@ -14,26 +14,25 @@ from __future__ import annotations
 import __future__
 
 import ast
-import io
 import linecache
 import os
-import sys
 import threading
-import tokenize
 from collections.abc import Iterator, Sequence
 from functools import lru_cache
 from types import CodeType
 from typing import Any, Final, NamedTuple, TypeAlias
 
+from swarm.serialization.source_texts import candidate_texts, lines_of
+from swarm.serialization.syntax import python_for_syntax
+
 CODES_REMEMBERED_MAX: Final = 10_000
-OLDEST_PYTHON: Final = (3, 11)
-"""The oldest minor version that a piece must suit, or the function is held to its own version."""
 
 _CO_OPTIMIZED: Final = 0x1
 _CO_OF_SCOPE: Final = 0x10 | 0x8000000
 """``CO_NESTED`` and ``CO_METHOD`` say where a function was defined, not what it does."""
 _FUTURE_FLAGS: Final = sum({getattr(__future__, name).compiler_flag for name in __future__.all_feature_names})
 _SCOPE: Final = "_scope_of_a_piece"
+_FUNCTION: Final = "_function_of_a_piece"
 
 FunctionNode: TypeAlias = ast.FunctionDef | ast.AsyncFunctionDef | ast.Lambda
 
@@ -48,7 +47,8 @@ class Piece(NamedTuple):
         class_name: innermost class around it, "" for none: private names depend on it.
         free: names that it has from functions around it.
         flags: features of ``__future__`` that held in the file.
-        imported: names it uses that the file imports; their methods are called by other bytecode.
+        imported: names it uses that were imported in the text compiled with it; their methods are called by
+            other bytecode.
     """
 
     text: str
@@ -79,19 +79,23 @@ class _Text:
         self.lines: Final = lines
         self._first_line = first_line = 1 if origin is None else origin.line
         self._imported = set(() if origin is None else origin.imported)
+        self._importing: list[tuple[range, set[str]]] = []
         self._places: dict[int, list[_Place]] = {}
         try:
-            tree = _parsed("".join(lines))
+            tree = ast.parse("".join(lines)) if origin is None else _parsed(origin.text)
         except (SyntaxError, ValueError):  # no Python, or not the text that was loaded
             return
-        self._imported.update(_imports_of(tree))
+        for statement in tree.body:
+            if names := set(_imports_of(statement)):
+                self._imported |= names
+                self._importing.append((range(statement.lineno, (statement.end_lineno or 0) + 1), names))
         for first, place in _places_of(tree, "" if origin is None else origin.class_name):
             self._places.setdefault(first + first_line - 1, []).append(place)
 
     def pieces(self, code: CodeType) -> Iterator[Piece]:
         """Yield what may be the source of a function."""
         for place in self._places.get(code.co_firstlineno, ()):
-            if place.name == code.co_name:
+            for imported in self._imports_at(place) if place.name == code.co_name else ():
                 yield Piece(
                     self._cut(place),
                     place.line + self._first_line - 1,
@@ -99,8 +103,14 @@ class _Text:
                     place.class_name,
                     code.co_freevars,
                     code.co_flags & _FUTURE_FLAGS,
-                    tuple(sorted(self._imported.intersection(_names_in(code)))),
+                    tuple(sorted(imported.intersection(_names_in(code)))),
                 )
+
+    def _imports_at(self, place: _Place) -> Iterator[set[str]]:
+        """Yield the imports that the compiler may have seen: IPython gives it one statement at a time."""
+        yield self._imported
+        yield from [names for lines, names in self._importing if place.line in lines]
+        yield set()
 
     def _cut(self, place: _Place) -> str:
         lines = list(self.lines[place.line - 1 : place.end_line])
@@ -134,6 +144,13 @@ def piece_of(code: CodeType) -> Piece | None:
         return piece
 
 
+@lru_cache(maxsize=4096)
+def python_for(piece: Piece) -> str:
+    """Return which Pythons can compile a piece; see `swarm.serialization.python_needs`."""
+    with _finding:
+        return python_for_syntax(_as_module(piece.text))
+
+
 def note_piece(code: CodeType, piece: Piece) -> None:
     """Remember the source of a function from elsewhere: for when it is sent on, and for tracebacks."""
     if code not in _found:
@@ -150,7 +167,7 @@ def _show_in_tracebacks(file: str, piece: Piece) -> None:
         _shown[file] = []
     lines = _shown[file]
     text = piece.text if piece.name != "<lambda>" else piece.text[1:-1]
-    own = [f"{line}\n" for line in text.splitlines()]
+    own = lines_of(text.removesuffix("\n") + "\n")
     lines.extend(["\n"] * (piece.line - 1 + len(own) - len(lines)))
     lines[piece.line - 1 : piece.line - 1 + len(own)] = own
     linecache.cache[file] = (0, None, lines, file)  # without a time it is never looked for on disk
@@ -169,29 +186,20 @@ def _find(code: CodeType) -> Piece | None:
         for piece in text.pieces(code):
             if _is_source_of(piece, code):
                 return piece
-            # IPython compiles each statement alone, without the imports of its cell.
-            if piece.imported and _is_source_of(alone := piece._replace(imported=()), code):
-                return alone
     return _generated(code)
 
 
 def _texts_with(code: CodeType) -> Iterator[_Text]:
     name = code.co_filename
-    yield from _file_text(name)
-    linecache.checkcache(name)  # the module may have been edited and reloaded
-    yield from _file_text(name)
+    for lines in candidate_texts(code):
+        if lines and lines is not _shown.get(name):
+            text = _texts.get(name)
+            if text is None or text.lines is not lines:
+                text = _texts[name] = _Text(lines)
+            yield text
     for piece in list(_received.get(name, ())):
         if piece.line <= code.co_firstlineno <= piece.line + piece.text.count("\n"):
-            yield _Text(piece.text.splitlines(keepends=True), piece)
-
-
-def _file_text(name: str) -> Iterator[_Text]:
-    lines = linecache.getlines(name)
-    if lines and lines is not _shown.get(name):
-        text = _texts.get(name)
-        if text is None or text.lines is not lines:
-            text = _texts[name] = _Text(lines)
-        yield text
+            yield _Text(lines_of(piece.text), piece)
 
 
 def _generated(code: CodeType) -> Piece | None:
@@ -205,8 +213,8 @@ def _generated(code: CodeType) -> Piece | None:
     return piece if _is_source_of(piece, code) else None
 
 
-def _imports_of(tree: ast.Module) -> Iterator[str]:
-    """Yield the names that a module imports outside of its functions and classes."""
+def _imports_of(tree: ast.stmt) -> Iterator[str]:
+    """Yield the names that a statement imports outside of its functions and classes."""
     stack: list[ast.AST] = [tree]
     while stack:
         node = stack.pop()
@@ -217,7 +225,7 @@ def _imports_of(tree: ast.Module) -> Iterator[str]:
 
 
 def _names_in(code: CodeType) -> list[str]:
-    names = list(code.co_names)
+    names = [*code.co_names, *code.co_varnames, *code.co_cellvars, *code.co_freevars]
     for constant in code.co_consts:
         if isinstance(constant, CodeType):
             names += _names_in(constant)
@@ -256,16 +264,32 @@ def compiled(piece: Piece, file: str, qualname: str = "") -> CodeType:
     Raises:
         SyntaxError: this version does not know something in it.
     """
-    node = _function_node(_parsed(piece.text))
+    node = _function_node(ast.parse(_as_module(piece.text)))
     ast.increment_lineno(node, piece.line - node.lineno)
     _strip(node)
+    code = _compiled_in_scope(node, piece, file)
+    if code.co_freevars != piece.free:
+        _mention(node, piece.free)
+        code = _compiled_in_scope(node, piece, file)
+    if code.co_freevars != piece.free:
+        raise SyntaxError(f"the source of {piece.name!r} gives another function here")
+    return _renamed(code, code.co_qualname, qualname or piece.name).replace(co_name=piece.name)
+
+
+def _compiled_in_scope(node: FunctionNode, piece: Piece, file: str) -> CodeType:
     tree, body = _scope_for(piece)
     body[:] = [ast.copy_location(ast.Expr(node), node) if isinstance(node, ast.Lambda) else node]
-    code = compile(tree, file, "exec", piece.flags, dont_inherit=True)
-    found = _code_named(code, piece.name)
-    if found is None or found.co_freevars != piece.free:
-        raise SyntaxError(f"the source of {piece.name!r} gives another function here")
-    return _renamed(found, found.co_qualname, qualname or piece.name)
+    code: CodeType = compile(tree, file, "exec", piece.flags, dont_inherit=True)
+    while code.co_name not in (_FUNCTION, "<lambda>"):
+        code = next(one for one in code.co_consts if isinstance(one, CodeType))
+    return code
+
+
+def _mention(node: FunctionNode, names: tuple[str, ...]) -> None:
+    """Make names free variables: versions differ in whether an annotation that is not evaluated does so."""
+    if not isinstance(node, ast.Lambda):
+        unreachable = ast.parse(f"if 0: [{', '.join(names)}]")
+        node.body += ast.increment_lineno(unreachable, node.body[-1].lineno - 1).body
 
 
 def _renamed(code: CodeType, old: str, new: str) -> CodeType:
@@ -280,13 +304,14 @@ def _renamed(code: CodeType, old: str, new: str) -> CodeType:
     return code.replace(co_qualname=name, co_consts=tuple(constants))
 
 
-def _parsed(text: str, version: tuple[int, int] | None = None) -> ast.Module:
+def _as_module(text: str) -> str:
+    return f"if 1:\n{text}" if text.startswith((" ", "\t")) else text
+
+
+def _parsed(text: str) -> ast.Module:
     """Return the tree of a text that may be indented; lines keep their numbers."""
-    if not text.lstrip("\n\r").startswith((" ", "\t")):
-        return ast.parse(text, feature_version=version)
-    tree = ast.parse(f"if 1:\n{text}", feature_version=version)
-    ast.increment_lineno(tree, -1)
-    return tree
+    module = _as_module(text)
+    return ast.parse(text) if module == text else ast.increment_lineno(ast.parse(module), -1)
 
 
 def _function_node(tree: ast.Module) -> FunctionNode:
@@ -310,6 +335,7 @@ def _strip(node: FunctionNode) -> None:
         if rest is not None:
             rest.annotation = None
     if not isinstance(node, ast.Lambda):
+        node.name = _FUNCTION  # its own name could hide a global variable
         node.returns = None
         node.decorator_list = []
         if hasattr(node, "type_params"):
@@ -325,52 +351,19 @@ def _scope_for(piece: Piece) -> tuple[ast.Module, list[ast.stmt]]:
         tree.body[:0] = ast.parse(f"import {', '.join(piece.imported)}").body
     body: list[ast.stmt] = outer.body
     if piece.class_name:
-        inner: Any = ast.parse(f"class {piece.class_name}:\n pass").body[0]
-        # Else the statement would make the name of the class a variable of the scope around it.
-        body[:] = (
-            [inner] if piece.class_name in free else [*ast.parse(f"global {piece.class_name}").body, inner]
-        )
+        # Private names ignore leading underscores of the class. With these, it hides no variable.
+        inner: Any = ast.parse(f"class _____{piece.class_name}:\n pass").body[0]
+        body[:] = [inner]
         body = inner.body
     return tree, body
 
 
-def _code_named(code: CodeType, name: str) -> CodeType | None:
-    for constant in code.co_consts:
-        if not isinstance(constant, CodeType):
-            continue
-        if constant.co_name == name and constant.co_flags & _CO_OPTIMIZED:
-            return constant
-        found = _code_named(constant, name)
-        if found is not None:
-            return found
-    return None
-
-
 def _is_source_of(piece: Piece, code: CodeType) -> bool:
-    """Return whether the piece gives exactly this code, and is no news to the oldest Python."""
+    """Return whether the piece gives exactly this code."""
     try:
-        _parsed(piece.text, OLDEST_PYTHON)
-        if sys.version_info >= (3, 12) and _has_new_formats(piece.text):
-            return False
         return _is_same(compiled(piece, code.co_filename, code.co_qualname), code)
-    except (SyntaxError, ValueError, tokenize.TokenError):
+    except (SyntaxError, ValueError, RecursionError):
         return False
-
-
-def _has_new_formats(text: str) -> bool:
-    """Return whether an f-string has in its braces what Python 3.11 forbids, which `ast` does not say."""
-    quotes: list[str] = []
-    for token in tokenize.generate_tokens(io.StringIO(text).readline):
-        sort = tokenize.tok_name[token.type]
-        around = quotes[:-1] if sort in ("FSTRING_MIDDLE", "FSTRING_END") else quotes
-        forbidden = ["\\", *around, *["\n" for quote in around if len(quote) == 1]]
-        if around and (sort == "COMMENT" or any([part in token.string for part in forbidden])):
-            return True
-        if sort == "FSTRING_START":
-            quotes.append(token.string.lstrip("fFrR"))
-        elif sort == "FSTRING_END":
-            quotes.pop()
-    return False
 
 
 def _is_same(one: object, other: object) -> bool:

@@ -9,6 +9,7 @@ What this module's functions are called stands in pickles: they keep their names
 from __future__ import annotations
 
 import dataclasses
+import inspect
 import itertools
 import math
 import os
@@ -16,6 +17,8 @@ import pathlib
 import re
 import sys
 import threading
+import typing
+import warnings
 from collections.abc import Callable
 from types import CellType, ModuleType
 from typing import Any, Final
@@ -44,6 +47,9 @@ MOVED: Final = {
         (os.path, "islink lexists"),
         (re, "error"),
         (threading, "Lock"),
+        (inspect, "get_annotations"),
+        (typing, "ForwardRef"),
+        (warnings, "catch_warnings filterwarnings resetwarnings simplefilter"),
     )
     for name in names.split()
 }

@@ -22,6 +22,7 @@ NO_ROOM_TO_WAIT: Final = "NoRoomToWait"
 """The type name of a failure that `Failure.is_refused_wait` recognises."""
 WORK_REFUSED: Final = "WorkRefused"
 """The type name of a failure that `Failure.is_refused_work` recognises."""
+PROGRAM_NOT_FOUND: Final = "ProgramNotFound"
 
 
 @final
@@ -83,7 +84,15 @@ class Failure(Record):
 
     def spares_node(self) -> bool:
         """Return whether its node is surely still good for other work."""
-        return self.is_failed_build() or self.is_refused_work()
+        return self.is_unmet_need() or self.is_refused_work()
+
+    def is_unmet_need(self) -> bool:
+        """Return whether its node lacks the task's packages or program, which another one may have."""
+        return self.is_failed_build() or self.is_missing_program()
+
+    def is_missing_program(self) -> bool:
+        """Return whether the task's program is not installed on its node."""
+        return self.type_name == PROGRAM_NOT_FOUND and (self.status != "" or not self.traceback)
 
     def is_failed_build(self) -> bool:
         """Return whether the task never started because its node could not build its environment."""

@@ -9,7 +9,8 @@ is one part; a session that submits task by task adds one part for each bunch.
   on_error ("fail" or "continue"), priority (int, higher first); a later part of a session may have
   checkpoint (bytes, see `swarm.wire.checkpoint`) and no tasks;
 * ``options``: list of ``[cpus, memory_bytes, retries, timeout_s, tags, python, disk_bytes, replicas,
-  environment, resources, is_speculative, crashes_max, validation, signer, is_above_level_1, shares]``;
+  environment, resources, is_speculative, crashes_max, validation, signer, is_above_level_1, shares,
+  python_min]``;
   those from disk_bytes on may be missing; resources are words such as ``gpu=1``, rounded up, and shares the
   exact ones if there is a fraction; for validation see
   `swarm.wire.validation`, and for higher levels `swarm.wire.levels`;
@@ -99,6 +100,7 @@ class TaskOptions(Record):
         timeout_s: how long one attempt may run, 0 for ever.
         tags: ``key=value`` words that the node must have.
         python: the minor version ("3.11") that the node must run, "" for any.
+        python_min: if not "", every version from this one on will do; only older leaders go by `python` then.
         disk_bytes: what it may write into its folder, 0 for the node's own limit.
         replicas: on how many nodes its large outputs are kept while the job runs, >= 1.
         environment: what its executor has besides the node's Python, packed; b"" for nothing. Equal bytes
@@ -125,6 +127,7 @@ class TaskOptions(Record):
         "level",
         "memory_bytes",
         "python",
+        "python_min",
         "replicas",
         "resources",
         "retries",
@@ -152,6 +155,7 @@ class TaskOptions(Record):
         validation: Validation | None = None,
         signer: str = "",
         level: int = LEVEL_0_1,
+        python_min: str = "",
     ) -> None:
         self.level: Final = level
         self.hints: Final = hints
@@ -164,6 +168,7 @@ class TaskOptions(Record):
         self.tags: Final = tags
         self.is_process: Final = PROCESS_TAG in tags
         self.python: Final = python
+        self.python_min: Final = python_min
         self.disk_bytes: Final = disk_bytes
         self.replicas: Final = replicas
         self.environment: Final = environment
@@ -188,15 +193,20 @@ class TaskOptions(Record):
             self.validation,
             self.signer,
             self.level,
+            self.python_min,
             self.hints,  # stays the last
         )
+
+    def python_need(self) -> str:
+        """Return the Pythons that may run it as a user writes them: "", "3.12" or "3.12+"."""
+        return f"{self.python_min}+" if self.python_min else self.python
 
     def to_wire(self) -> list[object]:
         """Return the layout described at the top of this module."""
         fields = list(self.fields()[:-1])
         whole = whole_units(self.resources)
         fields[9] = resource_words(whole)
-        fields.append([] if whole == self.resources else resource_words(self.resources))
+        fields.insert(15, [] if whole == self.resources else resource_words(self.resources))
         fields[14] = self.level > LEVEL_0_1
         tags = [*self.tags, f"{LEVEL_TAG}{self.level}"] if self.level > LEVEL_0_2 else list(self.tags)
         if self.validation is not None:
@@ -509,6 +519,7 @@ def options_untrusted(item: object) -> TaskOptions:
         validation=validation,
         signer=signer,
         level=level,
+        python_min=body.take_text() if body.has_more() else "",
     )
 
 

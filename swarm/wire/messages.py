@@ -130,7 +130,8 @@ WATCH: Final = 71
 JOB_UPDATE: Final = 72
 """[job, state: str, parts: int, counts: [total, done, failed, running], completions, reason: str, is_whole:
 bool, attempts: int, [number of these news, of this piece of them]]; all pieces but the last say "running",
-and those of an ended job have `sending_reason` of its state for a reason"""
+and those of an ended job have `sending_reason` of its state for a reason. Rows [node, why, python] of the
+nodes that are left out may follow"""
 ASK: Final = 73
 """[request, op: str, args: map]: a query on behalf of a client of the sender"""
 ANSWER: Final = 74
@@ -278,7 +279,7 @@ CLIENT_REFUSED: Final = 82
 CLIENT_WATCH: Final = 83
 """[request, job, with_output: bool]"""
 CLIENT_UPDATE: Final = 84
-"""[job, state, parts, counts, completions, reason, is_whole, attempts] as JOB_UPDATE, in order"""
+"""[job, state, parts, counts, completions, reason, is_whole, attempts, left_out?] as JOB_UPDATE, in order"""
 CLIENT_OUTPUT: Final = 85
 """[job, list of [task, attempt, stream, offset, data, node]] as WATCHED_OUTPUT"""
 CLIENT_CALL: Final = 86

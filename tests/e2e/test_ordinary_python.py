@@ -166,13 +166,14 @@ def test_a_call_sees_its_function_as_it_was_submitted(script, case):
 def test_a_module_is_seen_as_it_is_after_changes_and_reloads(script):
     source = """
 import importlib, own_helper
+from swarm.adapter.serialization import dump_function
 f = lambda: own_helper.get()
 found = [call(f)]
 own_helper.TABLE["n"] = 2
 found.append(call(f))
 (folder / "own_helper.py").write_text("def get(): return 'edited'")
 importlib.reload(own_helper)
-found += [call(f), call(own_helper.get), mesh._session_job.standstill.sourceless.count("own_helper")]
+found += [call(f), call(own_helper.get), int(bool(dump_function(own_helper.get)[1]))]
 """
     helper = "TABLE = {'n': 1}\ndef get(): return TABLE['n']"
     assert script(source, own_helper=helper) == [1, 2, "edited", "edited", 0]

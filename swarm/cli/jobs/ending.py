@@ -93,6 +93,8 @@ def _show_failures(opened: Mesh, job: ClientJob, shows_output: bool, hint: str) 
     rows = [
         row for row in job_details(asker(opened), short(job.job))["tasks_detail"] if row["state"] == "failed"
     ]
+    from swarm.serialization.package_versions import PYTHONS_DIFFER
+
     rows.sort(key=lambda row: not row["node"])  # those that never ran are consequences
     for row in rows[:FAILURES_SHOWN_MAX]:
         where = f" on {row['node']}" if row["node"] else ""
@@ -103,6 +105,7 @@ def _show_failures(opened: Mesh, job: ClientJob, shows_output: bool, hint: str) 
         error = job.failures.get(row["task"]) if row is rows[0] and job.builder.run_count else None
         is_process = getattr(error, "exit_code", None) is not None or getattr(error, "signal", None)
         is_told = error is None or cause != row["error"] or (is_process and shows_output)
+        line += printable("".join(str(error).partition("\n")[0].partition(PYTHONS_DIFFER)[1:]))
         complain(line if is_told else str(error))
     if len(rows) > FAILURES_SHOWN_MAX:
         complain(f"{len(rows) - FAILURES_SHOWN_MAX} more failed; `swarm job {short(job.job)}` lists them")

@@ -370,6 +370,7 @@ class Engine:
 
     def _tell_standstills(self) -> None:
         for job in self._jobs.values():
+            job.left_out.tell()
             job.standstill.look("" if job.is_finished() else job.reason)
 
     async def _discover(self, failures: list[str]) -> list[Address]:

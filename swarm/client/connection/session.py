@@ -72,6 +72,9 @@ class Follower(Protocol):
     ) -> None:
         """Take news of the job."""
 
+    def on_left_out(self, rows: list[object]) -> None:
+        """Take which nodes cannot run its tasks."""
+
     def on_output_rows(self, rows: list[object]) -> None:
         """Take printed output."""
 
@@ -377,9 +380,12 @@ class Session:
         counts, completions, reason = body.take_list(), body.take_list(), body.take_text()
         if watch is not None:
             watch.is_answered = True
-            watch.follower.on_update(state, counts, completions, reason, body.take_bool())
+            is_whole = body.take_bool()
             if body.has_more():
                 watch.follower.attempts = body.take_int()
+            if body.has_more():
+                watch.follower.on_left_out(body.take_list())
+            watch.follower.on_update(state, counts, completions, reason, is_whole)
 
     def _on_accepted(self, body: Body) -> None:
         body.take_int()

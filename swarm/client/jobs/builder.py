@@ -59,9 +59,10 @@ from swarm.client.specs.tasks import (
 )
 from swarm.core.errors import GraphError, SwarmError
 from swarm.core.ids import INDEX_MAX
+from swarm.serialization.python_needs import stricter_python
 from swarm.serialization.release_check import has_release_check
 from swarm.serialization.sent_modules import SENT, SentModules, sending
-from swarm.serialization.serialize import PYTHON_VERSION, Reference, dump_plain_call, dump_value
+from swarm.serialization.serialize import Reference, dump_plain_call, dump_value
 from swarm.wire.checkpoint import Scope
 from swarm.wire.facts import Output, digest_of
 from swarm.wire.job_part import TASKS_MAX, JobPart, Read, TaskOptions, TaskSpec, digest_of_task
@@ -95,7 +96,7 @@ class JobBuilder:
         brings_foreign: whether futures of other jobs may be arguments: they are waited for, and become data.
         signer: signs its tasks, None for unsigned work.
         snapshots: pickles its functions.
-        standstill: is told which function ties the job to one version of Python.
+        standstill: is told which Pythons the job's code needs.
         is_checkpointed: whether the mesh may forget its tasks; a script that runs again needs them all.
         weight: of all parts so far; see `Part`.
         released_count: how many tasks were released.
@@ -222,7 +223,7 @@ class JobBuilder:
         if batch is None and type(function) is functools.partial:  # made for this call: cache what is inside
             made = function
             function, args, kwargs = made.func, (*made.args, *args), made.keywords | kwargs
-        data, sourceless, is_constant, has_functions = self.snapshots.take(function, outputs, batch)
+        data, python, is_constant, has_functions = self.snapshots.take(function, outputs, batch)
         if data is None:  # as an argument it may have futures, in its closure or wherever
             return self.add_call(
                 operator.call, (function, *args), kwargs, options, name, outputs, needs, batch
@@ -232,8 +233,8 @@ class JobBuilder:
         if (not is_constant or (has_functions and plain is None)) and may_share(args, kwargs):
             sharing = self.snapshots.sharing(function, outputs, batch, (args, kwargs))
         if plain is not None and len(plain) <= INLINE_SIZE_MAX and not (sharing or outputs or needs):
-            if sourceless:
-                options = self._pinned(options, sourceless)
+            if python:
+                options = self._pinned(options, python)
             return self._add(KIND_PYTHON, name, data, plain, None, options, ())
         found = Definitions(self.snapshots, function, outputs, data.data)
         reads: dict[Read, None] = {}
@@ -244,11 +245,11 @@ class JobBuilder:
             READS.reset(token)
         options = with_reads(options, reads) if reads else options
         if sharing is not None:
-            data, sourceless = sharing.snapshot[:2]
+            data, python = sharing.snapshot[:2]
         for need in needs:
             inputs.add(need)
-        if sourceless or in_args:
-            options = self._pinned(options, sourceless or in_args)
+        if python or in_args:
+            options = self._pinned(options, stricter_python(python, in_args))
         payload += self._trailer(outputs, options) if outputs else b""
         return self._add(KIND_PYTHON, name, data, payload, inputs, options, outputs)
 
@@ -276,6 +277,10 @@ class JobBuilder:
 
     def add_script(self, name: str, payload: Mapping[str, object], options: TaskOptions) -> Future[Any]:
         """Add a script that runs inside the mesh and return its future."""
+        from swarm.client.specs.script_syntax import python_for_script  # few programs submit scripts
+
+        if python := python_for_script(payload, self.list_nodes):
+            options = self._pinned(options, python)
         content = packed(dict(payload), f"the script {name!r}")
         return self._add(
             KIND_SCRIPT, checked_text(name, "the name"), None, content, Inputs(self), options, ()
@@ -657,9 +662,9 @@ class JobBuilder:
         self._pending.append(pending)  # now it is a task; an interrupt before this leaves none behind
         return index
 
-    def _pinned(self, options: TaskOptions, sourceless: str) -> TaskOptions:
-        self.standstill.sourceless = sourceless
-        return pinned_to_python(options, PYTHON_VERSION)
+    def _pinned(self, options: TaskOptions, python: str) -> TaskOptions:
+        self.standstill.python = python
+        return pinned_to_python(options, python)
 
     def _append_data(self, data: Data, is_kept: bool | None) -> int:
         if is_kept is False:

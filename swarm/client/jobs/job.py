@@ -15,6 +15,7 @@ from swarm.client.jobs.future_source import FutureSource
 from swarm.client.jobs.future_table import FutureTable
 from swarm.client.jobs.futures import Future
 from swarm.client.jobs.groups import slice_outcomes
+from swarm.client.jobs.left_out import LeftOut
 from swarm.client.jobs.task_errors import error_of
 from swarm.client.jobs.unretrieved import UnretrievedErrors
 from swarm.client.specs.parts import NAMED_PART_TASKS_MAX, Part, Upload
@@ -123,6 +124,7 @@ class ClientJob(FutureSource):
         unretrieved: errors to be printed. A graph or a job that fails fast has none: it tells its own.
         news: what tasks told besides text.
         standstill: says on stderr why it stands still.
+        left_out: says there which nodes cannot run its tasks.
         checkpoint_part: the number of the part with its last checkpoint, -1 for none.
         on_checkpoint: called with the scope of each checkpoint, in the session's thread.
     """
@@ -151,6 +153,7 @@ class ClientJob(FutureSource):
         self.unretrieved: Final = UnretrievedErrors()
         self.news: Final = TaskNews()
         self.standstill: Final = self.builder.standstill
+        self.left_out: Final = LeftOut()
         self.error: SwarmError | None = None
         self.checkpoint_part = -1
         self.on_checkpoint: list[Callable[[Scope], object]] = []
@@ -319,6 +322,7 @@ class ClientJob(FutureSource):
         Raises:
             DecodeError: the layout is wrong; what was before the wrong row is applied.
         """
+        self.left_out.tell(may_wait=not completions and state == "running")  # else the program may end
         for row in completions:
             if not isinstance(row, list) or len(row) < 7:
                 raise DecodeError("a completion is an array of 7")
@@ -347,6 +351,11 @@ class ClientJob(FutureSource):
         elif state == "done" and self._is_whole_coming:
             self.end(TaskCancelled("the job is done and this result is not kept any more"))
         self.notify()
+
+    def on_left_out(self, rows: list[object]) -> None:
+        """Take which nodes cannot run tasks of the job; DecodeError if a row is malformed."""
+        self.standstill.python = ""
+        self.left_out.take(rows, self._owner.node_name)
 
     def on_output_rows(self, rows: list[object]) -> None:
         """Hand on output of tasks that was not handed on before, and their news.

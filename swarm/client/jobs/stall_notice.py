@@ -7,6 +7,7 @@ from typing import Final, final
 
 from swarm.client.specs.sendable import readable
 from swarm.client.stderr import say
+from swarm.serialization.python_needs import explain_need
 
 STALL_S: Final = 3.0
 """How long a job must stand still for the same reason before that is told."""
@@ -19,12 +20,11 @@ class Standstill:
     """Says on stderr why one job stands still; to be looked at about every second.
 
     Attributes:
-        sourceless: names a function of the job that has no source text, "" for none; the mesh knows only that
-            a task wants this Python.
+        python: what code of the job needs, until the leader reports nodes as left out; older ones do not.
     """
 
     def __init__(self) -> None:
-        self.sourceless = ""
+        self.python = ""
         self._reason = self._told = ""
         self._since = time.monotonic()
 
@@ -36,6 +36,5 @@ class Standstill:
         if reason and reason != self._told and (now - self._since >= STALL_S or reason.startswith(_CERTAIN)):
             self._told = reason
             say(f"swarm: {readable(reason)}\n")
-            if self.sourceless and "Python" in reason:
-                cure = "define it in a file, in the syntax of Python 3.11, for it to run on any node"
-                say(f"swarm: {self.sourceless} has no source text that other Pythons can take; {cure}\n")
+            if self.python and "Python" in reason:
+                say(f"swarm: {readable(explain_need(self.python))}\n")

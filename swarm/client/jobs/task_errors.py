@@ -18,7 +18,7 @@ from swarm.core.errors import (
     TaskFailed,
     TaskTimedOut,
 )
-from swarm.serialization.package_versions import differing_versions
+from swarm.serialization.package_versions import differing_pythons, differing_versions
 from swarm.serialization.serialize import load_exception
 from swarm.wire.facts import Failure
 from swarm.wire.messages import (
@@ -70,6 +70,7 @@ def error_of(failure: Failure, name: str, node: str) -> TaskError:
     where = f" on {node}" if node else ""
     message = f"{failure.type_name}: {failure.message}" if failure.type_name else failure.message
     text = f"task {name!r} failed{where}: {message}{differing_versions(failure.pickled, node)}"
+    text += differing_pythons(failure.pickled, node, f"{message} {failure.traceback}")
     error: TaskFailed
     if failure.kind == ERROR_CANCELLED:
         return TaskCancelled(f"task {name!r} was cancelled")

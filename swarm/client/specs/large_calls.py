@@ -10,6 +10,7 @@ from swarm.client.specs.parts import Data, Inputs, Sources
 from swarm.client.specs.shared_objects import sharing_groups
 from swarm.client.specs.snapshots import Definitions, Sharing
 from swarm.core.errors import SwarmError
+from swarm.serialization.python_needs import stricter_python
 from swarm.serialization.serialize import Reference, dump_call, dump_value, no_input
 from swarm.serialization.stand_ins import StandIn
 from swarm.wire.messages import ENCODING_RAW, INLINE_SIZE_MAX
@@ -30,26 +31,26 @@ def dump_arguments(
 
     `plain` is the result of `dump_plain_call`, and `sharing` that of `Snapshots.sharing`.
     """
-    inputs, payload, sourceless = Inputs(job), plain, ""
+    inputs, payload, python = Inputs(job), plain, ""
     if plain is None and sharing is None:
-        payload, sourceless = dump_call(args, kwargs, inputs.position_of, found.part_of)
+        payload, python = dump_call(args, kwargs, inputs.position_of, found.part_of)
         sharing = found.with_function((args, kwargs))
         payload = None if found.parts and sharing is None else payload
     elif sharing is not None:
         payload = None
     if payload is None:
-        payload, sourceless = dump_call(args, kwargs, inputs.position_of, sharing and sharing.part_of)
+        payload, python = dump_call(args, kwargs, inputs.position_of, sharing and sharing.part_of)
     if len(payload) > INLINE_SIZE_MAX:
         inputs = Inputs(job)
-        payload, sourceless = _dump_large_call(args, kwargs, inputs, sharing)
-    return inputs, payload, sourceless, sharing
+        payload, python = _dump_large_call(args, kwargs, inputs, sharing)
+    return inputs, payload, python, sharing
 
 
 def _dump_large_call(
     args: tuple[Any, ...], kwargs: dict[str, Any], inputs: Inputs, sharing: Sharing | None
 ) -> tuple[bytes, str]:
     """Do what `dump_call` does, with the large arguments among the inputs."""
-    sourceless = ""
+    python = ""
     replaced: dict[int, object] = {}
     keys: set[bytes] = set()
     values = [value for value in (*args, *kwargs.values()) if not isinstance(value, Reference)]
@@ -59,7 +60,7 @@ def _dump_large_call(
         except SwarmError:
             continue
         if len(stored.data) >= _SEPARATE_MIN:
-            sourceless = sourceless or in_args
+            python = stricter_python(python, in_args)
             if own is stored and stored.key in keys:
                 # Equal arguments are one input, but the task may change one and not the other.
                 own = StandIn(copy.deepcopy, stored)
@@ -69,18 +70,18 @@ def _dump_large_call(
     large_args = tuple([replaced.get(id(value), value) for value in args])
     large_kwargs = {name: replaced.get(id(value), value) for name, value in kwargs.items()}
     payload, in_args = dump_call(large_args, large_kwargs, inputs.position_of, sharing and sharing.part_of)
-    return payload, sourceless or in_args
+    return payload, stricter_python(python, in_args)
 
 
 def _stored(value: object, sharing: Sharing | None) -> tuple[Data, object, str]:
-    """Return the bytes of a value, what stands for it in the call, and what in it has no source text."""
+    """Return the bytes of a value, what stands for it in the call, and the Pythons that can load it."""
     if sharing is not None:
         from swarm.serialization.shared_parts import load_with_parts, objects_in  # loaded by now
 
         if objects_in(value).keys() & sharing.ids.keys():
-            data, sourceless = dump_call((value,), {}, no_input, sharing.part_of)
+            data, python = dump_call((value,), {}, no_input, sharing.part_of)
             stored = Data(data, ENCODING_RAW)
-            return stored, StandIn(load_with_parts, stored, sharing.parts), sourceless
-    data, encoding, sourceless = dump_value(value)
+            return stored, StandIn(load_with_parts, stored, sharing.parts), python
+    data, encoding, python = dump_value(value)
     stored = Data(data, encoding)
-    return stored, stored, sourceless
+    return stored, stored, python

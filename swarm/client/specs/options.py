@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import inspect
 import math
+import re
 from collections.abc import Iterable, Mapping
 from functools import lru_cache
 from typing import Any, Final
@@ -15,7 +16,7 @@ from swarm.core.machines import usual_tag
 from swarm.core.resources import resources_of
 from swarm.core.sizes import size_of
 from swarm.core.tags import tag_of
-from swarm.serialization.serialize import PYTHON_VERSION
+from swarm.serialization.python_needs import PYTHON_VERSION, stricter_python
 from swarm.wire.job_part import HINT_MAX_S, Hints, TaskOptions
 from swarm.wire.levels import LEVEL_0_3
 
@@ -126,7 +127,8 @@ def make_options(
         retries: further attempts after an error of its own, 0 to 1000.
         timeout_s: how long one attempt may run, in seconds or as text such as "1h30m"; 0 for ever.
         tags: what its node must have, as :func:`tags_of` reads it.
-        python: the minor version that its node must run, such as "3.11"; "" for any.
+        python: the minor version that its node must run, such as "3.11", or "3.12+" for that or a later one;
+            "" for any.
         disk: what it may write, read as `memory`; 0 for the limit of its node.
         replicas: nodes that are to have each large output while the job runs, 1 to 16.
         environment: what it needs besides the node's Python; see `swarm.client.specs.environments`.
@@ -188,13 +190,12 @@ def _with_quorum(options: TaskOptions, redundancy: Mapping[str, object]) -> Task
         return options
     from swarm.client.specs.quorums import validation_of  # most programs name none
 
-    rules, sourceless = validation_of(chosen, options.retries)
+    rules, python = validation_of(chosen, options.retries)
     if options.is_speculative:
         raise ConfigError(
             "speculative does not go with a quorum; use deadline_s or copies against slow nodes"
         )
-    python = options.python or (PYTHON_VERSION if sourceless else "")
-    return changed(options, python=python, validation=rules)
+    return changed(pinned_to_python(options, python), validation=rules)
 
 
 @lru_cache(maxsize=256, typed=True)  # else True passes once 1 has
@@ -208,15 +209,15 @@ def _options(
     replicas: object,
     speculative: bool,
 ) -> TaskOptions:
-    if not isinstance(python, str) or (python and not all(part.isdecimal() for part in python.split("."))):
-        raise ConfigError(f"python is a version such as '3.11', not {python!r}")
+    if not isinstance(python, str) or (python and not re.fullmatch(r"\d+(\.\d+)*|3\.[1-9][0-9]\+", python)):
+        raise ConfigError(f"python is a version such as '3.11' or '3.12+', not {python!r}")
     return TaskOptions(
         retries=_count("retries", retries, 0, RETRIES_MAX),
         replicas=_count("replicas", replicas, 1, REPLICAS_MAX),
         cpus=_number("cpus", cpus),
         memory_bytes=size_bytes(memory),
         timeout_s=_seconds("timeout_s", timeout_s),
-        python=python,
+        **_python_fields(python),
         disk_bytes=size_bytes(disk, "disk"),
         is_speculative=speculative,
     )
@@ -255,9 +256,18 @@ def _number(name: str, value: object) -> float:
         raise ConfigError(f"{name} is a number that a computer can count, not {shown(value)}") from None
 
 
-def pinned_to_python(options: TaskOptions, version: str) -> TaskOptions:
-    """Return the same options for a node of one minor version of Python, unless they name one already."""
-    return options if options.python else changed(options, python=version)
+def pinned_to_python(options: TaskOptions, python: str) -> TaskOptions:
+    """Return the same options for code that needs some Pythons, unless they name one version already."""
+    if options.python and not options.python_min:
+        return options
+    return changed(options, **_python_fields(stricter_python(options.python_need(), python)))
+
+
+def _python_fields(python: str) -> dict[str, Any]:
+    version = python.removesuffix("+")
+    if version == python:
+        return {"python": python, "python_min": ""}
+    return {"python": max(version, PYTHON_VERSION), "python_min": version}
 
 
 def with_tag(options: TaskOptions, tag: str) -> TaskOptions:

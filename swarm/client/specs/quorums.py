@@ -19,7 +19,7 @@ ERRORS_MAX: Final = 1000
 
 
 def validation_of(chosen: Mapping[str, object], retries: int) -> tuple[Validation, str]:
-    """Return the rules of a task, and what in its comparison has no source text.
+    """Return the rules of a task, and the Pythons that can load its comparison.
 
     Args:
         chosen: those of `QUORUM_OPTIONS` of `swarm.client.specs.options` that were given.
@@ -46,13 +46,13 @@ def validation_of(chosen: Mapping[str, object], retries: int) -> tuple[Validatio
     if not isinstance(is_same, bool):
         raise ConfigError(f"same_platform is True or False, not {shown(is_same)}")
     compare = _comparer_of(chosen["compare"]) if "compare" in chosen else None
-    packed, sourceless = _packed(compare)
+    packed, python = _packed(compare)
     has_check = isinstance(compare, Script) and compare.init is not None
     deadline = _deadline_s(chosen.get("deadline_s", 0.0))
     rules = Validation(
         quorum, copies, errors_max, runs_max, deadline, is_adaptive, is_same, packed, has_check
     )
-    return (rules, sourceless)
+    return (rules, python)
 
 
 def _count(name: str, value: object, least: int, most: int, also: str = "") -> int:
@@ -88,9 +88,9 @@ def _comparer_of(given: object) -> object:
 def _packed(compare: object) -> tuple[bytes, str]:
     if compare is None:
         return (b"", "")
-    data, encoding, sourceless = dump_value(compare, "compare")
+    data, encoding, python = dump_value(compare, "compare")
     if len(data) > COMPARER_BYTES_MAX:
         raise ConfigError(
             f"compare takes {len(data)} bytes with what it refers to; let it refer to less than 3 MiB"
         )
-    return (bytes([encoding]) + data, sourceless)
+    return (bytes([encoding]) + data, python)

@@ -54,13 +54,13 @@ class Snapshot(NamedTuple):
 
     Attributes:
         data: its bytes; None if it captures a future, and so has to travel among the arguments.
-        sourceless: names a function in it that has no source text, "" for none.
+        python: which Pythons can load it, "" for all.
         is_constant: nothing in it can be changed in place.
         has_functions: whether, if so, functions that travel by value are in it.
     """
 
     data: Data | None
-    sourceless: str
+    python: str
     is_constant: bool = False
     has_functions: bool = False
 
@@ -209,9 +209,9 @@ class Snapshots:
             return None
         if taken.sharing is None or isinstance(batch, LazyBatch):
             whole, ids = with_parts(_labelled(function, outputs), candidates)
-            content, sourceless = dump_function(whole)
+            content, python = dump_function(whole)
             data = Data(_completed(content, self._setting()), ENCODING_PICKLE, function_name(function))
-            taken.sharing = Sharing(Snapshot(data, sourceless), whole.parts, ids)
+            taken.sharing = Sharing(Snapshot(data, python), whole.parts, ids)
         return taken.sharing
 
     def _setting(self) -> _Setting:
@@ -243,11 +243,11 @@ class Snapshots:
             return known
         name = checked_text(function_name(function), "the function's name")
         try:
-            content, sourceless = dump_function(_labelled(function, outputs))
+            content, python = dump_function(_labelled(function, outputs))
         except ReferenceInside:
             return Snapshot(None, "")
         data = Data(_completed(content, setting), ENCODING_PICKLE, name)
-        snapshot = Snapshot(data, sourceless, content.endswith(_END_OF_NAME))
+        snapshot = Snapshot(data, python, content.endswith(_END_OF_NAME))
         if before is not None and function_fingerprint(function) == before:  # no thread changed it meanwhile
             self._size += len(content) + _ENTRY_BYTES
             if self._size > CACHE_BYTES_MAX:

@@ -15,7 +15,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
 from typing import Any, Final, NamedTuple
 
-from swarm.adapter.serialization import dump_result, load_result
+from swarm.adapter.serialization import dump_result, load_result, stricter_python
 from swarm.compat.bigflow.error import BigflowPlanningException, InvalidDataException
 from swarm.compat.bigflow.keys import frozen, thawed
 from swarm.compat.bigflow.runtime import Shipped
@@ -48,7 +48,8 @@ class Scope:
         """Pickle a function now, for the tasks of a later run."""
         shipped = Shipped(function)
         if shipped.python:
-            self.pipeline.context.options["python"] = shipped.python
+            options = self.pipeline.context.options
+            options["python"] = stricter_python(options.get("python", ""), shipped.python)
         return shipped
 
 

@@ -15,7 +15,7 @@ from typing import Any, Final, NamedTuple
 import pyspark
 from pyspark.errors import PySparkRuntimeError
 
-from swarm.adapter.serialization import dump_function, reducing
+from swarm.adapter.serialization import dump_function, reducing, stricter_python
 from swarm.compat.spark import worker
 from swarm.compat.spark.errors import JobFailed
 from swarm.datasets import Context
@@ -70,7 +70,7 @@ class Thawed(NamedTuple):
 
 
 def freeze(value: object, options: dict[str, Any]) -> worker.Frozen:
-    """Pickle a function or value; if it has no source text, make `options` ask for this version of Python.
+    """Pickle a function or value; make `options` ask for the Pythons that can load it.
 
     Raises:
         PicklingError: says which variable cannot be pickled.
@@ -94,7 +94,7 @@ def freeze(value: object, options: dict[str, Any]) -> worker.Frozen:
         reason = cause if isinstance(cause, PySparkRuntimeError) else _WRAPPER.sub("", str(error))
         raise pickle.PicklingError(f"Could not serialize object: {type(cause).__name__}: {reason}") from None
     if python:
-        options["python"] = python
+        options["python"] = stricter_python(options.get("python", ""), python)
     return data, {number: item.shared() for number, item in broadcasts.items()}
 
 

@@ -47,8 +47,9 @@ from swarm.exec.runtime.checkpointing import restore_file, watching
 from swarm.exec.runtime.created_files import CreatedFiles
 from swarm.exec.runtime.failures import AttemptFailed
 from swarm.exec.runtime.files import InputFiles, inside, keep_place, making, wrong
-from swarm.exec.runtime.start_errors import is_shortage, why_not_started
+from swarm.exec.runtime.start_errors import is_shortage, missing_command, not_found, why_not_started
 from swarm.exec.runtime.task_data import OutputWriter, TaskInput
+from swarm.serialization.package_versions import python_of_script
 from swarm.wire.codec import unpack_untrusted
 from swarm.wire.facts import Failure, Output
 from swarm.wire.messages import ENCODING_RAW, ERROR_TASK
@@ -343,6 +344,7 @@ class _Run:
         stream: Stream,
     ) -> None:
         self._label = label
+        self._command = (["sh", "-c", *argv] if is_shell else argv, folder, environment)
         self._stream = stream
         self._tail = {1: b"", 2: b""}
         self._stdout = stdout
@@ -370,8 +372,9 @@ class _Run:
                     raise
                 is_there = "/" in argv[0] and (folder / argv[0]).exists()  # what it needs is missing then
                 if isinstance(error, FileNotFoundError) and not is_there:
-                    cure = "; no shell splits a command, so write: sh -c 'COMMAND'" if " " in argv[0] else ""
-                    raise wrong(f"{label} was not found on this node{cure}") from None
+                    raise AttemptFailed(not_found(argv[0])) from None
+                if isinstance(error, FileNotFoundError) and (name := missing_command(*self._command)):
+                    raise AttemptFailed(not_found(name)) from None
                 why = why_not_started(error, argv[0], folder)
                 raise wrong(f"{label} cannot be started: {why}") from None
 
@@ -396,7 +399,12 @@ class _Run:
                 words += f" after {size} bytes of standard output"
                 words += f", of which the last {logged_max} are kept" if size > logged_max else ""
             last = (self._tail[2] or self._tail[1]).decode(errors="replace")
-            raise AttemptFailed(Failure(ERROR_TASK, "", words, last, b"", ended))
+            # Streamed output would be shown again with each attempt.
+            if status == 127 and self._stdout and (name := missing_command(*self._command)) and name in last:
+                raise AttemptFailed(not_found(name, last, ended))
+            raise AttemptFailed(
+                Failure(ERROR_TASK, "", words, last, python_of_script(self._command[0], last), ended)
+            )
         if settle is not None:
             settle(self._used)
 

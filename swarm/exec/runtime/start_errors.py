@@ -4,15 +4,35 @@ from __future__ import annotations
 
 import errno
 import platform
+import re
 import shutil
 import sys
 from pathlib import Path
 from typing import Final
 
 from swarm.core.machines import architecture, program_architecture
+from swarm.wire.facts import PROGRAM_NOT_FOUND, Failure
+from swarm.wire.messages import ERROR_TASK
 
 _HEAD_SIZE: Final = 256
 """As much as Linux reads of a line that begins with #!."""
+_CURE: Final = "check the name, or install it there"
+_OF_SHELLS: Final = (
+    ".",
+    "cd",
+    "command",
+    "eval",
+    "exec",
+    "exit",
+    "export",
+    "set",
+    "source",
+    "time",
+    "ulimit",
+)
+_INTERPRETER: Final = re.compile(rb"#! *(?:/\S*/env +(?:-S +)?)?([\w/.+-]+)[ \t\n]")
+_QUOTED: Final = re.compile(r"""\\.|'[^']*'|"(?:\\.|[^"\\])*"|>&""")
+_COMMAND: Final = re.compile(r"(?:^|\|) *(?:exec +|\w+=\S* +)*([\w/.+-]+)(?![^\s|<>])")
 
 
 def own_architecture() -> str:
@@ -24,6 +44,33 @@ def is_shortage(error: OSError | ValueError) -> bool:
     """Return whether a program did not start because its node is out of processes, memory or descriptors."""
     number = error.errno if isinstance(error, OSError) else None
     return number in (errno.EAGAIN, errno.ENOMEM, errno.EMFILE, errno.ENFILE)
+
+
+def not_found(program: str, output: str = "", status: str = "") -> Failure:
+    """Return the failure with which a task moves on to a node that has its program."""
+    cure = "no shell splits a command, so write: sh -c 'COMMAND'" if " " in program else _CURE
+    message = f"program {program!r} was not found on this node; {cure}"
+    return Failure(ERROR_TASK, PROGRAM_NOT_FOUND, message, output, b"", status)
+
+
+def missing_command(argv: list[str], folder: Path, environment: dict[str, str] | None) -> str:
+    """Return a missing program that kept a command from doing its work, "" if none is known.
+
+    That is a script's interpreter, or a program in the pipeline with which ``sh -c`` began and ended. A shell
+    that has done other work must not be run again.
+    """
+    names: list[str] = []
+    if Path(argv[0]).name in ("sh", "bash", "dash", "zsh") and argv[1:2] == ["-c"] and argv[2:]:
+        line = _QUOTED.sub("?", argv[2].strip())
+        if not re.search(r"[;&\n`(]|\|\|", line.replace("&&", "")):
+            names = _COMMAND.findall(line.partition("&&")[0])
+    elif found := _INTERPRETER.match(_head_of(argv[0], folder)):
+        names = [found[1].decode()]
+    path = (environment or {}).get("PATH")
+    names = [name for name in names if name not in _OF_SHELLS]
+    return next(
+        (name for name in names if not shutil.which(folder / name if "/" in name else name, path=path)), ""
+    )
 
 
 def why_not_started(error: OSError | ValueError, command: str, folder: Path) -> str:

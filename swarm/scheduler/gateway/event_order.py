@@ -28,7 +28,8 @@ def has_completions(fields: list[object]) -> bool:
 
 def is_mere_progress(fields: list[object]) -> bool:
     """Return whether a CLIENT_UPDATE tells nothing that the next one will not."""
-    return fields[_STATE] == "running" and not has_completions(fields) and fields[_IS_WHOLE] is False
+    has_rows = has_completions(fields) or len(fields) > _PLACE
+    return fields[_STATE] == "running" and not has_rows and fields[_IS_WHOLE] is False
 
 
 @final
@@ -54,7 +55,7 @@ class LatestNews:
         """
         place = Body(Body(fields[_PLACE:]).take_list())
         said_at = (ballot, place.take_index(), place.take_index())
-        fields = fields[:_PLACE]
+        fields, left_out = fields[:_PLACE], fields[_PLACE + 1 :]
         latest_at, whole_at, later = self._latest.get(job, (NEVER, NEVER, fields))
         if said_at < whole_at:
             return []
@@ -67,7 +68,7 @@ class LatestNews:
             told = list(later)
             told[_COMPLETIONS], told[_IS_WHOLE] = fields[_COMPLETIONS], False
         self._latest[job] = (latest_at, whole_at, later)
-        return told
+        return told + left_out if left_out else told
 
     def without_completions(self, job: JobId) -> list[object]:
         """Return the fields of a CLIENT_UPDATE that tells how a job stands, none when nobody watches it."""

@@ -97,6 +97,7 @@ class Job:
         disagreement: why one of those cannot go on at present, "" when all can.
         ready: per class, a heap of `HeapKeys`; stale entries are skipped when popped.
         wanted_runs: kinds of begun tasks with a quorum that lack a run -> whether a node could take it.
+        left_out, misses_program: see `swarm.scheduler.placement.left_out`.
         planned_kinds: classes of the READY tasks that a plan holds; those are in no heap meanwhile.
         is_in_order: whether ready tasks start in the order of their submission: all ranks stay 0.
         caller: the run of a function that submits it, None for others; it ends with that.
@@ -110,7 +111,7 @@ class Job:
         is_withheld: whether its keepers do not have its end on their disks yet, so that nobody is told of it.
         records: nodes that keep the job's record -> what they keep.
         updates: completions that watchers have not been told yet.
-        told_gist, progress_at: the state, parts and reason that they were told last, and when they may be
+        told_gist, progress_at: state, parts, reason and size of `left_out` told last, and when they may be
             sent an update that has nothing new but counts.
         history: when and where its tasks ran.
         released: tasks whose outputs nobody needs any more; the scheduler tells their holders.
@@ -172,14 +173,15 @@ class Job:
         self.cpus_running = 0.0
         self.verdict, self.reason, self.stall, self.disagreement = "", "", "", ""
         self.is_discarded = self.has_speculative = self.has_validation = False
-        self.is_loading = False
+        self.is_loading = self.misses_program = False
+        self.left_out: dict[tuple[NodeId, bytes], list[object]] = {}
         self.is_reloaded = self.is_suspended = self.is_withheld = self.is_safekeeping = False
         self.started_at: Final = now
         self.kept_bytes, self.ended_at, self.is_crowded_out = 0, 0.0, False
         self.offered: dict[NodeId, bool] = {}
         self.records: dict[NodeId, Holding] = {}
         self.updates: list[Completion] = []
-        self.told_gist, self.progress_at = ("", 0, ""), -math.inf
+        self.told_gist, self.progress_at = ("", 0, "", 0), -math.inf
         self.details, self.history = FailureDetails(), History()
         self.released: list[int] = []
         self.stopped: list[tuple[int, int, NodeId]] = []

@@ -103,7 +103,7 @@ class Tally:
         self.step = None
         outputs, failure = completion.outputs, completion.failure
         if outputs is None:
-            is_fault = failure is not None and (failure.kind == ERROR_NODE or failure.is_failed_build())
+            is_fault = failure is not None and (failure.kind == ERROR_NODE or failure.is_unmet_need())
             (self.faults if is_fault else self.errors).append(completion)
             return None
         if outputs and outputs[0].encoding == ENCODING_VERDICT:

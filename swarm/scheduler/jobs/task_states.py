@@ -83,7 +83,7 @@ class Task:
         is_unplanned: whether plans leave it out, because its node is better chosen when it is given out.
         avoided: nodes from which others could not get the outputs; it runs elsewhere while it fits elsewhere.
         failed_on: nodes on which it failed; it is tried on others first.
-        failed_builds: nodes that could not build its environment.
+        failed_builds: nodes that could not build its environment, or lack its program.
         tally: the runs of a task with a quorum; None before the first, and for other tasks.
         refusals: nodes that did not accept its signature, with their reasons.
         is_unsure: whether accepted outputs of two attempts differed: it does not compute the same every time.

@@ -482,7 +482,7 @@ class Scheduler:
         if failure is None:
             self.quarantine.on_success(job.job, task, node, self.dispatcher, now)
         else:
-            note_trouble(task, node, failure, self.dispatcher, now)
+            note_trouble(job, task, node, failure, self.dispatcher, now)
             if not failure.spares_node():
                 self.quarantine.on_failure(job.job, task, node, failure.kind, self.dispatcher, now)
         if self._validator.take(job, task, completion, is_live, now):

@@ -12,12 +12,11 @@ from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_graph import is_available
 from swarm.scheduler.jobs.task_states import DONE, Task
 from swarm.scheduler.placement.dispatch import Dispatcher
+from swarm.scheduler.placement.left_out import note_unmet_need
 from swarm.wire.facts import Completion, Failure
 from swarm.wire.messages import ERROR_CANCELLED, ERROR_EXECUTOR_DIED, ERROR_FUNCTION, ERROR_NODE
 
 BACKOFF_MAX_S: Final = 10.0
-REBUILD_PAUSE_S: Final = 600.0
-"""How long a node that could not build an environment is passed over for the tasks that need it."""
 
 
 def take_success(
@@ -85,10 +84,10 @@ def take_failure(
     job.stop(task, completion.attempt, completion.node)
     if task.is_final():
         return
-    note_trouble(task, completion.node, failure, dispatcher, now)
+    note_trouble(job, task, completion.node, failure, dispatcher, now)
     if failure.kind == ERROR_CANCELLED or (failure.kind == ERROR_FUNCTION and task.spec.options.is_process):
         is_over = True
-    elif failure.is_failed_build() and _may_build_elsewhere(task, completion.node, config):
+    elif failure.is_unmet_need() and _may_move_on(task, completion.node, failure, config):
         task.failed_builds = [*(task.failed_builds or []), completion.node]
         is_over = False
     elif failure.is_refused_work() and completion.node not in (task.refusals or {}):
@@ -118,11 +117,13 @@ def take_failure(
         job.give_back(task, completion.attempt)
 
 
-def note_trouble(task: Task, node: NodeId, failure: Failure, dispatcher: Dispatcher, now: float) -> None:
-    """Take what a failure says about its node: it cannot build an environment, or has no room to wait."""
+def note_trouble(
+    job: Job, task: Task, node: NodeId, failure: Failure, dispatcher: Dispatcher, now: float
+) -> None:
+    """Take what a failure says about its node: it lacks what the task needs, or has no room to wait."""
     worker = dispatcher.workers.get(node)
-    if worker is not None and failure.is_failed_build():
-        worker.avoid_environment(task.spec.options.environment, now, now + REBUILD_PAUSE_S)
+    if worker is not None and failure.is_unmet_need():
+        note_unmet_need(job, task, worker, failure, list(dispatcher.workers.values()), now)
     if failure.is_refused_work():
         task.note_failed_on(node)
     if worker is not None and failure.is_refused_wait():
@@ -134,14 +135,14 @@ def _goes_on_elsewhere(task: Task, failure: Failure) -> bool:
     return task.runs_max() > 1 and len(task.running) > 0 and failure.kind != ERROR_CANCELLED
 
 
-def _may_build_elsewhere(task: Task, node: NodeId, config: SchedulerConfig) -> bool:
-    """Return whether a failure to build the task's environment on a node is free of charge.
+def _may_move_on(task: Task, node: NodeId, failure: Failure, config: SchedulerConfig) -> bool:
+    """Return whether a failure to build the task's environment or find its program is free of charge.
 
     A task goes back to such a node only when no other is left, so the second failure there is its own. The
     nodes that are present do not count here: a new leader must reach the same verdict from the facts alone.
     """
     tried = task.failed_builds or []
-    return node not in tried and len(tried) + 1 < config.node_faults_max
+    return node not in tried and (failure.is_missing_program() or len(tried) + 1 < config.node_faults_max)
 
 
 def _pause_s(count: int, config: SchedulerConfig) -> float:

@@ -168,7 +168,7 @@ class Watches:
             cursor.used_bytes += data_bytes(known)
         if cursor.has_more:
             self.replays[(job.job, node)] = replay
-        self._tell(job, [node], completions, is_first)
+        self._tell(job, [node], completions, is_first, 0 if is_first else len(job.left_out))
 
     def tell_forgotten(self, job: JobId, verdict: str, node: NodeId, why: str = EXPIRED) -> None:
         """Send that a job has ended long ago, and why its results are gone."""
@@ -192,21 +192,24 @@ class Watches:
         """
         if _is_unknown(job):
             return math.inf
-        gist = (job.state(), job.parts_added, job.told_reason())
+        gist = (job.state(), job.parts_added, job.told_reason(), len(job.left_out))
         if job.running and not job.updates and gist == job.told_gist:
             if now < job.progress_at:
                 return job.progress_at
             job.progress_at = max(job.progress_at, now - PROGRESS_BURST_S) + PROGRESS_PAUSE_S
-        job.told_gist = gist
+        known, job.told_gist = job.told_gist[3], gist
         watchers = self._told(job.job)
         updates = job.updates
         job.updates = []
         job.changed = False
         if watchers:
-            self._tell(job, watchers, updates, False)
+            self._tell(job, watchers, updates, False, known)
         return math.inf
 
-    def _tell(self, job: Job, nodes: list[NodeId], completions: list[Completion], is_whole: bool) -> None:
+    def _tell(
+        self, job: Job, nodes: list[NodeId], completions: list[Completion], is_whole: bool, known: int
+    ) -> None:
+        """Send news to watchers who know so many of the nodes that are left out."""
         rows: list[object] = []
         room = DATA_BYTES_MAX
         for completion in completions:
@@ -225,6 +228,8 @@ class Watches:
                     state, reason = "running", sending_reason(state)
                 body: list[object] = [job.job, state, job.parts_added, counts, batch, reason]
                 body.extend([is_whole, job.attempts, [self._said, number]])
+                if number == 0 and len(job.left_out) > known:
+                    body.append(list(job.left_out.values())[known:])
                 self._effects.append(Message(node, JOB_UPDATE, body))
             is_whole = False
 

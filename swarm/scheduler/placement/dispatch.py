@@ -22,6 +22,7 @@ from swarm.scheduler.jobs.task_graph import give_up_outputs
 from swarm.scheduler.jobs.task_states import ASSIGNED, READY, Task
 from swarm.scheduler.placement.decisions import WHY_EARLIEST, WHY_FOLLOWS, WHY_INPUTS_THERE, WHY_ONLY_FIT
 from swarm.scheduler.placement.group_orders import describe_groups
+from swarm.scheduler.placement.left_out import note_unfit
 from swarm.scheduler.placement.locality import PASSED_MAX, Locality
 from swarm.scheduler.placement.nesting import Nesting
 from swarm.scheduler.placement.node_choice import (
@@ -212,6 +213,8 @@ class Dispatcher:
         placed = 0
         stall = ""
         for options, klass in job.classes.items():
+            if options.python or (options.environment and job.ready[klass]):
+                note_unfit(job, options, self._listed, now)
             if not job.ready[klass]:
                 continue
             workers = self._fitting.get(options)
@@ -246,7 +249,8 @@ class Dispatcher:
                 if planner.plan(course, task, now):
                     continue
                 break
-            able = without_failed_builds(task, workers, now) if task.spec.options.environment else workers
+            may_lack = job.misses_program or task.spec.options.environment != b""
+            able = without_failed_builds(job, task, workers, now) if may_lack else workers
             able = planner.measuring(course, task, able, now)
             if job.has_validation:
                 able = self.redundancy.for_first_run(job, task, able, now)
@@ -365,9 +369,8 @@ class Dispatcher:
         cores = max([worker.cores for worker in self.workers.values()])
         if options.cpus > cores:
             return f"waiting: task {name!r} needs {options.cpus:g} cores; no node has more than {cores:g}"
-        more = " (code without source needs the Python that sent it)" if options.python else ""
         why = nearest.why_unfit(options)
-        return f"waiting: no node can run task {name!r}; one was ruled out because {why}{more}"
+        return f"waiting: no node can run task {name!r}; one was ruled out because {why}"
 
     def _note_stall(self, job: Job, stall: str) -> None:
         if job.stall != stall:

@@ -17,6 +17,7 @@ from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_graph import is_available, producers_of
 from swarm.scheduler.jobs.task_states import ASSIGNED, DONE, WAITING, Task
 from swarm.scheduler.placement.group_orders import missing_group_bytes
+from swarm.scheduler.placement.left_out import program_of
 from swarm.scheduler.placement.locality import is_preferred
 from swarm.scheduler.workers import Worker
 from swarm.wire.job_part import TaskOptions
@@ -85,10 +86,14 @@ def is_refused_by_all(task: Task, workers: list[Worker]) -> bool:
     return not any([one.node not in refusals and one.could_run(task.spec.options) for one in workers])
 
 
-def without_failed_builds(task: Task, workers: list[Worker], now: float) -> list[Worker]:
-    """Return the nodes that have not failed to build the task's environment; all when no other fits."""
+def without_failed_builds(job: Job, task: Task, workers: list[Worker], now: float) -> list[Worker]:
+    """Return the nodes not known to lack the task's environment or program; all when no other fits."""
     options, tried = task.spec.options, task.failed_builds or []
     others = [one for one in workers if one.node not in tried and one.may_build(options.environment, now)]
+    if program := program_of(job, task):
+        others = [one for one in others if one.may_build(program, now)]
+        # If all lack it, a second attempt on one node ends the task.
+        workers = _or_all([one for one in workers if one.node in tried], workers, task)
     return _or_all(others, workers, task)
 
 

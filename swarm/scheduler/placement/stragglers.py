@@ -21,6 +21,7 @@ from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_states import Task
 from swarm.scheduler.placement.decisions import WHY_SECOND_COPY
 from swarm.scheduler.placement.dispatch import Dispatcher
+from swarm.scheduler.placement.left_out import program_of
 from swarm.scheduler.placement.node_choice import missing_bytes, out_of_reach
 from swarm.scheduler.term import Part, Term
 from swarm.scheduler.workers import Worker
@@ -150,6 +151,8 @@ class Stragglers(Part):
         if worker.quarantine or worker.reserved is not None or worker.copies_nothing:
             return False
         if node in (task.failed_on or {}) or node in (task.avoided or {}):
+            return False
+        if not worker.may_build(program_of(job, task), now):
             return False
         if not worker.may_build(options.environment, now) or out_of_reach(job, task, worker, now):
             return False

@@ -272,7 +272,7 @@ class Validator(Part):
             answers = who_answered(tally, self._names)
             need = f"task {task.spec.name!r} needs another node for its quorum of {tally.rules.quorum}"
             job.disagreement = f"waiting: {need}: {answers}" if answers else f"waiting: {need}"
-        able = without_failed_builds(task, unused, now)
+        able = without_failed_builds(job, task, unused, now)
         able = on_other_machines(job, task, tally, able, dispatcher.workers, now)
         able = self._redundancy.preferred(task, able, now)
         worker = dispatcher.choose(job, task, able, now)

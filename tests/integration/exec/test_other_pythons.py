@@ -15,6 +15,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.netns.household_cache import python_of
+
 OWN = f"{sys.version_info[0]}.{sys.version_info[1]}"
 VERSIONS = ("3.11", "3.12", "3.13", "3.14", "3.15")
 LIBRARIES = ("swarm", "cloudpickle", "msgpack")
@@ -39,7 +41,7 @@ class Circle(Shape):
 def area(shape): return shape.area()
 """,
     "job.py": """
-import collections, dataclasses, enum, functools, pathlib, pickle, subprocess, sys, typing
+import collections, dataclasses, enum, functools, pathlib, pickle, re, subprocess, sys, typing
 import tools_of_mine
 from tools_of_mine.areas import Circle
 from swarm.serialization.serialize import dump_call, dump_function, load_value
@@ -49,7 +51,7 @@ T = typing.TypeVar("T")
 @dataclasses.dataclass(order=True)
 class Point:
     x: int
-    y: int = 0
+    y: int | None = 0
     tags: list = dataclasses.field(default_factory=list, compare=False)
     kind: typing.ClassVar[str] = "point"
     def moved(self, dx): return dataclasses.replace(self, x=self.x + dx)
@@ -61,7 +63,7 @@ class Named(typing.Generic[T]):
 
 class Row(typing.NamedTuple):
     left: int
-    right: str = "r"
+    right: typing.Optional[str] = "r"
     def both(self): return f"{self.left}{self.right}"
 
 class Colour(enum.Enum):
@@ -103,6 +105,32 @@ class Grid:
 class Walker(typing.Protocol):
     def walk(self): ...
 
+class Keys(typing.TypedDict, total=False):
+    size: typing.Required[int | None]
+    tags: list[typing.Union[str, "Keys"]]
+
+class MoreKeys(Keys):
+    name: typing.Literal["a"] | None
+
+class Limits:
+    most: typing.Annotated[int | None, "m"] = 3
+
+class Unit: pass
+
+def annotated(value: int | None = None) -> typing.Callable[[int], str] | None:
+    @dataclasses.dataclass
+    class Inner:
+        unit: Unit | None = None
+    hints = [typing.get_type_hints(one) for one in (annotated, Limits, Row, Inner)]
+    keys = list(MoreKeys.__annotations__), MoreKeys.__required_keys__, Keys.__annotations__["size"]
+    return hints, keys, repr(Inner()), dataclasses.fields(Point)[1].type, typing.Union[int, str]
+
+def fresh():
+    @dataclasses.dataclass(slots=True)
+    class Fresh:
+        note: str | None
+    return Fresh("a")
+
 def even(n): return True if n == 0 else odd(n - 1)
 def odd(n): return False if n == 0 else even(n - 1)
 
@@ -123,6 +151,7 @@ def main():
             "area": tools_of_mine.area(big), "unit": tools_of_mine.UNIT,
             "fib": fib(50), "said": (said(1), said("")), "grid": Grid([1, 2]), "size": Grid([1]).size,
             "path": pathlib.Path("a") / "b", "walker": Walker.__name__,
+            "annotated": annotated(), "fresh": fresh(),
         }
     return everything
 
@@ -132,8 +161,11 @@ made = [dump_function(main()), dump_call(*arguments, len), dump_function(lambda 
 assert not any(sourceless for _, sourceless in made), "all have source"
 pickle.dump([data for data, _ in made], open(call, "wb"))
 subprocess.run([python, "node.py", call, result], cwd=folder, check=True)
-data, encoding = pickle.load(open(result, "rb"))
+data, encoding, plain = pickle.load(open(result, "rb"))
+assert type(load_value(*plain[0])) is re.error and load_value(*plain[1]) == int | None
 (found, count), doubled = load_value(data, encoding)
+assert found["annotated"] == annotated(), found["annotated"]
+assert dataclasses.fields(found["fresh"])[0].type == str | None
 assert (count, doubled) == (2, 14)
 assert found["point"] == Point(7) and type(found["point"]) is Point and found["point"].tags == ["t"]
 assert type(found["circle"]) is Circle and found["circle"].r == 2
@@ -148,13 +180,14 @@ assert found["area"] == 12.566 and found["unit"] == "m²" and found["name"] == "
 }
 
 NODE = """
-import pickle, sys
+import pickle, re, sys
 from swarm.serialization.serialize import dump_value, load_call, load_function
 function, call, other = pickle.load(open(sys.argv[1], "rb"))
 args, kwargs = load_call(call, None)
 data, encoding, sourceless = dump_value((load_function(function)(*args, **kwargs), load_function(other)(7)))
 assert not sourceless, "what came with source goes on with it"
-pickle.dump((data, encoding), open(sys.argv[2], "wb"))
+plain = [dump_value(value)[:2] for value in (re.error("bad"), int | None)]
+pickle.dump((data, encoding, plain), open(sys.argv[2], "wb"))
 """
 
 
@@ -193,6 +226,7 @@ def find(version: str) -> str:
     """Return an interpreter of a minor version that runs, "" for none."""
     pyenv = Path(os.environ.get("PYENV_ROOT") or Path.home() / ".pyenv")
     named = [shutil.which(f"python{version}"), *sorted(pyenv.glob(f"versions/{version}.*/bin/python"))]
+    named.append(shutil.which(python_of(version)))
     for python in [str(one) for one in named if one]:
         if subprocess.run([python, "-c", ""], capture_output=True, timeout=20, check=False).returncode == 0:
             return python

@@ -153,7 +153,8 @@ def test_environment_shell_and_python(tmp_path: Path) -> None:
 def test_bad_ends(tmp_path: Path) -> None:
     async def test(h: Harness) -> None:
         failure = await h.failure(h.program(["no-such-program-here"]))
-        assert failure.message == "program 'no-such-program-here' was not found on this node"
+        assert failure.is_missing_program()
+        assert "'no-such-program-here'" in failure.message
         failure = await h.failure(h.program(["/etc/passwd"]))
         assert "program '/etc/passwd' cannot be started: [Errno 13]" in failure.message
         failure = await h.failure(h.program(["sh", "-c", "echo why >&2; exit 7"]))

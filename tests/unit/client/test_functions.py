@@ -68,7 +68,7 @@ def test_functions_without_source_are_pinned_to_this_python(
     assert job.builder.task_name(held[2].task) == "max"
     monkeypatch.setattr(stall_notice, "STALL_S", 0.0)
     job.standstill.look("waiting: no node fits; for one, it runs Python 3.99")
-    assert "swarm: 'lost' of <string> has no source text" in capsys.readouterr().err
+    assert "swarm: 'lost' (<string>, line 1) has no matching source" in capsys.readouterr().err
 
 
 def test_a_function_travels_again_when_its_variables_have_other_values(

@@ -6,6 +6,7 @@ import functools
 import gc
 import linecache
 import runpy
+import subprocess
 import sys
 import time
 from collections.abc import Callable
@@ -173,12 +174,12 @@ def test_what_was_made_from_text_has_no_source() -> None:
         ("""f'''{d['a']\n} {f"{d}"}\n''' """, True),
     ],
 )
-def test_formatted_texts_that_the_oldest_python_cannot_read_are_no_source(
+def test_formatted_texts_that_the_oldest_python_cannot_read_need_a_newer_one(
     tmp_path: Path, expression: str, is_known: bool
 ) -> None:
     (tmp_path / "texts.py").write_text(f"class C:\n    def f(d):\n        return {expression}\n")
     function = runpy.run_path(str(tmp_path / "texts.py"))["C"].f
-    assert (piece_of(code_of(function)) is not None) == is_known
+    assert sources.python_for(piece_of(code_of(function))) == ("" if is_known else "3.12+")
 
 
 def test_a_file_that_changed_is_not_believed() -> None:
@@ -306,3 +307,33 @@ def test_threads_may_look_for_sources_at_once(tmp_path: Path) -> None:
             assert all(pool.map(look, range(8)))
     finally:
         gc.callbacks.remove(switch_threads)
+
+
+def test_a_file_may_begin_with_an_indented_comment(tmp_path):
+    (tmp_path / "odd.py").write_text("  # note\ndef f():\n    return 1\n")
+    assert rebuilt(runpy.run_path(str(tmp_path / "odd.py"))["f"])() == 1
+
+
+NOTEBOOK = r"""
+from IPython.core.interactiveshell import InteractiveShell
+from swarm.serialization.sources import piece_of
+shell = InteractiveShell.instance()
+for cell in (
+    "import math\ndef f(x): return math.sqrt(x)",
+    "import os\nif 1:\n    import time\n    def f(): return os.getpid(), time.time()",
+    "%%time\nimport math\n\ndef f(x): return math.exp(x)",
+    "%time f = lambda: 1",
+    "f = %time (lambda: 2)",
+    "%%capture\ndef f(): return 3",
+    "import asyncio\nawait asyncio.sleep(0)\ndef f(): return asyncio.run(4)",
+):
+    shell.run_cell(cell).raise_error()
+    assert piece_of(shell.user_ns["f"].__code__), cell
+assert piece_of((lambda: "of python -c").__code__)
+"""
+
+
+def test_functions_of_notebook_cells_have_source(tmp_path, monkeypatch):
+    pytest.importorskip("IPython")
+    monkeypatch.setenv("IPYTHONDIR", str(tmp_path))
+    subprocess.run([sys.executable, "-c", NOTEBOOK], check=True)

@@ -9,7 +9,7 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final, overload
 
-from swarm.adapter.serialization import Reference, dump_argument, dump_function
+from swarm.adapter.serialization import Reference, dump_argument, dump_function, stricter_python
 from swarm.compat.rain.client.active import SessionLike, get_active_session
 from swarm.compat.rain.client.data import DataObject, to_dataobj
 from swarm.compat.rain.client.input import Input, InputBase
@@ -203,7 +203,7 @@ class _Arguments:
         self.inputs += [
             (sys.intern(f"{name}{{{number}}}"), to_dataobj(item)) for number, item in enumerate(found)
         ]
-        self.python = self.python or python
+        self.python = stricter_python(self.python, python)
         wish = specification or _PLAIN
         load = self._auto_load if wish.load is None else wish.load
         packed = {"pickle": base64.b64encode(data).decode(), "load": load, "content_type": wish.content_type}

@@ -112,8 +112,8 @@ def can_be_planned(job: Job, task: Task, now: float) -> bool:
     if not options.cpus or options.resources or options.is_process or task.is_unplanned:
         return False
     hints = task.spec.hints
-    if job.has_validation or (hints is not None and (hints.reads or hints.prefer)):
-        return False  # a plan knows one run of each, and neither files nor preferences
+    if job.has_validation or job.misses_program or (hints is not None and (hints.reads or hints.prefer)):
+        return False  # a plan knows one run of each, and no programs, files or preferences
     if task.failed_on is not None or task.avoided is not None or task.failed_builds is not None:
         return False
     if task.not_before > now or task.node_deaths or task.retractions > RETRACTIONS_MAX:

@@ -20,7 +20,7 @@ from swarm.exec.runtime import external_executors
 from swarm.exec.runtime.calls.work_folder import WorkFolder
 from swarm.exec.runtime.failures import AttemptFailed
 from swarm.exec.runtime.programs import _Run, run_program, run_script
-from swarm.exec.runtime.start_errors import why_not_started
+from swarm.exec.runtime.start_errors import missing_command, why_not_started
 from swarm.exec.runtime.task_data import OutputWriter, TaskInput
 from swarm.wire.codec import pack
 from swarm.wire.facts import Failure, Output, digest_of
@@ -238,7 +238,7 @@ def test_who_prints_for_ever_holds_up_nobody(tmp_path: Path, monkeypatch: pytest
 
 
 def test_a_missing_interpreter_is_named(stage: Stage) -> None:
-    with pytest.raises(AttemptFailed, match="the interpreter in its first line is not on this node"):
+    with pytest.raises(AttemptFailed, match=r"program '/.*' was not found on this node"):
         stage.run([b"#!/no/such/shell\n"], argv=["./tool"], inputs={"tool": 0})
 
 
@@ -257,3 +257,28 @@ def test_a_system_of_32_bits_on_a_kernel_of_64_is_what_nodes_tell(monkeypatch: p
     monkeypatch.setattr("platform.machine", lambda: "aarch64")
     monkeypatch.setattr("sys.maxsize", 2**31 - 1)
     assert host.facts([])["arch"] == "armv7l"
+
+
+@pytest.mark.parametrize(
+    ("line", "missing"),
+    [
+        ("absent 'a;b' > out 2>&1", "absent"),
+        ("cat a | LANG=C absent && echo done", "absent"),
+        ("exec absent", "absent"),
+        ("echo 'a | absent'", ""),
+        ("touch a && absent", ""),
+        ("absent; touch a; absent", ""),
+        ("absent || touch a", ""),
+        ("exit 127", ""),
+    ],
+)
+def test_a_shell_moves_on_only_if_it_has_done_nothing_else(tmp_path, line, missing):
+    assert missing_command(["sh", "-c", line], tmp_path, None) == missing
+
+
+@pytest.mark.parametrize(
+    ("first", "missing"), [("/usr/bin/env absent", "absent"), ("/bin/sh -e", ""), ("/bin/sh\r", "")]
+)
+def test_a_script_lacks_its_interpreter(tmp_path, first, missing):
+    (tmp_path / "go").write_text(f"#!{first}\n")
+    assert missing_command(["./go"], tmp_path, None) == missing

@@ -195,7 +195,7 @@ def test_a_job_says_which_function_waits_for_which_python() -> None:
     assert update.reason.startswith(
         "waiting: no node can run task 't'; one was ruled out because it runs Python "
     )
-    assert update.reason.endswith(", not 3.99 (code without source needs the Python that sent it)")
+    assert update.reason.endswith(", not 3.99")
 
 
 def test_no_node_at_all_is_said_too() -> None:

@@ -1,0 +1,52 @@
+"""Telling the user once which nodes cannot take part in some work, why, and the cure."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from typing import Final, final
+
+from swarm.client.specs.sendable import readable
+from swarm.client.stderr import say
+from swarm.serialization.python_needs import explain_need
+from swarm.wire.codec import Body
+
+NAMES_SHOWN_MAX: Final = 8
+
+_told: Final[set[tuple[str, str]]] = set()
+"""Node and reason. A program that submits many jobs hears each once."""
+
+
+def say_left_out(nodes: Iterable[str], why: str) -> None:
+    """Write one line that names the nodes for which this reason is new; `why` ends with the cure."""
+    new = sorted({node for node in nodes if (node, why) not in _told})
+    _told.update([(node, why) for node in new])
+    if new:
+        more = f" and {len(new) - NAMES_SHOWN_MAX} more" if len(new) > NAMES_SHOWN_MAX else ""
+        who = f"{', '.join(new[:NAMES_SHOWN_MAX])}{more} {'are' if len(new) > 1 else 'is'}"
+        say(f"swarm: {readable(who)} left out: {readable(why)}\n")
+
+
+@final
+class LeftOut:
+    """Gathers what the leader reports of one job, so that nodes with the same reason share a line."""
+
+    def __init__(self) -> None:
+        self._untold: dict[str, list[str]] = {}
+
+    def take(self, rows: list[object], node_name: Callable[[bytes], str]) -> None:
+        """Take the rows of `swarm.scheduler.placement.left_out`; DecodeError if one is malformed."""
+        body = Body(rows)
+        while body.has_more():
+            row = body.take_body()
+            name, why, python = node_name(row.take_bytes()), row.take_text(), row.take_text()
+            if python:  # without an explanation, the user has chosen that Python
+                name, why = f"{name} ({why})", explain_need(python)
+            if why:
+                self._untold.setdefault(why, []).append(name)
+
+    def tell(self, may_wait: bool = False) -> None:
+        """Say what has been gathered, unless it may wait for more."""
+        if self._untold and not may_wait:
+            untold, self._untold = self._untold, {}
+            for why, names in untold.items():
+                say_left_out(names, why)

@@ -1,0 +1,59 @@
+"""Which Pythons know the syntax of a submitted script."""
+
+from __future__ import annotations
+
+import ast
+from collections.abc import Callable, Iterator, Mapping
+from typing import Any
+
+from swarm.core.errors import ConfigError
+from swarm.serialization.python_needs import explain_need, note_cause, stricter_python
+from swarm.serialization.syntax import python_for_syntax
+
+
+def python_for_script(payload: Mapping[str, Any], list_nodes: Callable[[], list[dict[str, Any]]]) -> str:
+    """Return the option `python` for the payload of a script.
+
+    Raises:
+        ConfigError: the Python of every node that runs tasks is too old.
+    """
+    python = ""
+    for name, source in _surely_loaded(payload):
+        if need := python_for_syntax(source):
+            note_cause(need, name)
+            python = stricter_python(python, need)
+    nodes = list_nodes() if python else []
+    present = sorted(
+        {str(row["python"]) for row in nodes if row["slots"] and row["state"] in ("alive", "suspect")}
+    )
+    if present and present[-1] < python.removesuffix("+"):
+        raise ConfigError(f"the nodes run Python {' and '.join(present)}, but {explain_need(python)}")
+    return python
+
+
+def _surely_loaded(payload: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
+    """Yield name and source of the script, and of the modules that it imports without a condition."""
+    files = dict(payload.get("files") or {})
+    found = [(payload.get("name", ""), payload.get("source", ""))]
+    for name, source in found:
+        try:
+            statements = ast.parse(source).body
+        except (SyntaxError, ValueError):  # the node reports it, unless its Python is newer
+            continue
+        yield name, source
+        for parts in _imports(statements, name.split("/")[:-1]):
+            stems = ["/".join(parts[: count + 1]) for count in range(len(parts))]
+            paths = [stem + end for stem in stems for end in (".py", "/__init__.py")]
+            found.extend(
+                [(path, files.pop(path).decode(errors="replace")) for path in paths if path in files]
+            )
+
+
+def _imports(statements: list[ast.stmt], package: list[str]) -> Iterator[list[str]]:
+    for node in statements:
+        if isinstance(node, ast.Import):
+            yield from [alias.name.split(".") for alias in node.names]
+        elif isinstance(node, ast.ImportFrom):
+            base = package[: len(package) + 1 - node.level] if node.level else []
+            module = node.module.split(".") if node.module else []
+            yield from [[*base, *module, alias.name] for alias in node.names]

@@ -1,0 +1,49 @@
+"""Where the text that code was compiled from may be: in a file, or in an interactive session."""
+
+from __future__ import annotations
+
+import ast
+import contextlib
+import inspect
+import io
+import linecache
+import sys
+from collections.abc import Iterator
+from types import CodeType
+
+
+def lines_of(text: str) -> list[str]:
+    """Return lines as the compiler counts them; `str.splitlines` also splits at form feeds and the like."""
+    return io.StringIO(text, newline=None).readlines()
+
+
+def candidate_texts(code: CodeType) -> Iterator[list[str]]:
+    """Yield the lines of each text that may hold a function, the likeliest first; some may be empty."""
+    name = code.co_filename
+    yield linecache.getlines(name)
+    linecache.checkcache(name)  # the module may have been edited and reloaded
+    yield linecache.getlines(name)
+    if not name.startswith("<"):
+        return
+    if name.startswith("<frozen "):
+        yield linecache.getlines(getattr(sys.modules.get(name[8:-1]), "__file__", None) or "")
+    if name == "<string>" and "-c" in sys.orig_argv[:-1]:
+        yield lines_of(sys.orig_argv[sys.orig_argv.index("-c") + 1])
+    if name.startswith(("<python-input", "<stdin")):
+        with contextlib.suppress(OSError):  # the REPL keeps its input since Python 3.13
+            yield inspect.findsource(code)[0]
+    yield from _bodies_of_magics(code)
+
+
+def _bodies_of_magics(code: CodeType) -> Iterator[list[str]]:
+    """Yield what magics such as ``%%time`` compiled: IPython keeps it only as a string in the cell."""
+    shell = getattr(sys.modules.get("IPython"), "get_ipython", lambda: None)()
+    if shell is None:
+        return
+    for entry in reversed(list(linecache.cache.values())):
+        for line in entry[2] if len(entry) == 4 and entry[1] is None else ():  # a cell has no time
+            start = line.find("get_ipython().run_")
+            if start >= 0 and code.co_name.strip("<>") in line:
+                with contextlib.suppress(SyntaxError, ValueError):
+                    arguments = ast.literal_eval(line[start:].partition("_magic")[2])
+                    yield lines_of(shell.transform_cell(arguments[-1]))
