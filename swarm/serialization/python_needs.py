@@ -29,7 +29,8 @@ def explain_need(python: str) -> str:
         return ""
     what, version = _causes[python], python.removesuffix("+")
     if version != python:
-        return f"{what} uses syntax of Python {version}; avoid that syntax, or run swarm with {python} there"
+        cure = f"avoid that syntax, or run `swarm upgrade --python {PYTHON_VERSION}`"
+        return f"{what} uses syntax of Python {version}; {cure}"
     return (
         f"{what} has no matching source, so it needs Python {version}; define it in a file or notebook cell, "
         "and load it again after editing it"

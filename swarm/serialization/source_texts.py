@@ -9,7 +9,7 @@ import io
 import linecache
 import sys
 from collections.abc import Iterator
-from types import CodeType
+from types import CellType, CodeType, FunctionType
 
 
 def lines_of(text: str) -> list[str]:
@@ -30,8 +30,9 @@ def candidate_texts(code: CodeType) -> Iterator[list[str]]:
     if name == "<string>" and "-c" in sys.orig_argv[:-1]:
         yield lines_of(sys.orig_argv[sys.orig_argv.index("-c") + 1])
     if name.startswith(("<python-input", "<stdin")):
+        cells = tuple([CellType() for _ in code.co_freevars])
         with contextlib.suppress(OSError):  # the REPL keeps its input since Python 3.13
-            yield inspect.findsource(code)[0]
+            yield inspect.findsource(FunctionType(code, {"__name__": "__main__"}, closure=cells))[0]
     yield from _bodies_of_magics(code)
 
 

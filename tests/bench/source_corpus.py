@@ -67,7 +67,7 @@ def load(text, name):
         return []
 
 
-def send(folders, every):
+def send(folders, every, first):
     files = [
         path
         for folder in (Path(sysconfig.get_path("stdlib")), *folders)
@@ -75,7 +75,7 @@ def send(folders, every):
         if not {"site-packages", "test", "tests", "idle_test"} & set(path.relative_to(folder).parts)
     ]
     found, edited, believed = [], 0, []
-    for number, path in enumerate(files[::every]):
+    for number, path in enumerate(files[first::every]):
         with tokenize.open(path) as file:
             text = file.read()
         codes = load(text, str(path))
@@ -119,10 +119,10 @@ def call_under(python, function, *arguments):
     return pickle.loads(done.stdout)
 
 
-def measure(pythons, every=1):
+def measure(pythons, every=1, first=0):
     """Return a report for each sending Python, on one file in `every`."""
     folders = [folder_of("pyspark"), folder_of("dask"), folder_of("swarm") / "compat"]
-    senders = {python: call_under(python, send, folders, every) for python in pythons}
+    senders = {python: call_under(python, send, folders, every, first) for python in pythons}
     faults = {}
     for python in pythons:
         others = {sent for other in pythons if other != python for _, sent in senders[other][1] if sent}
@@ -155,8 +155,9 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("pythons", nargs="+")
     parser.add_argument("--every", type=int, default=1, metavar="N", help="take one file in N")
+    parser.add_argument("--first", type=int, default=0, metavar="K", help="begin with file K")
     options = parser.parse_args()
-    reports = measure(options.pythons, options.every)
+    reports = measure(options.pythons, options.every, options.first)
     print(json.dumps(reports, indent=1))
     sys.exit(any(one["accepted"] < 0.999 or one["edited_but_accepted"] for one in reports.values()))
 
