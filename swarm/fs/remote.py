@@ -38,9 +38,7 @@ NODES_FRESH_S: Final = 2.0
 AVOID_S: Final = 30.0
 """So long a node that has failed is tried last."""
 _TEXTS: Final = {"EDQUOT": "the mesh has 500,000 files and folders, the most it may; remove some"}
-_INCOMPLETE: Final = (
-    "{} nodes are down, so files in the mesh may be missing or out of date; start them (see `swarm nodes`)"
-)
+_INCOMPLETE: Final = "{} down, so files in the mesh may be missing or out of date; start {}"
 DAMAGED: Final = "this file is damaged on every node that is up; put it again (`swarm fs check` lists all)"
 _TOO_OLD: Final = "files need swarm 0.3 on the leader and on the node that you connect to; upgrade all nodes"
 
@@ -98,7 +96,9 @@ class Remote:
                     mesh.close()  # the next request connects anew
                 raise
         if "down" in answer:
-            warnings.warn(_INCOMPLETE.format(answer["down"]), stacklevel=1)
+            count = "1 node is" if answer["down"] == 1 else f"{answer['down']} nodes are"
+            names = ", ".join(answer.get("absent", [])[:10]) or "them (see `swarm nodes`)"
+            warnings.warn(_INCOMPLETE.format(count, names), stacklevel=1)
         if "errno" in answer:
             name = answer["errno"]
             raise error_about(answer["path"], getattr(errno, name), _TEXTS.get(name, ""))

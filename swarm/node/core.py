@@ -56,7 +56,7 @@ from swarm.node.election import Foreigners, make_election, quorum_status, why_no
 from swarm.node.exchange import Brought, pass_news, serve_gateway, tell_fetched
 from swarm.node.facts import check_room, fitted, merged
 from swarm.node.handover import Handover
-from swarm.node.members import addresses_of, reachable, tell_election, tell_scheduler, view_of
+from swarm.node.members import addresses_of, reachable, tell_absences, tell_election, tell_scheduler, view_of
 from swarm.node.orders import obey
 from swarm.node.reports import Asked, copy_rows, give_back, inventory_of, leadership_news, report_rows
 from swarm.node.restore import remembered_members
@@ -65,6 +65,7 @@ from swarm.node.views import has_told, mesh_status, node_row, own_capacity, own_
 from swarm.scheduler.gateway.core import Gateway
 from swarm.scheduler.gateway.requests import Question
 from swarm.scheduler.leader.core import Scheduler
+from swarm.scheduler.leader.files.absences import Absences
 from swarm.scheduler.leader.files.log import OWN_TOKEN
 from swarm.scheduler.records.archived_jobs import ARCHIVE_TASK
 from swarm.scheduler.records.core import JobRecords
@@ -186,6 +187,7 @@ class Node:
         self._led_ballot: Ballot = NO_BALLOT
         self._brought: Final = Brought(self.gateway.awaits_part, Claims(rows))
         self._asked: Final = Asked()
+        self.absences: Final = Absences(rows)
 
     # Life
 
@@ -665,6 +667,7 @@ class Node:
             self._led_ballot = change.ballot
             self.scheduler = self.scheduler.lead(now)
             self._is_scheduler_new = True
+            self.scheduler.files.absences = self.absences
         elif not leads:
             self.scheduler = self.scheduler.follow(change.leader == NO_NODE)
         self._router.scheduler = self.scheduler
@@ -698,17 +701,16 @@ class Node:
             self._is_reach_stale = True
             self._are_addresses_stale = True
             self._own.extend(self.foreigners.look(self.gossip, touched))
+            others = [node for node in touched if node != self._me]
+            self._own.extend(tell_absences(self.absences, self.gossip, others))
         foreign = self.foreigners.ids
         if self.scheduler.is_leading:
             whom = None if self._is_scheduler_new else touched
             tell_scheduler(self.scheduler, self.gossip, whom, foreign, now)
             self._is_scheduler_new = False
         grace_s = tell_election(self.roster, self.gossip, touched, foreign, self.election, now)
-        again_s = min(grace_s, self.handover.look(self.election, now))
-        if again_s < math.inf:
-            self._timers.set(TIMER_COUNCIL, b"", now + max(again_s, LEAST_WAIT_S))
-        else:
-            self._timers.cancel(TIMER_COUNCIL, b"")
+        again_s = min(grace_s, self.handover.look(self.election, now), self.absences.age(self._own, now))
+        self._timers.set(TIMER_COUNCIL, b"", now + max(again_s, LEAST_WAIT_S))
         if (
             self.gateway.session_count() > 0
             or self.records.acceptances.has_open()

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from typing import Final, final
 
+from swarm.core.effects import Effect
 from swarm.core.hosts import address_for_others
 from swarm.core.ids import Address, NodeId
 from swarm.election.base import ElectionBase
@@ -18,6 +19,7 @@ from swarm.gossip.table.members import Member, MemberEntry
 from swarm.gossip.table.rumours import DEAD, STATE_NAMES
 from swarm.node.capacity import MEMORY_FREE
 from swarm.scheduler.leader.core import Scheduler
+from swarm.scheduler.leader.files import absences
 from swarm.scheduler.records.replica_selection import Keeper
 from swarm.wire.levels import level_of
 
@@ -149,6 +151,23 @@ def tell_scheduler(
             scheduler.lost_clients.find(node_id)
         elif member.state == "dead":
             scheduler.lost_clients.lose(node_id)
+
+
+def tell_absences(known: absences.Absences, gossip: Gossip, others: list[NodeId]) -> list[Effect]:
+    """Have it remembered how other members were last seen."""
+    effects: list[Effect] = []
+    for node_id in others:
+        entry = gossip.entry(node_id)
+        if entry is None:
+            continue
+        state = (
+            absences.UP if entry.is_listed() else absences.DEAD if entry.state == DEAD else absences.STOPPED
+        )
+        if state == absences.STOPPED and entry.description.facts.get("draining") is True:
+            effects.extend(known.forget(node_id))
+        else:
+            effects.extend(known.note(node_id, entry.description.name, state))
+    return effects
 
 
 def _candidate(entry: MemberEntry, now: float) -> Candidate:

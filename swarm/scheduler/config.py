@@ -57,6 +57,9 @@ class SchedulerConfig:
             always stays.
         tombstone_ttl_s: how long the tombstone of a forgotten job is kept. It covers the longest supported
             absence of a node, 30 days.
+        removals_kept: so many of the latest removals of files keep their rows, which name their blocks.
+        name_tombstones_max: tombstones of name records. They come often and only spare work, so they must not
+            crowd out others.
         tombstones_max: maximum number of tombstones; the oldest is evicted. A restart resets their age, so
             with frequent restarts only this limit applies.
         orphan_s: a session's job is cancelled after this long without a client.
@@ -101,6 +104,8 @@ class SchedulerConfig:
     ended_bytes_max: int = 128 * 1024 * 1024
     ended_tasks_max: int = 300_000
     tombstone_ttl_s: float = 30 * 86400.0
+    removals_kept: int = 20_000
+    name_tombstones_max: int = 1_000
     tombstones_max: int = 50_000
     orphan_s: float = 60.0
     ask_timeout_s: float = 10.0
@@ -118,6 +123,8 @@ class SchedulerConfig:
             "executor_deaths_max",
             "node_faults_max",
             "jobs_max",
+            "removals_kept",
+            "name_tombstones_max",
             "tombstones_max",
             "quarantine_tasks",
         )

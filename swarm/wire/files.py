@@ -1,8 +1,9 @@
 """Files in the mesh: the layout of their names and blocks (docs/internals/files.md).
 
 A *row* is the state of one file or folder: ``[id, version, token, path, size, mtime, copies, digest, offset,
-shares, blocks]``, each block as ``[job, task, output, digest, size]``. Rows are stored in *name records*: job
-records whose ids begin with `NAMES_PREFIX`. Blocks are objects whose job ids begin with `BLOCKS_PREFIX`.
+shares, blocks, serial, removal]``, each block as ``[job, task, output, digest, size]``; 0.3.0 ignores and
+omits the last two. Rows are stored in *name records*: job records whose ids begin with `NAMES_PREFIX`. Blocks
+are objects whose job ids begin with `BLOCKS_PREFIX`.
 """
 
 from __future__ import annotations
@@ -26,6 +27,9 @@ BLOCKS_MAX: Final = 16384
 """Of one file, which makes 128 GiB."""
 FOLDER: Final = -1
 """The size in the row of a folder."""
+PAGE_SERIALS: Final = 1024
+"""Bits in one page of the bitmap of forgotten removals."""
+_REPLACED: Final = b"~replaced"
 
 
 def is_name_record(job: JobId) -> bool:
@@ -115,14 +119,27 @@ class Row:
         id: random; it stays through renames, and writing to the same path makes another.
         version, token: count its changes, and name the request that made the last one.
         path: "" once it is removed.
+        serial: given by the leader that first saw the file; 0 for none.
+        removal: of a removed file, how many removals the mesh has had with it; 0 if that is unknown.
     """
 
-    def __init__(self, identity: bytes, version: int, token: bytes, path: str, content: Content) -> None:
+    def __init__(
+        self,
+        identity: bytes,
+        version: int,
+        token: bytes,
+        path: str,
+        content: Content,
+        serial: int = 0,
+        removal: int = 0,
+    ) -> None:
         self.id: Final = identity
         self.version: Final = version
         self.token: Final = token
         self.path: Final = path
         self.content: Final = content
+        self.serial: Final = serial
+        self.removal: Final = removal
 
     def is_folder(self) -> bool:
         """Return whether it is no file."""
@@ -130,12 +147,24 @@ class Row:
 
     def moved(self, path: str, token: bytes) -> Row:
         """Return the next version, at another path or removed."""
-        return Row(self.id, self.version + 1, token, path, self.content)
+        return Row(self.id, self.version + 1, token, path, self.content, self.serial)
+
+    def replaced(self) -> Row:
+        """Return the removal by which another file takes its path. It ranks below any rename of this row."""
+        return Row(self.id, self.version, self.token + _REPLACED, "", self.content, self.serial)
+
+    def is_replaced(self) -> bool:
+        """Return whether it is such a removal."""
+        return not self.path and self.token.endswith(_REPLACED)
+
+    def is_final(self) -> bool:
+        """Return whether it is any other removal."""
+        return not self.path and not self.is_replaced()
 
     def replaces(self, other: Row) -> bool:
-        """Return whether it counts instead of another row of the same id. A removal is final."""
-        if bool(self.path) != bool(other.path):
-            return not self.path
+        """Return whether it counts instead of another row of the same id."""
+        if self.is_final() != other.is_final():
+            return self.is_final()
         return (self.version, self.token, self.path) > (other.version, other.token, other.path)
 
     def to_wire(self, with_blocks: bool = True) -> list[object]:
@@ -143,7 +172,7 @@ class Row:
         one = self.content
         blocks = [block.to_wire() for block in one.blocks] if with_blocks else []
         head: list[object] = [self.id, self.version, self.token, self.path, one.size, one.mtime]
-        return [*head, one.copies, one.digest, one.offset, one.shares, blocks]
+        return [*head, one.copies, one.digest, one.offset, one.shares, blocks, self.serial, self.removal]
 
 
 ROOT: Final = Row(b"", 0, b"", "/", Content(FOLDER, 0.0))
@@ -160,18 +189,34 @@ def row_untrusted(item: object) -> Row:
     offset, shares, blocks = body.take_int(), body.take_index(), blocks_untrusted(body.take_list())
     if len(blocks) > BLOCKS_MAX:
         raise DecodeError(f"a file has at most {BLOCKS_MAX} blocks")
-    return Row(identity, version, token, path, Content(size, mtime, copies, digest, offset, shares, blocks))
+    content = Content(size, mtime, copies, digest, offset, shares, blocks)
+    serial, removal = (body.take_int(), body.take_int()) if body.has_more() else (0, 0)
+    return Row(identity, version, token, path, content, serial, removal)
 
 
-def names_part(number: int, rows: list[Row]) -> JobPart:
-    """Return a part of a name record.
+def names_part(number: int, rows: list[Row], forgotten: dict[int, int]) -> JobPart:
+    """Return a part of a name record, with rows and pages of the bitmap of forgotten removals.
 
     No node can run its task. So a leader of an earlier release keeps the record, as a job that waits.
     """
     task = TaskSpec(KIND_FOREIGN, "files", -1, b"", [], 1, TaskOptions(level=LEVEL_0_3), True)
     meta: dict[str, object] = {"name": "swarm fs (do not cancel)"}
     meta["files"] = pack([row.to_wire() for row in rows])
+    if forgotten:
+        pages = [[page, bits.to_bytes(PAGE_SERIALS // 8, "big")] for page, bits in forgotten.items()]
+        meta["forgotten"] = pack(pages)
     return JobPart(number, meta, [task])
+
+
+def forgotten_untrusted(part: JobPart) -> dict[int, int]:
+    """Return the pages of the bitmap in a part of a name record; raises DecodeError."""
+    packed = Body([part.meta.get("forgotten", pack([]))]).take_bytes()
+    bitmap: dict[int, int] = {}
+    for item in Body([unpack_untrusted(packed)]).take_list():
+        body = Body([item]).take_body()
+        page = body.take_int()
+        bitmap[page] = int.from_bytes(body.take_id(PAGE_SERIALS // 8), "big")
+    return bitmap
 
 
 def rows_untrusted(part: JobPart) -> list[Row]:

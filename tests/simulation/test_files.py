@@ -7,17 +7,20 @@ import pytest
 from sims.cluster import simple_cluster
 from sims.file_client import FileClient
 from sims.mesh.disk import DESTROYED
+from sims.mesh.settings import NodeSettings
 from sims.trials.case import Case
 from sims.trials.drawing import draw
 from sims.trials.run import run_case
 from sims.trials.trial import Trial
+from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.leader.files import blocks, log
+from swarm.scheduler.leader.files.absences import UP, Absences
 from swarm.version import is_compiled
 from swarm.wire.files import BLOCKS_PREFIX, is_name_record
 
 
-def started(count):
-    cluster = simple_cluster(count, "files")
+def started(count, **settings):
+    cluster = simple_cluster(count, "files", settings=NodeSettings(**settings))
     for index in range(count):
         cluster.start(index)
     assert cluster.wait_converged(10.0) >= 0
@@ -54,13 +57,19 @@ def test_files_survive_every_fault(seed):
     assert not verdict.checker, f"{verdict.checker}: {verdict.text}"
 
 
-def test_both_sides_of_a_cut_write_one_name_and_nothing_is_lost():
+def apart(count):
     case = draw(0, "apart")
-    trial = Trial(Case(seed=0, profile="files", hosts=case.hosts[:4], network=case.network))
+    trial = Trial(Case(seed=0, profile="files", hosts=case.hosts[:count], network=case.network))
     cluster = trial.cluster
-    for index in range(4):
+    for index in range(count):
         cluster.start(index)
     assert cluster.wait_converged(10.0) >= 0
+    return trial
+
+
+def test_both_sides_of_a_cut_write_one_name_and_nothing_is_lost():
+    trial = apart(4)
+    cluster = trial.cluster
     left, right = FileClient(cluster, "left", 0), FileClient(cluster, "right", 3)
     old = written(left, "/d/old")
     trial.act("cut", groups=((0, 1), (2, 3)))
@@ -144,14 +153,94 @@ def test_records_stay_few_and_steps_short_however_many_files_there_are():
         assert len([job for job in node.records.jobs() if is_name_record(job)]) <= log.RECORDS_MAX
 
 
-@pytest.mark.skipif(is_compiled(), reason="compiled constants cannot be patched")
-def test_old_removals_are_forgotten_and_their_files_stay_away(monkeypatch):
-    monkeypatch.setattr(log, "REMOVED_MAX", 5)
-    cluster = started(3)
-    client = FileClient(cluster, "client", 0)
-    rows = [written(client, "/f") for _ in range(80)]
-    cluster.kill(cluster.leaders()[0], power=True)
+def moved(client, path, **more):
+    client.ask("move", path, more)
+    assert "errno" not in client.wait()
 
-    assert listed(client) == {"/f": rows[-1].id}
-    assert len(cluster.hosts[cluster.leaders()[0]].node.scheduler.files.names.rows) < 40
-    assert sum(copies(cluster, row) for row in rows[:-2]) == 0
+
+def files_of(cluster):
+    return cluster.hosts[cluster.leaders()[0]].node.scheduler.files
+
+
+@pytest.mark.parametrize("is_first", [False, True])
+def test_forgotten_removals_hold_against_a_node_with_old_records(is_first):
+    cluster = started(4, scheduler=SchedulerConfig(removals_kept=5, name_tombstones_max=2))
+    client = FileClient(cluster, "client", 0)
+    old = [written(client, "/gone/a"), written(client, "/f")]
+    off = cluster.leaders()[0]
+    others = [index for index in range(4) if index != off]
+    cluster.kill(off, power=True)
+    run(cluster, 20.0)
+    moved(client, "/gone", deep=True)
+    rows = [written(client, "/f") for _ in range(100)]
+    assert old[0].id not in files_of(cluster).names.rows
+    assert len(files_of(cluster).names.rows) < 40
+    expected = {"/f": rows[-1].id}
+    if is_first:  # and it copies its old rows into new records
+        for index in others:
+            cluster.kill(index, power=True)
+        cluster.start(off)
+        expected["/g"] = [written(client, "/g") for _ in range(20)][-1].id
+    for index in others if is_first else [off]:
+        cluster.start(index)
+    run(cluster, 60.0)
+
+    assert listed(client) == expected
+    assert sum(copies(cluster, row) for row in old + rows[:-1]) == 0
+
+
+@pytest.mark.parametrize("delay_s", [0.0, 40.0])
+def test_a_moved_file_outlives_its_replacement_on_the_side_that_has_its_blocks(delay_s):
+    trial = apart(4)
+    cluster = trial.cluster
+    first = FileClient(cluster, "first", cluster.leaders()[0])
+    report, x, y, plain = [written(first, path) for path in ("/report", "/x", "/y", "/plain")]
+    run(cluster, 5.0)
+    lacking = [host for host in cluster.hosts if report.content.blocks[0].name not in host.store]
+    mover = next(host.index for host in lacking if report.id in trial.files.names_on(host))
+    second = FileClient(cluster, "second", mover)
+    trial.act("cut", groups=((mover,), tuple(index for index in range(4) if index != mover)))
+    run(cluster, delay_s)
+    new = {path: written(first, path).id for path in ("/report", "/plain")}
+    moved(first, "/x", target="/y", overwrite=True)
+    run(cluster, 40.0)
+    moved(second, "/report", target="/march")
+    moved(second, "/y", target="/x", overwrite=True)
+    trial.act("heal")
+    run(cluster, 90.0)
+
+    assert listed(first) == {**new, "/march": report.id, "/x": y.id, "/y": x.id}
+    assert [min(copies(cluster, row), 2) for row in (report, x, y, plain)] == [2, 2, 2, 0]
+
+
+@pytest.mark.parametrize(("count", "back"), [(5, 2), (3, 1), (3, 2)])
+def test_after_a_cold_start_answers_name_the_absent_and_writes_work(count, back):
+    cluster = started(count)
+    client = FileClient(cluster, "client", 0)
+    written(client, "/f")
+    for host in cluster.hosts:
+        host.disk.sync()
+        cluster.kill(host.index, power=True)
+    for index in range(back):
+        cluster.start(index)
+    run(cluster, 10.0)
+    written(client, "/g")
+    listed(client)
+    assert client.answer["down"] == len(set(client.answer["absent"])) == count - back
+
+    for index in range(back, count):
+        cluster.start(index)
+    run(cluster, 20.0)
+    assert set(listed(client)) == {"/f", "/g"}
+    assert "down" not in client.answer
+
+
+def test_an_absent_member_is_missed_for_a_week_of_running_time():
+    rows = Absences([]).note(b"n", "attic", UP)
+    for _ in range(7):
+        absences = Absences([(rows[-1].table, rows[-1].key, rows[-1].value)])
+        for hour in range(25):
+            absences.age(rows, hour * 3600.0)
+        assert absences.unheard(UP) == [b"n"]
+    absences.age(rows, 25 * 3600.0)
+    assert absences.unheard(UP) == []

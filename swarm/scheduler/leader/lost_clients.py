@@ -59,9 +59,9 @@ class LostClients(Part):
         """Return whether a member is believed dead that may come back."""
         return len(self._lost) > 0
 
-    def count(self) -> int:
-        """Return how many members are believed dead that may come back."""
-        return len(self._lost)
+    def nodes(self) -> list[NodeId]:
+        """Return the members that are believed dead and may come back."""
+        return list(self._lost)
 
     def watch(self, job_id: JobId, now: float, is_found: bool = False) -> None:
         """Cancel a job in a while that nobody watches, if only its client can bring it to an end.

@@ -106,9 +106,6 @@ PUSHED_PAGES: Final = 8
 """A report brings the newest pages of completions along, so that what has just ended is not given out again:
 so many of one job, and so many bytes in all."""
 
-NAME_TOMBS_MAX: Final = 1_000
-"""Tombstones of name records: they come often and only spare work, so they must not crowd out others."""
-
 TIMER_TOMB: Final = 1
 TIMER_OFFER: Final = 2
 NO_REQUEST: Final = 0
@@ -758,7 +755,7 @@ class JobRecords:
         self._effects.append(Persist(TABLE_TOMBS, job, pack(verdict), False))
         if is_name_record(job):
             self._name_tombs[job] = True
-            if len(self._name_tombs) > NAME_TOMBS_MAX:
+            if len(self._name_tombs) > self._config.name_tombstones_max:
                 self._drop_tombstone(next(iter(self._name_tombs)))
         if len(self._tombs) > self._config.tombstones_max:
             for oldest in self._tombs:

@@ -17,7 +17,7 @@ from typing import Final, final
 from swarm.core.effects import Message
 from swarm.core.ids import NodeId, ObjectName
 from swarm.scheduler.recovery.inventory import Found
-from swarm.scheduler.replication.replicator import Entry, Owner, Replicator
+from swarm.scheduler.replication.replicator import LOOK_S, Entry, Owner, Replicator
 from swarm.scheduler.term import Term
 from swarm.scheduler.workers import Worker
 from swarm.wire.files import BlockRef, Row
@@ -45,6 +45,7 @@ class Block:
 
     Attributes:
         files, removed, shares: how many of its files exist, are removed, and were written.
+        held: how many are replaced, and may yet come back (`removals`).
         draft_until: from when on its writer is taken to be gone.
         commit_until: until when a writer waits for its holders to confirm it.
         holders, alone, missing: as counted in the totals: how many have it, those who could not leave without
@@ -58,6 +59,7 @@ class Block:
     def __init__(self, ref: BlockRef) -> None:
         self.ref = ref
         self.copies, self.files, self.removed, self.shares = 0, 0, 0, 0
+        self.held = 0
         self.draft_until, self.commit_until = 0.0, 0.0
         self.is_counted, self.holders, self.missing = False, 0, 0
         self.alone: list[NodeId] = []
@@ -82,6 +84,7 @@ class Blocks(Owner):
         alone: node -> (blocks, bytes) that no other node has that stays.
         needed: node -> how many of its blocks lack verified copies on the nodes that stay.
         damaged: the blocks of files of which all copies are damaged.
+        is_reading: whether name records are still to be read, which may bring files back.
         has_news: whether a block has changed since this was cleared.
     """
 
@@ -94,7 +97,7 @@ class Blocks(Owner):
         self.alone: Final[dict[NodeId, tuple[int, int]]] = {}
         self.needed: Final[dict[NodeId, int]] = {}
         self.damaged: Final[dict[ObjectName, bool]] = {}
-        self.has_news = False
+        self.is_reading = self.has_news = False
 
     def takers(self) -> list[Worker]:
         """Return the members that may be given blocks."""
@@ -109,7 +112,8 @@ class Blocks(Owner):
 
     def is_removed(self, name: ObjectName) -> bool:
         """Return whether all files in a block are known to be removed."""
-        return name in self._blocks and self._blocks[name].is_dead()
+        block = self._blocks.get(name)
+        return block is not None and not block.files and 0 < block.shares <= block.removed + block.held
 
     def _track(self, ref: BlockRef, now: float) -> Block:
         block = self._blocks.get(ref.name)
@@ -135,11 +139,16 @@ class Blocks(Owner):
             block.files += files
             block.removed += removed
 
+    def hold(self, row: Row, step: int, now: float) -> None:
+        """Add to the number of replaced files that keep the blocks of a row from being deleted."""
+        for ref in row.content.blocks:
+            block = self._track(ref, now)
+            block.shares, block.held = row.content.shares, block.held + step
+
     def is_shared(self, row: Row) -> bool:
         """Return whether a removed file has a block that others keep alive."""
-        return row.content.shares > 1 and any(
-            [ref.name in self._blocks and self._blocks[ref.name].files > 0 for ref in row.content.blocks]
-        )
+        blocks = [self._blocks[ref.name] for ref in row.content.blocks if ref.name in self._blocks]
+        return row.content.shares > 1 and any([block.files + block.held > 0 for block in blocks])
 
     def take_found(self, found: Found, now: float) -> None:
         """Take that a node has a block."""
@@ -189,6 +198,11 @@ class Blocks(Owner):
         if block.files:
             self._heal(entry, block, now)
         self._recount(entry, block)
+        if not block.files and (block.held or (block.is_dead() and self.is_reading)):
+            entry.wanted, entry.most, entry.must_sync = 0, 0, False
+            if not block.held:
+                self._replicator.look(entry, now + LOOK_S)
+            return True
         if block.is_dead() or (entry.is_draft and now >= block.draft_until):
             holders = self._replicator.holders(entry) + self._replicator.differing(entry)
             self._replicator.release(entry, [one.node for one in holders], not block.is_dead())

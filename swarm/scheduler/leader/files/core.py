@@ -5,13 +5,14 @@ change is answered when its record is on the disks of its keepers. A write first
 blocks have their copies. Requests may be repeated: the token in a row tells that its request has been carried
 out.
 
-An error of the file system is an answer like any other: ``{"errno": its name, "path": where}``. While so many
-members have been down throughout the term that all keepers of a record may be among them, every answer has
-their number in ``"down"``.
+An error of the file system is an answer like any other: ``{"errno": its name, "path": where}``. While
+absent members may have names that this leader has not seen, answers have their number in ``"down"`` and their
+names in ``"absent"``.
 """
 
 from __future__ import annotations
 
+import math
 from collections import deque
 from collections.abc import Iterator
 from typing import Final, final
@@ -20,6 +21,7 @@ from swarm.core.effects import Message
 from swarm.core.errors import DecodeError
 from swarm.core.ids import NODE_ID_SIZE, JobId, NodeId
 from swarm.scheduler.background import WAIT, Background
+from swarm.scheduler.leader.files.absences import DEAD, STOPPED, UP, Absences
 from swarm.scheduler.leader.files.blocks import LOST, PENDING, SAFE, Blocks
 from swarm.scheduler.leader.files.log import PART_WEIGHT, NameLog, weight_of
 from swarm.scheduler.leader.files.names import Names
@@ -47,6 +49,9 @@ REQUESTS_MAX: Final = 10_000
 """Further requests get no answer, and their clients ask again."""
 LOCATED_MAX: Final = 32
 LOOK_S: Final = 0.25
+LOOK_AGAIN_S: Final = 60.0
+REPORTS_S: Final = 10.0
+"""So long a leader that knows no names waits for members that have not reported, before it answers."""
 HOLD_S: Final = 3.0
 """So long a write waits for its blocks before its client is told how they are doing."""
 
@@ -94,7 +99,10 @@ class Files(Part):
         self._calls: Final[deque[_Call]] = deque()
         self._staged: list[_Call] = []
         self._unanswered: Final[deque[tuple[int, _Call, object]]] = deque()
-        self._fewest_down = -1
+        self.absences = Absences([])
+        self._missed: list[NodeId] = []
+        self._is_complete = False
+        self._patient_until, self._serve_at = math.inf, math.inf
 
     # Inputs
 
@@ -118,6 +126,12 @@ class Files(Part):
         """Take that a record has a tombstone."""
         self.log.forget_record(job)
 
+    def note_members(self, now: float) -> None:
+        """See who is absent."""
+        self._patient_until = min(self._patient_until, now + REPORTS_S)
+        if self._background.has(NAMES_PREFIX) or self.absences.last_seen(STOPPED):
+            self.wake(now)
+
     def wake(self, now: float) -> None:
         """Have the work go on."""
         if self._background.has(NAMES_PREFIX):
@@ -127,10 +141,13 @@ class Files(Part):
 
     def next_deadline(self) -> float:
         """Return when the writes that wait for their blocks are looked at."""
-        return 0.0 if self._staged and self.blocks.has_news else self.due_at
+        return 0.0 if self._staged and self.blocks.has_news else min(self.due_at, self._serve_at)
 
     def handle_deadline(self, now: float) -> None:
         """Let the writes go on whose blocks are safe, or that have waited long enough."""
+        if now >= self._serve_at:
+            self._serve_at = math.inf
+            self.wake(now)
         staged, self._staged, self.blocks.has_news = self._staged, [], False
         for call in staged:
             state = SAFE
@@ -175,21 +192,43 @@ class Files(Part):
     def _serve(self) -> Iterator[int]:
         log = self.log
         while True:
-            down = self._lost.count()
-            self._fewest_down = down if self._fewest_down < 0 else min(down, self._fewest_down)
             yield from log.read()
+            is_early = self._look_around()
+            yield from log.removals.release()
             if log.is_due() and (not self._calls or log.ended < log.begun):
                 yield from log.write(self._lost.is_any_lost())
                 while self._unanswered and self._unanswered[0][0] <= log.ended:
                     _, call, value = self._unanswered.popleft()
                     self._answer(call, True, value)
-            elif self._calls and not log.is_awaited():
+            elif self._calls and not log.is_awaited() and not is_early:
                 for _ in range(len(self._calls)):
                     yield from self._carry_out(self._calls.popleft())
                 if log.ended == log.begun:
                     yield from log.write(self._lost.is_any_lost())
             else:
-                yield WAIT
+                self._serve_at = self._patient_until if is_early else log.removals.due_at()
+                if (
+                    log.removals.is_waiting() or self.blocks.is_reading
+                ):  # nothing tells that those have given up
+                    self._serve_at = min(self._serve_at, self._background.now + LOOK_AGAIN_S)
+                yield 1 if log.has_whole() else WAIT
+
+    def _look_around(self) -> bool:
+        """See who may have names that this leader lacks; return whether requests are to wait for them."""
+        workers, absences = self.term.workers, self.absences
+        silent = [one.node for one in workers.values() if not one.has_reported]
+        later, dead = absences.unheard(UP), absences.unheard(DEAD)
+        absent = self._lost.nodes() + later + dead
+        self.log.removals.note_absent(absent + silent)
+        if not self._is_complete:
+            absent += [] if self.log.has_read else absences.last_seen(STOPPED)
+            is_outlived = len(later) >= (1 if absences.is_recent else len(workers))
+            if is_outlived or len(later + dead) > len(workers) or len(absent) >= self.term.config.replicas:
+                self._missed = absent
+            elif not any([node in self._missed for node in silent]):
+                self._missed = []
+                self._is_complete = len(absent + silent) < self.term.config.replicas
+        return len(silent) > 0 and not self.names.rows and self._background.now < self._patient_until
 
     def _carry_out(self, call: _Call) -> Iterator[int]:
         try:
@@ -207,8 +246,11 @@ class Files(Part):
             )
 
     def _answer(self, call: _Call, ok: bool, value: object) -> None:
-        if self._fewest_down >= self.term.config.replicas and isinstance(value, dict):
-            value["down"] = self._fewest_down
+        # A writer of 0.3.0 takes only an empty answer for success.
+        if self._missed and isinstance(value, dict) and call.asked.args.get("do") != "write":
+            value["down"] = len(self._missed)
+            names = [self.term.names.get(node) or self.absences.name_of(node) for node in self._missed]
+            value["absent"] = sorted(names)
         self.term.effects.append(Message(call.asked.node, ANSWER, [call.asked.number, ok, value]))
 
     # Reading
@@ -334,7 +376,7 @@ class Files(Part):
         """Remove what has a path, and make the folders above it."""
         row = self.names.find(path)
         if row is not None:
-            self.log.change(row.moved("", token))
+            self.log.change(row.replaced())
         while self.names.find(parent_of(path)) is None:
             path = parent_of(path)
             self.log.change(self.names.new_folder(path, token, mtime))

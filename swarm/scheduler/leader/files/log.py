@@ -17,8 +17,9 @@ from swarm.core.ids import JOB_ID_SIZE, JobId, NodeId, short
 from swarm.scheduler.background import Background
 from swarm.scheduler.leader.files.blocks import Blocks
 from swarm.scheduler.leader.files.names import Names
+from swarm.scheduler.leader.files.removals import Removals, merge_bits
 from swarm.scheduler.term import Term
-from swarm.wire.files import NAMES_PREFIX, Row, names_part, rows_untrusted
+from swarm.wire.files import NAMES_PREFIX, Row, forgotten_untrusted, names_part, rows_untrusted
 from swarm.wire.job_part import JobPart, job_part_untrusted
 
 OWN_TOKEN: Final = 0
@@ -30,8 +31,6 @@ RECORDS_SHORT_MAX: Final = 256
 """Beyond so many records they are compacted; the second while so many members are lost that the new record
 would be on fewer disks than the old ones."""
 MERGED_MIN: Final = 8
-REMOVED_MAX: Final = 50_000
-"""So many removals are remembered, for nodes that come back with old records and blocks."""
 
 
 def weight_of(row: Row) -> int:
@@ -48,7 +47,7 @@ class _Write:
         self.removals: Final = removals
         self.sources: Final = sources
         self.parts_left = 0
-        self.is_replicated = True
+        self.is_replicated = self.is_known_to_all = True
 
 
 @final
@@ -57,6 +56,7 @@ class NameLog:
 
     Attributes:
         begun, ended: how many writes have begun, and how many are on the disks of their keepers.
+        has_read: whether any record of another term has been read.
     """
 
     def __init__(self, term: Term, background: Background, names: Names, blocks: Blocks) -> None:
@@ -69,7 +69,9 @@ class NameLog:
         self._mentions: Final[dict[bytes, int]] = {}  # in how many of them an id is
         self._unread: Final[dict[JobId, bool]] = {}
         self._unchecked: Final[dict[str, bool]] = {}
-        self._removed: Final[dict[bytes, bool]] = {}  # removals that are on disk, the oldest first
+        self._bitmaps: Final[dict[JobId, dict[int, int]]] = {}  # of forgotten removals, in each record
+        self._is_unswept = self.has_read = False
+        self.removals: Final = Removals(term, background, blocks)
         self._changed: dict[bytes, bool] = {}
         self._write: _Write | None = None
         self.begun, self.ended = 0, 0
@@ -78,7 +80,9 @@ class NameLog:
 
     def change(self, row: Row) -> None:
         """Apply a row unless a newer one is known, and have its file written with the next record."""
-        self._merge(row)
+        serial = row.serial if row.id in self._names.rows else self.removals.next_serial(row.id)
+        removal = 0 if row.path else self.removals.count + 1
+        self._merge(Row(row.id, row.version, row.token, row.path, row.content, serial, removal))
         self._changed[row.id] = True
 
     def _merge(self, row: Row) -> bool:
@@ -86,15 +90,27 @@ class NameLog:
         if known is not None and not row.replaces(known):
             return False
         self._names.put(row)
+        self.removals.count = max(self.removals.count, row.removal)
+        if row.path:
+            self.removals.withdraw(row)
         step = int(row.path != "") - int(known is not None and known.path != "")
         if step:
             self._blocks.count(row, step, 0, self._background.now)
         return True
 
-    def _note_removal(self, row: Row) -> None:
-        if row.id not in self._removed:
-            self._removed[row.id] = True
-            self._blocks.count(row, 0, 1, self._background.now)
+    def _note_removal(self, row: Row, is_known_to_all: bool) -> None:
+        known = self._names.rows.get(row.id)
+        if known is not None and not known.replaces(row):
+            self.removals.note(row, is_known_to_all)
+
+    def _remove_if_stale(self, row: Row) -> None:
+        if self.removals.is_stale(row):
+            self.change(row.moved("", b""))
+            self._check_inside(row.path)
+
+    def _check_inside(self, folder: str) -> None:
+        """Have a folder made again that another leader took away without knowing all that is in it."""
+        self._unchecked.update({one.path: True for one in self._names.below(folder, "", True, 1)})
 
     def needed(self) -> int:
         """Return the value of `ended` from which on all changes so far are on disk."""
@@ -105,7 +121,7 @@ class NameLog:
     def note_record(self, job: JobId) -> None:
         """Take that a record exists, or has more parts now."""
         if job not in self._ids and self._records.record(job) is not None:
-            self._unread[job] = True
+            self._unread[job] = self._blocks.is_reading = True
 
     def is_awaited(self) -> bool:
         """Return whether parts are on their way from other nodes."""
@@ -116,11 +132,21 @@ class NameLog:
         while whole := [job for job in self._unread if self._is_whole(job)]:
             for job in whole:
                 yield from self._read_record(job)
+        self._blocks.is_reading = self.is_awaited()
+        if self._is_unswept:
+            self._is_unswept = False
+            for row in list(self._names.rows.values()):
+                self._remove_if_stale(row)
+                yield 1
         while self._unchecked and not self.is_awaited():
             for row in self._names.repairs(self._unchecked.popitem()[0]):
                 self.change(row)
                 self._unchecked[row.path] = True
             yield 1
+
+    def has_whole(self) -> bool:
+        """Return whether a record is ready to be read."""
+        return any([self._is_whole(job) for job in self._unread])
 
     def _is_whole(self, job: JobId) -> bool:
         record = self._records.record(job)
@@ -130,9 +156,13 @@ class NameLog:
         record = self._records.record(job)
         self._unread.pop(job, None)
         ids: list[bytes] = []
+        bitmap: dict[int, int] = {}
+        self.has_read = True
         for blob in [] if record is None else list(record.parts.values()):
             try:
-                rows = rows_untrusted(job_part_untrusted(blob))
+                part = job_part_untrusted(blob)
+                rows = rows_untrusted(part)
+                merge_bits(bitmap, forgotten_untrusted(part))
             except DecodeError as error:
                 told: dict[str, object] = {"job": short(job), "error": str(error)}
                 self._term.effects.append(Notify("names_unreadable", told))
@@ -141,15 +171,16 @@ class NameLog:
                 known = self._names.rows.get(row.id)
                 if self._merge(row):
                     self._unchecked[row.path] = True
-                    if known is not None and known.path:  # another leader may not know all that is in it
-                        inside = self._names.below(known.path, "", True, 1)
-                        self._unchecked.update({one.path: True for one in inside})
+                    if known is not None and known.path:
+                        self._check_inside(known.path)
+                    self._remove_if_stale(row)
                 if not row.path:
-                    self._note_removal(row)
+                    self._note_removal(row, False)
                 self._mention(row.id, ids)
                 yield 4 * weight_of(row)
+        self._is_unswept = merge_bits(self.removals.forgotten, bitmap) or self._is_unswept
         if self._records.record(job) is not None:
-            self._ids[job] = ids
+            self._ids[job], self._bitmaps[job] = ids, bitmap
 
     def _mention(self, identity: bytes, ids: list[bytes]) -> None:
         ids.append(identity)
@@ -159,6 +190,7 @@ class NameLog:
         """Take that a record was replaced. If another leader did that, its removals stay in this term."""
         self._unread.pop(job, None)
         self._ids.pop(job, None)
+        self._bitmaps.pop(job, None)
 
     # Writing
 
@@ -178,13 +210,15 @@ class NameLog:
         sources = (
             self._sources() if len(self._ids) >= (RECORDS_SHORT_MAX if is_short else RECORDS_MAX) else []
         )
+        bitmap: dict[int, int] = {}
         for job in sources:
+            merge_bits(bitmap, self._bitmaps.pop(job, {}))
             for identity in self._ids.pop(job, []):
                 self._mentions[identity] -= 1
-                if identity in changed or not self._expire(identity):
+                if identity in changed or not self._expire(identity, bitmap):
                     changed[identity] = True
                 yield 1
-        yield from self._submit(changed, sources)
+        yield from self._submit(changed, bitmap, sources)
 
     def _sources(self) -> list[JobId]:
         """Return the smallest records: some in any case, and further ones that are no larger than those."""
@@ -196,19 +230,19 @@ class NameLog:
                 total += size
         return sources
 
-    def _expire(self, identity: bytes) -> bool:
-        """Forget a removal if there are too many and nothing depends on it; return whether it did."""
-        if len(self._removed) <= REMOVED_MAX or identity not in self._removed or self._mentions[identity]:
-            return False
+    def _expire(self, identity: bytes, bitmap: dict[int, int]) -> bool:
+        """Forget a row if it is an old removal that no other record mentions; return whether it did."""
         row = self._names.rows[identity]
-        if self._blocks.is_shared(row):
+        if self._mentions[identity] or not self.removals.is_expired(row):
             return False
-        self._blocks.count(row, 0, -1, self._background.now)
+        self.removals.forget(row, bitmap)
         self._names.drop(identity)
-        del self._removed[identity], self._mentions[identity]
+        del self._mentions[identity]
         return True
 
-    def _submit(self, changed: dict[bytes, bool], sources: list[JobId]) -> Iterator[int]:
+    def _submit(
+        self, changed: dict[bytes, bool], bitmap: dict[int, int], sources: list[JobId]
+    ) -> Iterator[int]:
         parts: list[tuple[JobPart, bytes]] = []
         rows: list[Row] = []
         ids: list[bytes] = []
@@ -222,12 +256,17 @@ class NameLog:
             if not row.path:
                 removals.append(row)
             if weight >= PART_WEIGHT or len(ids) == len(changed):
-                part = names_part(len(parts), rows)
+                part = names_part(len(parts), rows, {})
                 parts.append((part, part.to_wire()))
                 yield 2 * weight
                 rows, weight = [], 0
+        pages = list(bitmap.items())
+        for first in range(0, len(pages), PART_WEIGHT):
+            part = names_part(len(parts), [], dict(pages[first : first + PART_WEIGHT]))
+            parts.append((part, part.to_wire()))
+            yield PART_WEIGHT
         job = self._new_id(parts[0][1])
-        self._ids[job] = ids
+        self._ids[job], self._bitmaps[job] = ids, bitmap
         self._write = _Write(job, removals, sources)
         self._write.parts_left = len(parts)
         for number, (part, blob) in enumerate(parts):
@@ -247,12 +286,14 @@ class NameLog:
         write = self._write
         if write is not None and write.job == job:
             write.parts_left -= 1
+            if not all([node in holders for node in self._term.workers]):
+                write.is_known_to_all = False
             if len(holders) < min(self._term.config.replicas, len(self._blocks.takers())):
                 write.is_replicated = False
 
     def _finish(self, write: _Write) -> Iterator[int]:
         for row in write.removals:
-            self._note_removal(row)
+            self._note_removal(row, write.is_known_to_all)
             yield weight_of(row)
         for job in write.sources:
             if write.is_replicated:

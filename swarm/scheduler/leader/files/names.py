@@ -110,7 +110,7 @@ class Names:
         for row in rows[1:]:
             aside = "" if row.is_folder() else f"{path}.conflict-{row.id.hex()[:8]}"
             # Not the next version: a rename that this leader has not heard of is to win.
-            changes.append(Row(row.id, row.version, row.token + b"!", aside, row.content))
+            changes.append(Row(row.id, row.version, row.token + b"!", aside, row.content, row.serial))
         parent = self.find(parent_of(path))
         if rows and (parent is None or not parent.is_folder()):
             changes.append(self.new_folder(parent_of(path), rows[0].id, rows[0].content.mtime))
