@@ -92,6 +92,8 @@ class FenceChecker(Checker):
     def on_performed(self, host: Host, effect: Effect, now: float) -> None:
         if isinstance(effect, (SendPacket, SendMessage)):
             frame = read(effect.payload)
+            if frame.ballot == NOTHING and frame.kind < CLIENT_HELLO and host.barrier.is_closed:
+                return  # gossip tells no fence while that is on its way to the disk
             if frame.kind == REFUSED and isinstance(effect, SendMessage):
                 self._judge_refusal(host, effect.peer, frame)
             before = self._fences.get(host.node_id, NOTHING)

@@ -11,7 +11,7 @@ from sims.mesh.engine import Event
 from sims.mesh.executors import Executor
 from sims.mesh.settings import HostSpec, NodeSettings
 from sims.mesh.stream import NEVER, Stream
-from swarm.core.effects import NOT_KEPT, Effect, FetchObject, GatherSlices, Persist
+from swarm.core.effects import NOT_KEPT, FetchObject, GatherSlices, Persist
 from swarm.core.ids import Address, NodeId, ObjectName
 from swarm.core.quorums import STRICT
 from swarm.core.resources import resources_of
@@ -20,7 +20,8 @@ from swarm.election.voters.ledger import LEDGER_KEY, LEDGER_TABLE, founding_row
 from swarm.gossip.table.interning import Interner
 from swarm.gossip.table.members import MemberEntry
 from swarm.node import Node
-from swarm.node.config import HELD_OUTPUT_S, NodeConfig
+from swarm.node.barrier import HANG_S, Barrier
+from swarm.node.config import NodeConfig
 from swarm.wire.codec import Body, pack, unpack_untrusted
 
 
@@ -42,11 +43,12 @@ class Host:
         is_halted: its process was paused or sleeps with it: it moves no objects.
         stalled_until: true time until which its process takes no input.
         disk_stuck_until: true time before which no durable write ends.
+        slow_sync_s: the shortest and longest time of a sync on a worn card; zeros on a good one.
         input_s: seconds for which an input keeps its process busy.
         work: units of `swarm.core.work` of the step that it is in.
         has_turn: whether it has taken inputs, and is about to say what follows from them.
         backlog: events that wait for the process.
-        waiting: effects behind a durable write.
+        barrier: holds the effects behind a durable write.
         links: hosts -> the stream to them that its process holds.
         frozen_at: since when its executors stand still, infinity when they do not.
         is_spoilt: whether every task fails on it as soon as it begins: a library is missing, say.
@@ -98,8 +100,10 @@ class Host:
         self.input_s, self.work = 0.0, 0
         self.has_turn = False
         self.backlog: list[Event] = []
-        self.waiting: list[Effect] = []
-        self.is_blocked = False
+        self.barrier = Barrier()
+        self.slow_sync_s = (0.0, 0.0)
+        self._sync_rng: Final = Rng(f"{seed}:{spec.name}:syncs")
+        self._grouped = 0  # durable rows that the last slow sync has covered too
         self.blocked_at = 0.0
         self.links: dict[int, Stream] = {}
         self.stuck: dict[int, list[bytes]] = {}
@@ -225,16 +229,32 @@ class Host:
         self.is_moved = True
 
     def is_held(self, true_s: float) -> bool:
-        """Return whether effects wait for the disk for so long that deadlines wait, too, as in the daemon."""
-        return self.is_blocked and true_s - self.blocked_at >= HELD_OUTPUT_S
+        """Return whether a write hangs. The node is then silent, as a daemon that is out of service."""
+        return self.barrier.is_closed and true_s - self.blocked_at >= HANG_S
+
+    def sync_ends_at(self, true_s: float) -> float:
+        """Return the true time at which a sync ends that begins now."""
+        least_s, most_s = self.slow_sync_s
+        sync_s = self._sync_rng.uniform(least_s, most_s) if most_s else self.settings.sync_s
+        return max(true_s + sync_s, self.disk_stuck_until)
+
+    def commit_ends_at(self, true_s: float) -> float:
+        """Return the same for the row that has closed the barrier; the rows behind it share a slow sync."""
+        if self._grouped:
+            self._grouped -= 1
+            return max(true_s + self.settings.sync_s, self.disk_stuck_until)
+        if self.slow_sync_s[1]:
+            rows = [one for one in self.barrier.waiting if isinstance(one, Persist) and one.durable]
+            self._grouped = len(rows) - 1
+        return self.sync_ends_at(true_s)
 
     def now(self, true_s: float) -> float:
         """Return what the host's clock shows."""
         return self.clock.read(true_s)
 
     def _forget_run(self) -> None:
-        self.waiting = []
-        self.is_blocked = False
+        self.barrier = Barrier()
+        self._grouped = 0
         self.is_asleep = False
         self.is_halted = False
         self.stalled_until = 0.0

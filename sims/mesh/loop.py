@@ -125,7 +125,8 @@ class Loop(Workplace, ABC):
                 self._take_turn(now, host)
         elif kind == kinds.FLUSH:
             if first == host.epoch and host.node is not None:
-                host.disk.sync()
+                if not (host.barrier.is_closed and host.slow_sync_s[1]):
+                    host.disk.sync()
                 self.engine.schedule(now + host.settings.flush_s, kinds.FLUSH, target, first, None)
         elif not self._carry(now, host, event):
             self._take_event(now, host, event)
@@ -357,10 +358,10 @@ class Loop(Workplace, ABC):
         if effects:
             for observer in self.observers:
                 observer.on_effects(host, effects, self.engine.now)
-            if host.is_blocked:
-                host.waiting.extend(effects)
+            if host.is_held(self.engine.now):
+                host.barrier.waiting.extend(effects)
             else:
-                self._perform(host, effects)
+                self._perform(host, host.barrier.hold(effects) if host.barrier.is_closed else effects)
             self._counted = WORK.units
         if host.node is not None:
             self._plan_deadline(host)
@@ -382,10 +383,7 @@ class Loop(Workplace, ABC):
 
     def _end_sync(self, now: float, host: Host) -> None:
         self._sync_disk(now, host)
-        waiting = host.waiting
-        host.is_blocked = False
-        host.waiting = []
-        self._perform(host, waiting)
+        self._perform(host, host.barrier.open()[1:])
         if host.node is not None and now >= host.stalled_until:
             if host.node.next_deadline() <= host.now(now):
                 self._take_deadline(now, host)
@@ -406,11 +404,10 @@ class Loop(Workplace, ABC):
             elif isinstance(effect, Persist):
                 host.disk.write(effect)
                 if effect.durable:
-                    host.is_blocked, host.blocked_at = True, now
-                    host.waiting = effects[position + 1 :] + host.waiting
+                    host.blocked_at = now
+                    self._perform(host, host.barrier.hold(effects[position:]))
                     arrival = Arrival(host.epoch, -1, b"")
-                    when = max(now + host.settings.sync_s, host.disk_stuck_until)
-                    self.engine.schedule(when, kinds.SYNCED, host.index, arrival, None)
+                    self.engine.schedule(host.commit_ends_at(now), kinds.SYNCED, host.index, arrival, None)
                     return
             elif isinstance(effect, SendHello):
                 self._send_hello(now, host.index, effect.payload)
@@ -425,7 +422,7 @@ class Loop(Workplace, ABC):
         if isinstance(effect, (FetchObject, GatherSlices)):
             self._begin_fetch(now, host, effect)
         elif isinstance(effect, (KeepObject, Sync)):
-            when = max(now + host.settings.sync_s, host.disk_stuck_until)
+            when = host.sync_ends_at(now)
             self.engine.schedule(when, kinds.KEPT, host.index, Arrival(host.epoch, -1, b""), effect)
         elif isinstance(effect, SpillObject):
             digest = blake2b(effect.data, digest_size=16).digest()

@@ -45,7 +45,7 @@ class Observer:
         """A node has computed so much in one step that it takes no input for a while."""
 
     def on_performed(self, host: Host, effect: Effect, now: float) -> None:
-        """One effect is performed; every durable write before it is on disk."""
+        """One effect is performed; every durable write before it is on disk, unless it is a datagram."""
 
     def on_synced(self, host: Host, now: float) -> None:
         """Everything that a node had written so far is said to be on disk."""

@@ -226,9 +226,13 @@ class Assembly:
 
     def _election_config(self) -> ElectionConfig:
         """Return the settings of the election; the first node of a new mesh has nobody to wait for."""
+        config = ElectionConfig.lan()
+        if self.settings.preset == "wan":
+            # Followers with other presets, and the leases of a strict mesh, count on the usual heartbeat.
+            config = replace(ElectionConfig.wan(), beat_interval_s=config.beat_interval_s)
         if self.mesh.is_founded or (self.options.temporary and self.mesh.is_first and not self.seeds()):
-            return ElectionConfig(start_wait_s=0.0, alone_wait_s=0.0)
-        return ElectionConfig()
+            return replace(config, start_wait_s=0.0, alone_wait_s=0.0)
+        return config
 
     def _make_keeper(
         self,

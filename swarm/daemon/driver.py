@@ -7,11 +7,11 @@ inputs so costs one turn. Nothing between an input and its effects awaits, hence
 
 The barrier: behind a durable `Persist` effects wait until a worker thread has synced it. Inputs go on being
 accepted; what they cause queues up behind. All rows that wait are committed together (a row may be written
-before a packet that stands in front of it: a crash between the two looks like a lost packet). Behind a commit
-that takes longer than `HELD_OUTPUT_S` no deadline is handled. A commit that
+before a packet that stands in front of it: a crash between the two looks like a lost packet). Heartbeats and
+probes pass the rows that they do not depend on (`swarm.node.barrier`). A commit that
 fails is tried again for a while, one that hangs is given as long; then the driver raises, because a node that
 cannot remember what it promised must not go on: the daemon stands aside until :meth:`Driver.wait_writable`
-returns. Nothing that stood behind the rows has left the node by then.
+returns. Nothing that depends on the rows has left the node by then.
 """
 
 from __future__ import annotations
@@ -57,7 +57,7 @@ from swarm.daemon.storage.journal import Journal, Write
 from swarm.daemon.storage.journal_thread import JournalThread
 from swarm.home.clock import Watch
 from swarm.home.logs import Log
-from swarm.node.config import HELD_OUTPUT_S
+from swarm.node.barrier import Barrier
 
 LONGEST_WAIT_S: Final = 1.0
 """The node's clock is read at least so often, so that a sleep of the machine is noticed soon after it."""
@@ -105,11 +105,9 @@ class Driver:
         self._parked: trio.lowlevel.Task | None = None
         self._has_input = False
         self._batch: list[Write] = []
-        self._waiting: list[Effect] = []
+        self._barrier: Final = Barrier()
         self._kept: list[tuple[ObjectName, bytes]] = []
         self._sync = 0
-        self._blocked_at = 0.0
-        self._is_blocked = False
         self._commit_wanted = trio.Event()
         self._durable_wanted = trio.Event()
         self.left: Final = trio.Event()
@@ -139,7 +137,7 @@ class Driver:
         planned = math.nan
         while True:
             now = self._turn()
-            due = min(math.inf if self._is_held() else self._node.next_deadline(), now + LONGEST_WAIT_S)
+            due = min(self._node.next_deadline(), now + LONGEST_WAIT_S)
             if due != planned:
                 planned, timer.deadline = due, trio.current_time() + max(due - now, 0.0)
             await self._wait_for_input()
@@ -150,8 +148,7 @@ class Driver:
         Rows of a durable commit that was still under way are among them; the effects behind those are not
         performed any more. Nothing is waited for when the disk hangs.
         """
-        writes = self._batch + [effect for effect in self._waiting if isinstance(effect, (Persist, Erase))]
-        self._batch, self._waiting = [], []
+        writes = self._take_writes()
         try:
             self._thread.close(writes)
         except StorageError as error:
@@ -161,8 +158,7 @@ class Driver:
 
     async def wait_writable(self) -> None:
         """After :meth:`run` has failed: wait until all rows are written, or only a new start helps."""
-        writes = self._batch + [effect for effect in self._waiting if isinstance(effect, (Persist, Erase))]
-        self._batch, self._waiting = writes, []
+        writes = self._batch = self._take_writes()
         while not self._journal.is_damaged:
             try:
                 await self._thread.commit(writes, True)
@@ -173,11 +169,16 @@ class Driver:
                 self._batch = []
                 return
 
+    def _take_writes(self) -> list[Write]:
+        """Return and clear all rows that wait, and drop the effects behind them."""
+        writes, self._batch = self._batch, []
+        return writes + [one for one in self._barrier.take_waiting() if isinstance(one, (Persist, Erase))]
+
     def statistics(self) -> dict[str, object]:
         """Return counters of the driver and the journal."""
         result: dict[str, object] = dict(self._counts)
         result["clock_gaps"] = self._watch.gap_count
-        result["waiting"] = len(self._waiting)
+        result["waiting"] = len(self._barrier.waiting)
         result["commits"] = self._journal.commit_count
         result["commits_durable"] = self._journal.durable_count
         result["rows_written"] = self._journal.row_count
@@ -334,7 +335,7 @@ class Driver:
     def _turn(self) -> float:
         now = self._read_clock()
         self._counts["turns"] += 1
-        if self._node.next_deadline() <= now and not self._is_held():
+        if self._node.next_deadline() <= now:
             if self._recorder is not None:
                 self._recorder.record("handle_deadline", (), now)
             self._node.handle_deadline(now)
@@ -354,23 +355,22 @@ class Driver:
             await trio.lowlevel.checkpoint()
         self._has_input = False
 
-    def _is_held(self) -> bool:
-        """Return whether effects wait for the disk for so long that deadlines wait, too."""
-        return self._is_blocked and trio.current_time() - self._blocked_at >= HELD_OUTPUT_S
-
     def _pump(self) -> None:
         """Take the node's effects and perform them, or queue them behind a commit."""
         effects = self._node.take_effects()
         self._counts["effects"] += len(effects)
-        if not self._is_blocked:
+        if not self._barrier.is_closed:
             self._perform_until_durable(effects)
             return
-        self._waiting.extend(effects)
-        self._counts["waiting_most"] = max(self._counts["waiting_most"], len(self._waiting))
-        if len(self._waiting) > EFFECTS_WAITING_MAX:
-            raise StorageError(
-                f"the disk does not keep up: {len(self._waiting)} effects wait for the journal"
-            )
+        self._hold(effects)
+        count = len(self._barrier.waiting)
+        self._counts["waiting_most"] = max(self._counts["waiting_most"], count)
+        if count > EFFECTS_WAITING_MAX:
+            raise StorageError(f"the disk does not keep up: {count} effects wait for the journal")
+
+    def _hold(self, effects: list[Effect]) -> None:
+        for datagram in self._barrier.hold(effects):
+            self._perform(datagram)
 
     def _perform_until_durable(self, effects: list[Effect]) -> None:
         for index, effect in enumerate(effects):
@@ -379,8 +379,7 @@ class Driver:
             elif not effect.durable:  # one for each task
                 self._add_to_batch(effect)
             else:
-                self._waiting = effects[index:]
-                self._is_blocked, self._blocked_at = True, trio.current_time()
+                self._hold(effects[index:])
                 self._commit_wanted.set()
                 self._durable_wanted.set()
                 return
@@ -456,22 +455,22 @@ class Driver:
     async def _run_commits(self) -> None:
         while True:
             await self._commit_wanted.wait()
-            if not self._is_blocked:
+            if not self._barrier.is_closed:
                 with trio.move_on_after(BATCH_DELAY_S):
                     await self._durable_wanted.wait()
             await self._commit()
 
     async def _commit(self) -> None:
         """Write the batch and all rows that wait, then perform what stood behind them."""
-        was_blocked = self._is_blocked
+        was_blocked = self._barrier.is_closed
         writes = self._batch
         behind: list[Effect] = []
-        for effect in self._waiting:
+        for effect in self._barrier.take_waiting():
             if isinstance(effect, (Persist, Erase)):
                 writes.append(effect)
             else:
                 behind.append(effect)
-        self._batch, self._waiting = [], []
+        self._batch = []
         kept, self._kept = self._kept, []
         sync, self._sync = self._sync, 0
         self._commit_wanted = trio.Event()
@@ -489,14 +488,10 @@ class Driver:
             self._node.on_synced(sync, self._input("on_synced", (sync,)))
         if not was_blocked:
             return
-        queued, self._waiting = self._waiting, []
-        was_held = self._is_held()
-        self._is_blocked = False
+        queued = self._barrier.open()
         for effect in behind:
             self._perform(effect)
         self._perform_until_durable(queued)
-        if was_held:
-            self._wake()
 
     async def _commit_patiently(self, writes: list[Write], is_durable: bool) -> None:
         give_up = trio.current_time() + COMMIT_PATIENCE_S

@@ -25,7 +25,14 @@ from swarm.election.invariants import check_leading, check_standing, check_timer
 from swarm.election.news import leadership_ended
 from swarm.election.roles import Role
 from swarm.election.seat import Seat
-from swarm.election.timeouts import TIMER_BEAT, TIMER_ELECTION, TIMER_LEASE, TIMER_RESEND, TIMER_ROUND
+from swarm.election.timeouts import (
+    TIMER_BEAT,
+    TIMER_ELECTION,
+    TIMER_LEASE,
+    TIMER_RESEND,
+    TIMER_ROUND,
+    Backoff,
+)
 from swarm.election.voter import Voter
 from swarm.election.votes import VoteRound
 from swarm.wire.codec import Body, Stamp
@@ -55,6 +62,7 @@ class ElectionBase(ABC):
         self._watch: Final = voter.watch
         self._seat: Final = Seat(config, node_id, rng, voter.fence)
         self._timers: Final = self._seat.timers
+        self._backoff: Final = Backoff(config)
         self._effects: list[Effect] = []
         self._counters: Final = counters
         self._now = 0.0
@@ -282,10 +290,15 @@ class ElectionBase(ABC):
         """Promise `ballot` unless it is below the fence; asking again for a promise is granted again."""
         if ballot < self._fence.ballot or not self._voter.is_free(ballot, released, now):
             return False
+        is_new = ballot > self._fence.promise
         if ballot > self._fence.ballot:
             self._hear_new(ballot, True, now)
         elif ballot > self._fence.promise:
             self._voter.grant(ballot, self._effects)
+        if is_new:
+            self._backoff.on_promise(ballot[0], now)
+            if self._backoff.extra_s and not self._watch.is_trusted:
+                self._follow(self._config.candidate_wait_s + self._backoff.extra_s, now)
         self._voter.note_stand(now)
         return True
 
@@ -385,6 +398,7 @@ class ElectionBase(ABC):
         else:
             self._seat.enter(Role.CANDIDATE)
             self._voter.grant(ballot, self._effects)
+            self._backoff.on_promise(ballot[0], now)
             self._watch.reset()
             self._timers.cancel(TIMER_LEASE, b"")
         self._round_number += 1
@@ -393,7 +407,8 @@ class ElectionBase(ABC):
         if vote_round.is_won():
             self._finish_round(vote_round, now)
         else:
-            self._timers.set(TIMER_ROUND, b"", now + self._config.vote_timeout_s)
+            round_s = self._config.vote_timeout_s if is_pre_vote else self._backoff.round_s()
+            self._timers.set(TIMER_ROUND, b"", now + round_s)
             self._ask_votes(now)
 
     def _ask_votes(self, now: float) -> None:

@@ -28,7 +28,8 @@ class ElectionConfig:
         alone_wait_s: added to that wait while the council is this node alone, >= 0.
         candidate_wait_s: how long to wait for the first heartbeat of a new ballot before running against it,
             >= vote_hold_s.
-        vote_timeout_s: timeout of a round of votes, >= vote_resend_s.
+        vote_timeout_s: timeout of a round of pre-votes, >= vote_resend_s. A round of votes waits for disks,
+            so it has three leases, and more after rounds that failed.
         vote_resend_s: requests not answered are repeated at this interval, > 0. At 20 % loss 36 % of the
             exchanges fail, after four tries 1.7 %.
         vote_hold_s: pre-votes are refused for this long after promising or hearing a new ballot, >= 0,

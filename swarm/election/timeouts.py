@@ -20,6 +20,40 @@ TIMER_RESEND: Final = 3
 TIMER_BEAT: Final = 4
 TIMER_LEASE: Final = 5
 
+BACKOFF_MIN_S: Final = 2.0
+BACKOFF_MAX_S: Final = 16.0
+
+
+@final
+class Backoff:
+    """How much longer a ballot may take because the ones before it have failed, as they do on slow disks.
+
+    Attributes:
+        extra_s: 0 at first; it doubles while ballots follow each other closely.
+    """
+
+    def __init__(self, config: ElectionConfig) -> None:
+        self._config: Final = config
+        self._counter = 0
+        self._resets_at = 0.0
+        self.extra_s = 0.0
+
+    def on_promise(self, counter: int, now: float) -> None:
+        """Count a ballot that this node votes for; rivals with the same counter are one attempt."""
+        if now >= self._resets_at:
+            self.extra_s = 0.0
+        elif counter > self._counter:
+            self.extra_s = min(max(2 * self.extra_s, BACKOFF_MIN_S), BACKOFF_MAX_S)
+        self._counter = counter
+        self._resets_at = now + 2 * self.round_s()
+
+    def round_s(self) -> float:
+        """Return the timeout of a round of votes, which waits for two or three syncs in a row.
+
+        Patience costs little: the pre-vote has shown that a majority is there, and others may still stand.
+        """
+        return 3 * self._config.lease_s + self.extra_s
+
 
 @final
 class ElectionTimeout:

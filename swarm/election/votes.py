@@ -65,6 +65,10 @@ class VoteRound:
         """Return whether a majority of the electorate granted."""
         return is_majority(self.granted_count(), len(self._electorate))
 
+    def has_majority_in(self, council: list[NodeId]) -> bool:
+        """Return whether a majority of the electorate is in a later council."""
+        return is_majority(len([one for one in self.voters() if one in council]), len(self._electorate))
+
     def unanswered(self) -> list[Address]:
         """Return the addresses of those who have not granted, to ask (again), fittest first."""
         return [address for voter, address in self._electorate if self._answers.get(voter) is not True]

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from typing import Final
 
 from swarm.core.errors import ConfigError
 from swarm.core.ids import NODE_ID_SIZE, Address
@@ -15,10 +14,6 @@ from swarm.exec.worker.config import ExecConfig
 from swarm.gossip.config import GossipConfig
 from swarm.gossip.table.interning import Interner
 from swarm.scheduler.config import SchedulerConfig
-
-HELD_OUTPUT_S: Final = 1.0
-"""A node whose effects wait for its disk for longer is not told of its deadlines until they are performed:
-what it asked was not asked yet, so silence says nothing."""
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -296,6 +296,7 @@ class Node:
         """A stream to a peer broke or could not be opened; `was_refused` proves that its process is gone."""
         self._advance(now)
         self._router.lose_peer(peer, was_refused, now)
+        self.records.acceptances.on_link_lost(peer, now)
 
     def on_packet_refused(self, address: Address, now: float) -> None:
         """The host at `address` said that nobody listens on that port."""
@@ -722,6 +723,7 @@ class Node:
         """Tell records and gateway of everybody; only clients need it, and a leader for files."""
         view = view_of(self.gossip.members(), self._me, self.foreigners.ids)
         self.records.acceptances.on_keepers(view.mine, view.keepers, self._now)
+        self.records.acceptances.on_suspects(view.suspects, self._now)
         self.gateway.set_peers(view.peers, view.names, view.free, view.levels)
 
     def _is_free_to_leave(self) -> bool:

@@ -32,6 +32,7 @@ class MembersView:
 
     Attributes:
         mine, keepers: this node, and the other present ones that stay, as keepers of records.
+        suspects: those that have not answered a probe.
         names: of all.
         peers: [node, name, host, port] of the present ones, for clients.
         free: bytes of memory that the present ones have free, as far as they tell.
@@ -41,6 +42,7 @@ class MembersView:
     def __init__(self, me: NodeId) -> None:
         self.mine = Keeper(me, b"", 0)
         self.keepers: list[Keeper] = []
+        self.suspects: list[NodeId] = []
         self.names: dict[NodeId, str] = {}
         self.peers: list[list[object]] = []
         self.free: dict[NodeId, int] = {}
@@ -63,6 +65,8 @@ def view_of(members: list[Member], me: NodeId, foreign: dict[NodeId, bool] | Non
         elif is_present:
             if member.facts.get("draining") is not True:
                 view.keepers.append(keeper)
+        if member.state == "suspect":
+            view.suspects.append(member.node_id)
         if is_present:
             view.levels[member.node_id] = level_of(member.facts)
         free = member.facts.get(MEMORY_FREE)

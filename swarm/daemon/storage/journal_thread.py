@@ -16,9 +16,8 @@ import trio
 from swarm.core.effects import Persist
 from swarm.core.errors import StorageError
 from swarm.daemon.storage.journal import Journal, Write
+from swarm.node.barrier import HANG_S
 
-HANG_S: Final = 10.0
-"""A single write that takes longer hangs; on a worn SD card one takes seconds at times."""
 HANG_MAX_S: Final = 60.0
 SYNCS_MAX: Final = 4
 """A write that also empties the log takes about so many times as long as others, and up to `HANG_MAX_S`."""

@@ -284,6 +284,7 @@ class StrictElection(ElectionBase):
     def _open_book(self, vote_round: VoteRound, now: float) -> None:
         self._install(self._ledger.configuration.owned_by(vote_round.ballot))
         office = Office(self._strict, self._node_id, self._ledger.mark, self._ledger.configuration, now)
+        office.confirm_by += self._backoff.extra_s  # the configuration takes two more syncs
         office.on_council(self._council, now)
         self._seat.office = office
         self._effects.extend(strict_packets.beats(office, self._places, now))

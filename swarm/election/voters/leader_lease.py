@@ -74,6 +74,7 @@ class Office:
         self._mark: Final = mark
         self.configuration = configuration
         self.began_at: Final = now
+        self.confirm_by = now + config.lease_s
         self.beat = 1
         self.beat_at = now
         self.is_confirmed = False
@@ -139,7 +140,7 @@ class Office:
 
     def ends_at(self) -> float:
         """Return when this leadership is over unless somebody answers, with a lease or without one."""
-        return self.lease_until() if self.is_confirmed else self.began_at + self._config.lease_s
+        return self.lease_until() if self.is_confirmed else self.confirm_by
 
     def is_committed(self, now: float) -> bool:
         """Return whether a majority has the present configuration on disk, as they said within the lease."""

@@ -1,6 +1,7 @@
 """Parts on their way to their keepers: k copies on disk before a submission is acknowledged.
 
-A keeper that does not confirm in `record_retry_s`, or dies, is replaced by the next best; with nobody
+A keeper that dies is replaced by the next best. So is one that does not confirm in `record_retry_s`, but it
+may only have a slow disk: while it answers probes, its answer still counts for `SLOW_DISK_S`. With nobody
 left to ask, the copies there are must do, and the client is told which they are. One that has to fetch large
 arguments is given the time for that: else all members would fetch them, one after the other, for no copy.
 """
@@ -17,6 +18,8 @@ from swarm.scheduler.records.replica_selection import Keeper, choose_keepers
 from swarm.wire.messages import RECORD_STORE
 
 _TIMER_RETRY: Final = 1
+SLOW_DISK_S: Final = 9.0
+"""With `record_retry_s`, four syncs of 3 s: the one under way and the part's own, here and on the keeper."""
 
 
 @final
@@ -64,6 +67,9 @@ class Acceptance:
         self.waiting: list[NodeId] = []
         self.confirmed: list[NodeId] = []
         self.failed: list[NodeId] = []
+        self.overdue: list[NodeId] = []  # among the failed, those that may yet confirm
+        self.overdue_until = 0.0
+        self.disconnected: dict[NodeId, bool] = {}
 
 
 @final
@@ -74,6 +80,7 @@ class Acceptances:
         self._config: Final = config
         self._me = Keeper(node_id, b"", 0)
         self._others: list[Keeper] = []
+        self._suspects: list[NodeId] = []
         self._open: dict[tuple[JobId, int], Acceptance] = {}
         self._requests: dict[int, Acceptance] = {}
         self._next_request = 1
@@ -86,9 +93,26 @@ class Acceptances:
         self._others = others
         alive = [keeper.node for keeper in others]
         for acceptance in list(self._open.values()):
-            gone = [node for node in acceptance.waiting if node not in alive]
+            gone = [node for node in acceptance.waiting + acceptance.overdue if node not in alive]
             if gone:
                 self._replace(acceptance, gone, now)
+
+    def on_suspects(self, suspects: list[NodeId], now: float) -> None:
+        """Take the members that do not answer probes: no slow disk explains their silence."""
+        self._suspects = suspects
+        for acceptance in list(self._open.values()):
+            gone = [node for node in acceptance.overdue if not self._may_answer(acceptance, node)]
+            if gone:
+                self._replace(acceptance, gone, now)
+
+    def on_link_lost(self, peer: NodeId, now: float) -> None:
+        """Note that the requests to a peer, or its answers, may be lost."""
+        for acceptance in self._open.values():
+            acceptance.disconnected[peer] = True
+        self.on_suspects(self._suspects, now)
+
+    def _may_answer(self, acceptance: Acceptance, node: NodeId) -> bool:
+        return node not in self._suspects and node not in acceptance.disconnected
 
     def begin(
         self, token: int, job: JobId, part: int, parts_total: int, blob: bytes, fetch_s: float, now: float
@@ -120,14 +144,14 @@ class Acceptances:
         An earlier run of this node had the same numbers for requests about other parts.
         """
         acceptance = self._requests.get(request)
-        if acceptance is None or sender not in acceptance.waiting:
+        if acceptance is None or (sender not in acceptance.waiting and sender not in acceptance.overdue):
             return False
         if (job, part) != (acceptance.job, acceptance.part):
             return False
         if not ok:
             self._replace(acceptance, [sender], now)
             return True
-        acceptance.waiting.remove(sender)
+        (acceptance.waiting if sender in acceptance.waiting else acceptance.overdue).remove(sender)
         acceptance.confirmed.append(sender)
         self._settle(acceptance)
         return True
@@ -140,7 +164,15 @@ class Acceptances:
                 return
             acceptance = self._requests.get(int.from_bytes(due[1], "big"))
             if acceptance is not None:
-                self._replace(acceptance, acceptance.waiting[:], now)
+                self._time_out(acceptance, now)
+
+    def _time_out(self, acceptance: Acceptance, now: float) -> None:
+        late, acceptance.waiting = acceptance.waiting, []
+        acceptance.failed += late
+        acceptance.overdue += [node for node in late if self._may_answer(acceptance, node)]
+        if late:
+            acceptance.overdue_until = now + SLOW_DISK_S
+        self._replace(acceptance, acceptance.overdue[:] if now >= acceptance.overdue_until else [], now)
 
     def next_deadline(self) -> float:
         """Return when `handle_deadline` is wanted next."""
@@ -187,16 +219,20 @@ class Acceptances:
 
     def _set_timer(self, acceptance: Acceptance) -> None:
         deadline = acceptance.asked_at + acceptance.patience_s
+        if not acceptance.waiting:
+            deadline = max(acceptance.asked_at, acceptance.overdue_until)
         self._timers.set(_TIMER_RETRY, acceptance.request.to_bytes(8, "big"), deadline)
 
     def _replace(self, acceptance: Acceptance, gone: list[NodeId], now: float) -> None:
         acceptance.waiting = [node for node in acceptance.waiting if node not in gone]
+        acceptance.overdue = [node for node in acceptance.overdue if node not in gone]
         acceptance.failed += gone
         self._ask(acceptance, now)
         self._settle(acceptance)
 
     def _settle(self, acceptance: Acceptance) -> None:
-        if acceptance.waiting:
+        lacks_copies = len(acceptance.confirmed) < self._config.replicas - 1
+        if lacks_copies and (acceptance.waiting or acceptance.overdue):
             return
         del self._open[(acceptance.job, acceptance.part)]
         del self._requests[acceptance.request]

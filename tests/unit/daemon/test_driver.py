@@ -29,11 +29,13 @@ from swarm.core.effects import (
     Sync,
 )
 from swarm.core.errors import StorageError
+from swarm.core.ids import NO_BALLOT
 from swarm.daemon import driver as driver_module
 from swarm.daemon.recorder import Recorder, read_recording
 from swarm.daemon.storage.journal import Write
 from swarm.exec.worker.pause import DRAINING, GOES_ON
-from swarm.node.config import HELD_OUTPUT_S
+from swarm.wire.codec import Stamp, pack_frame
+from swarm.wire.messages import BEAT, PING, STAND, VOTE_REPLY
 from tests.daemon_bench import HERE, NAME, PEER, Bench, NotedWorld, play, settle
 
 
@@ -233,27 +235,25 @@ def test_a_sync_holds_nothing_back_and_is_answered_when_its_rows_are_durable(tmp
     play(tmp_path, scenario)
 
 
-def test_behind_a_slow_disk_nothing_is_due(tmp_path: Path) -> None:
-    """What the node asked was not asked yet: who seems silent was never spoken to."""
+def test_heartbeats_and_probes_wait_only_for_rows_that_they_depend_on(tmp_path: Path) -> None:
+    beat, ping, stand, vote = (
+        SendPacket(HERE, pack_frame(kind, Stamp(PEER, (2, PEER), 7), []))
+        for kind in (BEAT, PING, STAND, VOTE_REPLY)
+    )
 
     async def scenario(bench: Bench) -> None:
         gate = bench.journal.gate = trio.Event()
-        start = bench.clock.now()
-        bench.node.deadline_step = 0.4
-        bench.node.deadline = start + 0.4
-        bench.poke(row(b"a", True), packet(1), SendHello(b"2"), SendMessage(PEER, [HERE], b"3"))
-        await trio.sleep(HELD_OUTPUT_S + 3.0)
-        bench.poke(packet(4), SendMessage(PEER, [HERE], b"5"))
+        bench.node.deadline_step, bench.node.deadline = 0.4, bench.clock.now() + 0.4
+        bench.poke(row(b"a", True), SendMessage(PEER, [HERE], b"stored"), beat, stand, ping)
+        await trio.sleep(3.0)
+        assert sent(bench) == [beat.payload, ping.payload]
+        assert [call[0] for call in bench.node.calls].count("handle_deadline") == 7
+        bench.poke(Persist("node", b"promise", b"v", True), vote, beat, ping)
         await settle()
-        times = [call[1] for call in bench.node.calls if call[0] == "handle_deadline"]
-        assert times == pytest.approx([start + 0.4, start + 0.8]), "for a moment it goes on"
-        assert bench.node.calls[-1][0] == "receive_packet", "inputs are accepted all the time"
-        freed = bench.clock.now()
+        assert sent(bench)[2:] == [pack_frame(PING, Stamp(PEER, NO_BALLOT, 0), [])]
         gate.set()
         await settle()
-        assert sent(bench) == [b"1", b"2", b"3", b"4", b"5"]
-        times = [call[1] for call in bench.node.calls if call[0] == "handle_deadline"]
-        assert times[2] == pytest.approx(freed, abs=0.1)
+        assert sent(bench)[3:] == [b"stored", stand.payload, vote.payload, beat.payload]
 
     play(tmp_path, scenario)
 
@@ -375,7 +375,7 @@ def test_after_the_driver_failed_its_rows_are_tried_until_the_disk_takes_them(tm
     async def scenario(bench: Bench) -> None:
         driver = bench.driver
         driver._batch = [row(b"a", False)]
-        driver._waiting = [row(b"b", True), packet(1)]
+        driver._barrier.waiting = [row(b"b", True), packet(1)]
         bench.journal.failures = 4
         began = trio.current_time()
         await driver.wait_writable()
@@ -395,11 +395,11 @@ def test_too_many_waiting_effects_end_the_driver(tmp_path: Path, monkeypatch: py
         bench.journal.gate = trio.Event()
         bench.poke(row(b"a", True), *[packet(number) for number in range(8)])
         await settle()
-        bench.driver._waiting += [packet(number) for number in range(8)]
+        bench.driver._barrier.waiting += [packet(number) for number in range(8)]
         bench.node.effects += [packet(number) for number in range(8)]
         with pytest.raises(StorageError, match="does not keep up"):
             bench.driver._pump()
-        bench.driver._waiting.clear()
+        bench.driver._barrier.waiting.clear()
         bench.journal.gate.set()
         await settle()
 

@@ -111,7 +111,9 @@ def test_requests_are_repeated_to_those_who_did_not_grant_and_then_given_up() ->
     bench.take()
     bench.run(0.15)
     assert len(bench.packets(VOTE_REQUEST)) == 2
-    bench.run(0.46)
+    bench.run(10.6)
+    assert bench.core.role() is Role.CANDIDATE, "votes wait for disks"
+    bench.run(0.06)
     assert bench.core.role() is Role.FOLLOWER
     assert bench.count("rounds_timed_out") == 1
     bench.take()

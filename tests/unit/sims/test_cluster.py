@@ -29,7 +29,7 @@ def test_what_stands_behind_a_durable_write_waits_for_it() -> None:
     cluster.take_client_frames(0, session)
     now = cluster.engine.now
     cluster._perform(host, [Persist("t", b"k", b"v", True), SendToClient(session, b"frame")])
-    assert host.is_blocked
+    assert host.barrier.is_closed
     assert cluster.take_client_frames(0, session) == []
     cluster.run_until(now + 0.01)
     assert cluster.take_client_frames(0, session) == [b"frame"]

@@ -393,7 +393,7 @@ def test_who_is_asked_to_stand_skips_the_pre_vote_and_says_who_leads_no_more() -
     assert bench.core.role() is Role.CANDIDATE
     bodies = bench.bodies(VOTE_REQUEST)
     assert [(body[3], body[7:9]) for body in bodies] == [(False, [1, B])] * 2
-    bench.run(bench.now + 2.0)
+    bench.run(bench.now + 12.2)
     asked = [body for body in bench.bodies(VOTE_REQUEST) if body[3] is True]
     assert asked, "nobody answered, so it asks again"
     assert [body[7:9] for body in asked] == [[1, B]] * len(asked), "who leads no more never leads again"

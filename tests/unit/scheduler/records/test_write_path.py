@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import pytest
+
 from swarm.core.effects import Message, Notify
 from swarm.core.ids import NodeId
 from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.records.replica_selection import Keeper
-from swarm.scheduler.records.write_path import Acceptances, PartAccepted
+from swarm.scheduler.records.write_path import SLOW_DISK_S, Acceptances, PartAccepted
 from swarm.wire.messages import RECORD_STORE
 from tests.unit.scheduler.scheduler_builder import JOB, ME
 from tests.unit.scheduler.scheduler_env import NODES
@@ -114,6 +116,7 @@ def test_a_keeper_has_time_to_fetch_large_arguments() -> None:
 
 def test_parts_that_share_the_link_have_time_for_all_their_arguments() -> None:
     env = AcceptanceEnv(2)
+    env.core.on_suspects(NODES[1:3], 0.0)
     for part in range(4):
         env.begin(token=part, part=part, fetch_s=3.0)
     env.begin(token=4, part=4)
@@ -126,7 +129,7 @@ def test_parts_that_share_the_link_have_time_for_all_their_arguments() -> None:
 def test_a_stream_of_other_parts_does_not_excuse_a_silent_keeper() -> None:
     env = AcceptanceEnv(1)
     env.begin(token=0, fetch_s=3.0)
-    for part in range(1, 7):
+    for part in range(1, 16):
         (node,) = env.begin(token=part, part=part, fetch_s=3.0)
         assert env.core.on_answer(part + 1, JOB, part, node, True, env.now)
         env.wait(1.0)
@@ -151,12 +154,31 @@ def test_a_keeper_that_dies_is_replaced_at_once() -> None:
     assert third not in first
 
 
-def test_with_nobody_left_the_copies_there_are_must_do() -> None:
+@pytest.mark.parametrize("others", [2, 4])
+def test_the_answer_of_a_keeper_with_a_slow_disk_counts(others) -> None:
+    env = AcceptanceEnv(others)
+    first = env.begin()
+    env.answer(1, first[0])
+    env.wait(3.0)
+    env.wait(3.0)
+    assert env.answer(1, first[1])
+    assert env.take_holders() == [[ME, *first]]
+
+
+@pytest.mark.parametrize("end", ["timeout", "suspect", "disconnected"])
+def test_with_nobody_left_the_copies_there_are_must_do(end) -> None:
     env = AcceptanceEnv(2)
     first = env.begin()
     env.take_asked()
     env.answer(1, first[0])
     env.wait(3.0)
+    assert env.take_holders() == []
+    if end == "timeout":
+        env.wait(SLOW_DISK_S)
+    elif end == "suspect":
+        env.core.on_suspects(first[1:], env.now)
+    else:
+        env.core.on_link_lost(first[1], env.now)
     assert env.take_holders() == [[ME, first[0]]]
     effects = env.take_others()
     assert [effect.event for effect in effects if isinstance(effect, Notify)] == ["few_copies"]

@@ -111,12 +111,12 @@ def test_a_start_forgets_the_process_but_not_the_disk() -> None:
     one.store[JOB, 0, 0] = (b"d", 1)
     one.links[3] = Stream(0, 1, b"a" * 16, 3, b"d" * 16, 0.0)
     one.executors[0] = Executor()
-    one.is_blocked = True
+    one.barrier.is_closed = True
     one.disk.write(Persist("t", b"a", b"1", True))
     one.disk.sync()
     one.boot()
-    assert (one.store, one.links, one.executors, one.waiting) == ({}, {}, {}, [])
-    assert not one.is_blocked
+    assert (one.store, one.links, one.executors, one.barrier.waiting) == ({}, {}, {}, [])
+    assert not one.barrier.is_closed
     assert one.disk.row("t", b"a") == b"1"
 
 
