@@ -224,7 +224,8 @@ JOB_TRIM: Final = 110
 (`swarm.wire.checkpoint`); a keeper that lacks the part does so only when enough others have it"""
 JOB_LOG: Final = 111
 """[job, log: bytes] between the leader and keepers: what the job printed, to be merged and kept with its
-record"""
+record. From level 0.4, [is_tail: bool] may follow: these are the new rows and the one before them. A keeper
+that lacks that one answers with an empty log, which asks for all rows"""
 
 # Streams between nodes: channels (never fenced)
 

@@ -13,6 +13,7 @@ from sims.mesh.settings import NodeSettings
 from swarm.core.ids import NO_BALLOT, short
 from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.records.archived_jobs import ARCHIVE_TASK, SAVE_S, utc_text
+from swarm.scheduler.records.job_log import SAVE_PAUSE_MAX_S
 from swarm.wire.codec import Stamp, pack_frame, unpack_frame_untrusted
 from swarm.wire.job_part import JobPart
 from swarm.wire.messages import CLIENT_CALL, CLIENT_REPLY
@@ -120,6 +121,30 @@ def test_what_a_running_job_printed_outlives_a_restart_of_all_nodes():
     mesh.wait(3.0)
     mesh.restart(mesh.cluster.leaders()[0])
     assert [row["data"] for row in mesh.ask("logs", job)] == [b"hello\n"]
+
+
+@pytest.mark.parametrize("end", ["stop", "power cut"])
+def test_a_keeper_that_crashed_with_unsaved_lines_gets_them_again(end):
+    mesh = Mesh()
+    cluster, job, lines = mesh.cluster, mesh.submit("job", seconds=1000.0).job, [b"hello\n"]
+    (worker,) = [host.index for host in mesh.hosts() if host.node.exec.attempts]
+    keeper = min({0, 1, 2} - {worker, *cluster.leaders()})
+    for number in range(12):
+        lines.append(b"%d\n" % number)
+        say(cluster, worker, lines[-1])
+        mesh.wait(3.0)
+        if number == 4:
+            cluster.kill(keeper)
+            mesh.start([keeper])
+    if end == "stop":
+        cluster.leave(keeper)
+        cluster.hosts[keeper].disk.sync()
+    else:
+        mesh.wait(SAVE_PAUSE_MAX_S)
+    for index in range(3):
+        cluster.kill(index, power=True)
+    mesh.start([keeper])
+    assert [row["data"] for row in mesh.ask("logs", job)] == lines
 
 
 def test_replicas_are_made_again_until_none_of_the_first_nodes_is_left():

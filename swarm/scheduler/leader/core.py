@@ -921,7 +921,7 @@ class Scheduler:
         if job.is_loading:
             self._records.forget(job.job, verdict_of(self._records.record(job.job)), now)
             return
-        self._logs.write(job)
+        self._logs.write(job, now)
         again_at = self.archivist.let_go(job, now)
         if again_at < math.inf:
             self._timers.set(TIMER_EXPIRE, job.job, again_at)
@@ -1013,7 +1013,7 @@ class Scheduler:
             self.dispatcher.cancel_stopped(job)
             if self._may_end(job, now):
                 self.custody.spread(now)
-                self._logs.write(job)
+                self._logs.write(job, now)
                 self.archivist.note_end(job, len(self.watches.watchers(job_id)) > 0)
                 keepers = self.custody.new_keepers(job_id)
                 self._effects.extend(finish_job(job, self.dispatcher, self._records, self._me, keepers, now))
@@ -1114,7 +1114,7 @@ class Scheduler:
         if job.ended_at < 0:
             job.ended_at = now
         record = self._records.record(job.job)
-        job.kept_bytes += 0 if record is None else len(record.log)
+        job.kept_bytes += 0 if record is None else record.log.memory_bytes()
         self._timers.set(TIMER_EXPIRE, job.job, now + ttl_of(job, self._config))
         self._has_ended = True
 

@@ -58,7 +58,7 @@ class Watches:
 
     Attributes:
         replays, replay_at: the whole states that are being sent, and when `tell_owed` sends the next slice.
-        unsaved: the jobs that have printed since their logs were written into their records.
+        unsaved: by job, at most how many rows it has printed since its log was written into its record.
     """
 
     def __init__(self, output_bytes_max: int, all_output_bytes_max: int = ALL_BYTES_MAX) -> None:
@@ -68,14 +68,14 @@ class Watches:
         self._effects: list[Effect] = []
         self.replays: Final[dict[tuple[JobId, NodeId], _Replay]] = {}
         self._said, self.replay_at = 0, -math.inf
-        self.unsaved: Final[dict[JobId, bool]] = {}
+        self.unsaved: Final[dict[JobId, int]] = {}
 
     def take_output_of(self, before: Watches, job: JobId) -> None:
         """Keep what the tasks of a job said when this node led before; they may tell it again."""
         log = before._output.of(job)
         if log is not None:
             self._output.take_over(job, log)
-            self.unsaved[job] = True
+            self.unsaved[job] = len(log.text_rows())
 
     def printed_jobs(self) -> list[JobId]:
         """Return the jobs of whose tasks anything was heard."""
@@ -242,7 +242,7 @@ class Watches:
         """Keep a row of what a task said and pass it on to the watchers, unless they were told it before."""
         if not self._output.add(job, row, size):
             return
-        self.unsaved[job] = True
+        self.unsaved[job] = self.unsaved.get(job, 0) + 1
         rows: list[object] = [row]
         for node in self._told(job):
             self._effects.append(Message(node, WATCHED_OUTPUT, [job, rows]))

@@ -44,7 +44,6 @@ from swarm.scheduler.records.job_facts import (
     TABLE_CHUNKS,
     TABLE_FACTS,
     TABLE_INTENTS,
-    TABLE_LOGS,
     TABLE_PARTS,
     TABLE_TOMBS,
     Holding,
@@ -53,7 +52,7 @@ from swarm.scheduler.records.job_facts import (
     holding_untrusted,
     task_intents_untrusted,
 )
-from swarm.scheduler.records.job_log import log_rows, merge_logs
+from swarm.scheduler.records.job_log import TABLE_LOGS, log_rows, merge_logs
 from swarm.scheduler.records.pending_writes import Keeping, Promise, fetch_time_s
 from swarm.scheduler.records.pulls import Pulls
 from swarm.scheduler.records.replica_eviction import GivingUp
@@ -108,6 +107,7 @@ so many of one job, and so many bytes in all."""
 
 TIMER_TOMB: Final = 1
 TIMER_OFFER: Final = 2
+TIMER_LOG: Final = 3
 NO_REQUEST: Final = 0
 """Number of a RECORD_STORE whose sender does not wait for the answer: it hears of the copy by an offer."""
 
@@ -385,6 +385,8 @@ class JobRecords:
             if due[0] == TIMER_OFFER:
                 if due[1] in self._records:
                     self._offer(due[1])
+            elif due[0] == TIMER_LOG:
+                self._save_log(due[1])
             elif due[1] in self._tombs and due[1] not in self.archived.jobs:
                 self._drop_tombstone(due[1])
 
@@ -466,7 +468,7 @@ class JobRecords:
         elif kind in SPARING:
             self._on_spare(sender, kind, body.take_id(JOB_ID_SIZE), body, now)
         elif kind in MORE_FACTS:
-            self._on_more_facts(sender, kind, body)
+            self._on_more_facts(sender, kind, body, now)
 
     def _on_facts(self, sender: NodeId, job: JobId, body: Body, now: float) -> None:
         for row in body.take_list():
@@ -706,36 +708,64 @@ class JobRecords:
         elif table == TABLE_FACTS:
             self._merge_fact(job, completion_untrusted(Body([unpack_untrusted(value)]).take_list()))
         elif table == TABLE_LOGS and job not in self._tombs:
-            log_rows(value)
-            self._open(job).log = value
+            self._open(job).log.restore(key[JOB_ID_SIZE:], value, self._config.output_bytes_max)
 
     # Logs
 
     def with_log(self, job: JobId, rows: list[object]) -> list[object]:
         """Return the log in the record of a job, merged with newer rows."""
         record = self._records.get(job)
-        return merge_logs([] if record is None else log_rows(record.log), rows, self._config.output_bytes_max)
+        older = [] if record is None else log_rows(record.log.packed())
+        return merge_logs(older, rows, self._config.output_bytes_max)
 
-    def add_log(self, job: JobId, rows: list[object]) -> int:
-        """Merge rows into the log of a job; return its bytes if it has changed, else 0."""
+    def add_log(self, job: JobId, rows: list[object], now: float, may_be_stale: bool = False) -> int:
+        """Merge rows into the log of a job, and save them in time; see :meth:`JobLog.add`."""
         record = self._records.get(job)
-        log = pack(self.with_log(job, rows)) if rows else b""
-        if record is None or log in (b"", record.log):
+        if record is None:
             return 0
-        record.log = log
-        if record.is_kept:  # the end of a running job syncs it
-            self._effects.append(Persist(TABLE_LOGS, job, log, record.ended > 0))
-        return len(log)
+        count = record.log.add(rows, self._config.output_bytes_max, may_be_stale)
+        if count and record.is_kept:
+            if record.ended:
+                self._effects.extend(record.log.save(job, True))
+            elif not self._timers.is_set(TIMER_LOG, job):
+                self._timers.set(TIMER_LOG, job, record.log.plan_save(now))
+        return count
 
-    def send_log(self, node: NodeId, job: JobId) -> None:
-        """Send the log of a job, if it has one, to the leader or a keeper."""
+    def save_logs(self) -> None:
+        """Save all logs now, because the node stops."""
+        for job in self._records:
+            self._save_log(job)
+
+    def _save_log(self, job: JobId) -> None:
         record = self._records.get(job)
-        if record is not None and record.log and node != self._me:
-            self._effects.append(Message(node, JOB_LOG, [job, record.log]))
+        if record is not None and record.is_kept:
+            self._effects.extend(record.log.save(job))
+
+    def send_log(self, node: NodeId, job: JobId, count: int = 0) -> int:
+        """Send the last `count` rows of a log, or all, to the leader or a keeper; return the bytes."""
+        record = self._records.get(job)
+        if record is None or record.log.is_empty() or node == self._me:
+            return 0
+        is_tail = 0 < count < record.log.row_count()
+        packed = record.log.packed_tail(count + 1) if is_tail else record.log.packed()
+        self._effects.append(Message(node, JOB_LOG, [job, packed, True] if is_tail else [job, packed]))
+        return len(packed)
+
+    def _on_log(self, sender: NodeId, job: JobId, body: Body, now: float) -> None:
+        packed, record = body.take_bytes(), self._records.get(job)
+        is_tail = body.has_more() and body.take_bool()
+        if not packed:
+            self.send_log(sender, job)
+        elif record is not None and (is_tail or packed != record.log.packed()):
+            rows = Body([unpack_untrusted(packed)]).take_list()
+            has_gap = is_tail and len(rows) > 0 and not record.log.has(rows[0])
+            self.add_log(job, rows, now, not is_tail and sender != self._leader)
+            if has_gap:
+                self._effects.append(Message(sender, JOB_LOG, [job, b""]))
 
     def _erase_log(self, job: JobId, record: JobRecord | None) -> None:
-        if record is not None and record.log:
-            self._effects.append(Erase(TABLE_LOGS, job))
+        if record is not None:
+            self._effects.extend(record.log.erase(job))
 
     # Merging
 
@@ -794,8 +824,7 @@ class JobRecords:
         record = self._open(job)
         if durable and not record.is_kept:
             record.is_kept = True
-            if record.log:
-                self._effects.append(Persist(TABLE_LOGS, job, record.log, False))
+            self._save_log(job)
             if record.has_intents():  # they left the disk if a copy was given up here before
                 self._effects.append(Persist(TABLE_INTENTS, job, pack(record.intents()), False))
             for key, value in record.facts.rows():
@@ -849,6 +878,7 @@ class JobRecords:
         elif what == INTENT_END and value and (record.ended == 0 or value < record.ended):
             # Where two sides of a cut disagree, a success counts before a failure and that before a cancel.
             record.ended = value
+            self._save_log(job)
         elif what == INTENT_SUSPEND and record.suspensions < value <= SUSPENSIONS_MAX:
             record.suspensions = value
         else:
@@ -978,7 +1008,7 @@ class JobRecords:
         if self._leader != self._me:
             self.compare(sender, list(differing))
 
-    def _on_more_facts(self, sender: NodeId, kind: int, body: Body) -> None:
+    def _on_more_facts(self, sender: NodeId, kind: int, body: Body, now: float) -> None:
         if kind == RECORD_COMPARE:
             self._on_compare(sender, body.take_list())
             return
@@ -986,7 +1016,7 @@ class JobRecords:
         if kind == JOB_TRIM:
             self._on_trim(job, body)
         elif kind == JOB_LOG:
-            self.add_log(job, log_rows(body.take_bytes()))
+            self._on_log(sender, job, body, now)
         elif self.intend_for_tasks(job, task_intents_untrusted(body)) and sender != self._leader != self._me:
             self._offer(job)  # it comes from a leader of before
 

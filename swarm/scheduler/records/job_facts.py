@@ -8,6 +8,7 @@ from typing import Final, final
 from swarm.core.effects import Effect, Erase, Persist
 from swarm.core.ids import JobId, NodeId
 from swarm.scheduler.records.fact_table import FactTable
+from swarm.scheduler.records.job_log import JobLog
 from swarm.wire.checkpoint import Scope
 from swarm.wire.codec import Body, pack, unpack_untrusted
 from swarm.wire.facts import Completion
@@ -18,7 +19,6 @@ TABLE_INTENTS: Final = "intents"
 TABLE_CHUNKS: Final = "chunks"
 TABLE_FACTS: Final = "facts"
 """Up to release 0.2.0, a row for each completion. A node moves these into chunks when it starts."""
-TABLE_LOGS: Final = "logs"
 TABLE_TOMBS: Final = "tombs"
 SUMMARY_KEY: Final = b"summary"
 
@@ -44,7 +44,7 @@ class JobRecord:
         suspensions: the highest value of INTENT_SUSPEND; `swarm.scheduler.leader.suspension` reads it.
         task_intents: task -> the same for that task alone.
         facts: the completions.
-        log: what the job printed (`swarm.scheduler.records.job_log`), b"" for nothing.
+        log: what the job printed.
         summary: the row in `swarm jobs` of a large job that has ended, so that no leader has to read it.
         kept: parts that this node has on its disk with all objects they refer to, or is writing there.
         is_kept: whether it keeps the record: it has parts on disk, and then facts and intents too.
@@ -63,7 +63,7 @@ class JobRecord:
         self.suspensions = 0
         self.task_intents: dict[int, int] = {}
         self.facts: Final = FactTable()
-        self.log = b""
+        self.log: Final = JobLog()
         self.summary: dict[str, object] = {}
         self.kept: dict[int, bool] = {}
         self.written: dict[int, int] = {}  # parts that are on their way to the disk -> number of their sync

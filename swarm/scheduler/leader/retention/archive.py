@@ -56,7 +56,7 @@ def pack_archive(
         first += _TASKS_AT_ONCE
     counters = [job.done, job.failed, job.cancelled, job.attempts, job.duplicates, job.unsure]
     fields: list[object] = [layout, parts, job.parts_total, job.verdict, job.reason, counters, tasks]
-    yield pack([*fields, record.log, job.history.to_wire(names, wall_offset_s)])
+    yield pack([*fields, record.log.packed(), job.history.to_wire(names, wall_offset_s)])
 
 
 def _row_of(job: Job, task: Task, record: JobRecord) -> list[object]:

@@ -9,11 +9,11 @@ from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.leader.retention.periods import keep_of
 from swarm.scheduler.leader.subscriptions import Watches
 from swarm.scheduler.term import Part, Term
-from swarm.wire.levels import LEVEL_0_2
+from swarm.wire.levels import LEVEL_0_2, LEVEL_0_4
 
 PAUSE_S: Final = 2.0
 BYTES_S: Final = 50_000
-"""A log is written whole, so the pause grows with its size: a chatty job must not wear out SD cards."""
+"""The pause grows with what was sent: a chatty job must not fill the network."""
 
 
 @final
@@ -34,21 +34,22 @@ class LogReplicas(Part):
         """Write the logs that have grown."""
         jobs, size = self.term.jobs, 0
         for job in [jobs[job_id] for job_id in self._watches.unsaved if job_id in jobs]:
-            size += self.write(job)
+            size += self.write(job, now)
         self._free_at = now + size / BYTES_S
 
-    def write(self, job: Job) -> int:
-        """Write the log of a job if it has grown; return its bytes then."""
-        has_grown = job.parts_added and self._watches.unsaved.pop(job.job, False)
-        if not has_grown or not keep_of(job, self.term.config):
+    def write(self, job: Job, now: float) -> int:
+        """Append what a job has printed to its log, on all keepers; return the bytes sent to one of them."""
+        count = self._watches.unsaved.pop(job.job, 0) if job.parts_added else 0
+        if not count or not keep_of(job, self.term.config):
             return 0
-        size = self._records.add_log(job.job, self._watches.output_rows(job.job))
-        self.send(job.job, list(job.records) if size else [])
-        return size
+        count = self._records.add_log(job.job, self._watches.output_rows(job.job)[-count:], now)
+        return self.send(job.job, list(job.records), count) if count else 0
 
-    def send(self, job: JobId, keepers: list[NodeId]) -> None:
-        """Send the log of a job to keepers of its record."""
-        workers = self.term.workers
+    def send(self, job: JobId, keepers: list[NodeId], count: int = 0) -> int:
+        """Send the last `count` rows of a log, or all, to keepers; return the most bytes that one gets."""
+        workers, size = self.term.workers, 0
         for node in keepers:
             if node in workers and workers[node].level >= LEVEL_0_2:
-                self._records.send_log(node, job)
+                wanted = count if workers[node].level >= LEVEL_0_4 else 0
+                size = max(size, self._records.send_log(node, job, wanted))
+        return size
