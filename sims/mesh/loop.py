@@ -125,11 +125,14 @@ class Loop(Workplace, ABC):
                 self._take_turn(now, host)
         elif kind == kinds.FLUSH:
             if first == host.epoch and host.node is not None:
-                if not (host.barrier.is_closed and host.slow_sync_s[1]):
-                    host.disk.sync()
-                self.engine.schedule(now + host.settings.flush_s, kinds.FLUSH, target, first, None)
+                self._flush(now, host)
         elif not self._carry(now, host, event):
             self._take_event(now, host, event)
+
+    def _flush(self, now: float, host: Host) -> None:
+        if not (host.barrier.is_closed and host.slow_sync_s[1]):  # else a power cut could undo no slow sync
+            host.disk.sync()
+        self.engine.schedule(now + host.settings.flush_s, kinds.FLUSH, host.index, host.epoch, None)
 
     def _take_packet(self, now: float, host: Host, event: Event) -> None:
         payload = event.first

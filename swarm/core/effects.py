@@ -6,7 +6,7 @@ gateway and records. All others reach the driver (the daemon or the simulator), 
 first.
 
 Ordering promise: whatever stands behind a durable :class:`Persist` is performed only once that row is
-safely on disk, except for the datagrams that do not depend on it (`swarm.node.barrier`).
+safely on disk, except for log events and datagrams that do not depend on it (`swarm.node.barrier`).
 """
 
 from __future__ import annotations

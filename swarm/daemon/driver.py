@@ -369,8 +369,8 @@ class Driver:
             raise StorageError(f"the disk does not keep up: {count} effects wait for the journal")
 
     def _hold(self, effects: list[Effect]) -> None:
-        for datagram in self._barrier.hold(effects):
-            self._perform(datagram)
+        for effect in self._barrier.hold(effects):
+            self._perform(effect)
 
     def _perform_until_durable(self, effects: list[Effect]) -> None:
         for index, effect in enumerate(effects):

@@ -101,13 +101,14 @@ class Election(ElectionBase):
         seat.change_council(council)
         if seat.council_ids == before:
             return
-        attendance, vote = seat.attendance, seat.vote_round
+        attendance, vote = seat.attendance, seat.vote_round if seat.role is Role.CANDIDATE else None
         if attendance is not None:
             attendance.change_council(seat.council_ids, now)
             if attendance.has_lost_electorate():
                 self._stand_again("electorate_lost", now)
-        elif vote is not None and not vote.is_pre_vote and not vote.has_majority_in(seat.council_ids):
-            seat.follow(0.0, now)
+        elif seat.may_stand() and vote is not None and not vote.has_majority_in(seat.council_ids):
+            seat.enter(Role.FOLLOWER)
+            self._start_round(True, now)
         elif seat.may_stand() and (self._node_id in before or not seat.timeout.is_over(now)):
             seat.set_election_timer(now)
         else:

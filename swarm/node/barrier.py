@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Final, final
 
-from swarm.core.effects import Effect, Persist, SendHello, SendPacket
+from swarm.core.effects import Effect, Notify, Persist, SendHello, SendPacket
 from swarm.core.ids import NO_BALLOT
 from swarm.wire.codec import Stamp, pack_frame, unpack_frame_untrusted
 from swarm.wire.messages import BEAT_REPLY, HELLO, RELAY_PACKET, RELAYED_PACKET, RUMOURS, VOTE_REQUEST
@@ -33,7 +33,7 @@ class Barrier:
         self._holds_election = False
 
     def hold(self, effects: list[Effect]) -> list[Effect]:
-        """Queue effects, beginning with the durable row, and return the datagrams that may leave now."""
+        """Queue effects, the durable row first, and return the datagrams and log events that pass."""
         self.is_closed = True
         passing: list[Effect] = []
         for effect in effects:
@@ -41,7 +41,9 @@ class Barrier:
                 passing.append(SendHello(self._gossip(effect.payload)))
             elif isinstance(effect, SendPacket) and HELLO <= _kind_of(effect.payload) <= RUMOURS:
                 passing.append(SendPacket(effect.destination, self._gossip(effect.payload)))
-            elif isinstance(effect, SendPacket) and not self._holds_election and _is_election(effect.payload):
+            elif isinstance(effect, Notify) or (
+                isinstance(effect, SendPacket) and not self._holds_election and _is_election(effect.payload)
+            ):
                 passing.append(effect)
             else:
                 if isinstance(effect, Persist) and effect.durable and effect.table == _ELECTION_TABLE:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+import random
 import shutil
 import signal
 import subprocess
@@ -15,8 +16,10 @@ from pathlib import Path
 from typing import Any, Final
 
 from swarm.core.errors import SwarmError
+from swarm.core.ids import parse_object_path
 from swarm.home.directory import running_pid
 from swarm.net.security.invitation import new_secret
+from swarm.wire.files import is_block
 from tests.chaos.plan import Action, deaf_to, whole_sides
 from tests.chaos.shim import Control
 from tests.mesh_processes import Node, agreed_leader, new_invitation, wait_for
@@ -29,6 +32,8 @@ MOVED_FIRST: Final = 100
 """Addresses to which nodes move end with this number and those above it."""
 START_ATTEMPTS: Final = 40
 START_PAUSE_S: Final = 0.5
+COLD_PAUSE_S: Final = 2.0
+"""Between the nodes of a cold start: long enough for the first ones to elect a leader without the others."""
 WHOLE_WITHIN_S: Final = 90.0
 
 
@@ -72,6 +77,7 @@ class Field:
     Attributes:
         nodes: in order; those that are down are among them.
         invitation: to the mesh, with the addresses that the nodes had in the beginning.
+        flipped: the blocks of which one copy was damaged.
         failed_starts: (node, when, why) of every start that failed; it is tried again for a while.
         starts_s: (node, failures before, seconds) of every node that was started again.
     """
@@ -84,7 +90,10 @@ class Field:
         self._deaf: dict[int, dict[int, list[int]]] = {}
         self._down: dict[int, int] = {}
         self._stopped: dict[int, int] = {}
-        self._bent: dict[str, dict[int, dict[int, float]]] = {"loss": {}, "clock": {}, "stall-disk": {}}
+        self._bent: dict[str, dict[int, dict[int, float]]] = {
+            kind: {} for kind in ("loss", "clock", "stall-disk", "slow-disk")
+        }
+        self.flipped: set[str] = set()
         self._fills: dict[int, int] = {}
         self._moves = 0
         self.failed_starts: list[tuple[str, float, str]] = []
@@ -137,6 +146,14 @@ class Field:
         names = [node.name for node in self.nodes]
         best = max(votes, key=lambda name: votes[name], default="")
         return names.index(best) if best in names else None
+
+    def largest_daemon_mib(self) -> float:
+        """Return the largest resident size among the daemons that run, 0 for none."""
+        pages = [0]
+        for node in self.nodes:
+            with contextlib.suppress(OSError):
+                pages.append(int(Path(f"/proc/{running_pid(node.home)}/statm").read_text().split()[1]))
+        return round(max(pages) * os.sysconf("SC_PAGE_SIZE") / 2**20, 1)
 
     def logs(self) -> list[tuple[str, Path]]:
         """Return name and file of every log that the nodes have written."""
@@ -200,10 +217,10 @@ class Field:
 
     def _begin_at(self, action: Action, number: int) -> list[Callable[[], None]]:
         kind, key = action.kind, action.number
-        if kind in ("kill", "kill-leader", "blackout"):
+        if kind in ("kill", "kill-leader", "blackout", "cold-start"):
             self._count(self._down, number, 1)
             self._signal(number, signal.SIGKILL)
-            return [lambda: self._rise(number)]
+            return [lambda: self._rise(number), lambda: time.sleep(COLD_PAUSE_S * (kind == "cold-start"))]
         if kind in ("stop", "stop-leader"):
             self._count(self._stopped, number, 1)
             self._signal(number, signal.SIGSTOP)
@@ -216,12 +233,30 @@ class Field:
             value = float(action.detail or 1.0)
             self._bend(kind, number, key, value)
             return [lambda: self._bend(kind, number, key, None)]
+        if kind == "flip":
+            self._flip(number, random.Random(key))
         if kind == "move":
             with self._lock:
                 self._moves += 1
                 place = MOVED_FIRST + self._moves % 150
             self.host(number).move(f"10.93.0.{place}")
         return []
+
+    def _flip(self, number: int, draw: random.Random) -> None:
+        """Flip a bit in a block of which another node has an intact copy, and keep the file's times."""
+        stores = [node.home.store for node in self.nodes]
+        paths = sorted(stores.pop(number).glob("*"))
+        for path in draw.sample(paths, len(paths)):
+            with self._lock, contextlib.suppress(OSError, ValueError):
+                is_spare = path.name not in self.flipped and any((one / path.name).exists() for one in stores)
+                if is_spare and is_block(parse_object_path(path.name)[0]):
+                    about = path.stat()
+                    at = draw.randrange(about.st_size)
+                    with path.open("r+b") as file:
+                        os.pwrite(file.fileno(), bytes([os.pread(file.fileno(), 1, at)[0] ^ 16]), at)
+                    self.flipped.add(path.name)
+                    os.utime(path, ns=(about.st_atime_ns, about.st_mtime_ns))
+                    return
 
     def _count(self, table: dict[int, int], number: int, change: int) -> bool:
         """Count faults of one kind that are on at a node; return whether none is left."""
@@ -240,6 +275,8 @@ class Field:
                 self._rule(number)
             elif kind == "clock":
                 self._controls[number].step_wall_clock(sum(faults.values()))
+            elif kind == "slow-disk":
+                self._controls[number].slow_down(0.05 * bool(faults), max(faults.values(), default=0.0))
             else:
                 self._controls[number].stall_disk(bool(faults))
 

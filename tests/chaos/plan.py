@@ -18,6 +18,9 @@ KINDS: Final[Mapping[str, float]] = {
     "stall-disk": 2.0,
     "fill-disk": 1.5,
     "blackout": 1.0,
+    "slow-disk": 2.0,
+    "flip": 3.0,
+    "cold-start": 0.5,
 }
 """Kinds of faults and how often each is drawn."""
 
@@ -38,6 +41,9 @@ LENGTHS_S: Final[Mapping[str, tuple[float, float]]] = {
     "stall-disk": (2.0, 15.0),
     "fill-disk": (5.0, 25.0),
     "blackout": (0.5, 5.0),
+    "slow-disk": (5.0, 25.0),
+    "flip": (0.0, 0.0),
+    "cold-start": (0.5, 5.0),
 }
 """Shortest and longest time until it is repaired, in seconds."""
 
@@ -54,7 +60,8 @@ class Action:
         at_s: when it begins, seconds after the start of the run.
         length_s: how long it lasts.
         nodes: numbers of the nodes it is done to; for kinds that end with "leader", in case there is none.
-        detail: more about it: form of a cut, per cent of loss, seconds of a step of the clock.
+        detail: more about it: form of a cut, per cent of loss, seconds of a step of the clock or of the
+            longest sync.
     """
 
     def __init__(
@@ -103,7 +110,9 @@ def draw_plan(
 
 def _drawn(draw: random.Random, kind: str, node_count: int) -> tuple[list[int], str]:
     everybody = list(range(node_count))
-    if kind == "blackout":
+    if kind == "slow-disk":
+        return draw.sample(everybody, draw.randint(1, node_count)), str(draw.choice((0.4, 1.0, 3.0)))
+    if kind in ("blackout", "cold-start"):
         return draw.sample(everybody, node_count), ""
     if kind == "cut":
         form = draw.choice(CUTS)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import json
 import shutil
+import statistics
 import subprocess
 import sys
 import threading
@@ -19,13 +20,27 @@ from swarm.exec.ipc.store_quota import store_size
 from tests.chaos.field import Field
 from tests.chaos.history import Fault, History, check, read_begins, read_lines
 from tests.chaos.plan import KINDS, Action, draw_plan
-from tests.mesh_processes import read_log
+from tests.mesh_processes import finished_well, read_log, wait_for
 
 NODE_COUNT: Final = 7
 CLIENT_HOSTS: Final = (0, 2, 4, 6)
 """Clients run on the hosts of these nodes, and are cut off with them."""
 CLIENTS_END_WITHIN_S: Final = 330.0
 PROGRESS_S: Final = 15.0
+SERVICE: Final = 'while :; do date; echo $$ >> "$0"; sleep 1; done'
+SERVICE_WITHIN_S: Final = 150.0
+WARM_UP_S: Final = 400.0
+"""Ended jobs stay in memory for five minutes, so daemons grow for about that long."""
+GROWTH_MAX: Final = 1.15
+
+
+def memory_complaints(sizes_mib: list[float]) -> list[str]:
+    """Compare the halves of a run after its warm-up, given the largest daemon every `PROGRESS_S`."""
+    sizes = [size for size in sizes_mib[int(WARM_UP_S / PROGRESS_S) :] if size]
+    if len(sizes) < 10:
+        return []
+    early, late = statistics.median(sizes[: len(sizes) // 2]), statistics.median(sizes[len(sizes) // 2 :])
+    return [f"memory: the largest daemon grew from {early:g} to {late:g} MiB"] * (late > GROWTH_MAX * early)
 
 
 class Outcome:
@@ -37,6 +52,8 @@ class Outcome:
         faults: lines of the log of faults.
         began, ended: seconds; without the time it took to start and to look at the end.
         whole_s: how long it took after the last fault until the mesh was whole.
+        files: how many files were written, changes acknowledged, and bits flipped.
+        memory_mib: the size of the largest daemon, every `PROGRESS_S`.
         logs: events that the nodes wrote, with the name of the node.
     """
 
@@ -47,7 +64,10 @@ class Outcome:
         self.faults: Final = read_lines(folder / "faults.jsonl")
         lines = [line for file in sorted(folder.glob("c[0-9]*.jsonl")) for line in read_lines(file)]
         self.history: Final = History(lines, read_begins(folder / "begins"), faults_of(self.faults), calm_at)
-        self.complaints: Final = check(self.history)
+        told = folder / "files.json"
+        self.files: Final = json.loads(told.read_text()) if told.exists() else {}
+        self.memory_mib: list[float] = []
+        self.complaints: Final = check(self.history) + self.files.pop("complaints", [])
         self.logs: Final = [
             (file.name.partition(".")[0], line)
             for file in sorted((folder / "logs").glob("*"))
@@ -94,6 +114,7 @@ class Run:
         self._log = (folder / "faults.jsonl").open("w")
         self._lock = threading.Lock()
         self._trouble: list[str] = []
+        self._memory_mib: list[float] = []
 
     def run(self) -> Outcome:
         """Do everything; takes the run's length and one to three minutes more."""
@@ -102,6 +123,8 @@ class Run:
         whole_s = 0.0
         with contextlib.closing(Field(NODE_COUNT, folder, seconds=self._seconds)) as field:
             self._say(f"{NODE_COUNT} nodes agree after {field.start():.1f} s")
+            service = ["sensor", f"--home={field.nodes[0].home.root}", "--", "sh", "-c", SERVICE]
+            finished_well(field.host(0).swarm("service", "run", *service, str(folder / "service")))
             clients = self._clients(field)
             began = time.monotonic()
             try:
@@ -110,6 +133,7 @@ class Run:
                 whole_s = self._calm(field, ended)
                 calm_at = time.monotonic()
                 (folder / "calm").touch()
+                self._check_service()
                 self._wait(clients)
                 sizes = [f"{store_size(node.home.store) / 1e6:.0f}" for node in field.nodes]
                 self._say(f"the stores hold {', '.join(sizes)} MB")
@@ -120,18 +144,34 @@ class Run:
                     client.wait()
         self._log.close()
         outcome = Outcome(folder, began, ended, whole_s, calm_at)
-        outcome.complaints.extend(self._trouble)
+        outcome.memory_mib, outcome.files["flipped"] = self._memory_mib, len(field.flipped)
+        outcome.complaints.extend(self._trouble + memory_complaints(self._memory_mib))
         return outcome
 
     def _clients(self, field: Field) -> list[subprocess.Popen[str]]:
         started: list[subprocess.Popen[str]] = []
         addresses = [f"{host}:{port}" for host, port in [node.address for node in field.nodes]]
+        environment = {"SWARM_MESH": field.invitation, "PYTHONPATH": ":".join(sys.path)}
         for number, place in enumerate(CLIENT_HOSTS):
             words = ["--name", f"c{number}", "--seed", self._seed, "--folder", str(self._folder), *addresses]
             command = [sys.executable, "-P", "-m", "tests.chaos.client", *words]
-            environment = {"SWARM_MESH": field.invitation, "PYTHONPATH": ":".join(sys.path)}
             started.append(field.host(place).spawn(*command, environment=environment))
-        return started
+        command = [sys.executable, "-P", "-m", "tests.chaos.files", self._seed, str(self._folder), *addresses]
+        return [*started, field.host(1).spawn(*command, environment=environment)]
+
+    def _check_service(self) -> None:
+        """Wait until the service runs exactly once: every process of it notes its id each second."""
+        noted = self._folder / "service"
+        noted.write_text("")
+
+        def runs_once() -> bool:
+            last = noted.read_text().split()[-4:]
+            return len(last) == 4 and len(set(last)) == 1
+
+        try:
+            wait_for(runs_once, SERVICE_WITHIN_S, "one process")
+        except AssertionError as error:
+            self._trouble.append(f"service: {error}"[:400])
 
     def _faults(self, field: Field, began: float) -> None:
         """Make the faults of the plan, each in a thread of its own from its beginning to its end."""
@@ -145,6 +185,7 @@ class Run:
             while (now := time.monotonic()) < began + self._seconds:
                 if now - told >= PROGRESS_S:
                     told = now
+                    self._memory_mib.append(field.largest_daemon_mib())
                     self._say(self._progress(now - began))
                 time.sleep(0.2)  # the length of the run itself
             for end in ends:

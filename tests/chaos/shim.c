@@ -1,8 +1,9 @@
 /* What the operating system says to one node of a chaos run, bent on purpose; loaded with LD_PRELOAD.
  *
- * A control file of 16 bytes, named by CHAOS_CONTROL, is mapped into every process of the node:
+ * A control file of 32 bytes, named by CHAOS_CONTROL, is mapped into every process of the node:
  *   int64  nanoseconds added to the wall clock (CLOCK_REALTIME and what is made of it)
  *   int64  1: fsync and fdatasync do not return while it is so, a disk that hangs; 2: they fail, a broken one
+ *   int64, int64  the shortest and the longest time that they take besides, in nanoseconds
  * CLOCK_MONOTONIC and CLOCK_BOOTTIME are never touched: no real machine steps those.
  */
 #define _GNU_SOURCE
@@ -19,7 +20,7 @@
 #define SECOND_NS 1000000000LL
 #define LOOK_NS 20000000L
 
-struct control { volatile int64_t wall_offset_ns, disk; };
+struct control { volatile int64_t wall_offset_ns, disk, sync_min_ns, sync_max_ns; };
 
 static struct control none;
 static struct control *control = &none;
@@ -30,6 +31,7 @@ static int (*real_fdatasync)(int);
 __attribute__((constructor)) static void begin(void)
 {
     const char *path = getenv("CHAOS_CONTROL");
+    srand48(getpid());
     real_clock_gettime = (int (*)(clockid_t, struct timespec *))dlsym(RTLD_NEXT, "clock_gettime");
     real_fsync = (int (*)(int))dlsym(RTLD_NEXT, "fsync");
     real_fdatasync = (int (*)(int))dlsym(RTLD_NEXT, "fdatasync");
@@ -79,6 +81,9 @@ time_t time(time_t *now)
 static int disk_fails(void)
 {
     const struct timespec look = {0, LOOK_NS};
+    int64_t ns = control->sync_min_ns + drand48() * (control->sync_max_ns - control->sync_min_ns);
+    if (ns > 0)
+        nanosleep(&(struct timespec){ns / SECOND_NS, ns % SECOND_NS}, NULL);
     while (control->disk == 1)
         nanosleep(&look, NULL);
     if (control->disk != 2)

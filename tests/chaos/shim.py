@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Final
 
 SOURCE: Final = Path(__file__).with_name("shim.c")
-LAYOUT: Final = struct.Struct("=qq")
+LAYOUT: Final = struct.Struct("=4q")
 NS: Final = 1_000_000_000
 
 
@@ -43,7 +43,7 @@ class Control:
 
     def __init__(self, path: Path) -> None:
         self.path = path
-        path.write_bytes(LAYOUT.pack(0, 0))
+        path.write_bytes(bytes(LAYOUT.size))
         with path.open("r+b") as file:
             self._map = mmap.mmap(file.fileno(), LAYOUT.size)
 
@@ -59,11 +59,15 @@ class Control:
         """Let no fsync return from now on, or let all of them go on."""
         struct.pack_into("=q", self._map, 8, int(is_stalled))
 
+    def slow_down(self, least_s: float, most_s: float) -> None:
+        """Let every fsync take a random time in this range from now on."""
+        struct.pack_into("=qq", self._map, 16, int(least_s * NS), int(most_s * NS))
+
     def break_disk(self, is_broken: bool) -> None:
         """Let every fsync fail from now on, or none."""
         struct.pack_into("=q", self._map, 8, 2 if is_broken else 0)
 
     def close(self) -> None:
         """Let everything go on as usual; nodes that still run keep the mapping."""
-        self._map[:] = LAYOUT.pack(0, 0)
+        self._map[:] = bytes(LAYOUT.size)
         self._map.close()

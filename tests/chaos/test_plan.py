@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.chaos.plan import CUTS, KINDS, LENGTHS_S, Action, deaf_to, draw_plan, whole_sides
+from tests.chaos.run import memory_complaints
 
 NODES = 7
 
@@ -38,6 +39,11 @@ def test_every_kind_comes_and_is_over_in_time(seed: int) -> None:
         assert len(set(action.nodes)) == len(action.nodes) > 0
         assert set(action.nodes) <= set(range(NODES))
         assert (action.detail in CUTS) == (action.kind == "cut")
+
+
+def test_memory_may_grow_only_while_a_run_warms_up() -> None:
+    assert not memory_complaints([min(40.0 + step, 60.0) for step in range(120)])
+    assert memory_complaints([40.0 + step / 4 for step in range(120)])
 
 
 def test_only_the_kinds_that_are_wanted() -> None:

@@ -33,6 +33,7 @@ def test_acknowledged_jobs_end_with_the_right_bytes_whatever_happens(tmp_path: P
     print(text_of(report))
     assert outcome.complaints == []
     assert report["jobs"]["acknowledged"] >= JOBS_MIN
+    assert report["files"]["acknowledged"] > 0
     assert report["daemons_that_gave_up"] == 0
     assert set(report["faults"]) <= set(KINDS)
     assert report["fault_count"] == len(json.loads((folder / "plan.json").read_text()))

@@ -5,13 +5,14 @@
         assert boards.run("with swarm.connect() as mesh: print(mesh.submit(pow, 2, 10).result())") == "1024"
         boards.leader().kill()
 
-Slow SD cards, radio latency and ARM are not imitated.
+Radio latency and ARM are not imitated.
 """
 
 from __future__ import annotations
 
 import contextlib
 import itertools
+import os
 import subprocess
 import sys
 import threading
@@ -23,6 +24,7 @@ import pytest
 
 from swarm.exec.isolation.priority import OOM_SCORE
 from swarm.home.directory import Home, running_pid
+from tests.chaos.shim import Control
 from tests.mesh_processes import (
     COMMAND_TIMEOUT_S,
     agreed_leader,
@@ -89,6 +91,32 @@ def _isolate(host: NamespaceHost, hidden: list[Path]) -> None:
     ip("-n", host.namespace, "route", "add", "default", "dev", "eth0")
 
 
+class Card(Control):
+    """An SD card for a node's home: ext4 on a loop device, with syncs that `slow_down` delays."""
+
+    def __init__(self, host: NamespaceHost, home: Path, size_mib: int) -> None:
+        super().__init__(host.folder / ".host/control")
+        self._home, image = home, host.folder / ".host/card"
+        home.mkdir(parents=True, exist_ok=True)
+        options = ["-q", "-b4096", "-E", "lazy_itable_init=0"]
+        subprocess.run(["mkfs.ext4", *options, image, f"{size_mib}M"], check=True, capture_output=True)
+        subprocess.run(["mount", "-o", "loop,noatime", image, home], check=True)
+        home.chmod(0o700)
+        host.prefix += [f"{name}={value}" for name, value in self.environment().items()]
+
+    def written_bytes(self) -> int:
+        """Flush the file system, and return how much has reached the device."""
+        subprocess.run(["sync", "-f", self._home], check=True)
+        device = self._home.stat().st_dev
+        counters = Path(f"/sys/dev/block/{os.major(device)}:{os.minor(device)}/stat").read_text()
+        return 512 * int(counters.split()[6])
+
+    def close(self) -> None:
+        """Unmount it."""
+        super().close()
+        subprocess.run(["umount", "-l", self._home], check=False)
+
+
 class Board:
     """One board with its node.
 
@@ -97,11 +125,13 @@ class Board:
         host: starts other programs on it, within its limits.
         node: its daemon: `ask`, `count`, `home`, `pid`.
         group: its processes: `signal`, `used_bytes`, `oom_kills`.
+        card: its SD card, if it was given one.
     """
 
     def __init__(self, host: NamespaceHost, name: str, memory_bytes: int, options: tuple[str, ...]) -> None:
         self.name = name
         self.host = host
+        self.card: Card | None = None
         self.node = host.node(name, *options)
         self.group = Group(host.namespace, "memory", "cpu")
         self.group.limit_memory(memory_bytes)
@@ -171,6 +201,7 @@ class Boards:
         mbit: the rate of each link, in each direction; None does not shape them.
         python: the interpreter that has swarm; give another to compare with a release.
         hidden: more folders that the boards cannot see.
+        card_mib: the size of a `Card` for each home; 0 uses the disk of this machine.
 
     Attributes:
         lab: the network.
@@ -186,6 +217,7 @@ class Boards:
         mbit: int | None = 20,
         python: str = sys.executable,
         hidden: Sequence[Path] = (),
+        card_mib: int = 0,
     ) -> None:
         self._cpu = cpu
         self._boards: list[Board] = []
@@ -202,6 +234,8 @@ class Boards:
             self.client = hosts.pop()
             for number, host in enumerate(hosts):
                 self._boards.append(Board(host, f"n{number}", memory_mib * MIB, options))
+            for board in self._boards if card_mib else []:
+                board.card = Card(board.host, board.node.home.root, card_mib)
             if mbit is not None:
                 self.lab.limit(f"{mbit}mbit")
             self._refresher.start()
@@ -302,5 +336,7 @@ class Boards:
             for board in self._boards:
                 board.throttle(None)
                 board.group.close()
+                if board.card is not None:
+                    board.card.close()
         finally:
             self.lab.close()
