@@ -19,7 +19,6 @@ from swarm.core.errors import ConfigError
 from swarm.deploy.receiving import is_isolated
 from swarm.exec.isolation.killing import kill_children
 from swarm.exec.isolation.usage import children_of
-from swarm.exec.runtime.programs import verdict
 from swarm.exec.runtime.progress_reporting import progress
 from swarm.exec.runtime.this_task import guest_home, this_task
 from swarm.folders import LastingFolder
@@ -53,6 +52,8 @@ class Command(NamedTuple):
             return f"could not start {error.filename or self.argv[0]!r}: {error.strerror}"
         finally:
             kill_children(siblings)
+        from swarm.exec.runtime.programs import verdict  # needs POSIX, and clients import this module
+
         return verdict("", done.returncode).strip()
 
 

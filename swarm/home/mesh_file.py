@@ -9,7 +9,6 @@ from swarm.core.errors import ConfigError, StorageError
 from swarm.core.ids import Address, short
 from swarm.core.quorums import AVAILABLE
 from swarm.home.directory import Home, write_private
-from swarm.home.guests import renew_guest_login
 from swarm.net.security.invitation import Invitation, new_secret
 
 _NAME_BYTES: Final = 5
@@ -95,6 +94,8 @@ def keep_mesh(home: Home, invitation: Invitation, addresses: list[Address]) -> N
     Raises:
         StorageError: the file cannot be written.
     """
+    from swarm.home.guests import renew_guest_login  # needs POSIX, and clients import this module
+
     write_private(home.mesh, invitation.placed(addresses).to_text() + "\n")
     renew_guest_login(home, invitation)
 

@@ -1,6 +1,7 @@
 """Runs `python as_windows.py swarm ARGUMENT...` or `... SCRIPT` without what Python lacks on Windows.
 
-trio is imported first, since it has a backend of its own there. Paths and file locking are not imitated.
+trio is imported first, since it has a backend of its own there. Its rules for command lines and file names
+apply, but its paths and file locking are not imitated: `make windows` covers those.
 """
 
 import mmap
@@ -40,6 +41,7 @@ if __name__ == "__main__":
     import tempfile  # noqa: F401
     import uuid  # noqa: F401
 
+    os.environ["NUMPY_MADVISE_HUGEPAGE"] = "0"  # or NumPy calls os.uname
     for name, module in list(sys.modules.items()):
         if name.startswith("trio._core._io_") and hasattr(module, "select"):
             module.select = types.SimpleNamespace(**vars(select))
@@ -50,6 +52,12 @@ if __name__ == "__main__":
         for name in names.split():
             vars(module).pop(name, None)
     del sys.argv[0], sys.path[0]
+    import click.core
+
+    from swarm.formats import file_names
+
+    click.core.os = types.SimpleNamespace(**{**vars(os), "name": "nt"})
+    file_names.IS_WINDOWS = True
     if sys.argv[0] == "swarm":
         runpy.run_module("swarm", run_name="__main__")
     else:

@@ -17,6 +17,7 @@ from swarm.core.ids import parse_object_path
 from swarm.datasets.files import Storage
 from swarm.fs import BLOCK_BYTES, FileSystem, copying, remote
 from swarm.wire.files import is_block
+from tests.caseless_disk import ignore_case
 from tests.mesh_processes import Host, agreed_leader, wait_for
 
 LARGE = random.Random(1).randbytes(2 * BLOCK_BYTES + 70_001)
@@ -69,6 +70,21 @@ def command(files, capsys, tmp_path, monkeypatch):
 
 def paths(infos):
     return [one.path for one in infos]
+
+
+def test_no_way_of_getting_loses_a_name_in_other_case(files, tmp_path, monkeypatch):
+    from swarm.fs.protocol import SwarmFileSystem
+
+    for name in ("IMG", "img"):
+        files.write_bytes(f"/d/{name}", name.encode())
+    ignore_case(monkeypatch, tmp_path)
+    with pytest.warns(UserWarning, match="'img'"):
+        files.get("/d", tmp_path)
+    assert run(["fs", "get", "/d/*", str(tmp_path)]) == 0
+    for get in (files.get, SwarmFileSystem(skip_instance_cache=True).get):
+        with pytest.raises(OSError, match="'IMG'"):
+            get("/d/img", str(tmp_path / "img"))
+    assert sorted(path.read_text() for path in tmp_path.iterdir()) == ["IMG", "img"]
 
 
 def test_a_large_file_has_two_copies_and_is_read_by_range(files, nodes):

@@ -21,6 +21,15 @@ with swarm.connect(environment={"env_vars": {"A": "1"}}) as mesh:
     unread.exception()
 assert unread.result() == bytes(300_000)
 """
+NODE_ONLY = r"""swarm\.(daemon|exec|marcopolo|registry|tools|net\.server|home\.guests|fleet\.restart
+    |cli\.rain\.nodes|compat\.rain\.executor\.external|.*__main__)\b"""
+"""Windows needs these only as far as other modules import them; the commands of `tools` point to WSL."""
+IMPORTS = f"""
+import importlib, pkgutil, re, swarm
+for module in pkgutil.walk_packages(swarm.__path__, "swarm."):
+    if not re.match({NODE_ONLY!r}, module.name, re.VERBOSE):
+        print(importlib.import_module(module.name).__name__)
+"""
 
 
 @pytest.fixture(scope="module")
@@ -61,11 +70,16 @@ def test_a_node_on_windows_points_to_wsl(host, command):
     assert len(err.splitlines()) == 1
 
 
+def test_every_module_of_a_client_is_imported_without_posix(host):
+    (host.folder / "imports.py").write_text(IMPORTS)
+    assert {"swarm.shuffle", "swarm.fleet.schedules"} < set(windows(host, "imports.py")[0].split())
+
+
 def test_windows_is_a_client(host, phone):
     windows(host, "swarm", "login", phone[0].ask("invite", {"client": True})["invitation"])
     assert "phone" in windows(host, "swarm", "nodes")[0]
     (host.folder / "a b.txt").write_text("one\n")
-    out, err = windows(host, "swarm", "map", "a b.txt", "--", "sh", "-c", 'cat "$0" | tee copy', "{}")
+    out, err = windows(host, "swarm", "map", "a*.txt", "--", "sh", "-c", 'cat "$0" | tee copy', "{}")
     assert out == "one\n"
     job = re.findall(r"swarm: job (\w+) ", err)[-1]
     windows(host, "swarm", "results", job, "--save", "saved")
@@ -76,3 +90,5 @@ def test_windows_is_a_client(host, phone):
     assert len(json.loads(windows(host, "swarm", "jobs", "--json")[0])) == 2
     (host.folder / "session.py").write_text(SESSION)
     windows(host, "session.py")
+    out, _ = windows(host, "swarm", "run", "--all", "--", "echo", "*.txt", "~/x", "$PATH")
+    assert out == "phone | *.txt ~/x $PATH\n"
