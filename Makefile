@@ -57,7 +57,7 @@ endef
 
 .PHONY: changed changed-part durations \
 	help venv build wheels demo test test-slow check fmt lint types contracts docs tidy unit cores sockets netns e2e pure pure-all lowest parity sim \
-	calibrate bench failover membership soak endure planted model fuzz chaos versions mixed guests household test-phone clean
+	calibrate bench failover membership soak endure planted model fuzz chaos versions mixed guests household windows test-phone clean
 
 help:  ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-10s %s\n", $$1, $$2 }' $(firstword $(MAKEFILE_LIST))
@@ -199,6 +199,10 @@ household: $(PURE)/.dev $(PURE)/.swarm  ## a laptop drives boards with other Pyt
 	env -u PYTHONPATH $(PURE_BIN)/python -P tests/netns/household_cache.py
 	$(call run_tests,0,$(PURE_BIN),tests/netns -m "household and not (bench or soak)" --junitxml report.xml)
 	@if grep -q '<skipped' $(RUN)/report.xml; then echo "tests of the household were skipped" >&2; exit 1; fi
+
+windows: $(PURE)/.dev $(PURE)/.swarm  ## the household's programs from Python for Windows (as root; installs Wine if it is missing)
+	env -u PYTHONPATH $(PURE_BIN)/python -m tests.netns.wine
+	$(call run_tests,0,$(PURE_BIN),tests/netns/from_windows.py)
 
 e2e: $(VENV)/.dev $(VENV)/.swarm  ## whole nodes on the loopback, crashes and restarts, on the compiled build
 	$(call run_tests,1,$(BIN),tests $(WITHOUT_CORES) -m "e2e and not (netns or bench or soak)")

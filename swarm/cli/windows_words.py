@@ -66,7 +66,7 @@ def expand_path_parameters(command: click.Command) -> None:
 
 
 @final
-class _Expanded(click.ParamType):
+class _Expanded(click.ParamType):  # type: ignore[type-arg]  # generic only in newer releases of click
     def __init__(self, inner: click.Path | click.File, is_list: bool) -> None:
         self.name, self._inner, self._is_list = inner.name, inner, is_list
 

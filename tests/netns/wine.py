@@ -40,10 +40,10 @@ os.getppid = lambda: 1
 """
 _LAUNCHER = r"""#!/bin/bash
 set -o pipefail
-if [ -p /dev/stdin ]; then input=$(mktemp); trap 'rm $input' EXIT; cat > $input; exec < $input; fi
+if [ -f /dev/stdin ]; then exec < <(cat); fi
 {} "$@" | sed -u 's/\r$//'
 """
-"""Wine does not read the pipes of Linux reliably, and the shell expects lines without CR."""
+"""Under Wine, Python cannot start with a file as standard input, and the shell expects lines without CR."""
 _SETTINGS = ("WINEDEBUG=-all", "WINEDLLOVERRIDES=mscoree,mshtml,winedbg.exe=;ucrtbase=n,b", "LC_ALL=C.UTF-8")
 
 

@@ -14,11 +14,11 @@ from swarm.fs.paths import normalize
 from swarm.serialization.serialize import dump_value
 
 FROM_WINDOWS = """
-import importlib, ntpath, os, sys
+import ntpath, os, runpy, sys
 from unittest import mock
 from swarm.serialization import by_value, serialize, stand_ins
 with mock.patch.multiple(os, name="nt", path=ntpath):
-    by_value.MOVED.update(importlib.reload(stand_ins).MOVED)
+    by_value.MOVED.update(runpy.run_module(stand_ins.__name__)["MOVED"])
 path, join = ntpath, ntpath.join
 sys.stdout.buffer.write(serialize.dump_value(lambda: (path, join))[0])
 """

@@ -62,6 +62,9 @@ _ready_file = click.option("--ready-file", type=_PATH, help="File to create when
 @click.version_option(__version__, "-V", "--version", message="Rain 0.4 on swarm %(version)s")
 def rain_command() -> None:
     """Start and stop clusters for Rain programs."""
+    from swarm.home.launch import check_can_run_nodes
+
+    check_can_run_nodes()
 
 
 @rain_command.command("server")

@@ -10,7 +10,7 @@ from swarm.formats import file_names
 @pytest.fixture(autouse=True)
 def _on_windows(tmp_path, monkeypatch):
     monkeypatch.setattr(file_names, "IS_WINDOWS", True)
-    monkeypatch.setenv("HOME", "/home/me")
+    monkeypatch.setenv("HOME", "/own")
     monkeypatch.chdir(tmp_path)
     (tmp_path / "logs").mkdir()
     for name in ("go.sh", "a1.txt", "a[1].txt"):
@@ -30,4 +30,4 @@ def test_only_parameters_that_are_paths_are_expanded():
     command = click.Command("c", params=[inputs, *options])
     expand_path_parameters(command)
     given = command.make_context("c", ["--save=~/o", "--cwd=~/o", "*.sh", "a[1].txt", "~$a", "*.no"]).params
-    assert given == {"save": "/home/me/o", "cwd": "~/o", "inputs": ("go.sh", "a[1].txt", "~$a", "*.no")}
+    assert given == {"save": "/own/o", "cwd": "~/o", "inputs": ("go.sh", "a[1].txt", "~$a", "*.no")}
