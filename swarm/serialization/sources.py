@@ -111,6 +111,7 @@ class _Text:
         yield self._imported
         yield from [names for lines, names in self._importing if place.line in lines]
         yield set()
+        yield self._imported | {"super"}  # its calls are not optimized if the module's top level names it
 
     def _cut(self, place: _Place) -> str:
         lines = list(self.lines[place.line - 1 : place.end_line])

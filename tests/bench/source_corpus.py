@@ -17,6 +17,7 @@ import json
 import linecache
 import os
 import pickle
+import re
 import subprocess
 import sys
 import sysconfig
@@ -46,14 +47,13 @@ def folder_of(package):
     return Path(importlib.util.find_spec(package).origin).parent
 
 
-def functions_in(code):
+def functions_in(code, names):
+    """Yield the code of functions with these names; that of annotations and type aliases is not sent."""
     for inner in code.co_consts:
         if isinstance(inner, CodeType):
-            is_written = inner.co_name == "<lambda>" or inner.co_name.isidentifier()
-            is_lazy_value = inner.co_name == "__annotate__" or inner.co_varnames[:1] == (".format",)
-            if inner.co_flags & inspect.CO_OPTIMIZED and is_written and not is_lazy_value:
+            if inner.co_flags & inspect.CO_OPTIMIZED and inner.co_name in names:
                 yield inner
-            yield from functions_in(inner)
+            yield from functions_in(inner, names)
 
 
 def load(text, name):
@@ -61,8 +61,9 @@ def load(text, name):
     linecache.cache[name] = (0, None, lines_of(text), name)
     sources._found.clear()
     sources._texts.clear()
+    names = {"<lambda>", *re.findall(r"\bdef\s+(\w+)", text)} - {"__annotate__"}
     try:
-        return list(functions_in(compile(text, name, "exec", dont_inherit=True)))
+        return list(functions_in(compile(text, name, "exec", dont_inherit=True), names))
     except SyntaxError:
         return []
 

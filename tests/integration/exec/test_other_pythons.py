@@ -117,6 +117,12 @@ class Limits:
 
 class Unit: pass
 
+parent = super  # this and the repeated import change the method's bytecode since Python 3.12
+class Words(list):
+    def add(self):
+        import re
+        super().append(re.escape("a"))
+
 def annotated(value: int | None = None) -> typing.Callable[[int], str] | None:
     @dataclasses.dataclass
     class Inner:
@@ -151,7 +157,7 @@ def main():
             "area": tools_of_mine.area(big), "unit": tools_of_mine.UNIT,
             "fib": fib(50), "said": (said(1), said("")), "grid": Grid([1, 2]), "size": Grid([1]).size,
             "path": pathlib.Path("a") / "b", "walker": Walker.__name__,
-            "annotated": annotated(), "fresh": fresh(),
+            "annotated": annotated(), "fresh": fresh(), "words": Words(),
         }
     return everything
 
