@@ -20,6 +20,7 @@ __all__ = [
     "reducing",
     "stricter_python",
     "take_as_installed",
+    "unpack_archive",
     "unpack_directory",
 ]
 
@@ -65,3 +66,22 @@ def unpack_directory(source: IO[bytes], folder: Path) -> None:
     from swarm.serialization import directories
 
     directories.unpack_directory(source, folder)
+
+
+def unpack_archive(source: Path, folder: Path) -> bool:
+    """Unpack a zip or any tar file like :func:`unpack_directory`; False if it is neither."""
+    import tarfile
+    import zipfile
+
+    from swarm.serialization.archives import unpack_files
+
+    if source.is_file() and tarfile.is_tarfile(source):
+        with tarfile.open(source) as archive:
+            archive.fileobj.seek(0)  # it is uncompressed
+            unpack_directory(archive.fileobj, folder)  # type: ignore[arg-type]
+    elif zipfile.is_zipfile(source):
+        with source.open("rb") as file:
+            unpack_files(file, folder)
+    else:
+        return False
+    return True

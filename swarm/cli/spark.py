@@ -45,8 +45,15 @@ def _detach(name: str, words: list[str], modules: list[str]) -> int:
     from swarm.cli.submit.options import task_options
     from swarm.client.specs.options import make_options
     from swarm.client.specs.scripts import script_payload
+    from swarm.trees.changes import SELECTION_VARIABLE
 
-    flags = ["--detach", "--cpus=0", "--working-dir=.", *[f"--py-module={path}" for path in modules]]
+    flags = [
+        "--detach",
+        "--cpus=0",
+        "--working-dir=.",
+        f"--env={SELECTION_VARIABLE}=1",
+        *[f"--py-module={path}" for path in modules],
+    ]
     given = submit_command.make_context("submit", flags).params
     payload = script_payload(Path(swarm.compat.spark.__file__).with_name("__main__.py"), words)
     payload["name"] = "swarm-spark-submit.py"  # it is written beside the user's files

@@ -7,6 +7,7 @@ against their digests before the first one takes its place. Running a function t
 from __future__ import annotations
 
 import contextlib
+import filecmp
 import hashlib
 import os
 import stat
@@ -17,6 +18,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from swarm.exec.isolation.sandbox import SANDBOX_VARIABLE
+from swarm.trees.changes import version_at
 
 FILE: Final = "file"
 DIRECTORY: Final = "directory"
@@ -92,6 +94,7 @@ def install(
 def write_files(entries: list[Entry], missing: set[str], root: Path, pieces: Iterator[bytes]) -> None:
     """Write the `missing` ones of some entries, whose contents the pieces have; raises Refusal or OSError."""
     drafts: dict[Path, Path] = {}
+    before = {root / name: version_at(root / name) for name in missing}
     try:
         root.mkdir(parents=True, exist_ok=True)
         stream = _Stream(pieces)
@@ -101,6 +104,10 @@ def write_files(entries: list[Entry], missing: set[str], root: Path, pieces: Ite
             else:
                 for _ in stream.take(entry.size):
                     pass
+        for target, draft in drafts.items():
+            is_edited = not target.is_symlink() and version_at(target) not in (None, before[target])
+            if is_edited and not filecmp.cmp(draft, target, shallow=False):  # nodes may share a disk
+                raise Refusal(f"{str(target)!r} changed during the copy, so nothing was replaced; try again")
         for target in list(drafts):
             drafts[target].replace(target)
             del drafts[target]

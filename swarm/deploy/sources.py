@@ -12,6 +12,7 @@ from typing import Final, TypeAlias
 from swarm.core.errors import ConfigError
 from swarm.deploy.receiving import DIRECTORY, FILE, LINK, Entry, digest_of_file, error_text
 from swarm.formats.file_names import mode_for_nodes
+from swarm.trees.walk import walk
 
 PIECE_BYTES: Final = 4 * 1024 * 1024
 PIECES_AHEAD: Final = 6
@@ -37,7 +38,9 @@ def list_sources(sources: Sequence[Path | str], recursive: bool) -> list[tuple[P
         for source in sources:
             for path, name, about in _tops(source, recursive):
                 if name not in named:
-                    found.extend(_walk(path, name, about))
+                    found.append((path, _entry(path, name, about)))
+                    for one in walk(path) if stat.S_ISDIR(about.st_mode) else ():
+                        found.append((one.path, _entry(one.path, f"{name}/{one.name}", one.status)))
                 if named.setdefault(name, path) != path:
                     both = f"{str(named[name])!r} and {str(path)!r}"
                     raise ConfigError(f"{both} have the same name; copy them apart")
@@ -59,20 +62,17 @@ def _tops(source: Path | str, recursive: bool) -> list[tuple[Path, str, os.stat_
     return [(path, name, path.stat())]
 
 
-def _walk(path: Path, name: str, about: os.stat_result) -> Iterator[tuple[Path, Entry]]:
+def _entry(path: Path, name: str, about: os.stat_result) -> Entry:
     mode = mode_for_nodes(path, about.st_mode) & 0o755  # neither set-user-ID nor writable for others
     if stat.S_ISLNK(about.st_mode):
-        yield path, Entry(name, LINK, mode, 0, os.readlink(path))  # noqa: PTH115 - Path would tidy it
-    elif stat.S_ISREG(about.st_mode):
-        yield path, Entry(name, FILE, mode, about.st_size, digest_of_file(path, about.st_size))
-    elif stat.S_ISDIR(about.st_mode):
-        yield path, Entry(name, DIRECTORY, mode, 0, "")
-        for child in sorted(path.iterdir()):
-            yield from _walk(child, f"{name}/{child.name}", child.lstat())
-    else:
-        raise ConfigError(
-            f"{str(path)!r} is a pipe, socket or device; only files, links and directories are copied"
-        )
+        return Entry(name, LINK, mode, 0, os.readlink(path))  # noqa: PTH115 - Path would tidy it
+    if stat.S_ISREG(about.st_mode):
+        return Entry(name, FILE, mode, about.st_size, digest_of_file(path, about.st_size))
+    if stat.S_ISDIR(about.st_mode):
+        return Entry(name, DIRECTORY, mode, 0, "")
+    raise ConfigError(
+        f"{str(path)!r} is a pipe, socket or device; only files, links and directories are copied"
+    )
 
 
 def pieces_of(listed: list[tuple[Path, Entry]]) -> Iterator[bytes]:

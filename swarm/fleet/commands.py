@@ -21,13 +21,16 @@ from swarm.exec.isolation.killing import kill_children
 from swarm.exec.isolation.usage import children_of
 from swarm.exec.runtime.progress_reporting import progress
 from swarm.exec.runtime.this_task import guest_home, this_task
+from swarm.fleet.sent_files import install
 from swarm.folders import LastingFolder
 from swarm.home.directory import Home
-from swarm.wire.levels import LEVEL_0_3, LEVEL_TAG
+from swarm.trees.changes import SELECTION_VARIABLE
+from swarm.wire.levels import LEVEL_0_3, LEVEL_0_4, LEVEL_TAG
 from swarm.wire.processes import LIVING
 
 NEW_ENOUGH: Final = f"{LEVEL_TAG}{LEVEL_0_3}"
 """The tag that keeps a process off nodes that lack this package."""
+TAKES_FILES: Final = f"{LEVEL_TAG}{LEVEL_0_4}"
 
 
 class Command(NamedTuple):
@@ -42,6 +45,9 @@ class Command(NamedTuple):
         siblings = children_of(os.getpid())
         try:
             folder = os.fspath(self.folder)
+            if os.environ.get(SELECTION_VARIABLE):
+                install(Path.cwd(), Path(folder), say)
+                os.environ[SELECTION_VARIABLE] = ""  # once for each start of this process
             variables = {**os.environ, "PWD": folder, **self.variables, **more}
             done = subprocess.run(
                 self.argv, cwd=folder, env=variables, stdin=subprocess.DEVNULL, timeout=timeout_s, check=False

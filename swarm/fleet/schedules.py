@@ -118,7 +118,11 @@ def add(
     import cronsim
 
     meta = {"schedule": schedule.expression, "time_zone": zone, "command": shlex.join(command.argv)}
-    chosen = {**options, "meta": meta, "environment": {"py_modules": [cronsim]}}
+    chosen = {
+        **options,
+        "meta": meta | options.get("meta", {}),
+        "environment": {**options.get("environment", {}), "py_modules": [cronsim]},
+    }
     cure = f"the schedule {name!r} exists; choose another name, or run `swarm cron remove {name}` first"
     call = (keep_schedule, schedule, command, timeout_s, time.time())
     return str(start(restarting(mesh, NAMESPACE, name, chosen), cure, *call).pid)

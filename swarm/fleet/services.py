@@ -19,6 +19,7 @@ from swarm.core.errors import SwarmError
 from swarm.core.ids import short
 from swarm.exec.runtime.this_task import this_task
 from swarm.fleet.commands import (
+    TAKES_FILES,
     Command,
     interruption,
     living,
@@ -67,19 +68,29 @@ def run(mesh: Mesh, service: Service, on_each: bool) -> str:
     """
     name = service.name
     cure = f"the service {name!r} exists; choose another name, or run `swarm service stop {name}` first"
-    meta = {"service": name, "command": shlex.join(service.command.argv), "each": on_each}
+    meta = {
+        "service": name,
+        "command": shlex.join(service.command.argv),
+        "each": on_each,
+        **service.options.get("meta", {}),
+    }
+    options = service.options
+    of_owner: dict[str, Any] = {"meta": meta}
+    if "environment" in options:  # the owner holds the files for nodes that join later
+        of_owner |= {"environment": options["environment"], "tags": [TAKES_FILES]}
+        service = service._replace(options={**options, "environment": {"inherit": True}})
     if not on_each:
-        submitter = restarting(mesh, NAMESPACE, name, {**service.options, "meta": meta})
+        submitter = restarting(mesh, NAMESPACE, name, {**options, "meta": meta})
         return str(start(submitter, cure, keep_running, service).pid)
-    owner = start(restarting(mesh, NAMESPACE, name, {"meta": meta}), cure, keep_copies, service)
-    refusals = _add_copies(mesh, service, str(owner.pid))  # from here, where the signing key is
+    owner = start(restarting(mesh, NAMESPACE, name, of_owner), cure, keep_copies, service)
+    refusals = _add_copies(mesh, service, str(owner.pid), options)  # from here, where the signing key is
     if refusals is not None:
         owner.kill()
         raise refusals
     return str(owner.pid)
 
 
-def _add_copies(mesh: Mesh, service: Service, owner: str) -> NoCapacity | None:
+def _add_copies(mesh: Mesh, service: Service, owner: str, options: dict[str, Any]) -> NoCapacity | None:
     """Start a copy on each suitable node that has none; if there is no copy at all, return why."""
     names = {row["name"] for row in living(mesh, COPIES) if row["meta"]["owner"] == owner}
     meta = {"service": service.name, "command": shlex.join(service.command.argv), "owner": owner}
@@ -89,7 +100,7 @@ def _add_copies(mesh: Mesh, service: Service, owner: str) -> NoCapacity | None:
         if node["state"] == "alive" and node["slots"] and name not in names:
             tags = [*service.options.get("tags", ()), f"id={node['id']}"]
             about = {**meta, "node": node["name"], "node_id": node["id"]}
-            chosen = {**service.options, "tags": tags, "meta": about, "owner": owner, "get_if_exists": True}
+            chosen = {**options, "tags": tags, "meta": about, "owner": owner, "get_if_exists": True}
             try:
                 restarting(mesh, COPIES, name, chosen).spawn(keep_running, service)
             except NoCapacity as error:
@@ -103,7 +114,7 @@ def keep_copies(service: Service) -> None:
     """On a node: give the nodes that join a copy of a service."""
     while True:
         time.sleep(LOOK_S)
-        _add_copies(own_mesh(), service, this_task().job)
+        _add_copies(own_mesh(), service, this_task().job, service.options)
 
 
 def keep_running(service: Service) -> None:

@@ -21,6 +21,7 @@ from swarm.fs.checksums import stored_size, with_sums
 from swarm.fs.paths import error_about, normalize
 from swarm.fs.remote import Located, Remote
 from swarm.fs.streams import COPIES, LANES, Upload, Writer, content_digest, new_row, read_piece
+from swarm.trees.walk import Entry, walk
 from swarm.wire.facts import digest_of
 from swarm.wire.files import BLOCK_BYTES, FOLDER, Content
 
@@ -60,7 +61,7 @@ def in_lanes(calls: Iterable[Callable[[], T]]) -> Iterator[T]:
 def put(remote: Remote, local: Path, path: str, copies: int | None) -> int:
     """Copy a file or what is in a folder into the mesh; return how many bytes were sent."""
     is_folder = local.is_dir()
-    sources = list(_walk(local, path, ())) if is_folder else [_Source(local, path, local.stat().st_size)]
+    sources = list(_sources(local, path)) if is_folder else [_Source(local, path, local.stat().st_size)]
     known: dict[str, Content] = {}
     with contextlib.suppress(FileNotFoundError):
         if remote.stat(path).row.is_folder() != is_folder:
@@ -83,22 +84,16 @@ def put(remote: Remote, local: Path, path: str, copies: int | None) -> int:
     return sent + sum(in_lanes(partial(_put_pack, remote, one, copies or COPIES) for one in _packs(small)))
 
 
-def _walk(folder: Path, path: str, above: tuple[tuple[int, int], ...]) -> Iterator[_Source]:
-    """Yield what is below a folder, following links."""
-    about, names = folder.stat(), sorted(one.name for one in folder.iterdir())
-    if (about.st_dev, about.st_ino) in above:
-        raise OSError(errno.ELOOP, "this link leads to a folder that contains it; remove it", str(folder))
-    if not names:
-        yield _Source(folder, path, FOLDER)
-    for name in names:
-        local, target = folder / name, normalize(f"{path}/{name}")
-        status = local.stat()
-        if stat.S_ISDIR(status.st_mode):
-            yield from _walk(local, target, (*above, (about.st_dev, about.st_ino)))
-        elif stat.S_ISREG(status.st_mode):
-            yield _Source(local, target, status.st_size)
-        else:
-            raise OSError(errno.EINVAL, "this is neither a file nor a folder; move it away", str(local))
+def _sources(folder: Path, path: str) -> Iterator[_Source]:
+    """Yield the files and the empty folders of a tree, following links."""
+    for entry in [Entry("", folder, folder.stat()), *walk(folder, follow=bool)]:
+        target = normalize(f"{path}/{entry.name}")
+        if entry.is_file:
+            yield _Source(entry.path, target, entry.status.st_size)
+        elif not entry.is_folder:
+            raise OSError(errno.EINVAL, "this is neither a file nor a folder; move it away", str(entry.path))
+        elif not any(entry.path.iterdir()):
+            yield _Source(entry.path, target, FOLDER)
 
 
 def _pieces(local: Path, size: int) -> Iterator[bytes]:

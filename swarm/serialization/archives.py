@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import io
+import os
+import time
 import zipfile
 from collections.abc import Iterable
 from pathlib import Path
@@ -23,7 +25,7 @@ def packed_files(files: Iterable[tuple[str, Path]]) -> bytes:
     """Return an archive of files; their order and their times do not matter.
 
     Args:
-        files: where each one shall be, relative and with slashes, and where it is.
+        files: where each one shall be, relative and with slashes, and where it is. A folder is made empty.
 
     Raises:
         OSError: one cannot be read.
@@ -31,28 +33,32 @@ def packed_files(files: Iterable[tuple[str, Path]]) -> bytes:
     target = io.BytesIO()
     with zipfile.ZipFile(target, "w") as archive:
         for name, path in sorted(files):
-            about = zipfile.ZipInfo(name, _LONG_AGO)
+            about = zipfile.ZipInfo(name + "/" * path.is_dir(), _LONG_AGO)
             about.create_system = _UNIX
             is_runnable = mode_for_nodes(path, path.stat().st_mode) & 0o100
             about.external_attr = (_RUNNABLE if is_runnable else _PLAIN) << 16
             is_packed = name.endswith((".whl", ".zip", ".gz", ".png", ".jpg"))
             about.compress_type = zipfile.ZIP_STORED if is_packed else zipfile.ZIP_DEFLATED
-            archive.writestr(about, path.read_bytes())
+            archive.writestr(about, b"" if about.is_dir() else path.read_bytes())
         if target.tell() <= INLINE_SIZE_MAX:
             archive.comment = _FILLER
     return target.getvalue()
 
 
 def unpack_files(source: IO[bytes], folder: Path) -> None:
-    """Put the files of an archive into a folder; none gets out of it.
+    """Put the files of an archive into a folder; none gets out of it, and none replaces what is there.
 
     Raises:
         zipfile.BadZipFile: it is no archive.
         OSError: they cannot be written.
     """
     folder.mkdir(parents=True, exist_ok=True)
+    earlier = time.time() - 1  # so that a change shows: file clocks tick slowly
     with zipfile.ZipFile(source) as archive:
         for about in archive.infolist():
+            if os.path.lexists(folder / about.filename):
+                continue
             path = archive.extract(about, folder)
+            os.utime(path, (earlier, earlier))
             if about.external_attr >> 16 & 0o100:
                 Path(path).chmod(0o755)

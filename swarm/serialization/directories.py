@@ -14,6 +14,7 @@ from pathlib import Path, PurePosixPath
 from typing import IO, TYPE_CHECKING
 
 from swarm.formats.file_names import LocalNames, mode_for_nodes
+from swarm.trees.walk import walk
 
 if TYPE_CHECKING:
     import tarfile
@@ -29,8 +30,7 @@ def pack_directory(folder: Path, target: Path) -> None:
     import tarfile  # half a megabyte that most processes never need
 
     with tarfile.open(target, "w", format=tarfile.PAX_FORMAT) as archive:
-        for path in sorted(folder.rglob("*")):
-            name = path.relative_to(folder).as_posix()
+        for name, path, _ in walk(folder):
             if not (path.is_symlink() or path.is_file() or path.is_dir()):
                 raise ValueError(f"{name!r} is no file, folder or link")
             if not path.is_symlink() and not os.access(path, os.R_OK | (os.X_OK if path.is_dir() else 0)):

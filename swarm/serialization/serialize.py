@@ -387,7 +387,7 @@ def _persistent_ids(input_of: InputOf, part_of: PartOf) -> _IdOf:
             return None
         if type(item) is FileOf:
             return input_of(item.source), item.is_writable
-        if isinstance(item, Reference):
+        if isinstance(item, Reference) and not isinstance(item, FileOf):  # a subclass reduces itself
             position: InputId = input_of(item)
             return position
         return part_of(item) if part_of else None

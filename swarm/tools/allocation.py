@@ -7,8 +7,10 @@ the nodes can reach. Its daemons run in the agents, within the limits of the res
 from __future__ import annotations
 
 import contextlib
+import json
 import os
 import pickle
+import re
 import signal
 import socket
 import threading
@@ -24,8 +26,12 @@ from swarm.exec.isolation.freezing import descendants_of, signal_trees
 from swarm.reservations import reserve
 from swarm.tools.agents import DATA, END, VALUE, Agent, NodeLost, Stream, agent, in_thread
 from swarm.tools.commands import read_some, show_output
-from swarm.tools.folders import fetch_files, keep_folder, subfolders
+from swarm.tools.folders import COMMAND_VARIABLE, fetch_files, keep_folder, subfolders
 from swarm.tools.survey import Site
+from swarm.trees.changes import version_at
+from swarm.trees.ignore_files import files_to_send
+from swarm.trees.walk import walk
+from swarm.trees.writer import TreeWriter, unless_sent
 
 PATIENCE_S: Final = 2.0
 """How long a node that the mesh suspects may be silent: one missing rank stalls all others."""
@@ -82,9 +88,9 @@ class Allocation:
         members: the head first.
     """
 
-    def __init__(self, members: list[Member], say: Callable[[str], object]) -> None:
+    def __init__(self, members: list[Member], writer: TreeWriter, say: Callable[[str], object]) -> None:
         self.members: Final = members
-        self._say = say
+        self._writer, self._say = writer, say
         self._events: SimpleQueue[tuple[Stream, str]] = SimpleQueue()
         self._is_stopped = False
         for member in members:
@@ -130,11 +136,10 @@ class Allocation:
         """Stop all commands, and bring back the files of the nodes that are left."""
         with contextlib.suppress(NodeLost):
             self.stop()
-        fetched: set[Path] = set()
         errors = []
         for member in self.members:
             try:
-                fetch_files(member.folder, member.site.node["name"], Path.cwd(), fetched, self._say)
+                fetch_files(member.folder, member.site.node["name"], self._writer, self._say)
             except SwarmError as error:
                 errors.append(error)
         if errors:
@@ -171,13 +176,25 @@ def allocate(
     bundles: int | list[dict[str, Any]],
     strategy: str,
     say: Callable[[str], object],
+    words: Sequence[str],
 ) -> Iterator[Allocation]:
     """Reserve cores on some nodes and send them the current folder; arguments and errors as for `reserve`."""
     by_id, root = {site.node["id"]: site for site in sites}, Path.cwd()
-    environment = {"working_dir": str(root), "excludes": ["/.*"] * (root == Path.home())}  # keys, caches
+    excludes, folders = ["/.*"] * (root == Path.home()), subfolders(root)  # keys, caches
+    sent = {path: version_at(path) for path in files_to_send(root, excludes)}
+    # The agents make empty folders, so these need no warning.
+    empty = [
+        name for name in folders if name.isprintable() and not next(walk(root / name, is_strict=False), None)
+    ]
+    excludes += [f"/{re.escape(name)}/" for name in empty]
+    environment = {
+        "working_dir": str(root),
+        "excludes": excludes,
+        "env_vars": {COMMAND_VARIABLE: json.dumps(words[:100])},
+    }
     chosen: dict[str, Any] = {"function": agent, "environment": environment, "on_wait": say}
     held = reserve(bundles, strategy=strategy, nodes=by_id, mesh=mesh, **chosen)
-    members, folders = [], subfolders(root)
+    members = []
     try:
         for bundle in held.bundles:
             site = by_id[bundle.node_id]
@@ -185,7 +202,7 @@ def allocate(
             members.append(Member(site, int(bundle.cpus), one, one.open(keep_folder, folders)))
         for member in members:
             first_value(member.folder)
-        allocation = Allocation(members, say)
+        allocation = Allocation(members, TreeWriter(Path(), unless_sent(sent), say, "nodes"), say)
         allocation.check_network()
         yield allocation
     finally:

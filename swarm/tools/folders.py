@@ -3,20 +3,26 @@
 from __future__ import annotations
 
 import contextlib
-import filecmp
+import json
 import os
 import pickle
-import uuid
+import stat
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Final
 
 from swarm.core.errors import SwarmError
-from swarm.formats.file_names import LocalNames
+from swarm.exec.runtime.calls.outside_writes import OutsideWrites, with_scripts
 from swarm.tools.agents import DATA, END, VALUE, Stream
 from swarm.tools.commands import send_from
+from swarm.trees.changes import Snapshot
+from swarm.trees.writer import TreeWriter
 
 FOLDERS_MAX: Final = 1000
+COMMAND_VARIABLE: Final = "SWARM_WATCHED_COMMAND"
+"""Tells an agent the words of the command, as JSON."""
+_ALL_KINDS: Final = 2
+"""The control of a client that takes links and folders too; that of 0.3.0 is True."""
 
 
 def subfolders(root: Path) -> list[str]:
@@ -31,72 +37,60 @@ def subfolders(root: Path) -> list[str]:
     return [path.relative_to(root).as_posix() for path in found[1:]]
 
 
-def keep_folder(stream: Stream, folders: list[str]) -> None:
-    """In an agent: make folders, say so, and at the first control send the files that have changed since."""
+def keep_folder(stream: Stream, folders: list[str]) -> list[str]:
+    """In an agent: make folders, say so, and at the first control send what has changed; return warnings."""
     for name in folders:
         Path(name).mkdir(parents=True, exist_ok=True)
-    before = dict(_files())
+    before = Snapshot(Path.cwd())
+    outside = OutsideWrites(
+        before.root, with_scripts(before.root, json.loads(os.environ.get(COMMAND_VARIABLE, "[]")))
+    )
     stream.send(VALUE)
-    if stream.controls.get():
-        for path, state in _files():
-            if before.get(path) != state:
-                with path.open("rb") as file:
-                    stream.send(VALUE, pickle.dumps((str(path), path.stat().st_mode & 0o777)))
+    if not (control := stream.controls.get()):
+        return []
+    warnings = outside.collect()
+    for entry in before.changes():
+        if not (entry.is_readable or entry.is_link):
+            warnings.append(f"{entry.name!r} is not returned: it is not a readable file")
+        elif entry.is_file or control == _ALL_KINDS:
+            stream.send(VALUE, pickle.dumps((entry.name, entry.status.st_mode & ~0o7000)))
+            if entry.is_file:
+                with entry.path.open("rb") as file:
                     send_from(file.fileno(), stream)
-                stream.send(END)
+            elif entry.is_link:
+                stream.send(DATA, os.fsencode(entry.path.readlink()))
+            stream.send(END)
+    return warnings
 
 
-def _files() -> Iterator[tuple[Path, tuple[int, int]]]:
-    for folder, folders, names in os.walk("."):
-        folders[:] = [name for name in folders if name != "__pycache__"]
-        for path in [Path(folder, name) for name in names]:
-            if path.is_file():
-                yield path, (path.stat().st_size, path.stat().st_mtime_ns)
-
-
-def fetch_files(
-    stream: Stream, node: str, root: Path, fetched: set[Path], say: Callable[[str], object]
-) -> None:
-    """Store what :func:`keep_folder` sends; each file appears whole.
-
-    Args:
-        stream: to that function.
-        node: its name. A file that differs from one in `fetched` is stored with this as a suffix.
-        root: the client's folder.
-        fetched: the files of other nodes; these are added.
-        say: takes a line for the user.
+def fetch_files(stream: Stream, node: str, writer: TreeWriter, say: Callable[[str], object]) -> None:
+    """Store what :func:`keep_folder` sends from a node; each file appears whole.
 
     Raises:
-        SwarmError: the node is lost, or a file cannot be stored.
+        SwarmError: the node is lost, or a file cannot be stored. The other files are stored first.
     """
-    stream.control(True)
-    messages, names = iter(stream), LocalNames(say)
-    for _, head in messages:
-        name, mode = pickle.loads(head)
-        path = names.place(root, name)
-        partial = path.with_name(f".swarm-{uuid.uuid4().hex}")
-        try:
-            path.parent.mkdir(parents=True, exist_ok=True)
-            if not _receive(messages, partial):
-                break
-            partial.chmod(mode)
-            if path in fetched and not filecmp.cmp(path, partial, shallow=False):
-                path = path.with_name(f"{path.name}.{node}")
-                say(f"several nodes wrote {name}; the version of {node} is in {path.relative_to(root)}")
-            partial.replace(path)
-            fetched.add(path)
-        except OSError as error:
-            raise SwarmError(f"cannot store {name} from {node}: {error.strerror}") from None
-        finally:
-            with contextlib.suppress(OSError):
-                partial.unlink()
-    stream.result()
+    stream.control(_ALL_KINDS)
+    messages, failure = iter(stream), ""
 
-
-def _receive(messages: Iterator[tuple[int, memoryview]], path: Path) -> bool:
-    with path.open("wb") as file:
+    def pieces() -> Iterator[memoryview]:
         for kind, data in messages:
             if kind != DATA:
-                return True
-            file.write(data)
-    return False
+                return
+            yield data
+        stream.result()
+        raise SwarmError(f"{node} has stopped in the middle of a file")
+
+    for head in (data for kind, data in messages if kind == VALUE):
+        name, mode = pickle.loads(head)
+        try:
+            writer.write(name, mode, pieces(), node)
+        except OSError as error:
+            line = f"cannot store {name} from {node}: {error.strerror}"
+            if failure or stat.S_ISLNK(mode):
+                say(line)
+            else:
+                failure = line
+    for warning in stream.result() or ():
+        say(warning)
+    if failure:
+        raise SwarmError(failure)

@@ -93,7 +93,7 @@ def mpirun(mesh: Mesh, nodes: Sequence[Mapping[str, Any]], run: Run, say: Callab
     while True:
         _check_room(run.ranks, sites, unfit)
         try:
-            with allocate(mesh, sites, run.ranks, run.strategy, say) as allocation:
+            with allocate(mesh, sites, run.ranks, run.strategy, say, run.words) as allocation:
                 return _attempt(allocation, _runs_by_node(allocation, run, say), given, is_last=not retries)
         except NodeLost as error:
             if not retries:

@@ -68,7 +68,7 @@ def spark_submit(
         if free.get(site.node["id"])
     ]
     bundles = bundles or [{"cpus": int(site.node["slots"]), "node": site.node["id"]} for site in sites]
-    with allocate(mesh, sites, bundles, "PACK", say) as allocation:
+    with allocate(mesh, sites, bundles, "PACK", say, words) as allocation:
         names = ", ".join([member.site.node["name"] for member in allocation.members])
         cores = sum([member.cores for member in allocation.members])
         say(f"starting {sites[0].kind}: {cores} cores of {names}, with the driver on the first")

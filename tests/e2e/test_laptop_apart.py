@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 
 import swarm
-from swarm.cli.submit.input_files import read_input
+from swarm.client.specs.local_inputs import read_input
 from swarm.core.errors import ConfigError
 from swarm.deploy.sources import PIECE_BYTES
 from tests.e2e.test_files import ALONE, job_in
@@ -246,7 +246,14 @@ def test_files_that_a_map_appends_to_or_that_change_meanwhile_keep_their_content
     assert tree("in") == {"a": "edited\n", "a.a": "task\n"}
 
 
+def test_a_map_replaces_only_the_files_that_its_command_names(laptop):
+    write({"out/1": "old", "out/1.log": "old\n"})
+    err = laptop.run("map", "--range", "1", "--", "sh", "-c", "echo new | tee $0 $0.log", "out/{}")[1]
+    assert tree("out") == {"1": "new\n", "1.log": "old\n", "1.1.log": "new\n"}
+    assert "--out-dir out" in err
+
+
 def test_a_script_is_told_of_an_unsent_file_and_of_one_that_stays_on_the_node(laptop):
-    write({"job.py": f"open('{laptop.project}/made.txt', 'w').close()", "read.py": "open('t')", "t": ""})
-    assert "reads it, add --working-dir ." in laptop.run("submit", "read.py", code=1)[1]
+    write({"job.py": f"open('{laptop.project}/made.txt', 'w').close()", "read.py": "open(chr(116))", "t": ""})
+    assert "add --with t" in laptop.run("submit", "read.py", code=1)[1]
     assert f"'{laptop.project}/made.txt' was written on o" in laptop.run("submit", "job.py")[1]

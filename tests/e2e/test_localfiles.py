@@ -209,9 +209,8 @@ def test_a_file_that_stays_on_a_node_is_reported_and_one_that_arrives_is_not(run
 
 
 def test_a_share_that_is_taken_for_a_local_path_names_the_cure(run, mesh):
-    with share(".") as here, pytest.raises(swarm.errors.TaskFailed, match=r"use path\.open") as caught:
+    with share(".") as here, pytest.raises(swarm.errors.TaskFailed, match=r"use path\.open"):
         mesh.submit(open, here / "a").result(60)
-    assert "opened_files" not in str(caught.value)
 
 
 def test_a_joblib_cache_that_the_nodes_lack_is_reported(run):

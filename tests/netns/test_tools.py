@@ -318,6 +318,16 @@ def test_mpirun_runs_mpi4py_on_the_nodes_that_have_the_same_mpi(boards):
 
 
 @needs_open_mpi
+def test_mpirun_loses_no_file_on_either_side(boards):
+    boards.sh("mkdir disk empty; echo old >disk/runs; ln -s disk results")
+    script = "mkdir results made; echo new >>results/runs; echo 1 >../up; echo 2 >empty/a; ln -s empty/a last"
+    _, errors = boards.sh(f"swarm mpirun -n 1 --on n1 sh -c '{script}'")
+    assert boards.sh("cat disk/runs disk/runs.n1 _parent/up last; rmdir made")[0] == "old\nnew\n1\n2\n"
+    assert "results (link)" in errors
+    assert "empty" not in errors
+
+
+@needs_open_mpi
 def test_mpirun_keeps_both_versions_of_a_file(boards):
     _, errors = boards.sh("swarm mpirun --on n1,n2 -x A=b sh -c 'echo $A >same; echo $SWARM_NODE >own'")
     assert {path.read_text() for path in boards.work.iterdir()} == {"b\n", "n1\n", "n2\n"}

@@ -10,12 +10,23 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from swarm.cli.shared import C, Duration, connect, json_option, mesh_options, print_json, size_option
+from swarm.cli.shared import (
+    C,
+    Duration,
+    complain,
+    connect,
+    json_option,
+    mesh_options,
+    print_json,
+    size_option,
+)
 from swarm.cli.tables import print_table, wide_option
 
 if TYPE_CHECKING:
+    from swarm.client.mesh import Mesh
     from swarm.fleet.commands import Command
 
+COMPARED_MAX = 64
 YEAR_S = 366 * 86_400
 
 
@@ -32,6 +43,14 @@ def command_options(command: C) -> C:
         size_option("--memory", "Memory to reserve and not to exceed, e.g. 500M."),
         click.option(
             "--env", multiple=True, metavar="KEY=VALUE", help="Set an environment variable. Repeatable."
+        ),
+        click.option(
+            "--with",
+            "shared",
+            multiple=True,
+            type=click.Path(path_type=Path),
+            metavar="FILE",
+            help="Send this file or directory too, besides those that COMMAND names. Repeatable.",
         ),
         mesh_options,
         json_option,
@@ -66,6 +85,35 @@ def _read_command(name: str, given: dict[str, Any]) -> tuple[Command, dict[str, 
     options = {"tags": list(given["tag"]), "cpus": given["cpus"], "memory": given["memory"]}
     command = Command(list(given["command"]), variables, LastingFolder())
     return command, {key: value for key, value in options.items() if value}
+
+
+def _add_files(
+    opened: Mesh, name: str, command: Command, options: dict[str, Any], given: dict[str, Any]
+) -> None:
+    """Add the files of a command to its options, unless they would replace those of another that runs."""
+    from swarm.fleet import schedules, services
+    from swarm.fleet.commands import TAKES_FILES, living
+    from swarm.fleet.sent_files import digest_at
+    from swarm.trees.selection import Selection, mentions_of
+
+    selection = Selection()
+    for path in given["shared"]:
+        selection.add(path)
+    selection.add_mentioned(mentions_of(command.argv, given["env"]))
+    if selection.files:
+        names = sorted(selection.files, key=lambda one: one.count("/"))[:COMPARED_MAX]
+        digests = {f"{command.folder.name}/{one}": digest_at(selection.files[one]) for one in names}
+        for row in [*living(opened, services.NAMESPACE), *living(opened, schedules.NAMESPACE)]:
+            for path, digest in row["meta"].get("files", {}).items():
+                if digests.get(path, digest) != digest and row["name"] != name:
+                    raise click.UsageError(
+                        f"{row['name']!r} uses another {path.partition('/')[2]!r} in your lasting folder; "
+                        f"rename the file, or end {row['name']!r} first"
+                    )
+        tags = [*options.get("tags", ()), TAKES_FILES]
+        options.update(environment=selection.environment(), meta={"files": digests}, tags=tags)
+    for line in selection.report():
+        complain(line)
 
 
 def _print_rows(rows: list[dict[str, Any]], columns: tuple[str, ...], wide: bool, as_json: bool) -> None:
@@ -118,6 +166,7 @@ def add_command(
     schedule = schedule_of(expression, time_zone, late)
     command, options = _read_command(name, given)
     with connect(given["home"], given["mesh"], "swarm cron") as opened:
+        _add_files(opened, name, command, options, given)
         now = time.time()
         pid = add(opened, name, schedule, time_zone, command, timeout or None, options)
     first = schedule.text(schedule.after(now) or now)
@@ -181,6 +230,7 @@ def run_command(name: str, each: bool, port: int | None, delay: float, **given: 
 
     command, options = _read_command(name, given)
     with connect(given["home"], given["mesh"], "swarm service") as opened:
+        _add_files(opened, name, command, options, given)
         pid = run(opened, Service(name, command, port, max(delay, 0.1), options), each)
     if given["as_json"]:
         print_json({"name": name, "pid": pid})

@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import shlex
 import time
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -35,6 +35,7 @@ class Delivery:
         is_tree: the files of all tasks are merged in `save`, and standard output is not saved.
         default: becomes `save` if that is None and tasks create files.
         folders: relative paths of folders here that get what tasks write into their own of that path.
+        is_replaceable: whether an existing file in `folders`, given by its relative path, may be replaced.
         submitted_at: files that have changed since this `time.time` are not replaced in a tree.
         task_names: by index, of the tasks whose folders must not depend on the order in which they end.
         printed: indexes of the tasks whose standard output is printed already.
@@ -50,6 +51,7 @@ class Delivery:
     is_tree: bool = False
     default: Path | None = None
     folders: Collection[str] = ()
+    is_replaceable: Callable[[str], bool] = bool
     submitted_at: float = field(default_factory=time.time)
     task_names: dict[int, str] = field(default_factory=dict)
     printed: set[int] = field(default_factory=set)
@@ -152,7 +154,9 @@ class Delivery:
     def _save(self, results: list[Result]) -> None:
         rest = results
         if self.folders and _has_files(results):
-            self._named = self._named or ResultTree(Path(), self.folders, self.submitted_at)
+            self._named = self._named or ResultTree(
+                Path(), self.folders, self.submitted_at, self.is_replaceable
+            )
             if any([self._named.save(one) for one in results if one.role == CREATED]):
                 self._use_default()
             elif self.save is not None and self.save.as_posix() in self.folders:  # not twice into one folder

@@ -106,7 +106,7 @@ def _changed_sources(job: ClientJob, payload: bytes) -> str:
     changed += [
         str(path.parent / name)
         for name, data in present["files"].items()
-        if stored.get("files", {}).get(name) != data
+        if stored.get("files", {}).get((Path(stored["name"]).parent / name).as_posix()) != data
     ]
     return f"{', '.join(changed)} {'has' if len(changed) == 1 else 'have'} changed" if changed else ""
 

@@ -2,21 +2,21 @@
 
 from __future__ import annotations
 
-import os
 import re
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 import click
 
-from swarm.cli.submit.input_files import piped_input, shared_inputs, unsent_hint
+from swarm.cli.shared import complain
+from swarm.cli.submit.input_files import absolute, piped_input, shared_inputs
 from swarm.cli.submit.launch import Kept, Work, launch
-from swarm.cli.submit.map_items import is_below
 from swarm.cli.submit.options import job_options, task_options
 from swarm.cli.windows_words import local_path, with_slashes
 
 if TYPE_CHECKING:
     from swarm.client.jobs.job import ClientJob
+    from swarm.trees.selection import Selection
 
 SCRIPT_ENDINGS: Final = (".py", ".pyw")
 WORKFLOW_ENDINGS: Final = (".json", ".toml", ".json.gz")
@@ -55,6 +55,9 @@ class _SubmitCommand(click.Command):
 def submit_command(words: tuple[str, ...], is_command: bool, stdin: bool | None, **given: Any) -> int:
     """Run a script (.py), a workflow (.json, .toml) or, with --command, a program in the mesh.
 
+    Files, patterns and folders below the current directory that the command line or the script names are
+    sent along, unless they are hidden, ignored or larger than 100 MB; --with sends those too.
+
     A script's output is printed here. Output of the tasks it submits goes to standard error, prefixed with
     the task name. Files that a script or command writes into its folder are saved in a new folder, or in
     the one given with --save.
@@ -68,13 +71,16 @@ def submit_command(words: tuple[str, ...], is_command: bool, stdin: bool | None,
     options = task_options(given)
     if is_command:
         return launch(_command(words, options, given, stdin), given)
-    if given["shared"] or stdin:
+    is_script = words[0].lower().endswith(SCRIPT_ENDINGS)
+    if stdin:
+        raise click.UsageError("--stdin needs --command")
+    if given["shared"] and (given["working_dir"] or not is_script):
         raise click.UsageError(
-            "--with and --stdin need --command; a script or workflow gets its files with --working-dir"
+            "leave out --with: a workflow, or a script with --working-dir, gets that folder"
         )
     if given["checkpoint"] is not None:
         raise click.UsageError("--checkpoint needs --command; in a workflow, give the task a 'checkpoint'")
-    if words[0].lower().endswith(SCRIPT_ENDINGS):
+    if is_script:
         return launch(_script(words, options, given), given)
     return launch(_workflow(words, options), given)
 
@@ -84,8 +90,14 @@ def _command(
 ) -> Work:
     from swarm.client.specs.program_orders import CREATED
     from swarm.client.specs.tasks import program
+    from swarm.trees.selection import Selection, mentions_of
 
     inputs = shared_inputs(given["shared"], words)
+    selection = Selection()
+    if not given["working_dir"]:
+        state = [Path(given["checkpoint"]).as_posix()] if given["checkpoint"] else []
+        selection.add_mentioned(mentions_of(words, given["env"]), [*inputs, *state])
+        _send(selection, options)
     outputs = {"files": CREATED}
     is_live = not (
         options.get("speculative") or options.get("quorum")
@@ -100,8 +112,8 @@ def _command(
         **options,
     )
     name = Path(words[0]).name
-    hint = "" if given["working_dir"] else unsent_hint(words, inputs)
-    return Work(name, lambda job: {name: job.builder.add_task(built)}, hint=hint)
+    missed = None if given["working_dir"] else selection.hint
+    return Work(name, lambda job: {name: job.builder.add_task(built)}, missed=missed)
 
 
 def _script(words: tuple[str, ...], options: dict[str, Any], given: dict[str, Any]) -> Work:
@@ -120,6 +132,11 @@ def _script(words: tuple[str, ...], options: dict[str, Any], given: dict[str, An
         )
     name = Path(words[0]).name
     payload = script_payload(Path(words[0]), list(words[1:]))
+    missed = None
+    if not given["working_dir"]:
+        selection = _files_of_script(words, payload, given)
+        _send(selection, options)
+        missed = selection.hint
     if given["shows_output"]:
         payload["env"] = {OUTPUT_VARIABLE: "1"}
 
@@ -127,19 +144,34 @@ def _script(words: tuple[str, ...], options: dict[str, Any], given: dict[str, An
         job.meta["script"] = readable(str(Path(words[0]).absolute()))  # for `swarm retry` to compare
         return {name: job.builder.add_script(name, payload, make_options(**{"cpus": 0, **options}))}
 
-    has_folder = bool(given["working_dir"])
-    hint = "" if has_folder else _unsent_by_script(str(payload["source"]), words[1:])
+    hint = ""
     if re.search(r"^(from|import) pyspark\b", str(payload["source"]), re.MULTILINE):
         hint = "nodes get pyspark from `swarm spark-submit`, which also has --detach"
-    return Work(name, fill, is_script=True, hint=hint)
+    return Work(name, fill, is_script=True, hint=hint, missed=missed)
 
 
-def _unsent_by_script(source: str, arguments: tuple[str, ...]) -> str:
-    """Return a hint if an argument, or a string in a script, names a file below the current directory."""
-    for word in [*arguments, *re.findall(r"""["']([^"'\n]+)(?=["'])""", source)]:
-        if is_below(word) and os.path.isfile(word):  # noqa: PTH113 - a Path may raise
-            return f"{word!r} is a file on this computer; if the script reads it, add --working-dir ."
-    return ""
+def _files_of_script(words: tuple[str, ...], payload: dict[str, Any], given: dict[str, Any]) -> Selection:
+    """Return what a script needs besides its payload, and move it to its own subfolder if that matters."""
+    from swarm.trees.selection import Selection, mentions_of
+
+    selection, script = Selection(), absolute(Path(words[0]))
+    script = script.relative_to(Path.cwd()) if script.is_relative_to(Path.cwd()) else script
+    modules = {(script.parent / name).as_posix(): data for name, data in payload["files"].items()}
+    for path in given["shared"]:
+        selection.add(path)
+    others = [Path(path).as_posix() for path in given["py_modules"]]
+    mentions = mentions_of([script.as_posix(), *words[1:]], given["env"])
+    selection.add_mentioned(mentions, [script.as_posix(), *modules, *others])
+    if not script.is_absolute() and (selection.files or "__file__" in payload["source"]):
+        payload["name"], payload["files"] = script.as_posix(), modules
+    return selection
+
+
+def _send(selection: Selection, options: dict[str, Any]) -> None:
+    for line in selection.report():
+        complain(line)
+    if selection.files:
+        options["environment"] = selection.environment(options.get("environment"))
 
 
 def _workflow(words: tuple[str, ...], options: dict[str, Any]) -> Work:

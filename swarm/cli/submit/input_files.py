@@ -2,14 +2,9 @@
 
 from __future__ import annotations
 
-import atexit
 import contextlib
-import functools
-import itertools
 import os
-import stat
 import sys
-import tempfile
 import threading
 from collections.abc import Container, Iterable, Sequence
 from pathlib import Path
@@ -25,51 +20,6 @@ if TYPE_CHECKING:
 STDIN_PATIENCE_S: Final = 5.0
 """Programs often inherit a pipe that nobody ever writes to or closes; waiting for that would never end."""
 
-_archive_numbers: Final = itertools.count()
-
-
-def read_input(path: Path) -> Data:
-    """Return a file, or a packed directory, as the input of a task. It is read again when it is sent.
-
-    Raises:
-        ConfigError: it cannot be read or is too large.
-    """
-    from swarm.client.jobs.graphs import INPUT_FILE_SIZE_MAX
-    from swarm.client.specs.parts import Data
-    from swarm.client.specs.source_files import SourceFile
-    from swarm.core.errors import ConfigError
-    from swarm.formats.text import read_stream
-    from swarm.serialization.directories import pack_directory
-    from swarm.wire.messages import ENCODING_DIRECTORY, ENCODING_RAW
-
-    try:
-        file, encoding = path, ENCODING_RAW
-        if path.is_dir():
-            file, encoding = Path(_archive_folder().name, str(next(_archive_numbers))), ENCODING_DIRECTORY
-            pack_directory(path, file)
-        status = file.stat()
-        if status.st_size > INPUT_FILE_SIZE_MAX:
-            raise ConfigError(f"the input {str(path)!r} is larger than {INPUT_FILE_SIZE_MAX >> 30} GiB")
-        if stat.S_ISREG(status.st_mode) and status.st_size:
-            source = SourceFile.at(file)
-            if source.size == status.st_size:
-                return Data(source, encoding)
-        with file.open("rb") as stream:  # a pipe, or a file of /proc: it cannot be read twice
-            return Data(read_stream(stream, str(path), INPUT_FILE_SIZE_MAX), encoding)
-    except ConfigError:
-        raise
-    except (OSError, ValueError) as error:
-        reason = getattr(error, "strerror", None) or error
-        raise ConfigError(f"cannot read the input {str(path)!r}: {reason}") from None
-
-
-@functools.cache
-def _archive_folder() -> tempfile.TemporaryDirectory[str]:
-    """Return where packed directories wait until they are sent; it is removed when the command ends."""
-    folder = tempfile.TemporaryDirectory(prefix="swarm-inputs-")
-    atexit.register(folder.cleanup)
-    return folder
-
 
 def shared_inputs(paths: Iterable[Path], command: Sequence[str]) -> dict[str, Data]:
     """Return the files of ``--with`` by their path in the task's folder, and a program such as ``./run.sh``.
@@ -80,6 +30,8 @@ def shared_inputs(paths: Iterable[Path], command: Sequence[str]) -> dict[str, Da
         ConfigError: one cannot be read.
         UsageError: two would have the same path.
     """
+    from swarm.client.specs.local_inputs import read_input
+
     sources: dict[str, Path] = {}
     program = Path(command[0])
     is_local = "/" in command[0] and not program.is_absolute() and ".." not in program.parts

@@ -44,6 +44,8 @@ class Work:
         is_map: the standard output of its tasks is printed in their order while it runs.
         hint: a likely cure, said if tasks fail.
         folders: after `fill`, returns `Delivery.folders`.
+        is_replaceable: as for `Delivery`.
+        missed: returns the cure for the text of a task's error, or "".
         on_stdout: is shown the name and standard output of each task of a map.
     """
 
@@ -54,6 +56,8 @@ class Work:
     is_map: bool = False
     hint: str = ""
     folders: Callable[[], Collection[str]] = tuple
+    is_replaceable: Callable[[str], bool] = bool
+    missed: Callable[[str], str] | None = None
     on_stdout: Callable[[str, bytes], None] | None = None
 
 
@@ -101,7 +105,10 @@ def launch(work: Work, given: dict[str, Any]) -> int:
         more: dict[str, object] = {"wall_s": round(time.monotonic() - started, 3)}
         if work.is_script:
             more["results"] = {}
-        return show_end(opened, job, delivery, more, shows_output=shows_output, hint=work.hint)
+        hints = [work.missed(str(error)) for error in job.failures.copy().values()] if work.missed else []
+        return show_end(
+            opened, job, delivery, more, shows_output=shows_output, hint=work.hint or max(hints, default="")
+        )
 
 
 def _delivery(work: Work, given: dict[str, Any], job: ClientJob, kept: Kept) -> Delivery:
@@ -111,6 +118,7 @@ def _delivery(work: Work, given: dict[str, Any], job: ClientJob, kept: Kept) -> 
     delivery.default = default_folder(job.job)
     delivery.task_names = {task: job.task_name(task) for task in names}
     delivery.folders = () if given["is_tree"] and given["save"] == Path() else work.folders()
+    delivery.is_replaceable = work.is_replaceable
     return delivery
 
 

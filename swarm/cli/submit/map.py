@@ -15,7 +15,7 @@ import click
 
 from swarm.cli.jobs.result_files import out_dir_option
 from swarm.cli.shared import complain
-from swarm.cli.submit.input_files import absolute, has_piped_input, read_input, shared_inputs
+from swarm.cli.submit.input_files import absolute, has_piped_input, shared_inputs
 from swarm.cli.submit.launch import Kept, Work, launch
 from swarm.cli.submit.map_folders import NamedFolders
 from swarm.cli.submit.map_items import (
@@ -115,6 +115,8 @@ def map_command(ctx: click.Context, /, verbatim: bool, fail_fast: bool, **given:
     folder that the command names, such as out/, are saved there. Failed tasks do not stop the others; they
     are listed at the end and the exit code is 1.
     """
+    from swarm.client.specs.local_inputs import read_input
+
     command, lists = (ctx.meta[_COMMAND], []) if verbatim else split_sources(ctx.meta[_COMMAND])
     command = with_slashes(command[:1]) + command[1:] if verbatim else with_slashes(command)
     lists = [local_paths(values) for values in lists]
@@ -165,7 +167,8 @@ def map_command(ctx: click.Context, /, verbatim: bool, fail_fast: bool, **given:
     on_error = "fail" if fail_fast else "continue"
     work = Work(f"map {Path(command[0]).name}", fill, on_error, is_map=True, hint=hint)
     paths = ShortenedPaths(rows, any(["//}" in word for word in command]))
-    return launch(replace(work, folders=folders.returned, on_stdout=paths.check), given)
+    work = replace(work, folders=folders.returned, is_replaceable=folders.is_replaceable)
+    return launch(replace(work, on_stdout=paths.check), given)
 
 
 def _check_command(command: list[str]) -> None:

@@ -18,11 +18,13 @@ from typing import Final, final
 from swarm.cli.submit.input_files import absolute, unsent_hint
 from swarm.cli.submit.map_items import Item, Row, is_below
 from swarm.cli.submit.map_template import Template
+from swarm.trees.walk import walk
 
 SMALL_BYTES_MAX: Final = 4 * 1024 * 1024
 SMALL_COUNT_MAX: Final = 200
 
 _IN_SCRIPT: Final = re.compile(r"""[^\s<>|;&()=]*/[^\s<>|;&()]*""")
+_APPENDS: Final = re.compile(r"""\btee\s+-a|--append|>>\s*["']?\$""")
 _MAKES_FOLDER: Final = re.compile(r"\bmkdir\b(?!\s+(?:-\w*p|--parents))")
 """A command that would fail if its folder were there already."""
 
@@ -59,6 +61,8 @@ class NamedFolders:
         self._appended = [path for word in template.words[1:] for path in _appended_in(word)]
         self._patterns += self._appended
         self._found: set[str] = set()
+        self._named: set[str] = set()
+        self._sent: set[str] = set()
         self._of_inputs: set[str] = set()
         self._is_dir = functools.cache(os.path.isdir)
         self._is_small = functools.cache(_is_small)
@@ -66,6 +70,12 @@ class NamedFolders:
     def returned(self) -> set[str]:
         """Return the folders whose files come back. Inputs are replaced only with ``--in-place``."""
         return {*(self._found - self._of_inputs), *self._given}
+
+    def is_replaceable(self, path: str) -> bool:
+        """Return whether tasks get a file, or the user has named it or its ``--out-dir`` as an output."""
+        return (
+            path in self._named or self._is_covered(path, self._given) or self._is_covered(path, self._sent)
+        )
 
     def prepare(self, row: Row, number: int) -> tuple[list[str], list[Item], list[str]]:
         """Return the command of a task, the inputs that it gets besides its items, and its empty folders."""
@@ -85,6 +95,9 @@ class NamedFolders:
         sent = [item for item in dict.fromkeys(sent) if not self._is_covered(item.place, places)]
         self._found.update(folders, [item.place for item in sent if self._is_dir(item.text)])
         places += [item.place for item in sent]
+        self._sent.update(places)
+        if not _APPENDS.search(" ".join(command)):
+            self._named.update([posixpath.normpath(path) for word in command for path in _paths_in(word)])
         return command, sent, [one for one in dict.fromkeys(folders) if not self._is_covered(one, places)]
 
     def hint(self, row: Row) -> str:
@@ -178,12 +191,9 @@ def _is_small(folder: str) -> bool:
     """Return whether a folder has few and small files, and nothing that cannot be sent."""
     count = size = 0
     try:
-        for path in Path(folder).rglob("*"):
-            count, size = count + 1, size + path.lstat().st_size
-            is_plain = (
-                not path.is_symlink() and (path.is_file() or path.is_dir()) and os.access(path, os.R_OK)
-            )
-            if count > SMALL_COUNT_MAX or size > SMALL_BYTES_MAX or not is_plain:
+        for entry in walk(Path(folder)):
+            count, size = count + 1, size + entry.status.st_size
+            if count > SMALL_COUNT_MAX or size > SMALL_BYTES_MAX or not entry.is_readable:
                 return False
     except OSError:
         return False

@@ -31,6 +31,7 @@ from swarm.client.jobs.nested_tasks import arguments_of
 from swarm.client.replay import replay
 from swarm.client.specs.external_calls import executor
 from swarm.client.specs.groups import Group
+from swarm.client.specs.local_inputs import INPUT_FILE_SIZE_MAX
 from swarm.client.specs.options import WISHES
 from swarm.client.specs.sendable import checked_text, readable, shown
 from swarm.client.specs.snapshots import Batch
@@ -48,7 +49,6 @@ if TYPE_CHECKING:
     from swarm.client.jobs.futures import Future
     from swarm.client.jobs.graph_import import GraphTask
 
-INPUT_FILE_SIZE_MAX: Final = 4 * 1024 * 1024 * 1024
 PRIORITY_MAX: Final = 1_000_000_000
 
 

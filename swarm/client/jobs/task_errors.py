@@ -6,6 +6,7 @@ import concurrent.futures
 import contextlib
 import copy
 import functools
+import os
 import sys
 from types import MemberDescriptorType
 from typing import Any, Final, cast
@@ -71,6 +72,13 @@ def error_of(failure: Failure, name: str, node: str) -> TaskError:
     message = f"{failure.type_name}: {failure.message}" if failure.type_name else failure.message
     text = f"task {name!r} failed{where}: {message}{differing_versions(failure.pickled, node)}"
     text += differing_pythons(failure.pickled, node, f"{message} {failure.traceback}")
+    cause = load_exception(failure.pickled)
+    if (
+        isinstance(cause, FileNotFoundError)
+        and isinstance(path := cause.filename, str)
+        and os.path.lexists(path)
+    ):
+        text += f" ({path!r} is on the submitter's computer; swarm.as_file(Path({path!r})) sends it)"
     error: TaskFailed
     if failure.kind == ERROR_CANCELLED:
         return TaskCancelled(f"task {name!r} was cancelled")
@@ -85,7 +93,6 @@ def error_of(failure: Failure, name: str, node: str) -> TaskError:
         error = AttemptsExhausted(text, name, node, failure.traceback)
     else:
         error = TaskFailed(text, name, node, failure.traceback)
-    cause = load_exception(failure.pickled)
     if cause is None and failure.kind == ERROR_TASK:
         cause = _named_error(failure.type_name, failure.message)
     if failure.status.isdecimal() and failure.status.isascii():

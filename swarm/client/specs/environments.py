@@ -30,6 +30,7 @@ from swarm.client.packages.requirements import Requirements, read_requirements
 from swarm.client.specs.parts import Data, PendingTask
 from swarm.client.specs.sendable import checked_text
 from swarm.client.specs.source_files import SourceFile
+from swarm.client.stderr import say
 from swarm.core.errors import ConfigError, SwarmError
 from swarm.core.machines import TRANSFERS_TAG
 from swarm.exec.ipc.environment import (
@@ -41,9 +42,10 @@ from swarm.exec.ipc.environment import (
 )
 from swarm.exec.ipc.variables import NODE_VARIABLE
 from swarm.exec.ipc.wheels import COLLECTOR_RETRIES, PLATFORMS_VARIABLE
-from swarm.formats.ignore_files import IGNORE_FILE, files_to_send
 from swarm.serialization.archives import packed_files
 from swarm.serialization.serialize import dump_plain_call
+from swarm.trees.ignore_files import IGNORE_FILE, files_to_send
+from swarm.trees.selection import Selection
 from swarm.wire.facts import digest_of
 from swarm.wire.job_part import TaskOptions
 from swarm.wire.messages import ENCODING_PICKLE, ENCODING_RAW, KIND_PYTHON
@@ -139,9 +141,15 @@ def _pack(environment: Mapping[str, Any]) -> bytes:
     archives: list[Data] = []
     working_dir = b""
     files_of = functools.partial(
-        files_to_send, excludes=_list_of(environment, "excludes"), names=_list_of(environment, "ignore_files")
+        files_to_send,
+        excludes=_list_of(environment, "excludes"),
+        names=_list_of(environment, "ignore_files"),
+        say=lambda line: say(f"swarm: {line}\n"),
     )
-    if environment.get("working_dir"):
+    if isinstance(environment.get("working_dir"), Selection):
+        archives.append(_packed_selection(environment["working_dir"]))
+        working_dir = archives[0].key[:-1]
+    elif environment.get("working_dir"):
         if not isinstance(environment["working_dir"], (str, os.PathLike)):
             raise ConfigError(f"working_dir is the path of a folder, not {environment['working_dir']!r}")
         root = Path(environment["working_dir"]).expanduser().resolve()
@@ -223,6 +231,21 @@ def _place_of(module: ModuleType) -> Path:
             f"name paths instead"
         )
     return Path(places[0])
+
+
+def _packed_selection(selection: Selection) -> Data:
+    try:
+        sizes = [
+            (path.stat().st_size, checked_text(name, "the file")) for name, path in selection.files.items()
+        ]
+        if sum([size for size, _ in sizes]) > SIZE_MAX:
+            raise ConfigError(
+                f"the files to send have more than {SIZE_MAX >> 20} MiB ({max(sizes)[1]!r} alone has "
+                f"{max(sizes)[0] >> 20}); store large data in the mesh with `swarm fs put`"
+            )
+        return Data(packed_files(selection.files.items()), ENCODING_RAW, "files")
+    except OSError as error:
+        raise ConfigError(f"cannot send {error.filename!r}: {error.strerror}") from None
 
 
 def _packed_tree(root: Path, prefix: str, what: str, files_of: Callable[[Path], Iterator[Path]]) -> Data:

@@ -7,12 +7,15 @@ the outer one submits the inner ones first, each once.
 from __future__ import annotations
 
 import functools
+import os
 import shlex
 from collections import Counter
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, TypeAlias, final
 
+from swarm.client.specs.local_inputs import local_file
 from swarm.client.specs.options import (
     KEYWORD_OPTIONS,
     OPTION_NAMES,
@@ -25,6 +28,7 @@ from swarm.client.specs.parts import Data
 from swarm.client.specs.sendable import checked_text
 from swarm.client.specs.signatures import open_parameters
 from swarm.client.specs.variants import Variant, changes_by_condition
+from swarm.client.stderr import say
 from swarm.core.errors import ConfigError
 from swarm.exec.ipc.variables import CHECKPOINT_VARIABLE
 from swarm.serialization.serialize import FileOf, Reference, dump_value, function_name
@@ -485,7 +489,9 @@ def _check_writable(paths: Sequence[str], inputs: Mapping[str, object]) -> None:
         )
 
 
-def as_file(value: Reference | bytes | str | Mapping[str, Any], *, write: bool | None = False) -> FileOf:
+def as_file(
+    value: Reference | bytes | str | os.PathLike[str] | Mapping[str, Any], *, write: bool | None = False
+) -> FileOf:
     """Return an argument that the function gets as the path of a file, and not as a value in its memory.
 
     ::
@@ -496,13 +502,17 @@ def as_file(value: Reference | bytes | str | Mapping[str, Any], *, write: bool |
     there while the function runs.
 
     Args:
-        value: the future of bytes or text, or these themselves.
+        value: the `Path` of a file or folder of this computer; or the content: bytes, text or their future.
         write: the function may change the file: it is a copy. Without it the file is read-only. With
             None it is read-only too, but small bytes arrive as they are, which saves making a file.
 
     Raises:
-        ConfigError: it is nothing that a file can hold.
+        ConfigError: it is nothing that a file can hold, or the path cannot be read.
     """
+    if isinstance(value, os.PathLike):
+        return local_file(Path(value), write)
+    if isinstance(value, str) and len(value) < 4096 and os.path.isfile(value):  # noqa: PTH113 - a Path may raise
+        say(f"swarm: as_file({value!r}) sends this text; to send the file, pass Path({value!r})\n")
     if isinstance(value, Mapping):
         files = _flat(value)
         value = {path: data.encode() if isinstance(data, str) else data for path, data in files.items()}

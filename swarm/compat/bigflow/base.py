@@ -8,17 +8,16 @@ import concurrent.futures
 import contextlib
 import functools
 import os
-import tarfile
 import tempfile
 import threading
 import uuid
-import zipfile
 from collections.abc import Callable, Iterable, Iterator, Mapping, MappingView
 from pathlib import Path
 from typing import Any, Final, Self
 
 from swarm import adapter
-from swarm.adapter.serialization import unpack_directory
+from swarm.adapter.files import walk
+from swarm.adapter.serialization import unpack_archive
 from swarm.compat.bigflow import counter, plan, serde, transforms  # noqa: F401 - it adds the methods
 from swarm.compat.bigflow.error import BigflowPlanningException, runtime_errors
 from swarm.compat.bigflow.pipes import encoded
@@ -307,7 +306,7 @@ class Pipeline:
         """Add the files below a folder, as :meth:`add_file` does. Tasks can import the modules among them."""
         if not Path(dir_path).is_dir():
             raise BigflowPlanningException(f"{dir_path} is no folder; add a file with add_file")
-        for path in sorted(Path(dir_path).rglob("*")):
+        for _, path, _ in walk(Path(dir_path), Path.exists):
             if path.is_file() and (
                 not is_only_python_files_accepted or path.suffix in (".py", ".pyc", ".egg")
             ):
@@ -317,13 +316,6 @@ class Pipeline:
     def add_archive(self, file_path: StrPath, resource_path: str) -> None:
         """Add the content of a local zip or tar archive, as :meth:`add_directory` does."""
         with tempfile.TemporaryDirectory() as folder:
-            if Path(file_path).is_file() and tarfile.is_tarfile(file_path):
-                with tarfile.open(file_path) as archive:
-                    archive.fileobj.seek(0)  # it is uncompressed
-                    unpack_directory(archive.fileobj, Path(folder))  # type: ignore[arg-type]
-            elif zipfile.is_zipfile(file_path):
-                with zipfile.ZipFile(file_path) as zipped:
-                    zipped.extractall(folder)  # noqa: S202 - zipfile keeps members inside the folder
-            else:
+            if not unpack_archive(Path(file_path), Path(folder)):
                 raise BigflowPlanningException(f"{file_path} is no local zip or tar archive; use add_file")
             self.add_directory(folder, resource_path)

@@ -11,8 +11,9 @@ import tempfile
 import zipfile
 from collections.abc import Callable, Iterator
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
+from swarm.adapter.files import Selection, mentions_of
 from swarm.compat.hadoop.options import Job
 from swarm.datasets.files import Block, parse_path
 from swarm.errors import ConfigError
@@ -32,8 +33,8 @@ _STAND_INS: Final = {
 """What mrjob imports of the modules that Python 3.12 and 3.13 removed, so that nodes need no packages."""
 
 
-def collect(job: Job, folder: Path, download: Callable[[str, Path], object]) -> None:
-    """Fill an empty folder with the job's files, and make its commands refer to them.
+def collect(job: Job, folder: Path, download: Callable[[str, Path], object]) -> Selection:
+    """Fill an empty folder with the job's files, make its commands refer to them, and return the local ones.
 
     Args:
         job: scripts of this computer that its commands name are sent too.
@@ -46,6 +47,7 @@ def collect(job: Job, folder: Path, download: Callable[[str, Path], object]) -> 
     """
     folder /= _ROOT
     folder.mkdir()
+    selection = Selection("-files")
     for kind, entries in (("job", job.files), ("archives", job.archives)):
         (folder / kind).mkdir()
         for entry in dict.fromkeys(entries):
@@ -57,10 +59,19 @@ def collect(job: Job, folder: Path, download: Callable[[str, Path], object]) -> 
             target = folder / kind / name
             copy = shutil.copytree if Path(path).is_dir() else shutil.copyfile
             (download if scheme else copy)(path, target)
+            if not scheme:
+                selection.add(Path(path), name)
             if kind == "archives" and not (target.is_file() and _is_archive(target)):
                 raise ConfigError(f"{source} is no zip, jar or tar archive; send it with -files")
     for words in job.commands.values():
-        words[:] = [_shipped(word, folder / "job") for word in words]
+        if not is_mrjob(job):
+            _add_mentioned(job, words, selection, folder)
+        words[:] = [
+            word
+            if word.removeprefix("./") in {*selection.files, *selection.withheld}
+            else _shipped(word, folder / "job")
+            for word in words
+        ]
     if reads_manifest(job):
         script = folder / "job" / _MANIFEST_SCRIPT
         script.write_bytes(_DOWNLOAD.sub(b'mv "$swarm_input_copy" ', script.read_bytes()))
@@ -68,6 +79,47 @@ def collect(job: Job, folder: Path, download: Callable[[str, Path], object]) -> 
         for name, text in _STAND_INS.items():
             (folder / "modules" / name).parent.mkdir(exist_ok=True)
             (folder / "modules" / name).write_text(text)
+    return selection
+
+
+def _add_mentioned(job: Job, words: list[str], selection: Selection, folder: Path) -> None:
+    """Copy what a command and its scripts mention, under the paths that it has here."""
+    here = f"{Path.cwd().as_posix()}/"
+    words[:] = [
+        f"./{word.removeprefix(here)}" if word.startswith(here) and _is_data(word) else word for word in words
+    ]
+    local = [str(selection.files.get(word.removeprefix("./"), word)) for word in words]
+    mentions = mentions_of(local, job.variables.values())
+    mentions.read.difference_update(
+        [word for word in local if word.startswith(("/", ".."))]
+    )  # see `_shipped`
+    selection.add_mentioned(mentions, [path.name for path in folder.glob("archives/*")])
+    for name, path in selection.files.items():
+        target = folder / "job" / name
+        if not target.exists() and not (folder / "archives" / name).exists():
+            (target if path.is_dir() else target.parent).mkdir(parents=True, exist_ok=True)
+            if path.is_file():
+                shutil.copyfile(path, target)
+
+
+def _is_data(word: str) -> bool:
+    """Return whether a path is no installed program, such as the Python of a virtual environment."""
+    return Path(word).parent.name != "bin"
+
+
+def environment(job: Job, folder: Path) -> dict[str, Any]:
+    """Return the environment with a collected folder. Executors keep their copy, so each job gets its own."""
+    files = Selection()
+    files.add(folder, "")
+    return {
+        "working_dir": files,
+        "env_vars": {} if is_mrjob(job) else {"SWARM_HADOOP_JOB": job.properties["mapreduce.job.id"]},
+    }
+
+
+def is_mrjob(job: Job) -> bool:
+    """Return whether mrjob has made the job. It names all its files, and leaves some of its own in tasks."""
+    return any(["--step-num=" in word for words in job.commands.values() for word in words])
 
 
 def reads_manifest(job: Job) -> bool:

@@ -5,12 +5,16 @@ from __future__ import annotations
 import contextlib
 import functools
 import itertools
+import operator
+import os
 import tempfile
 import time
 from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, final
 
+import swarm
+from swarm.adapter.files import Snapshot, save_files, written_files
 from swarm.compat.hadoop import shipping
 from swarm.compat.hadoop.keys import Keys, LineFormat
 from swarm.compat.hadoop.options import Job, variables_of
@@ -75,6 +79,9 @@ def resolve_paths(job: Job, mesh: Mesh, has_files: bool) -> None:
 @final
 class _Tasks:
     """What the tasks of a job do. Making it checks the job's properties."""
+
+    written: Counter | None = None
+    """Takes the time and the files that programs have written, if these are to come back."""
 
     def __init__(self, job: Job, counter: Counter) -> None:
         self._job, self._counter = job, counter
@@ -158,15 +165,21 @@ class _Tasks:
                 counts[name] += chunk.count(b"\n")
                 yield chunk
 
-        chunks = counted(chunks, "input")
+        chunks, before = counted(chunks, "input"), None
         if role in self._job.commands:
             folder, variables = shipping.prepare()
+            before = self.written and Snapshot(folder)
             variables = variables_of(self._properties(role, index) | more) | variables | self._job.variables
             chunks = Program(
                 self._job.commands[role], f"the {role} of {source}", folder, variables, counts
             ).pipe(chunks, self._job.properties.get("stream.non.zero.exit.is.failure", "").lower() != "false")
         yield from counted(chunks, "output")
         self._counter.add(counts)
+        if (
+            before and self.written
+        ):  # an executor's tasks share a folder, so its last version of a file counts
+            files = written_files(before, f"{swarm.this_task().node}-{os.getpid()}")
+            self.written.add([(time.monotonic(), file) for file in files])
 
     def _properties(self, role: str, index: int) -> dict[str, str]:
         task, is_map = current_task(), role != "reducer"
@@ -242,12 +255,24 @@ def run_job(job: Job, mesh: Mesh, log: Log) -> None:
         counter = context.counter(Counts(), _added)
         tasks, suffix = _Tasks(job, counter), _suffix(job)
         context.options["retries"] = job.number("mapreduce.map.maxattempts", 4) - 1
-        context.options["environment"] = {"working_dir": folder}
-        shipping.collect(job, Path(folder), lambda path, target: FileSystem(mesh).get(path, target))
+        selection = shipping.collect(
+            job, Path(folder), lambda path, target: FileSystem(mesh).get(path, target)
+        )
+        context.options["environment"] = shipping.environment(job, Path(folder))
+        sent, written = selection.versions(), context.counter([], operator.iadd)
+        tasks.written = None if shipping.is_mrjob(job) else written
+        for line in selection.report():
+            log(line)
         lines = _splits(job, context).map_partitions(tasks.map, "map")
         if tasks.reducers:
             lines = lines.shuffle(tasks.reducers, tasks.route).map_partitions(tasks.reduce, "reduce")
-        lines.save(job.properties[OUTPUT], _joined, suffix)
+        try:
+            lines.save(job.properties[OUTPUT], _joined, suffix)
+        except swarm.SwarmError as error:
+            if hint := selection.hint(str(error)):
+                log(hint)
+            raise
+        save_files([file for _, file in sorted(written.value, key=operator.itemgetter(0))], sent, log)
     log(_counters_text(counter.value))
     scheme, path = parse_path(job.properties[OUTPUT])
     log(f"Output directory: {scheme or 'file'}://{path}")

@@ -7,6 +7,7 @@ import contextlib
 import getpass
 import itertools
 import operator
+import os
 import re
 import sys
 import tempfile
@@ -25,7 +26,7 @@ import swarm.adapter
 from swarm.compat.spark import closures, worker
 from swarm.compat.spark.barrier import MeetingPoint
 from swarm.compat.spark.errors import ILLEGAL_ARGUMENT, JavaObject, JobFailed, java_errors
-from swarm.compat.spark.files import AddedFiles, pyspark_modules
+from swarm.compat.spark.files import AddedFiles, ProgramFiles, pyspark_modules, say
 from swarm.compat.spark.jobs import DESCRIPTION, GROUP, TAGS, Jobs, Properties
 from swarm.compat.spark.jvm import JavaConf, Option
 from swarm.datasets import Context
@@ -85,6 +86,9 @@ class Application(JavaObject):
             if conf.values.get("spark.ui.showConsoleProgress", "").lower() == "false":
                 self.datasets.progress = False
             self._jobs, self.files = Jobs(self.datasets), AddedFiles(self.home, self.mesh)
+            self._program = None if self._is_embedded else ProgramFiles()
+            may_write = self._program and self._program.may_write  # a counter costs a request for each task
+            self._written = self.datasets.counter([], operator.iadd) if may_write else None
             for location in self.listed("spark.files"):
                 self.files.add(location)
             for location in self.listed("spark.archives"):
@@ -117,8 +121,13 @@ class Application(JavaObject):
                     if _accumulatorRegistry and self._updates is None:  # it costs a request for each task
                         self._updates = self.datasets.counter([], operator.iadd)
                 yield
+        except JobFailed as error:
+            say(self._program.selection.hint(str(error)) if self._program else "")
+            raise
         finally:
             with self._lock:
+                if self._program and self._written:
+                    self._program.save(self._written.value)
                 updates = self._updates.value if self._updates else []
                 taken = updates[:]
                 del updates[: len(taken)]
@@ -138,17 +147,22 @@ class Application(JavaObject):
         """Return what surrounds the tasks that this thread starts now."""
         folders = (str(Path.cwd()), str(self.files.root)) if self._is_embedded else None
         properties = dict(self._thread.properties)
-        return worker.TaskSetup(self._updates, properties, tuple(self.includes), self._cpus, folders)
+        includes = (*([self._program.folder] if self._program else []), *self.includes)
+        return worker.TaskSetup(self._updates, properties, includes, self._cpus, folders, self._written)
+
+    def on_nodes(self, command: str) -> str:
+        """Return a command in which the paths that `SparkFiles.get` gave the driver are those of a task."""
+        return command if self._is_embedded else command.replace(f"{self.files.root}{os.sep}", "./")
 
     def _environment(self) -> dict[str, Any]:
         environment: dict[str, Any] = {"env_vars": dict(self._variables)}
         if requirements := self._conf.values.get("spark.swarm.requirements"):
             environment["requirements"] = requirements.split()
         # A folder is packed, and read by an executor's importer, once for each environment.
-        environment["env_vars"]["SWARM_SPARK_FILES"] = count = len(self.files.files + self.files.archives)
-        if not self._is_embedded:  # an embedded node has this Python and this disk
+        environment["env_vars"]["SWARM_SPARK_FILES"] = len(self.files.files + self.files.archives)
+        if self._program:  # an embedded node has this Python and this disk
             self._modules = environment["py_modules"] = self._modules or pyspark_modules(self.home)
-            environment["working_dir"] = str(self.files.root) if count else None
+            return self._program.select(self.files.root).environment(environment)
         return environment
 
     def _number(self, key: str, default: int) -> int:

@@ -4,19 +4,19 @@ from __future__ import annotations
 
 import filecmp
 import shutil
-import tarfile
+import sys
 import tempfile
 import urllib.parse
 import urllib.request
-import zipfile
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 import py4j
 import pyspark
 
 import swarm
-from swarm.adapter.serialization import take_as_installed, unpack_directory
+from swarm.adapter.files import Selection, mentions_of, save_files
+from swarm.adapter.serialization import take_as_installed, unpack_archive
 from swarm.compat.spark.errors import ILLEGAL_ARGUMENT, JobFailed, java_errors
 
 _FOR_TASKS: Final = (
@@ -66,13 +66,7 @@ class AddedFiles:
         with tempfile.TemporaryDirectory(dir=self.root.parent) as scratch:
             uri, source, name = self._fetch(location, Path(scratch))
             target = self.root / (name or source.name)
-            if source.is_file() and tarfile.is_tarfile(source):
-                with tarfile.open(source) as archive:
-                    archive.fileobj.seek(0)  # it is uncompressed
-                    unpack_directory(archive.fileobj, target)  # type: ignore[arg-type]
-            elif zipfile.is_zipfile(source):
-                shutil.unpack_archive(source, target, "zip")
-            else:
+            if not unpack_archive(source, target):
                 raise JobFailed(f"{uri} is no zip or tar archive; add it with addFile", ILLEGAL_ARGUMENT)
         if uri not in self.archives:
             self.archives.append(uri)
@@ -96,6 +90,52 @@ class AddedFiles:
         if not path.exists():
             raise JobFailed(f"File {location} does not exist", "java.io.FileNotFoundException")
         return location + (name and f"#{name}"), path, name
+
+
+class ProgramFiles:
+    """The files beside a program: tasks get those that it mentions, and what they write comes back.
+
+    Attributes:
+        may_write: whether the program looks as if its tasks could write files.
+        folder: of the program, relative to the current one; tasks import from it.
+    """
+
+    def __init__(self) -> None:
+        is_script = getattr(sys.modules["__main__"], "__spec__", None) is None and sys.argv[0].endswith(".py")
+        self._mentions = mentions_of(sys.argv if is_script else [])
+        program = Path(sys.argv[0])
+        self._mentions.read.discard(program.as_posix())
+        folder = program.absolute().parent
+        self.folder = folder.relative_to(Path.cwd()).as_posix() if Path.cwd() in folder.parents else "."
+        self.may_write = self._mentions.may_write
+        self.selection = Selection("--files")
+        self._sent = self.selection.versions()
+        self._said: set[str] = set()
+
+    def select(self, added: Path) -> Selection:
+        """Return the files for the next action: the driver may have written some since the last."""
+        self.selection = selection = Selection("--files")
+        selection.add(added, "")
+        selection.add_mentioned(
+            self._mentions, [name for name, path in selection.files.items() if path.is_file()]
+        )
+        self._sent = selection.versions()
+        for line in selection.report():
+            if (subject := line.partition(" (")[0]) not in self._said:
+                self._said.add(subject)
+                say(line)
+        return selection
+
+    def save(self, written: list[Any]) -> None:
+        """Store what tasks have written, and take it out of the list."""
+        taken = written[:]
+        del written[: len(taken)]
+        save_files(taken, self._sent, say)
+
+
+def say(line: str) -> None:
+    """Tell the user something, unless it is empty."""
+    sys.stderr.write(line and f"swarm: {line}\n")
 
 
 def pyspark_modules(home: Path) -> list[str]:

@@ -113,6 +113,7 @@ def mapValues(self: Any, f: Any) -> Any:
 @replaces
 def pipe(self: Any, command: str, env: dict[str, str] | None = None, checkCode: bool = False) -> Any:
     """Add a step."""
+    command = application_of(self.ctx).on_nodes(command)
     return self.mapPartitionsWithIndex(partial(steps.piped, command, env or {}, checkCode))
 
 

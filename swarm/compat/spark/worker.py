@@ -40,6 +40,7 @@ class TaskSetup:
         cpus: of each task.
         driver_folders: on an embedded mesh, the driver's working folder and that of the added files. As in
             Spark's local mode, tasks use these. Elsewhere they run in a copy of the added files.
+        written: the counter that takes the files which a task writes there, if they are to come back.
     """
 
     updates: Any
@@ -47,6 +48,7 @@ class TaskSetup:
     includes: tuple[str, ...]
     cpus: int
     driver_folders: tuple[str, str] | None
+    written: Any = None
 
     @contextlib.contextmanager
     def __call__(self) -> Iterator[None]:
@@ -61,7 +63,10 @@ class TaskSetup:
             sys.meta_path.insert(0, _AfterImport)
         registry: dict[int, Any] = {}
         try:
-            with contextlib.chdir(folder):
+            with (
+                contextlib.chdir(folder),
+                _returning(self.written) if self.written else contextlib.nullcontext(),
+            ):
                 yield
         finally:
             _running.clear()
@@ -72,6 +77,19 @@ class TaskSetup:
                 sys.modules["pyspark.accumulators"]._accumulatorRegistry.clear()
         if registry and self.updates is not None:
             self.updates.add([(number, accumulator._value) for number, accumulator in registry.items()])
+
+
+@contextlib.contextmanager
+def _returning(written: Any) -> Iterator[None]:
+    from swarm.adapter.files import Snapshot, written_files
+
+    before, task = Snapshot(Path.cwd()), current_task()
+    assert task is not None, "it runs in tasks only"
+    yield
+    written.add(files := written_files(before, f"task-{task.stage}-{task.partition}"))
+    for _, name, *_ in files:
+        with contextlib.suppress(OSError):  # else the executor would report it as lost
+            (before.root / name).unlink()
 
 
 class _AfterImport:

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import os
 import shutil
-import stat
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import final
@@ -13,6 +12,8 @@ from typing import final
 from swarm.exec.runtime.calls.outside_writes import OutsideWrites
 from swarm.exec.runtime.files import keep_place
 from swarm.exec.runtime.task_data import OutputWriter
+from swarm.trees.changes import Snapshot
+from swarm.trees.walk import Entry, walk
 from swarm.wire.facts import Output
 from swarm.wire.messages import ENCODING_RAW
 
@@ -30,9 +31,8 @@ class CreatedFiles:
     def __init__(self, folder: Path, arguments: Sequence[str], working_dir: Path | None = None) -> None:
         self._outside = OutsideWrites(folder, arguments)
         self._folder = folder
-        self._working_dir = working_dir
-        roots = [folder] if working_dir is None else [folder, working_dir]
-        self._before = {path: _version(status) for root in roots for path, status in _walk(root)}
+        self._before = Snapshot(folder)
+        self._working_dir = None if working_dir is None else Snapshot(working_dir)
 
     def keep(
         self, index: int, label: str, writer: OutputWriter, stream: Callable[[int, bytes], None]
@@ -46,49 +46,34 @@ class CreatedFiles:
         """
         for warning in self._outside.collect():
             stream(2, f"swarm: {warning}\n".encode(errors="replace"))
-        for path, status in _walk(self._folder):
-            is_cache = "__pycache__" in path.relative_to(self._folder).parts
+        for entry in reversed(list(walk(self._folder, is_strict=False))):
             with suppress(OSError):  # a directory that still has files stays
-                if stat.S_ISDIR(status.st_mode):
-                    if is_cache or path in self._before:
-                        path.rmdir()
-                elif is_cache or self._before.get(path) == _version(status):
-                    path.unlink()
-                elif not self._can_travel(path, status):
-                    path.unlink()
-                    name = str(path.relative_to(self._folder))
-                    stream(2, f"swarm: {name!r} is not returned: it is not a readable file\n".encode())
+                if "__pycache__" in entry.name.split("/") or self._before.has(entry):
+                    entry.path.rmdir() if entry.is_folder else entry.path.unlink()
+                elif not entry.is_folder and not self._can_travel(entry):
+                    entry.path.unlink()
+                    stream(2, f"swarm: {entry.name!r} is not returned: it is not a readable file\n".encode())
         if self._working_dir is not None:
             self._copy_changes(self._working_dir, stream)
         if not self._folder.is_dir() or not any(self._folder.iterdir()):
             return writer.keep(index, ENCODING_RAW, b"")
         return keep_place(self._folder, index, label, ".", writer)
 
-    def _copy_changes(self, root: Path, stream: Callable[[int, bytes], None]) -> None:
-        for path, status in _walk(root):
-            name = path.relative_to(root)
-            is_changed = stat.S_ISREG(status.st_mode) and self._before.get(path) != _version(status)
-            if is_changed and "__pycache__" not in name.parts and not os.path.lexists(self._folder / name):
-                try:
-                    (self._folder / name).parent.mkdir(parents=True, exist_ok=True)
-                    shutil.copy(path, self._folder / name)
-                except OSError as error:
-                    stream(2, f"swarm: {str(name)!r} is not returned: {error.strerror}\n".encode())
+    def _copy_changes(self, before: Snapshot, stream: Callable[[int, bytes], None]) -> None:
+        for entry in before.changes():
+            target = self._folder / entry.name
+            try:
+                if not os.path.lexists(target):
+                    (target if entry.is_folder else target.parent).mkdir(parents=True, exist_ok=True)
+                    if entry.is_file:
+                        shutil.copy(entry.path, target)
+                    elif not entry.is_folder:
+                        raise OSError("it is no regular file")
+            except OSError as error:
+                stream(2, f"swarm: {entry.name!r} is not returned: {error.strerror or error}\n".encode())
 
-    def _can_travel(self, path: Path, status: os.stat_result) -> bool:
-        if stat.S_ISLNK(status.st_mode):
-            is_inside = Path(os.path.realpath(path)).is_relative_to(os.path.realpath(self._folder))
-            return is_inside and not path.readlink().is_absolute()
-        return stat.S_ISREG(status.st_mode) and os.access(path, os.R_OK)
-
-
-def _walk(folder: Path) -> Iterator[tuple[Path, os.stat_result]]:
-    """Yield everything below a folder, each directory after its contents."""
-    for parent, directories, files in os.walk(folder, topdown=False):
-        for name in files + directories:
-            path = Path(parent, name)
-            yield path, path.lstat()
-
-
-def _version(status: os.stat_result) -> tuple[int, int, int]:
-    return (status.st_ino, status.st_size, status.st_mtime_ns)
+    def _can_travel(self, entry: Entry) -> bool:
+        if entry.is_link:
+            is_inside = Path(os.path.realpath(entry.path)).is_relative_to(os.path.realpath(self._folder))
+            return is_inside and not entry.path.readlink().is_absolute()
+        return entry.is_readable

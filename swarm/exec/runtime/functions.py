@@ -9,6 +9,7 @@ import math
 import operator
 import os
 import pickle
+import shlex
 import signal
 import sys
 import tempfile
@@ -18,10 +19,13 @@ from pathlib import Path
 from typing import Any, Final, NoReturn
 
 from swarm.core.errors import SerializationError
+from swarm.exec.ipc.file_identity import describe
+from swarm.exec.ipc.variables import NODE_VARIABLE
 from swarm.exec.runtime.calls import child_processes
 from swarm.exec.runtime.calls.function_cache import FunctionCache, LoadedFunction
 from swarm.exec.runtime.calls.log_levels import set_levels
-from swarm.exec.runtime.calls.opened_files import WatchedOpen
+from swarm.exec.runtime.calls.named_paths import has_paths, paths_in
+from swarm.exec.runtime.calls.outside_writes import WatchedPaths
 from swarm.exec.runtime.calls.work_folder import WorkFolder, WorkingCopy
 from swarm.exec.runtime.failures import MESSAGE_SIZE_MAX, AttemptFailed, failure_of, sendable
 from swarm.exec.runtime.files import InputFiles, is_plain_bytes
@@ -51,6 +55,7 @@ from swarm.wire.slices import slices_asked
 _KEYS_SHOWN_MAX: Final = 8
 _SURPLUS_MAX: Final = 10_000
 _GLOBAL_OPCODE: Final = pickle.STACK_GLOBAL[0]
+_SLASH: Final = ord("/")
 _NUMBERS: Final = frozenset([int, float, bool, type(None)])
 
 
@@ -77,7 +82,7 @@ class PythonRunner:
         os.register_at_fork(after_in_child=self._on_forked)
         self._mask = os.umask(0o077)  # it is read by setting it
         os.umask(self._mask)
-        self._open = WatchedOpen(store.parent)
+        self._watched: WatchedPaths | None = None
         child_processes.install()
         if sys.version_info < (3, 15):  # swarm 0.2.0 on a newer Python sends `math.gcd` under this name
             sys.modules.setdefault("math.integer", math)
@@ -114,7 +119,7 @@ class PythonRunner:
                 sliced = (
                     _Sliced(name, payload, OutputWriter(self._store, stem)) if payload[-1:] < b"\2" else None
                 )
-                result = self._call(loaded.call, payload, given, name, output_count, sliced)
+                result = self._call(loaded, payload, given, name, output_count, sliced)
                 if settle is not None:
                     settle(None)
                 if sliced is None:
@@ -128,9 +133,8 @@ class PythonRunner:
                     loaded.keep_module_state()
         finally:
             left = folder.leave()
-            if self._open.written:
-                for warning in self._open.warnings(self._functions.job.told):
-                    self._teller.tell_note(f"{WARNING}{warning}")
+            if self._watched is not None:
+                self._warn_of_outside(self._watched)
         if left and not has_staged:  # who stages a file knows what becomes of the others
             call = loaded.call
             self._warn_of_file(call.function if isinstance(call, Labelled) else call, name, left)
@@ -161,7 +165,7 @@ class PythonRunner:
 
     def _call(
         self,
-        call: Callable[..., Any],
+        loaded: LoadedFunction,
         payload: bytes,
         given: _Arguments | None,
         name: str,
@@ -176,7 +180,9 @@ class PythonRunner:
             prefix = f"the arguments of {name!r} cannot be loaded here: "
             raise AttemptFailed(failure_of(error, ERROR_FUNCTION, prefix, with_cure=True)) from None
         try:
-            result = call(*args, **kwargs)
+            if loaded.paths or _SLASH in payload:
+                self._watch(loaded, (args, kwargs) if has_paths(payload) else None)
+            result = loaded.call(*args, **kwargs)
             if type(result) in FOLDED:
                 result = unfold(result, name, self.tell_item if output_count == 1 and not sliced else None)
             # What is made one by one may still need the files among the arguments.
@@ -219,6 +225,20 @@ class PythonRunner:
         labels = call.labels if isinstance(call, Labelled) else ()
         outputs, has_staged = _keep_all(name, result, output_count, labels, OutputWriter(self._store, stem))
         return [output.to_wire() for output in outputs], has_staged
+
+    def _watch(self, loaded: LoadedFunction, arguments: object) -> None:
+        if paths := loaded.paths + (paths_in(arguments, loaded.call) if arguments else []):
+            self._watched = WatchedPaths(paths, self._store.parent, self._functions.job.seen)
+
+    def _warn_of_outside(self, watched: WatchedPaths) -> None:
+        self._watched, node = None, os.environ.get(NODE_VARIABLE, "this node")
+        for path in map(Path, watched.written(self._functions.job.told)):
+            with contextlib.suppress(OSError):
+                self._teller.tell_note(
+                    f"{WARNING}files that tasks write by absolute paths stay on {node}; fetch them as in "
+                    f"`swarm cp {'-r ' * path.is_dir()}{shlex.quote(f'{node}:{path}')} .`, or write to a "
+                    f"swarm.localfiles.share(){describe(path)}"
+                )
 
     def _warn_of_file(self, call: object, task_name: str, path: str) -> None:
         name = task_name if call is operator.call else function_name(call)

@@ -43,6 +43,7 @@ from swarm.exec.isolation.sandbox import ENVIRONMENTS
 from swarm.exec.isolation.usage import children_of
 from swarm.exec.runtime.calls.outside_writes import with_scripts
 from swarm.exec.runtime.calls.program_slots import held_slot
+from swarm.exec.runtime.calls.work_folder import unpack_selection
 from swarm.exec.runtime.checkpointing import restore_file, watching
 from swarm.exec.runtime.created_files import CreatedFiles
 from swarm.exec.runtime.failures import AttemptFailed
@@ -50,6 +51,7 @@ from swarm.exec.runtime.files import InputFiles, inside, keep_place, making, wro
 from swarm.exec.runtime.start_errors import is_shortage, missing_command, not_found, why_not_started
 from swarm.exec.runtime.task_data import OutputWriter, TaskInput
 from swarm.serialization.package_versions import python_of_script
+from swarm.trees.changes import SELECTION_VARIABLE
 from swarm.wire.codec import unpack_untrusted
 from swarm.wire.facts import Failure, Output
 from swarm.wire.messages import ENCODING_RAW, ERROR_TASK
@@ -106,7 +108,7 @@ def run_program(
             inside(folder, path).parent.mkdir(parents=True, exist_ok=True)
     stdin = None if order.stdin is None else files.place(order.stdin)
     stdout = None if order.stdout is None else folder.with_name(f"{folder.name}{_STDOUT_SUFFIX}")
-    _link_beside(folder, order.outputs)
+    _link_beside(folder, order.outputs, order.created is not None)
     label = f"program {order.label!r}"
     if stdin is not None and stdin.is_dir():
         raise wrong(f"the stdin of {label} is a directory; give it one file")
@@ -162,8 +164,14 @@ def work_beside(working_dir: Path) -> None:
     _beside[:] = [working_dir]
 
 
-def _link_beside(folder: Path, outputs: Iterable[str]) -> None:
-    """Link what a working directory has and the folder has not, outputs to come left out."""
+def _link_beside(folder: Path, outputs: Iterable[str], returns_files: bool) -> None:
+    """Link what a working directory has and the folder has not, outputs to come left out.
+
+    A submitted script or command gets its own copy of selected files, which it may walk, move and delete.
+    """
+    if _beside and returns_files and SELECTION_VARIABLE in os.environ:
+        unpack_selection(folder)
+        return
     taken = {PurePosixPath(path).parts[0] for path in outputs}
     for path in _beside[0].iterdir() if _beside else ():
         place = folder / path.name
@@ -189,7 +197,7 @@ def run_script(
         _write(inside(folder, path), data if isinstance(data, bytes) else str(data).encode())
     script = inside(folder, name)
     _write(script, source.encode())
-    _link_beside(folder, ())
+    _link_beside(folder, (), True)
     words = order.get("args") or []
     if not isinstance(words, list):
         raise wrong("'args' of a script are a list")

@@ -286,7 +286,7 @@ def test_formats_of_the_program(pipeline):
 
 def test_added_files_and_hooks_on_threads(tmp_path):
     with zipfile.ZipFile(tmp_path / "lib.zip", "w") as archive:
-        archive.writestr("added_module.py", "FACTOR = 3")
+        archive.writestr("egg_module.py", "FACTOR = 3")
     before, word = Path.cwd(), lazy_var.declare(lambda: Path("data/word").read_text())
     with ThreadPoolExecutor(3) as pool, base.Pipeline.create(executor=pool) as pipeline:
         pipeline.add_file("ab", "./data/word", from_bytes=True)
@@ -297,7 +297,7 @@ def test_added_files_and_hooks_on_threads(tmp_path):
         )
         pipeline.set_fini_hook("a", lambda: counter.increase("hooks|open", -1))
         found = pipeline.parallelize([1, 2, 3]).map(
-            lambda n: word.get() * (__import__("added_module").FACTOR - n)
+            lambda n: word.get() * (__import__("egg_module").FACTOR - n)
         )
         assert found.get() == ["abab", "ab", ""]
     assert (Path.cwd(), counter.get("open", "hooks")) == (before, 0)

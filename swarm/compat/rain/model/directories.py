@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import os
 import stat
 from pathlib import Path
@@ -24,7 +25,14 @@ def pack(folder: Path, target: IO[bytes]) -> None:
     import tarfile  # most tasks never meet a directory
 
     with tarfile.open(fileobj=target, mode="w", format=tarfile.PAX_FORMAT) as archive:
-        _add_entries(archive, folder, "", [folder.resolve()])
+        try:
+            _add_entries(archive, folder.resolve())
+        except OSError as error:
+            if error.errno != errno.ELOOP:
+                raise
+            raise RainException(
+                f"{error.filename} cannot be in a directory object: it is a link loop"
+            ) from None
 
 
 def unpack(source: IO[bytes], folder: Path) -> None:
@@ -46,26 +54,24 @@ def make_read_only(path: Path) -> None:
             entry.chmod(entry.stat().st_mode & ~0o222)
 
 
-def _add_entries(archive: tarfile.TarFile, folder: Path, prefix: str, above: list[Path]) -> None:
+def _add_entries(archive: tarfile.TarFile, root: Path) -> None:
     import tarfile
 
-    for path in sorted(folder.iterdir()):
-        member, real = tarfile.TarInfo(prefix + path.name), Path(os.path.realpath(path))
-        if path.is_symlink() and real.is_relative_to(above[0]):
-            member.type, member.linkname = tarfile.SYMTYPE, os.path.relpath(real, above[0] / prefix)
+    from swarm.adapter.files import walk
+
+    for entry in walk(root, lambda link: not Path(os.path.realpath(link)).is_relative_to(root)):
+        member = tarfile.TarInfo(entry.name)
+        member.mode = 0o755 if entry.status.st_mode & stat.S_IXUSR and not entry.is_link else 0o644
+        if entry.is_link:
+            member.type = tarfile.SYMTYPE
+            member.linkname = os.path.relpath(os.path.realpath(entry.path), entry.path.parent)
             archive.addfile(member)
-            continue
-        status = path.stat()
-        member.mode = 0o755 if status.st_mode & stat.S_IXUSR else 0o644
-        if stat.S_ISDIR(status.st_mode) and real not in above:
+        elif entry.is_folder:
             member.type = tarfile.DIRTYPE
             archive.addfile(member)
-            _add_entries(archive, path, f"{member.name}/", [*above, real])
-        elif stat.S_ISREG(status.st_mode):
-            member.size = status.st_size
-            with path.open("rb") as file:
+        elif entry.is_file:
+            member.size = entry.status.st_size
+            with entry.path.open("rb") as file:
                 archive.addfile(member, file)
         else:
-            raise RainException(
-                f"{path} cannot be in a directory object: it is a special file or a link loop"
-            )
+            raise RainException(f"{entry.path} cannot be in a directory object: it is a special file")

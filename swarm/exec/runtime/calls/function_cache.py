@@ -18,6 +18,7 @@ from types import ModuleType
 from typing import Any, Final, final
 
 from swarm.exec.isolation.limits import memory_in_use
+from swarm.exec.runtime.calls.named_paths import paths_in
 from swarm.exec.runtime.task_data import TaskInput
 from swarm.exec.worker.function_table import RecentFunctions
 from swarm.serialization import sent_modules
@@ -49,6 +50,7 @@ class LoadedFunction:
         folder: the submitter's current directory if it runs there, else "".
         namespaces: its modules and classes.
         of_modules: those of its classes that belong to modules which can be imported.
+        paths: the absolute paths that it holds.
         size: what it counts for in the cache, in bytes.
     """
 
@@ -62,6 +64,7 @@ class LoadedFunction:
         self._whole = whole
         self.call: Callable[..., Any] = whole.func if isinstance(whole, WithParts) else whole
         self.parts = whole.parts if isinstance(whole, WithParts) else []
+        self.paths = paths_in(whole)
         self.size = max(len(data), _SIZE_MIN)
         self._members = {kind: dict(vars(kind)) for kind in self.namespaces.classes}
         self.of_modules = [kind for kind in self._members if is_importable(kind)]
@@ -94,6 +97,7 @@ class JobState:
         modules: what its tasks imported from `working_dir` and `py_modules`, while another job runs.
         warned: names of the functions about whose files it was warned.
         told: the folders outside whose files were reported.
+        seen: the paths outside that its tasks have named.
     """
 
     def __init__(self) -> None:
@@ -102,6 +106,7 @@ class JobState:
         self.modules: dict[str, ModuleType] = {}
         self.warned: set[str] = set()
         self.told: set[str] = set()
+        self.seen: set[str] = set()
 
 
 @final

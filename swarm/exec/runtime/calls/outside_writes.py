@@ -1,35 +1,105 @@
-"""What a command writes outside its folder, where nobody would look for it.
+"""What a task writes outside its folder, where nobody would look for it.
 
 Files in ``..`` would be deleted with the executor, so they are returned. Other paths may be meant for the
 node, such as a shared disk, so their files stay and the user is told. Of those, only the paths that the
-arguments or a script name can be seen.
+arguments, a script or a function name can be seen.
 """
 
 from __future__ import annotations
 
 import contextlib
+import itertools
 import os
 import re
 import shlex
 import stat
-from collections.abc import Sequence
+import sys
+import time
+from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 from typing import Final, final
 
 from swarm.exec.ipc.variables import NODE_VARIABLE
+from swarm.trees.changes import version_at, version_of
 
 PARENT: Final = "_parent"
 """The folder among a task's created files that has what it wrote into ``..``."""
 
 _OF_EXECUTOR: Final = re.compile(r"work|working_dir|environment|own-.*|\.tmp")
 _IN_WORD: Final = re.compile(r"""(?:^-\w|^|[\s<>|;&(='":,])((?:/|\.\./|~/|\$HOME/)[^\s<>|;&()'"]*)""")
-_NOT_FILES: Final = ("/dev/", "/proc/", "/sys/")
+_NOT_RESULTS: Final = re.compile(
+    r"/+$|/(?:dev|proc|sys)/|/tmp/(?:$|tmp[^/]*/$|pymp-|joblib_)|.*/__pycache__/"
+)
+_CLOCK_TICK_NS: Final = 20_000_000
+_LISTED_MAX: Final = 4096
 _WATCHED_MAX: Final = 64
 _SCRIPT_BYTES_MAX: Final = 64 * 1024
 _SCRIPT_SUFFIXES: Final = (".sh", ".py", ".R", ".pl")
 
 _told: Final[dict[str, set[str]]] = {}
 """The folders that this executor has warned of, for its last job."""
+
+
+@final
+class WatchedPaths:
+    """Tells which of some absolute paths are written from now on.
+
+    A path that does not exist may be the beginning of a computed name, as ``/data/part-`` is.
+
+    Args:
+        paths: of files or folders; ``~`` is expanded.
+        own: a folder in which writing is expected.
+        seen: the paths of earlier tasks, to which these are added. Only a new folder is listed beforehand,
+            to see whether its files are overwritten.
+    """
+
+    def __init__(self, paths: Iterable[str], own: Path, seen: set[str]) -> None:
+        home = os.environ.get("HOME", "~")
+        self._own = (f"{own}/", f"{sys.prefix}/", f"{home}/.")  # and hidden caches
+        self._since_ns = time.time_ns() - _CLOCK_TICK_NS
+        whole = [os.path.normpath(home + path[1:] if path.startswith("~/") else path) for path in paths]
+        places = list(filter(self._counts, dict.fromkeys(whole)))[:_WATCHED_MAX]
+        for place in [place for place in places if place not in seen and len(seen) < _LISTED_MAX]:
+            seen.add(place)
+            places += itertools.islice(self._inside(place), _WATCHED_MAX)
+        self._before = {place: version_at(place) for place in places}
+        parents = {place.rpartition("/")[0] for place in places if self._before[place] is None}
+        self._parents = {folder: version_at(folder) for folder in parents}
+
+    def written(self, told: set[str]) -> Iterator[str]:
+        """Yield one written path for each folder that is not in `told`, and add that folder."""
+        for place, before in self._before.items():
+            now, parent = version_at(place), place.rpartition("/")[0]
+            found: Iterable[str] = ()
+            if now is None and before is None and parent not in told:
+                if version_at(parent) != self._parents[parent]:
+                    found = (path for path in self._inside(parent) if path.startswith(place))
+            elif now != before and place not in told:
+                found = self._inside(place) if before and os.path.isdir(place) else [place]  # noqa: PTH112
+            path = next(filter(self._is_new, found), "")
+            if path and (folder := path.rpartition("/")[0]) not in told and len(told) < _WATCHED_MAX:
+                told.add(folder)
+                yield path
+
+    def _counts(self, path: str) -> bool:
+        return not f"{path}/".startswith(self._own) and not _NOT_RESULTS.match(f"{path}/")
+
+    def _inside(self, folder: str) -> list[str]:
+        with contextlib.suppress(OSError, ValueError), os.scandir(folder) as entries:
+            return [one.path for one in itertools.islice(entries, _LISTED_MAX) if self._counts(one.path)]
+        return []
+
+    def _is_new(self, path: str) -> bool:
+        with contextlib.suppress(OSError):
+            status = Path(path).stat()
+            if stat.S_ISREG(status.st_mode) or stat.S_ISDIR(status.st_mode):
+                is_watched = path in self._before
+                return (
+                    version_of(status) != self._before[path]
+                    if is_watched
+                    else status.st_ctime_ns >= self._since_ns
+                )
+        return False
 
 
 @final
@@ -41,7 +111,8 @@ class OutsideWrites:
         self._beside = self._list_beside()
         paths = [path for word in arguments for path in (word, *_IN_WORD.findall(word))]
         places = [place for path in paths if (place := self._place_of(path))]
-        self._named = {place: _version(place) for place in list(dict.fromkeys(places))[:_WATCHED_MAX]}
+        self._places = set(places)
+        self._named = WatchedPaths(places, folder.parent, set())
 
     def collect(self) -> list[str]:
         """Move what was written into ``..`` into the folder, and return the warnings."""
@@ -57,35 +128,28 @@ class OutsideWrites:
         job = self._folder.name.partition(".")[0]
         if job not in _told:
             _told.clear()
-        told = _told.setdefault(job, set())
-        for place, version in self._named.items():
-            now = _version(place)
-            folder = place if os.path.isdir(place) else os.path.dirname(place)  # noqa: PTH112, PTH120
-            if now is not None and now != version and folder not in told:
-                told.add(folder)
-                warnings.append(
-                    f"{place!r} was written on {node}, outside the task's folder. Such files are not "
-                    "returned; use a relative path, or fetch them with "
-                    f"`swarm cp -r {shlex.quote(f'{node}:{place}')} .`"
-                )
+        written = self._named.written(_told.setdefault(job, set()))
+        places = [folder if (folder := path.rpartition("/")[0]) in self._places else path for path in written]
+        warnings += [
+            f"{place!r} was written on {node}, outside the task's folder. Such files are not "
+            "returned; use a relative path, or fetch them with "
+            f"`swarm cp -r {shlex.quote(f'{node}:{place}')} .`"
+            for place in places
+        ]
         return warnings
 
     def _list_beside(self) -> dict[str, object]:
         own = self._folder.name
         names = [path.name for path in self._folder.parent.iterdir()]
         others = [name for name in names if not name.startswith(own) and not _OF_EXECUTOR.fullmatch(name)]
-        return {name: _version(f"{self._folder.parent}/{name}") for name in others}
+        return {name: version_at(f"{self._folder.parent}/{name}") for name in others}
 
     def _place_of(self, path: str) -> str:
         """Return the absolute path to watch for a word, "" if it names nothing outside."""
         path = re.sub(r"^(~|\$HOME)(?=/)", lambda _: os.environ.get("HOME", "~"), path)
         if not path.startswith(("/", "../")):
             return ""
-        if variable := re.search(r"[$*?`]", path):  # only its folder is known
-            path = path[: variable.start()].rpartition("/")[0]
-        place = os.path.normpath(self._folder / path)
-        is_inside = Path(place).is_relative_to(self._folder.parent)
-        return "" if is_inside or place in ("/", "//") or f"{place}/".startswith(_NOT_FILES) else place
+        return os.path.normpath(self._folder / re.split(r"[$*?`{%]", path)[0])  # the rest is computed
 
 
 def with_scripts(folder: Path, command: Sequence[str]) -> list[str]:
@@ -98,12 +162,3 @@ def with_scripts(folder: Path, command: Sequence[str]) -> list[str]:
                 text = file.read(_SCRIPT_BYTES_MAX)
                 words += [] if b"\0" in text else [os.fsdecode(text)]
     return words
-
-
-def _version(path: str) -> tuple[int, int, int] | None:
-    try:
-        status = os.stat(path)  # noqa: PTH116 - quicker
-    except (OSError, ValueError):
-        return None
-    is_kept = stat.S_ISREG(status.st_mode) or stat.S_ISDIR(status.st_mode)
-    return (status.st_ino, status.st_size, status.st_mtime_ns) if is_kept else None

@@ -3,14 +3,18 @@
 from __future__ import annotations
 
 import os
+from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
 from typing import Final, final
 
+from swarm.exec.ipc.environment import entered_folder
 from swarm.exec.isolation.scratch_removal import remove_folder
+from swarm.trees.changes import SELECTION_VARIABLE, Snapshot, version_at
+from swarm.trees.walk import Entry
 
 _WATCHED_MAX: Final = 16
-"""Folders of a `working_dir` that are looked at after each task."""
+"""Folders of a `working_dir`, and files of a selection, that are looked at after each task."""
 
 
 @final
@@ -49,7 +53,7 @@ class WorkFolder:
             return ""
         self._as_made = None
         os.chdir(self._folder.parent)
-        left = min(_tree(self._folder)[1], default="")
+        left = _first_file(Snapshot(self._folder).entries.values())
         remove_folder(self._folder)
         return left
 
@@ -65,6 +69,8 @@ class WorkFolder:
 class WorkingCopy:
     """The executor's copy of `working_dir`: what tasks write stays for the next ones, but is never sent back.
 
+    Files that the client has selected by itself are restored instead, since such tasks expect a fresh folder.
+
     Args:
         folder: where it is.
     """
@@ -72,6 +78,7 @@ class WorkingCopy:
     def __init__(self, folder: Path) -> None:
         self.is_entered = False  # it is entered for each task
         self._folder = folder
+        self._is_restored = SELECTION_VARIABLE in os.environ
         self._look()
 
     def enter(self) -> None:
@@ -79,28 +86,46 @@ class WorkingCopy:
         os.chdir(self._folder)
 
     def leave(self) -> str:
-        """Return the path of a file that the task has added, "" for none."""
-        with suppress(OSError):
-            if all([os.stat(folder).st_mtime == at for folder, at in self._folders]):  # noqa: PTH116 - quicker
-                return ""
-        before = self._files
+        """Return the path of a file that the task has written, "" for none."""
+        if all([version_at(path) == version for path, version in self._watched]):
+            return ""
+        changes = self._before.changes()
+        if self._is_restored:
+            for entry in changes:
+                with suppress(OSError):
+                    remove_folder(entry.path) if entry.is_folder else entry.path.unlink()
+            unpack_selection(self._folder)
         self._look()
-        return min(self._files - before, default="")
+        return _first_file(changes)
 
     def _look(self) -> None:
-        folders, self._files = _tree(self._folder)
-        self._folders = [(folder, _backdated(folder)) for folder in folders[:_WATCHED_MAX]]
+        self._before = Snapshot(self._folder)
+        entries = sorted(
+            filter(_is_visible, self._before.entries.values()), key=lambda one: one.name.count("/")
+        )
+        folders = [self._folder, *[entry.path for entry in entries if entry.is_folder]][:_WATCHED_MAX]
+        files = [entry.path for entry in entries if entry.is_file and self._is_restored][:_WATCHED_MAX]
+        for folder in folders:
+            _backdated(folder)
+        self._watched = [(str(path), version_at(path)) for path in folders + files]
 
 
-def _tree(root: Path) -> tuple[list[str], set[str]]:
-    """Return the folders of a tree, the shallowest first, and its files by their relative paths."""
-    folders: list[str] = []
-    files: set[str] = set()
-    for folder, inner, names in os.walk(root):
-        inner[:] = [name for name in inner if name != "__pycache__" and not name.startswith(".")]
-        folders.append(folder)
-        files.update([f"{folder}/{name}".removeprefix(f"{root}/") for name in names])
-    return sorted(folders, key=lambda folder: folder.count("/")), files
+def unpack_selection(folder: Path) -> None:
+    """Give a folder those files of the executor's `working_dir` that it lacks, as they were sent."""
+    from swarm.serialization.archives import unpack_files  # most executors have no environment
+
+    with Path(entered_folder(), "0").open("rb") as archive:
+        unpack_files(archive, folder)
+
+
+def _is_visible(entry: Entry) -> bool:
+    return "/." not in f"/{entry.name}".rpartition("/")[0] and not (
+        entry.is_folder and entry.path.name[0] == "."
+    )
+
+
+def _first_file(entries: Iterable[Entry]) -> str:
+    return min([entry.name for entry in entries if not entry.is_folder and _is_visible(entry)], default="")
 
 
 def _backdated(folder: str | Path) -> float:

@@ -7,8 +7,8 @@ import tracemalloc
 import pytest
 
 import swarm
-from swarm.cli.submit.input_files import read_input
 from swarm.client.jobs.job import ClientJob
+from swarm.client.specs.local_inputs import read_input
 from swarm.core.errors import ConfigError
 from tests.unit.client.client_harness import FakeOwner
 

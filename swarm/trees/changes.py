@@ -1,0 +1,52 @@
+"""Which files of a folder were created or changed since an earlier moment."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+from typing import Final, TypeAlias, final
+
+from swarm.trees.walk import Entry, walk
+
+SELECTION_VARIABLE: Final = "SWARM_SELECTED_FILES"
+"""Set in an environment whose `working_dir` is a selection: nodes undo what each task changes in it."""
+
+Version: TypeAlias = tuple[int, int, int]
+
+
+def version_of(status: os.stat_result) -> Version:
+    """Return what differs after a file was written or replaced."""
+    return status.st_ino, status.st_size, status.st_mtime_ns
+
+
+def version_at(path: Path | str) -> Version | None:
+    """Return the version of what a path leads to, None if that is nothing."""
+    try:
+        return version_of(os.stat(path))  # noqa: PTH116 - quicker
+    except (OSError, ValueError):
+        return None
+
+
+@final
+class Snapshot:
+    """The state of a folder, without Python's caches. Links are not followed.
+
+    Attributes:
+        entries: by name, each folder before its content.
+    """
+
+    def __init__(self, root: Path) -> None:
+        self.root: Final = root
+        found = walk(root, skip=lambda entry: entry.path.name == "__pycache__", is_strict=False)
+        self.entries: Final = {entry.name: entry for entry in found}
+
+    def changes(self) -> list[Entry]:
+        """Return the new folders, and everything else that is new or has changed."""
+        return [entry for entry in Snapshot(self.root).entries.values() if not self.has(entry)]
+
+    def has(self, entry: Entry) -> bool:
+        """Return whether an entry was there as it is now; the content of a folder does not count."""
+        old = self.entries.get(entry.name)
+        if old is None:
+            return False
+        return old.is_folder if entry.is_folder else version_of(old.status) == version_of(entry.status)

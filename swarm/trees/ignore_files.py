@@ -1,0 +1,143 @@
+"""Which files of a folder are sent to nodes: all but those that patterns in git's syntax name."""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Callable, Iterator, Sequence
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Final, final
+
+from swarm.core.errors import ConfigError
+from swarm.formats.text import read_text
+from swarm.trees.walk import Entry, listed, walk
+
+if TYPE_CHECKING:
+    from pathspec import GitIgnoreSpec
+
+IGNORE_FILE: Final = ".swarmignore"
+_NEVER: Final = (
+    ".git",
+    ".hg",
+    ".svn",
+    "__pycache__",
+    ".mypy_cache",
+    ".pytest_cache",
+    ".ruff_cache",
+    "node_modules",
+)
+
+_Rules = list[tuple[Path, "GitIgnoreSpec"]]
+"""The patterns of one source, each with the folder that they are relative to, the innermost first."""
+
+
+@final
+class IgnoreRules:
+    """The patterns that hold below a folder.
+
+    As in git, an ignore file holds for its folder and those below, and overrides files of the same name
+    further up. Files of different names, and `excludes`, do not override each other: each leaves out its own.
+
+    Args:
+        root: the folder.
+        excludes: patterns, relative to it.
+        names: of the ignore files to read besides `IGNORE_FILE`.
+
+    Raises:
+        ConfigError: a pattern is invalid, or, later, an ignore file cannot be read.
+    """
+
+    def __init__(self, root: Path, excludes: Sequence[str] = (), names: Sequence[str] = ()) -> None:
+        given: tuple[object, ...] = (*excludes, *names)
+        for text in given:
+            if not isinstance(text, str) or not text:
+                raise ConfigError(
+                    f"excludes and ignore_files are lists of texts that are not empty, not {text!r}"
+                )
+        self._root = root
+        self._outermost: dict[str, _Rules] = {name: [] for name in (IGNORE_FILE, *names)}
+        self._outermost[""] = [(root, _parse(excludes, "excludes"))] if excludes else []
+        self._by_folder: dict[Path, dict[str, _Rules]] = {}
+
+    def is_ignored(self, path: Path, is_folder: bool) -> bool:
+        """Return whether a pattern names this very path; the folders above it are not asked."""
+        return any([_is_ignored(path, is_folder, rules) for rules in self._sources(path.parent).values()])
+
+    def _sources(self, folder: Path) -> dict[str, _Rules]:
+        if folder not in self._by_folder:
+            sources = dict(self._outermost if folder == self._root else self._sources(folder.parent))
+            for name, rules in sources.items():
+                if (file := folder / name).is_file():
+                    lines = read_text(file, errors="replace").splitlines()
+                    sources[name] = [(folder, _parse(lines, str(file))), *rules]
+            self._by_folder[folder] = sources
+        return self._by_folder[folder]
+
+
+def is_cache(folder: Path) -> bool:
+    """Return whether a folder is a cache, a repository's history or a virtual environment."""
+    return folder.name in _NEVER or os.path.lexists(folder / "pyvenv.cfg")
+
+
+def files_to_send(
+    root: Path, excludes: Sequence[str] = (), names: Sequence[str] = (), say: Callable[[str], object] = len
+) -> Iterator[Path]:
+    """Yield the files below a folder that are not ignored and in no cache.
+
+    Args:
+        root, excludes, names: as for `IgnoreRules`.
+        say: takes a line that names what else is left out, such as empty folders and links to folders.
+
+    Raises:
+        ConfigError: as `IgnoreRules`.
+        OSError: a folder cannot be read.
+    """
+    rules, left_out = IgnoreRules(root, excludes, names), []
+
+    def skip(entry: Entry) -> bool:
+        if rules.is_ignored(entry.path, entry.is_folder) or (not entry.is_file and is_cache(entry.path)):
+            return True
+        if entry.is_file or (entry.is_readable and any(entry.path.iterdir())):
+            return False
+        kind = "link" if entry.is_link else "empty folder" if entry.is_readable else "not readable"
+        left_out.append(f"{entry.name} ({kind})")
+        return True
+
+    yield from (entry.path for entry in walk(root, os.path.isfile, skip) if entry.is_file)
+    if left_out:
+        say(f"{root} is sent without {listed(left_out)}; if tasks need one, make it a folder with a file")
+
+
+def _parse(lines: Sequence[str], where: str) -> GitIgnoreSpec:
+    from pathspec import GitIgnoreSpec  # few programs need it
+
+    patterns: list[Any] = []
+    for line in [line for line in lines if line.strip(" /!") and line[0] != "#"]:
+        try:
+            patterns += GitIgnoreSpec.from_lines([_exact(line)]).patterns
+        except (ValueError, re.error):
+            raise ConfigError(
+                f"{where} has {line!r}, which is no pattern; write it as in .gitignore"
+            ) from None
+    return GitIgnoreSpec(patterns)
+
+
+def _exact(line: str) -> str:
+    """Return a pattern that matches only the path that a line names, followed by a mark of its kind.
+
+    In pathspec a pattern also matches all below that path, so ``!folder`` would bring back too much.
+    """
+    line = re.sub(r"(?<!\\) +$", "", line)
+    body = line.removeprefix("!").removesuffix("/")
+    body = body if "/" in body else f"**/{body}"
+    body += "/*" * body.endswith("/**")  # which names what is in a folder, and not the folder
+    return f"{'!' * line.startswith('!')}{body}/\0{'d' if line.endswith('/') else '?'}"
+
+
+def _is_ignored(path: Path, is_folder: bool, rules: _Rules) -> bool:
+    for folder, patterns in rules:
+        marked = f"{path.relative_to(folder).as_posix()}/\0{'d' if is_folder else 'f'}"
+        verdict = patterns.check_file(marked).include
+        if verdict is not None:
+            return verdict
+    return False

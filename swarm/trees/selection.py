@@ -1,0 +1,298 @@
+"""Which files go with a command: those below the current folder that it or its scripts mention."""
+
+from __future__ import annotations
+
+import contextlib
+import glob
+import hashlib
+import itertools
+import os
+import posixpath
+import re
+import shlex
+import sys
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from pathlib import Path
+from typing import Any, Final, final
+
+from swarm.core.errors import ConfigError
+from swarm.patterns import local_glob
+from swarm.trees.changes import SELECTION_VARIABLE, Version, version_at
+from swarm.trees.ignore_files import IgnoreRules, is_cache
+from swarm.trees.mentions import Mentions
+from swarm.trees.walk import Entry, listed, walk
+
+UNASKED_BYTES_MAX: Final = 100_000_000
+UNASKED_COUNT_MAX: Final = 20_000
+_SCRIPT_BYTES_MAX: Final = 1024 * 1024
+_SCRIPTS: Final = (".sh", ".bash", ".r", ".pl", ".rb", ".js", ".lua", ".jl")
+_SETTINGS: Final = (".json", ".toml", ".yaml", ".yml", ".ini", ".cfg")
+_SETTINGS_BYTES_MAX: Final = 16 * 1024
+_KEY_OR_BRACKET: Final = r'(?m)(^\s*[\w.-]+|"[^"\n]*")\s*[:=]|^\[[\w.]+\]|(?<=\s)\[|\]\s*$'
+_SYSTEM: Final = re.compile(r"/(bin|dev|etc|lib\w*|opt|proc|run|sbin|sys|usr|var)(/|$)|/[^/]*$")
+_OUTSIDE: Final = "absolute, or outside the current folder"
+
+
+@final
+class Selection:
+    """Files of this computer that together are the `working_dir` of an environment.
+
+    Args:
+        flag: the option by which the user sends more, for messages.
+
+    Attributes:
+        files: files and folders by their paths on the node. A folder does not bring its content.
+        withheld: why something that is mentioned is not sent, by its path.
+    """
+
+    def __init__(self, flag: str = "--with") -> None:
+        self.files: Final[dict[str, Path]] = {}
+        self.withheld: Final[dict[str, str]] = {}
+        self._flag, self._root = flag, Path.cwd()
+        self._rules = IgnoreRules(self._root, names=[".gitignore"])
+        self._shown: list[str] = []
+        self._size = 0
+        self._not_wanted: set[str] = set()
+
+    def __repr__(self) -> str:
+        """Return a text that changes with the files: environments are packed once for each such text."""
+        state = [(name, path.is_dir() or version_at(path)) for name, path in sorted(self.files.items())]
+        return f"<files {hashlib.sha256(ascii(state).encode()).hexdigest()}>"
+
+    def add(self, path: Path, name: str | None = None) -> None:
+        """Add a file or folder, following links; by default it keeps a path below the current folder.
+
+        Raises:
+            ConfigError: it cannot be read.
+        """
+        path = Path(os.path.abspath(path))  # noqa: PTH100 - a link keeps its name
+        if name is None:
+            name = path.relative_to(self._root).as_posix() if path.is_relative_to(self._root) else path.name
+        try:
+            for entry in [Entry("", path, path.stat()), *(walk(path, bool) if path.is_dir() else ())]:
+                if not entry.is_readable:
+                    raise ConfigError(f"cannot send {str(entry.path)!r}: it is no readable file or folder")
+                place = posixpath.normpath(posixpath.join(name, entry.name))
+                if place != "." and self.files.setdefault(place, entry.path) != entry.path and entry.is_file:
+                    raise ConfigError(f"{entry.path} and {self.files[place]} would both be called {place!r}")
+        except OSError as error:
+            raise ConfigError(f"cannot send {error.filename!r}: {error.strerror}") from None
+
+    def add_mentioned(self, mentions: Mentions, without: Collection[str] = ()) -> None:
+        """Add what :func:`mentions_of` has found, except the paths in `without`, which travel in another way.
+
+        A pattern or folder that exceeds the limits is left out whole, so that no result comes from a part.
+        """
+        self._not_wanted = {*without, *mentions.made}
+        # Single files come first, so that a large folder does not use up their room.
+        for pattern in sorted(mentions.read, key=lambda one: (not os.path.isfile(one), one)):  # noqa: PTH113
+            if _is_below(pattern):
+                self._add_pattern(pattern, mentions.makes_unknown)
+            elif pattern not in without and self._is_users(pattern):
+                self.withheld[pattern] = _OUTSIDE
+        for pattern in () if mentions.makes_unknown else filter(_is_below, mentions.read | mentions.written):
+            for folder in _parents(pattern):
+                if os.path.isdir(folder) and self._is_wanted(folder):  # noqa: PTH112 - a Path may raise
+                    self.files.setdefault(folder, self._root / folder)
+        for folder in {folder for name in without for folder in _parents(name)}:  # they come with those files
+            self.files.pop(folder, None)
+
+    def environment(self, given: dict[str, Any] | None = None) -> dict[str, Any]:
+        """Return an environment with these files added. Every task finds them as they were sent."""
+        given = given or {}
+        variables = {**given.get("env_vars", {}), SELECTION_VARIABLE: "1"}
+        return {**given, "working_dir": self, "env_vars": variables} if self.files else given
+
+    def versions(self) -> dict[Path, Version | None]:
+        """Return the present state of the files, so that a later edit is not overwritten."""
+        return {path: version_at(path) for path in self.files.values()}
+
+    def report(self) -> list[str]:
+        """Return a line about what is sent unasked, and one for each reason why something is not."""
+        size = f"{self._size / 1e6:.1f} MB" if self._size >= 10**6 else f"{max(self._size / 1e3, 0.1):.1f} kB"
+        lines = [f"sending {listed(self._shown)} ({size})"] if self._shown else []
+        for reason in dict.fromkeys(self.withheld.values()):
+            names = [name for name, why in self.withheld.items() if why == reason]
+            cure = "nodes use their own; to send it, work in a folder above it and use a relative path"
+            if reason != _OUTSIDE:
+                cure = f"to send it, add {self._option(names[0])}"
+            lines.append(f"not sending {listed(names)} ({reason}); {cure}")
+        return lines
+
+    def hint(self, error: str) -> str:
+        """Return the cure if the text of an error names a file that is here and was not sent, else ""."""
+        for line in reversed(error.splitlines()):
+            if re.search(
+                r"(?i)no.such.file|not.?found|not exist|n't exist|(not|n't|to) open|no module", line
+            ):
+                for word in [*re.findall(r"""['"]([^'"]+)['"]""", line), *re.findall(r"""[^\s:'"]+""", line)]:
+                    for name in [posixpath.normpath(word), *[f"{word}.py"] * ("No module" in line)]:
+                        is_sent = name == "." or name in self.files or not self._is_wanted(name)
+                        if _is_below(name) and not is_sent and os.path.lexists(name):
+                            return f"{name!r} is on this computer but was not sent; add {self._option(name)}"
+        return ""
+
+    def _option(self, name: str) -> str:
+        there = next(filter(os.path.lexists, [name, *_parents(name), "."]))
+        if self._flag != "--with":  # Spark and Hadoop place a file by its base name
+            there = there.partition("/")[0]
+        return f"{self._flag} {shlex.quote(there)}"
+
+    def _is_users(self, pattern: str) -> bool:
+        """Return whether a path outside names data of the user, which the nodes probably lack."""
+        path = os.path.abspath(os.path.expanduser(pattern))  # noqa: PTH100, PTH111 - a Path may raise
+        if not Path(path).is_relative_to(self._root) and _SYSTEM.match(path):
+            return False
+        found = next(_matches(path.partition("**")[0]), None)
+        return found is not None and not found.startswith((sys.prefix, sys.base_prefix))
+
+    def _is_wanted(self, name: str) -> bool:
+        return self._not_wanted.isdisjoint([name, *_parents(name)])
+
+    def _add_pattern(self, pattern: str, is_files_only: bool) -> None:
+        found: dict[str, Entry] = {}
+        size = 0
+        for entry in self._entries(pattern):
+            if (
+                entry.name not in self.files
+                and entry.name not in found
+                and (entry.is_file or not is_files_only)
+            ):
+                found[entry.name] = entry
+                size += entry.status.st_size * entry.is_file
+            if self._size + size > UNASKED_BYTES_MAX or len(found) > UNASKED_COUNT_MAX:
+                limit = (
+                    f"{UNASKED_COUNT_MAX} files"
+                    if len(found) > UNASKED_COUNT_MAX
+                    else f"{UNASKED_BYTES_MAX / 1e6:g} MB"
+                )
+                self.withheld[pattern] = f"over the limit of {limit}"
+                return
+        self.files.update({name: entry.path for name, entry in found.items()})
+        self._size += size
+        if any([entry.is_file for entry in found.values()]):
+            self._shown.append(pattern)
+
+    def _entries(self, pattern: str) -> Iterator[Entry]:
+        for match in _matches(pattern):
+            name, path = Path(match).as_posix(), self._root / match
+            if name != ".":
+                steps = [*reversed(_parents(name)), name]
+                if any(self._is_left_out(step, name) for step in steps):
+                    continue
+                yield Entry(name, path, path.stat())
+            if path.is_dir():
+                for entry in walk(path, Path.exists, self._skips, is_strict=False):
+                    yield entry._replace(name=entry.path.relative_to(self._root).as_posix())
+
+    def _skips(self, entry: Entry) -> bool:
+        name = entry.path.relative_to(self._root).as_posix()
+        return entry.path.name in ("__pycache__", ".DS_Store") or self._is_left_out(name, name)
+
+    def _is_left_out(self, name: str, wanted: str) -> bool:
+        """Return whether a path must stay here; if so, note why `wanted`, which is it or below it, does."""
+        if name in self._not_wanted:
+            return True
+        if (reason := self._why_withheld(self._root / name)) and wanted not in self.files:
+            self.withheld[name if reason == "ignored" else wanted] = reason
+        return bool(reason)
+
+    def _why_withheld(self, path: Path) -> str:
+        if path.name.startswith("."):
+            return "hidden"
+        if not os.access(path, os.R_OK) or not Entry("", path, path.stat()).is_readable:
+            return "not a readable file"
+        if re.search("[\ud800-\udfff]", path.name):
+            return "its name is not UTF-8"
+        if self._rules.is_ignored(path, path.is_dir()) or (path.is_dir() and is_cache(path)):
+            return "ignored"
+        if path.is_symlink():
+            real, root = path.resolve(), self._root.resolve()
+            if root not in real.parents or path.parent.resolve().is_relative_to(real):
+                return "a link out of the folder"
+            name = real.relative_to(root).as_posix()
+            return max([self._why_withheld(self._root / step) for step in (name, *_parents(name))])
+        return ""
+
+
+def mentions_of(words: Sequence[str], variables: Iterable[str] = ()) -> Mentions:
+    """Return what a command line mentions, with the scripts that it names and the modules that those import.
+
+    Args:
+        words: the program or script, and its arguments.
+        variables: values of environment variables that it is given.
+    """
+    first = next((at for at, word in enumerate(words) if word.lower().endswith((".py", ".pyw"))), 0)
+    mentions, line = Mentions(words[first + 1 :]), Mentions()
+    line.add_words(words)
+    if re.search(r"python|gunicorn|uvicorn", " ".join(words[:2])):
+        for flag, word in itertools.pairwise(words):
+            if flag == "-c":
+                mentions.add_python(word, "-c")
+            elif flag == "-m" or re.fullmatch(r"[\w.]+:\w+", word):
+                mentions.modules.add(word.partition(":")[0])
+    seen: set[str] = set()
+    folders = {"."}
+    while True:
+        modules = {file for folder in folders for name in mentions.modules for file in _module(name, folder)}
+        mentions.read.update(filter(_is_below, modules))
+        if not (new := (line.read | modules) - seen):
+            mentions.evaluate()  # only now, since a module may use the variables of another
+            if not (new := set(filter(_is_below, mentions.read)) - seen):
+                break
+        seen |= new
+        for name in sorted(new):
+            if _read_script(name, mentions) and name not in modules:
+                folders.add(posixpath.dirname(name) or ".")
+    # A bare program is looked up in PATH.
+    mentions.add_words([*words[bool(words) and not re.search(r"[./]", words[0]) :], *variables])
+    return mentions
+
+
+def _read_script(name: str, mentions: Mentions) -> bool:
+    """Add what a file mentions if it is a script or has settings, and return whether it is Python."""
+    with contextlib.suppress(OSError, ValueError):
+        path = Path(name)
+        is_system = _SYSTEM.match(name) and not path.suffix
+        if path.is_file() and path.stat().st_size <= _SCRIPT_BYTES_MAX and not is_system:
+            data = path.read_bytes()
+            if path.suffix.lower() in (".py", ".pyw") or re.match(rb"#!.*python", data):
+                is_here = path.is_relative_to(Path.cwd())
+                mentions.add_python(data, path.relative_to(Path.cwd()).as_posix() if is_here else name)
+                return True
+            if path.suffix.lower() in _SCRIPTS or data.startswith(b"#!"):
+                mentions.add_shell(data.decode(errors="replace"))
+            elif path.suffix.lower() in _SETTINGS and len(data) <= _SETTINGS_BYTES_MAX:
+                mentions.add_shell(re.sub(_KEY_OR_BRACKET, " ", data.decode(errors="replace")))
+    return False
+
+
+def _module(name: str, folder: str) -> list[str]:
+    """Return the file of a module in a folder, or the folder and the modules of its package."""
+    path = Path(folder)
+    path = path.relative_to(Path.cwd()) if path.is_relative_to(Path.cwd()) else path
+    for part in itertools.takewhile(str.isidentifier, name[:200].split(".")):
+        path /= part
+        if any(map(os.path.isfile, [path / "__init__.py", path / "__main__.py"])):
+            return [one.as_posix() for one in (path, *path.rglob("*.py"))]
+        if os.path.isfile(f"{path}.py"):  # noqa: PTH113 - a Path may raise
+            return [f"{path.as_posix()}.py"]
+    return []
+
+
+def _matches(pattern: str) -> Iterator[str]:
+    if os.path.lexists(pattern):
+        yield pattern
+    else:
+        with contextlib.suppress(ValueError, re.error, RecursionError):  # any text may get here
+            yield from glob.iglob(pattern, recursive=True)  # noqa: PTH207 - as the script's own glob
+            if "[^" in pattern:  # which negates in a shell, and not in Python
+                yield from local_glob(pattern, recursive=True)
+
+
+def _is_below(pattern: str) -> bool:
+    return not Path(pattern).anchor and pattern.partition("/")[0] not in ("..", "~")
+
+
+def _parents(name: str) -> list[str]:
+    return [parent.as_posix() for parent in Path(name).parents][:-1]

@@ -1,0 +1,118 @@
+"""Files follow the command, from a laptop to boards that see nothing of its disk."""
+
+from __future__ import annotations
+
+import gzip
+import shutil
+from pathlib import Path
+
+import cronsim
+
+from tests.mesh_processes import wait_for
+from tests.netns.household import needs_household
+
+pytestmark = needs_household()
+
+
+def test_a_script_and_its_tasks_find_the_files_as_they_are_on_the_laptop(house):
+    for name in ("sales/1.csv", "sales/2.csv", "jobs/rate", "log", "out/old", ".key"):
+        house.write(name, "3")
+    script = """
+        import glob, os, pathlib, shutil, swarm
+        def read(path):
+            os.mkdir("scratch")
+            with open("log", "a") as log:
+                log.write("task")
+            return int(open(path).read()) + len(open("log").read())
+        with swarm.connect() as mesh:
+            total = sum(mesh.get(mesh.map(read, glob.glob("sales/*.csv") * 5)))
+        os.mkdir("out")
+        shutil.move("sales", "out")
+        with open("log", "a") as log:
+            log.write("script")
+        print(total, (pathlib.Path(__file__).parent / "rate").read_text(), os.path.exists(".key"))
+    """
+    house.write("jobs/sum.py", script)
+    output, errors = house.sh("swarm submit --save got --tree jobs/sum.py")
+    assert output == "80 3 False\n"
+    assert all(part in errors for part in ("sending jobs/rate, log, sales", "--with .key", "stage('log')"))
+    assert house.sh("cat log got/log got/out/sales/1.csv")[0] == "33script3"
+    assert house.sh("swarm submit --with .key jobs/sum.py")[0] == "80 3 True\n"
+    assert house.sh("swarm submit --no-stdin --command -- sh -c 'cat sales/*.csv'")[0] == "33"
+
+
+def test_as_file_sends_a_path(house):
+    house.write("data/a", "").with_name("b.csv.gz").write_bytes(gzip.compress(b"rows"))
+    script = """
+        import gzip, os, pathlib, swarm
+        def look(file, folder):
+            return file.suffixes, gzip.open(file).read(), len(os.listdir(folder)), type(open) is type(len)
+        with swarm.connect() as mesh:
+            files = [swarm.as_file(pathlib.Path(name)) for name in ("data/b.csv.gz", "data")]
+            print(*mesh.submit(look, *files).result())
+            print(mesh.submit(open, "data/a").exception())
+        swarm.as_file("data/a")
+    """
+    house.write("a.py", script)
+    output, errors = house.sh("python a.py")
+    assert output.startswith("['.csv', '.gz'] b'rows' 2 True\n")
+    assert "as_file(Path('data/a'))" in output
+    assert "Path('data/a')" in errors
+
+
+def test_a_spark_program_uses_the_files_beside_it(house):
+    house.write("words.txt", "the\noak\n")
+    house.write("stop.txt", "the")
+    house.write("x", "")
+    house.write("endings.py", "PLURAL = 's'")
+    house.write("loud.sh", "tr a-z A-Z")
+    script = """
+        from pyspark import SparkContext, SparkFiles
+        def plural(word):
+            import endings
+            return word + endings.PLURAL
+        def note(word):
+            with open("noted.txt", "a") as file:
+                file.write(word)
+        sc = SparkContext("local[2]")
+        sc.addFile("loud.sh")
+        words = sc.textFile("words.txt").filter(lambda word: word not in open("stop.txt").read()).map(plural)
+        words.foreach(note)
+        words.pipe("sh " + SparkFiles.get("loud.sh")).foreach(note)
+        print(open("noted.txt").read())
+        words.foreach(lambda _: open(chr(120)))
+    """
+    house.write("job.py", script)
+    with house.boards_work():
+        output, errors = house.sh("swarm spark-submit job.py", code=1)
+    assert output == "oaksOAKS\n", errors
+    assert "sending endings.py, stop.txt (" in errors
+    assert "--files x" in errors
+
+
+def test_hadoop_programs_read_and_write_beside_their_scripts(house):
+    house.write("words", "the\noak\n")
+    house.write("lists/stop", "the\n")
+    house.write("state", "elm\n")
+    house.write("map.py", "import sys\nsys.stdout.writelines(set(sys.stdin) - set(open('lists/stop')))")
+    programs = """-mapper 'python3 map.py' -reducer "tee -a $PWD/state" """
+    house.sh(f"swarm hadoop mapred streaming -input words -output out {programs}")
+    assert house.sh("cat out/part-00000 state")[0].split() == ["oak", "elm", "oak"]
+
+
+def test_services_and_schedules_run_the_laptops_script(house):
+    shutil.copytree(Path(cronsim.__file__).parent, house.work / "lib/cronsim")  # quicker than pip
+    house.write("greeting", "hello")
+    house.write("app.py", "import shutil, sys, time\nshutil.copy('greeting', sys.argv[1])\ntime.sleep(600)")
+
+    def copies(name):
+        return [path.read_text() for board in house for path in board.node.home.root.glob(f"*/*/{name}")]
+
+    house.sh("PYTHONPATH=$PYTHONPATH:lib swarm cron add timed '* * * * * *' -- python3 app.py by-cron")
+    try:
+        house.sh("swarm service run app --each -- python3 app.py by-service")
+        wait_for(lambda: copies("by-service") + copies("by-cron") == ["hello"] * 3, 60.0, "three runs")
+        house.write("app.py", "")
+        assert "'app.py'" in house.sh("swarm service run other -- python3 app.py", code=2)[1]
+    finally:
+        house.sh("swarm cron remove timed; swarm service stop app")

@@ -1,0 +1,141 @@
+"""Which files follow a command."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+
+import pytest
+
+from swarm.trees.ignore_files import files_to_send
+from swarm.trees.selection import Selection, mentions_of
+
+SALES = "sales/1.csv sales/2.csv"
+
+
+@pytest.fixture(autouse=True)
+def project(tmp_path, monkeypatch):
+    (tmp_path / "project").mkdir()
+    monkeypatch.chdir(tmp_path / "project")
+    for name in [*SALES.split(), "sales/notes", "a.txt", "b[1] é.dat", "out/old", ".env", "../far"]:
+        Path(name).parent.mkdir(exist_ok=True)
+        Path(name).write_text("12345")
+
+
+def select(source, *arguments):
+    Path("job.py").write_text(source)
+    selection = Selection()
+    selection.add_mentioned(mentions_of(["job.py", *arguments]), ["job.py"])
+    return selection
+
+
+def files(selection):
+    return " ".join(sorted(name for name, path in selection.files.items() if path.is_file()))
+
+
+@pytest.mark.parametrize(
+    ("source", "sent"),
+    [
+        ("glob.glob('sales/*.csv')", SALES),
+        ("glob(os.path.join('sales', '*.csv'))", SALES),
+        ("D = Path(__file__).resolve().parent / 'sales'\nsorted(D.glob('*.csv'))", SALES),
+        ("Path().rglob('*.csv')", SALES),
+        ("[read(f'sales/{n}.csv') for n in range(3)]", SALES),
+        ("read('sales/%d.csv' % n)", SALES),
+        ("read('{}/{:d}.csv'.format('sales', n))", SALES),
+        ("sql(\"select * from 'sales/*.csv'\")", SALES),
+        ("os.listdir('./sales/')", f"{SALES} sales/notes"),
+        ("p.add_argument('--data', default='sales')\nrun(**vars(args))", f"{SALES} sales/notes"),
+        ("open(os.path.dirname(os.path.abspath(__file__)) + '/a.txt')", "a.txt"),
+        ("print(Path('a.txt').read_text().split())", "a.txt"),
+        ("for name in 'a.txt b.txt'.split(): open(name)", "a.txt"),
+        ("def f(name='a.txt'): return open(name, 'a')", "a.txt"),
+        ("C = {'in': 'b[1] é.dat'}", "b[1] é.dat"),
+        ("os.system('sort a.txt | uniq')", "a.txt"),
+        (
+            "'sales'\nprint('a.txt', row['sales']); f('*', '.', '/', '.*', f'{n}s', '\\0', '[z-a].b')",
+            "",
+        ),
+        ("out = 'a.txt'\nopen(out, 'w'); table.to_csv('out/old'); sc.textFile('sales')", ""),
+        ("def broken(:", ""),
+    ],
+)
+def test_what_a_script_mentions_is_sent(source, sent):
+    selection = select(source)
+    assert (files(selection), selection.withheld) == (sent, {})
+
+
+@pytest.mark.parametrize(
+    ("words", "sent"),
+    [
+        (["sh", "-c", "cat sales/*.csv > out/old"], SALES),
+        (["sales", "--in=a.txt"], "a.txt"),
+        (["python3", "-m", "app"], "a.txt app.py settings.py"),
+        (["./run.sh"], "a.txt app.py run.sh settings.py"),
+        (["python3", "-c", "open('a.txt')"], "a.txt"),
+    ],
+)
+def test_commands_bring_their_scripts_and_modules(words, sent):
+    Path("run.sh").write_text("#!/bin/sh\n# sales\npython3 app.py\n")
+    Path("app.py").write_text("def f():\n    import settings\n    open(settings.NAME)")
+    Path("settings.py").write_text("NAME = 'a.txt'")
+    selection = Selection()
+    selection.add_mentioned(mentions_of(words))
+    assert files(selection) == sent
+
+
+@pytest.mark.parametrize(
+    "source",
+    [
+        "os.mkdir('out'); open('out/new', 'w')",
+        "path = Path(sys.argv[2]); path.mkdir(); f(path)",
+        "p.add_argument('-o', '--to'); os.makedirs(args.to)",
+        "def save(folder): os.mkdir(folder)\nsave('out')",
+        "os.system('mkdir out')",
+        "os.mkdir(sys.argv[-1])",
+    ],
+)
+def test_a_folder_that_the_script_makes_is_not_there(source):
+    assert not select(source, "--to", "out").files
+
+
+@pytest.mark.parametrize(
+    "text", ['{"out": ["sales/*.csv"]}', "out: sales/*.csv", "[out]\r\nout = sales/[^x].csv\r\n"]
+)
+def test_the_values_of_a_small_settings_file_count(text):
+    Path("a.cfg").write_text(text)
+    assert files(select("load('a.cfg')")) == f"a.cfg {SALES}"
+
+
+def test_an_output_folder_arrives_empty_and_a_cache_whole():
+    assert list(select("open(f'out/{n}', 'w')").files) == ["out"]
+    assert files(select("if not os.path.exists('out'): os.mkdir('out')")) == "out/old"
+
+
+def test_what_is_withheld_is_named_and_can_be_asked_for():
+    Path(".gitignore").write_text("notes\n")
+    Path("sales/far").symlink_to("../../far")
+    Path("sales/secret").symlink_to("../.env")
+    Path("sales/loop").symlink_to(".")
+    Path("sales/near").symlink_to("../a.txt")
+    os.mkfifo("sales/pipe")
+    os.truncate("out/old", 100_000_001)
+    selection = select("f('sales', '.env', 'out', '../far')")
+    assert files(selection) == f"{SALES} sales/near"
+    inside = [f"sales/{name}" for name in ("notes", "far", "secret", "loop", "pipe")]
+    assert set(selection.withheld) == {".env", "out", "../far", *inside}
+    assert all(name in "".join(selection.report()) for name in selection.withheld)
+    assert selection.hint("cat: .env: No such file or directory").endswith("--with .env")
+    asked = Selection()
+    asked.add(Path(".env"))
+    asked.add(Path("out"))
+    asked.add_mentioned(mentions_of(["cat", ".env", "out"]))
+    assert (files(asked), asked.report()) == (".env out/old", [])
+
+
+def test_a_working_dir_names_what_it_cannot_take():
+    Path("empty").mkdir()
+    Path("linked").symlink_to("sales")
+    said = []
+    assert len(list(files_to_send(Path.cwd(), say=said.append))) == 7
+    assert "empty (empty folder), linked (link)" in said[0]
