@@ -25,6 +25,7 @@ from typing import Any, Protocol, TypeVar
 
 from swarm.core.errors import SwarmError
 from swarm.core.ids import ObjectName, parse_object_path, short
+from swarm.exec.ipc.wheels import WHEEL_FILES
 from swarm.exec.isolation.sandbox import TEMPORARY
 from swarm.home.api_client import call_local
 from swarm.home.directory import Home, running_pid
@@ -124,7 +125,9 @@ def _store_leaks(home: Home, files: list[Path], status: dict[str, Any]) -> list[
     found: list[Path] = []
     of_job = functools.cache(lambda op, job: _ask(home, op, job=job))
     for path in [
-        path for path in files if not path.name.startswith((DRAFT_PREFIX, short(BLOCKS_PREFIX)[:14]))
+        path
+        for path in files
+        if not path.name.startswith((DRAFT_PREFIX, WHEEL_FILES, short(BLOCKS_PREFIX)[:14]))
     ]:
         try:
             name = parse_object_path(path.name)

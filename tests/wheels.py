@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import base64
+import hashlib
 import zipfile
 from pathlib import Path
 
@@ -17,5 +19,10 @@ def make_wheel(folder: Path, name: str, version="1.0", tag="py3-none-any", sourc
             f"{about}/METADATA", f"Metadata-Version: 2.1\nName: {name}\nVersion: {version}\n{required}"
         )
         wheel.writestr(f"{about}/WHEEL", f"Wheel-Version: 1.0\nRoot-Is-Purelib: true\nTag: {tag}\n")
-        wheel.writestr(f"{about}/RECORD", "")
+        digests = {
+            one: base64.urlsafe_b64encode(hashlib.sha256(wheel.read(one)).digest())
+            for one in wheel.namelist()
+        }
+        rows = [f"{one},sha256={digest.decode().rstrip('=')},\n" for one, digest in digests.items()]
+        wheel.writestr(f"{about}/RECORD", "".join(rows) + f"{about}/RECORD,,\n")
     return path

@@ -27,6 +27,7 @@ class LocalMesh(Mesh):
         reach = Reach(nodes.invitation, nodes.addresses(), "swarm.local()")
         super().__init__(NetTransport(reach), reach.addresses, reach.mesh, Path(sys.argv[0]).name or "local")
         self.is_embedded = True
+        self.following.infers = False  # its nodes have this Python
         self.use_environment(environment)
         self.shows_output = is_shown(output)
         self.nodes_started: Final = nodes

@@ -31,6 +31,7 @@ from swarm.client.connection.transport import NetTransport
 from swarm.client.errors import Diverged, Refused
 from swarm.client.executor import Executor
 from swarm.client.graph_job import GraphJob
+from swarm.client.inference.following import Following
 from swarm.client.jobs import futures
 from swarm.client.jobs.builder import JobBuilder
 from swarm.client.jobs.closing import CANCEL_TIMEOUT_S, cancel_job, close_job, goes_on, keep_results
@@ -86,6 +87,7 @@ class Mesh:
         engine: keeps the session connected.
         name: what the mesh is called.
         environment: of tasks that name none; see `TaskOptions`.
+        following: adds the packages and modules that tasks import to their environments.
         is_embedded: whether all its nodes run on this host for this program, as after `swarm.local`.
         shows_output: whether what tasks print appears on standard error; see `swarm.client.task_output`.
         signing_key: signs what is submitted, None for unsigned work.
@@ -101,6 +103,14 @@ class Mesh:
         self.shows_output = self.is_private = self.is_embedded = False
         self.signing_key: SigningKey | None = None
         self.engine: Final = Engine(Session(), transport, addresses, name)
+        self.following: Final = Following(
+            self.engine.session,
+            lambda: (
+                transport.reach.credentials,
+                self.engine.addresses(),
+                self.signing_key.id if self.signing_key else "",
+            ),
+        )
         self.on_close: list[Callable[[bool], object]] = []
         self._job_name = readable(job_name)
         self._session_job: ClientJob | None = None
@@ -157,7 +167,7 @@ class Mesh:
             from swarm.client.specs import environments
 
             environments.forget_environments()
-            self.environment = environments.packed_environment(environment)
+            self.environment = environments.packed_environment(environment, self)
             self.environment = self.environment or environments.inherited_environment()
 
     def submit(
@@ -872,6 +882,7 @@ class Mesh:
 
     def sent_modules(self, environment: bytes) -> SentModules | None:
         """Return the modules that tasks import from an environment; none while a node is too old for that."""
+        environment = self.following.with_modules(environment)
         return (
             modules_of(environment) if environment and self.engine.session.mesh_level >= LEVEL_0_3 else None
         )

@@ -66,6 +66,7 @@ from swarm.net.udp import UdpEndpoint
 from swarm.version import __version__, is_compiled
 
 if TYPE_CHECKING:
+    from swarm.daemon.storage.wheel_store import WheelStore
     from swarm.net.channel_links import ChannelLinks
 
 CODE_INTERRUPTED: Final = 130
@@ -158,6 +159,7 @@ class Daemon:
         parts = self._assembly
         driver, credentials = parts.driver, parts.keys.tls
         self.pool = parts.make_pool()
+        self.pool.fetch_wheels = lambda wanted: self._wheels.fetch(wanted)  # noqa: PLW0108 - made when needed
         self.links = PeerLinks(credentials, driver.receive_message, driver.on_peer_lost)
         self._on_session = (parts.inputs.on_session_opened, driver.receive_client, driver.on_client_closed)
         self.sessions = Sessions(*self._on_session)
@@ -168,7 +170,12 @@ class Daemon:
             parts.inputs.on_object_put,
             parts.settings.store_bytes_max,
             self._health,
-            {**self.services.answers(), "watch": self._answer_watcher, "verify": parts.scrubber.answer},
+            {
+                **self.services.answers(),
+                "watch": self._answer_watcher,
+                "packages": lambda subject: self._wheels.answer(subject),  # noqa: PLW0108 - likewise
+                "verify": parts.scrubber.answer,
+            },
             parts.owner.why_no_transfers,
             self.object_client.drafts,
             parts.room.make_room,
@@ -514,6 +521,16 @@ class Daemon:
         if settings.trusted_keys or settings.limits.sandbox == ISOLATED or not settings.cores:
             return "only its owner may do that, with `swarm pause` or `swarm resume` on the node"
         return await self._assembly.owner.control(word)
+
+    @functools.cached_property
+    def _wheels(self) -> WheelStore:
+        from swarm.daemon.storage.wheel_store import WheelStore  # many nodes are never sent a package
+
+        parts = self._assembly
+        rules = (parts.room.make_room, parts.owner.why_no_transfers)
+        return WheelStore(
+            parts.key.node_id, parts.home.store, parts.node.gossip.members, self.object_client, *rules
+        )
 
     async def _answer_watcher(self, subject: str) -> object:
         from swarm.daemon.watchers import answer_watcher  # most nodes are never watched

@@ -11,6 +11,7 @@ from swarm.daemon.discovery.pairing_server import Admission
 from swarm.daemon.discovery.statistics import Hearing
 from swarm.daemon.driver import Driver
 from swarm.daemon.storage.kept_objects import KeptObjects
+from swarm.exec.ipc.wheels import wheel_name
 from swarm.home.logs import Log
 from swarm.net.security.pairing import is_pairing
 from swarm.net.security.seal import BadSeal, Sealer
@@ -100,7 +101,7 @@ class Inputs:
 
     def on_object_put(self, name: ObjectName, digest: bytes, size: int, encoding: int) -> None:
         """Note an object that a client has put into the store, then pass it on."""
-        if self._driver is not None and self._kept is not None:
+        if self._driver is not None and self._kept is not None and name != wheel_name(digest):
             self._kept.note(name, digest, size, encoding)
             self._driver.on_object_put(name, digest, size, encoding)
 

@@ -13,7 +13,9 @@ from pathlib import Path
 from typing import Final
 
 from swarm.core.errors import ConfigError
-from swarm.exec.ipc.wheels import PipFailed, download_wheels
+from swarm.packages.pip import PipFailed
+from swarm.packages.resolver import download_wheels
+from swarm.packages.sources import SILENT_INDEX
 from swarm.provision.wheel_choice import (
     FOR_EXTRA,
     PROJECT,
@@ -103,7 +105,7 @@ def complete(wheels: Wheelhouse, platforms: Iterable[Platform], cache: Path, dow
             try:
                 is_whole &= download_wheels(lines, [str(platform)], cache, [], cache)
             except PipFailed as error:
-                if "Retrying" in str(error):  # the index is out of reach, and each try takes long
+                if SILENT_INDEX in str(error):  # the index is out of reach, and each try takes long
                     return False
                 is_whole = False
             add_cached()

@@ -45,6 +45,7 @@ from swarm.serialization.hidden_globals import overlooked_variables
 from swarm.serialization.imports import Imports
 from swarm.serialization.instances import reduce_instance
 from swarm.serialization.namespaces import is_shared, is_special, note_class, shared_module
+from swarm.serialization.needed_modules import needs_of_function
 from swarm.serialization.python_needs import PYTHON_VERSION, note_cause, stricter_python
 from swarm.serialization.sent_modules import SENT, imported_class
 from swarm.serialization.sources import Piece, compiled, note_piece, piece_of, python_for
@@ -104,6 +105,7 @@ class ByValuePickler(cloudpickle.Pickler):
 
     Attributes:
         python: which Pythons can load the bytes; see `swarm.serialization.python_needs`.
+        needs: what loading and running it imports; see `swarm.serialization.needed_modules`.
         first_reducer: is asked about each object before this pickler's own `reducer_override`.
     """
 
@@ -113,13 +115,14 @@ class ByValuePickler(cloudpickle.Pickler):
         super().__init__(file, protocol=protocol, buffer_callback=take)
         self.python = ""
         self.first_reducer: Callable[[Any], Any] | None = None
+        self.needs: set[str] = set()
         self._own_folder = own_folder
         self._buffers = buffers
         self._array_type = getattr(sys.modules.get("numpy"), "ndarray", None)
         self._file_names: dict[str, str] = {}
         self._modules = EmptyModules(make_module)
         self._cells = EmptyCells()
-        self._sent = (sent := SENT.get()) and Imports(sent, self._dump_apart)
+        self._sent = (sent := SENT.get()) and Imports(sent, self._dump_apart, self.needs)
 
     def reducer_override(self, item: Any) -> Any:
         """Return how to take something apart; NotImplemented leaves it to pickle."""
@@ -152,6 +155,7 @@ class ByValuePickler(cloudpickle.Pickler):
     def reduce_module(self, module: ModuleType) -> Any:
         """Return how to make a module again: by its name, or with all that is in it."""
         if is_installed(module):
+            self.needs.add(module.__name__)
             return MOVED[id(module)].__reduce__() if id(module) in MOVED else NotImplemented
         state = self._unfinished.without_waiting(module_state(vars(module)), setattr, module)
         return itself, (self._modules.having(vars(module)),), state, None, None, fill_module
@@ -166,6 +170,7 @@ class ByValuePickler(cloudpickle.Pickler):
             cells = function.__closure__ and tuple([self._cells.like(cell) for cell in function.__closure__])
             state[1]["__globals__"] = {}
             return make, (code, imported, name, defaults, cells), state, *rest
+        self.needs |= needs_of_function(function, used)
         leave_environ(used)
         if self._own_folder and isinstance(first.get("__file__"), str):
             first["__file__"] = first["__file__"].removeprefix(self._own_folder)
@@ -178,7 +183,8 @@ class ByValuePickler(cloudpickle.Pickler):
     def _dump_apart(self, value: object) -> bytes:
         """Return a variable of a sent module as a pickle of its own."""
         pickler = ByValuePickler(file := io.BytesIO(), 5, self._own_folder, None)
-        pickler._sent = self._sent and Imports(self._sent.modules, None)
+        pickler._sent = self._sent and Imports(self._sent.modules, None, self.needs)
+        pickler.needs = self.needs
         pickler.dump(value)
         self.python = stricter_python(self.python, pickler.python)
         return file.getvalue()

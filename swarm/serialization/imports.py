@@ -41,10 +41,12 @@ class Imports:
     Args:
         modules: which are sent.
         dump: pickles a variable by value; None if no variables are to come along.
+        named: gets the sent modules that the pickle imports.
     """
 
-    def __init__(self, modules: SentModules, dump: Callable[[object], bytes] | None) -> None:
+    def __init__(self, modules: SentModules, dump: Callable[[object], bytes] | None, named: set[str]) -> None:
         self.modules: Final = modules
+        self._named = named
         self._dump = dump
         self._visited: dict[object, object] = {}
 
@@ -72,6 +74,7 @@ class Imports:
         name = "" if is_module else item.__qualname__
         with contextlib.suppress(AttributeError):
             if imported(module, "", name) is item:
+                self._named.add(module)
                 return StandIn(imported, module, subfolder, name)
         return None
 

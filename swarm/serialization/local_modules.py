@@ -2,12 +2,14 @@
 
 What such a module defines travels by value, like what a script defines itself (``__main__``).
 Installed is what really lies in a folder of this Python, in the ``site-packages`` of any other, or in a
-folder that a ``.pth`` file names and that pip has filled. Editable installs are none of these.
+folder that a ``.pth`` file names and that pip has filled. So is a distribution with machine code
+anywhere, since it cannot travel by value. Editable installs are none of these.
 """
 
 from __future__ import annotations
 
 import contextlib
+import functools
 import os
 import site
 import sys
@@ -106,7 +108,19 @@ def _places_of(name: str, module: object) -> list[str]:
 
 def _is_installed(file: str, folders: tuple[str, ...]) -> bool:
     path = os.path.realpath(file)
-    return path.startswith(folders) or not _PACKAGE_FOLDERS.isdisjoint(Path(path).parts)
+    if path.startswith(folders) or not _PACKAGE_FOLDERS.isdisjoint(Path(path).parts):
+        return True
+    around = [entry for entry in sys.path if file.startswith(f"{entry}{os.sep}")]
+    return any([f"\n{Path(file).relative_to(one).as_posix()}," in _compiled_in(one) for one in around if one])
+
+
+@functools.cache
+def _compiled_in(folder: str) -> str:
+    """Return the lists of files of the distributions with machine code that pip has put into any folder."""
+    with contextlib.suppress(OSError):
+        lists = [path.read_text("utf-8", "replace") for path in Path(folder).glob("*.dist-info/RECORD")]
+        return "".join([f"\n{text}" for text in lists if ".so," in text or ".pyd," in text])
+    return ""
 
 
 def _installed_folders() -> tuple[str, ...]:

@@ -30,6 +30,7 @@ from swarm.core.errors import SerializationError, SwarmError
 from swarm.serialization.buffers import Buffers, Nowhere, Piece, load_copied, load_mapped, without_gaps
 from swarm.serialization.labels import Labelled
 from swarm.serialization.local_modules import LOCAL_MODULES
+from swarm.serialization.needed_modules import with_needs
 from swarm.serialization.pickle_errors import explain, explain_call
 from swarm.serialization.release_check import with_release_check
 from swarm.wire.messages import (
@@ -335,7 +336,7 @@ def _dump_by_value(
     file = io.BytesIO()
     pickler = _by_value_pickler(file, input_of, buffers, parts)
     pickler.dump(value)
-    return with_release_check(file.getvalue()), pickler.python
+    return with_release_check(with_needs(file.getvalue(), pickler.needs)), pickler.python
 
 
 def _dump_plain(

@@ -15,6 +15,9 @@ processes (0: only files or memory) behind. The node's end of the channel adds `
 that the executor will not run (`swarm.exec.ipc.permits`), and ``[STOPPED, handle, failure, duration_s]``: the
 executor is killed because this task broke a limit.
 
+With ``[WHEELS, [[digest, size], ...]]`` an executor asks for wheels in the store. The node answers ``[WHEELS,
+reason]``, with "" when they are there.
+
 A task saves its state with ``[CHECKPOINT, handle, data]``. A RUN that resumes has these data after its units.
 That of a signed task has units and these data, even if empty, and then its signature.
 
@@ -42,6 +45,7 @@ BESIDE: Final = 8
 LEFT: Final = 9
 CHECKPOINT: Final = 10
 DECLINED: Final = 11
+WHEELS: Final = 12
 
 PRINTED_SIZE_MAX: Final = 16 * 1024 * 1024
 """Bytes of printed output that a node passes on for one attempt at once; executors send up to twice that."""

@@ -223,7 +223,7 @@ def test_an_offline_node_gets_packages_from_whoever_has_an_index(laptop, downloa
     words = ("--requirements", "requirements.txt", "--py-module", "lib/helper.py", "--tag", "node=offline")
     laptop.index = laptop.url if downloader == "client" else ""
     assert laptop.run("submit", *words, "job.py")[0] == "42 1.0 1.0\n"
-    assert downloader == "node" or list((laptop.host.folder / "laptop/wheels").glob("*.zip"))
+    assert downloader == "node" or list((laptop.host.folder / "laptop/wheels").glob("*/served-*.whl"))
 
 
 def test_files_that_a_map_appends_to_or_that_change_meanwhile_keep_their_content(laptop):

@@ -18,6 +18,7 @@ import threading
 import time
 from collections import deque
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
+from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, cast
 
 from swarm.client.errors import Diverged
@@ -59,6 +60,7 @@ from swarm.client.specs.tasks import (
 )
 from swarm.core.errors import GraphError, SwarmError
 from swarm.core.ids import INDEX_MAX
+from swarm.exec.ipc.environment import described, is_locked
 from swarm.serialization.python_needs import stricter_python
 from swarm.serialization.release_check import has_release_check
 from swarm.serialization.sent_modules import SENT, SentModules, sending
@@ -66,7 +68,7 @@ from swarm.serialization.serialize import Reference, dump_plain_call, dump_value
 from swarm.wire.checkpoint import Scope
 from swarm.wire.facts import Output, digest_of
 from swarm.wire.job_part import TASKS_MAX, JobPart, Read, TaskOptions, TaskSpec, digest_of_task
-from swarm.wire.levels import LEVEL_0_2, LEVEL_0_3
+from swarm.wire.levels import LEVEL_0_2, LEVEL_0_3, LEVEL_0_4
 from swarm.wire.messages import INLINE_SIZE_MAX, KIND_DATA, KIND_GROUP, KIND_PYTHON, KIND_SCRIPT
 from swarm.wire.ranges import MARK
 from swarm.wire.slices import slices_asked, slices_trailer
@@ -74,6 +76,7 @@ from swarm.wire.slices import slices_asked, slices_trailer
 if TYPE_CHECKING:
     from swarm.client.jobs.future_table import FutureTable
     from swarm.client.specs.environments import JobEnvironments
+    from swarm.client.specs.sent_code import Follower
     from swarm.client.specs.signing import JobSigner
 
 PENDING_BYTES_MAX: Final = 32 * 1024 * 1024
@@ -82,6 +85,8 @@ PENDING_COUNT_MAX: Final = 100_000
 _FULL_LOOK_S: Final = 0.02
 _FUNCTIONS_MIN: Final = 4
 _SHARES: Final = b"swarm.localfiles."
+_GLOBAL: Final = 0x93
+"""The opcode with which a pickle names something of a module."""
 _UNRUN: Final = (KIND_DATA, KIND_GROUP)
 
 
@@ -104,6 +109,7 @@ class JobBuilder:
         mesh_level: returns the lowest feature level in the mesh; 0 where the job must not depend on that.
         list_nodes: returns the rows of `swarm.Mesh.nodes`; none where the mesh cannot be asked.
         sent_modules: returns the modules that tasks import from an environment.
+        following: adds packages and modules to environments; None where there is no mesh.
         may_slice: whether numbered outputs of the next calls may become slices, which `swarm results` lacks.
         hurry: has parts taken at once; returns whether the calling thread may wait for that.
     """
@@ -129,6 +135,8 @@ class JobBuilder:
         self.mesh_level: Callable[[], int] = lambda: 0
         self.list_nodes: Callable[[], list[dict[str, Any]]] = list
         self.sent_modules: Callable[[bytes], SentModules | None] = lambda _environment: None
+        self.following: Follower | None = None
+        self._needs_nothing: Data | None = None
         self.may_slice = self.is_checkpointed
         self._owner = owner
         self._meta: Final = meta
@@ -146,6 +154,7 @@ class JobBuilder:
         self._releases: Final[deque[tuple[int, list[int]]]] = deque()  # each due when so many tasks are taken
         self._output_names: dict[int, tuple[str, ...]] = {}
         self._last_completed: tuple[TaskOptions | None, bool, TaskOptions] = (None, False, make_options())
+        self._last_inside: tuple[TaskOptions, TaskOptions] | None = None
         self._end: SwarmError | None = None
         self._found: list[bytes] | None = None
         self._is_recorded = False
@@ -200,8 +209,7 @@ class JobBuilder:
         """Add a call and return its future.
 
         Args:
-            function, args, kwargs: what to call; they are pickled before this returns.
-            options, name, outputs: see :class:`swarm.client.specs.tasks.Call`.
+            function, args, kwargs, options, name, outputs: as of a `Call`; pickled before this returns.
             needs: (task, output) of inputs that are only waited for.
             batch: of the submission, if that has many calls.
 
@@ -209,16 +217,15 @@ class JobBuilder:
             TypeError: the function does not take such arguments.
             SerializationError: the function or an argument cannot be sent; nothing was added.
             GraphError: the job is full, or a future belongs to another job.
-            ConfigError: the name is no UTF-8 text.
+            ConfigError: the name is no UTF-8 text, or no node can have the packages.
         """
         environment = options.environment or self.environment
-        if environment and (sent := self.sent_modules(environment)) is not SENT.get():
+        modules = self.following and self.following.modules
+        if (environment or modules) and (sent := self.sent_modules(environment)) is not SENT.get():
             with sending(sent):
                 return self.add_call(function, args, kwargs, options, name, outputs, needs, batch)
-        if not name.isascii():
-            checked_text(name, "the name")
-        if isinstance(function, Preset):
-            function = function.function
+        name = name if name.isascii() else checked_text(name, "the name")
+        function = function.function if isinstance(function, Preset) else function
         check_call(function, args, kwargs)
         if batch is None and type(function) is functools.partial:  # made for this call: cache what is inside
             made = function
@@ -233,25 +240,52 @@ class JobBuilder:
         if (not is_constant or (has_functions and plain is None)) and may_share(args, kwargs):
             sharing = self.snapshots.sharing(function, outputs, batch, (args, kwargs))
         if plain is not None and len(plain) <= INLINE_SIZE_MAX and not (sharing or outputs or needs):
-            if python:
-                options = self._pinned(options, python)
-            return self._add(KIND_PYTHON, name, data, plain, None, options, ())
-        found = Definitions(self.snapshots, function, outputs, data.data)
-        reads: dict[Read, None] = {}
-        token = READS.set(reads)
-        try:
-            inputs, payload, in_args, sharing = dump_arguments(self, args, kwargs, plain, sharing, found)
-        finally:
-            READS.reset(token)
-        options = with_reads(options, reads) if reads else options
-        if sharing is not None:
-            data, python = sharing.snapshot[:2]
-        for need in needs:
-            inputs.add(need)
-        if python or in_args:
-            options = self._pinned(options, stricter_python(python, in_args))
-        payload += self._trailer(outputs, options) if outputs else b""
-        return self._add(KIND_PYTHON, name, data, payload, inputs, options, outputs)
+            options = self._pinned(options, python) if python else options
+            if data is self._needs_nothing and not environment and _GLOBAL not in plain:
+                return self._add(KIND_PYTHON, name, data, plain, None, options, ())
+            inputs, payload = None, plain
+        else:
+            found = Definitions(self.snapshots, function, outputs, data.data)
+            reads: dict[Read, None] = {}
+            token = READS.set(reads)
+            try:
+                inputs, payload, in_args, sharing = dump_arguments(self, args, kwargs, plain, sharing, found)
+            finally:
+                READS.reset(token)
+            options = with_reads(options, reads) if reads else options
+            data, python = (data, python) if sharing is None else sharing.snapshot[:2]
+            for need in needs:
+                inputs.add(need)
+            options = (
+                self._pinned(options, stricter_python(python, in_args)) if python or in_args else options
+            )
+            payload += self._trailer(outputs, options) if outputs else b""
+        followed = self._followed(options, cast(Data, data), payload, inputs)
+        if self.following and self.following.modules != modules:  # what they define now travels by name
+            (batch or {}).clear()
+            return self.add_call(function, args, kwargs, options, name, outputs, needs, batch)
+        return self._add(KIND_PYTHON, name, data, payload, inputs, followed, outputs)
+
+    def _followed(
+        self, options: TaskOptions, function: Data, payload: bytes, inputs: Inputs | None
+    ) -> TaskOptions:
+        """Return the options of a call, with the packages and modules that it needs."""
+        following, named = self.following, options.environment or self.environment
+        found = (
+            following.for_call(named, function, payload, inputs.sources if inputs else ())
+            if following
+            else named
+        )
+        self._needs_nothing = None if following and following.is_active else function
+        return self._inside(options, found)
+
+    def _inside(self, options: TaskOptions, environment: bytes) -> TaskOptions:
+        if environment == (options.environment or self.environment):
+            return options
+        last = self._last_inside
+        if last is None or last[0] is not options or last[1].environment != environment:
+            last = self._last_inside = (options, changed(options, environment=environment))
+        return last[1]
 
     def _trailer(self, outputs: tuple[str, ...], options: TaskOptions) -> bytes:
         """Return what asks for a call's outputs as slices, b"" if they stay separate objects."""
@@ -281,6 +315,10 @@ class JobBuilder:
 
         if python := python_for_script(payload, self.list_nodes):
             options = self._pinned(options, python)
+        if self.following is not None:
+            path = Path(str(self._meta["script"])) if "script" in self._meta else None
+            named = options.environment or self.environment
+            options = self._inside(options, self.following.for_script(named, payload, path))
         content = packed(dict(payload), f"the script {name!r}")
         return self._add(
             KIND_SCRIPT, checked_text(name, "the name"), None, content, Inputs(self), options, ()
@@ -297,6 +335,8 @@ class JobBuilder:
         with sending(self.sent_modules(self.environment)):
             content, encoding, _ = dump_value(value)
         data = Data(content, encoding, name)
+        if self.following is not None:
+            self.following.note_value(data)
         with self._lock:
             index = self._append_data(data, None)
             future: Future[Any] = Future(self._owner, index)
@@ -345,6 +385,8 @@ class JobBuilder:
         inputs = Inputs(self)
         for need in needs:
             inputs.add(need)
+        if self.following is not None:
+            options = self._inside(options, self.following.last(options.environment or self.environment))
         _ = self._add(KIND_PYTHON, name, function, payload, inputs, options, outputs, future)
 
     def source_of(self, reference: Reference) -> tuple[int, int] | Data:
@@ -578,6 +620,8 @@ class JobBuilder:
             if self.environment and not options.environment:
                 completed = changed(completed, environment=self.environment)
             completed = at_level(completed, LEVEL_0_2) if is_new else completed
+            has_lock = completed.environment and is_locked(described(completed.environment).requirements)
+            completed = at_level(completed, LEVEL_0_4) if has_lock else completed
             self._last_completed = (options, is_new, completed)
         options = completed
         if is_new and function is not None and (_SHARES in payload or _SHARES in function.data):
@@ -718,4 +762,9 @@ class JobBuilder:
         kind, content, names = order_of(program, inputs.position_of)
         for need in needs:
             inputs.add(need)
-        return self._add(kind, program.name, None, content, inputs, options_of(program), names)
+        options = options_of(program)
+        if self.following is not None:
+            options = self._inside(
+                options, self.following.for_program(options.environment or self.environment)
+            )
+        return self._add(kind, program.name, None, content, inputs, options, names)

@@ -1,4 +1,4 @@
-"""The wheels of requirements as one archive, downloaded by the client and cached in its home directory."""
+"""The wheels of requirements as one archive, for meshes with a release before 0.4."""
 
 from __future__ import annotations
 
@@ -7,17 +7,25 @@ import os
 import tempfile
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
-from typing import Any, Final
+from typing import Any
 
 from swarm.client.packages.requirements import SIZE_MAX, Requirements
 from swarm.core.errors import ConfigError
-from swarm.exec.ipc.wheels import PipFailed, download_wheels
 from swarm.home.directory import default_home
+from swarm.packages.pip import PipFailed
+from swarm.packages.resolver import download_wheels
+from swarm.packages.sources import INDEX_VARIABLES, trim_cache
 from swarm.serialization.archives import packed_files
 from swarm.wire.facts import digest_of
 
-CACHE_SIZE_MAX: Final = 2 * 1024**3
-_INDEX_VARIABLES: Final = ("PIP_INDEX_URL", "PIP_EXTRA_INDEX_URL", "PIP_FIND_LINKS", "PIP_NO_INDEX")
+
+def cache_folder(spare: Path) -> Path:
+    """Return where this computer keeps wheels; a folder in `spare` if it has no home to write to."""
+    with contextlib.suppress(OSError, ConfigError):
+        default_home().mkdir(0o700, parents=True, exist_ok=True)
+        if os.access(default_home(), os.W_OK):
+            return default_home() / "wheels"
+    return spare / "wheels"
 
 
 def platforms_of(nodes: Iterable[Mapping[str, Any]]) -> list[str]:
@@ -28,7 +36,7 @@ def platforms_of(nodes: Iterable[Mapping[str, Any]]) -> list[str]:
 
 def downloaded(requirements: Requirements, platforms: Sequence[str]) -> Path | None:
     """Return the archive of the wheels for some platforms, None if this computer cannot get them."""
-    about = [requirements.lines, platforms, [os.environ.get(name) for name in _INDEX_VARIABLES]]
+    about = [requirements.lines, platforms, [os.environ.get(name) for name in INDEX_VARIABLES]]
     try:
         cache = default_home() / "wheels"
         whole = cache / f"{digest_of(repr(about).encode()).hex()}.zip"
@@ -55,7 +63,7 @@ def local_archive(requirements: Requirements) -> bytes:
                 f"more than {SIZE_MAX >> 20} MiB to send; name a folder with only the wheels that are needed"
             )
         with tempfile.TemporaryDirectory(prefix="swarm-pip-") as scratch:
-            named = _written(requirements, Path(scratch))
+            named = written(requirements, Path(scratch))
             return packed_files({path.name: path for path in [*requirements.links, *named]}.items())
     except OSError as error:
         raise ConfigError(f"cannot read the wheels of the requirements: {error}") from None
@@ -66,13 +74,14 @@ def _download(requirements: Requirements, platforms: Sequence[str]) -> tuple[byt
         given, wheels = Path(scratch, "given"), Path(scratch, "wheels")
         given.mkdir()
         wheels.mkdir()
-        named = _written(requirements, given)
+        named = written(requirements, given)
         links = list(dict.fromkeys([path.parent for path in requirements.links]))
         is_whole = download_wheels(requirements.lines, platforms, given, links, wheels)
         return packed_files({path.name: path for path in [*wheels.iterdir(), *named]}.items()), is_whole
 
 
-def _written(requirements: Requirements, folder: Path) -> list[Path]:
+def written(requirements: Requirements, folder: Path) -> list[Path]:
+    """Write the files of requirements into a folder, and return them."""
     for name, data in requirements.files.items():
         (folder / name).write_bytes(data)
     return [folder / name for name in requirements.files]
@@ -82,11 +91,7 @@ def _store(path: Path, data: bytes) -> None:
     """Write an archive into the cache, after removing the oldest ones if it is too large."""
     path.parent.parent.mkdir(0o700, parents=True, exist_ok=True)
     path.parent.mkdir(exist_ok=True)
-    room = CACHE_SIZE_MAX - len(data)
-    for other in sorted(path.parent.iterdir(), key=lambda one: -one.stat().st_mtime):
-        room -= other.stat().st_size
-        if room < 0:
-            other.unlink(missing_ok=True)
+    trim_cache(path.parent, {path})
     if not path.exists() or path.read_bytes() != data:  # another process may be sending it
         draft = path.with_suffix(f".{os.urandom(4).hex()}")
         draft.write_bytes(data)

@@ -17,8 +17,10 @@ from typing import Final, final
 from urllib.parse import urlsplit
 
 from swarm.core.errors import ConfigError
-from swarm.exec.ipc.wheels import CONSTRAINTS, PipFailed, run_pip
 from swarm.formats.text import read_text
+from swarm.packages.pip import CONSTRAINTS, PipFailed, run_pip
+from swarm.packages.platforms import installed_versions, normalized
+from swarm.packages.specifiers import allows
 from swarm.wire.facts import digest_of
 
 SIZE_MAX: Final = 256 * 1024 * 1024
@@ -29,6 +31,7 @@ ARCHIVE_ENDINGS: Final = (".whl", ".tar.gz", ".tar.bz2", ".tgz", ".zip")
 _COMMENT: Final = re.compile(r"(?:^|\s)#.*")
 _VARIABLE: Final = re.compile(r"\$\{([A-Z0-9_]+)\}")
 _OPTION: Final = re.compile(r"(-[rcfe]|--(?:requirement|constraint|find-links|editable)\b)[=\s]*(.+)")
+_NEXT_OPTION: Final = re.compile(r"\s+(?=-[fi]\s|--(?:find-links|no-index|(?:extra-)?index-url|pre)\b)")
 _NAMED_URL: Final = re.compile(r"[\w.-]+\s*(\[[^\]]*\])?\s*@\s*(file:.*)")
 _PARTS: Final = re.compile(r"(.*?)(\[[\w.,\s-]*\])?(\s*;.*|\s+--.*)?")
 """A path, its extras, and its marker and options."""
@@ -49,13 +52,17 @@ class Requirements:
     links: list[Path] = field(default_factory=list)
 
 
-def read_requirements(given: Path | Sequence[str], wheels: Sequence[Path] = ()) -> Requirements:
+def read_requirements(
+    given: Path | Sequence[str], wheels: Sequence[Path] = (), builds: bool = True
+) -> Requirements:
     """Return the requirements of a file or of a list of lines, and further wheels.
+
+    Without `builds`, local projects are skipped.
 
     Raises:
         ConfigError: a file is missing or faulty, or a local project cannot be built.
     """
-    reader = _Reader()
+    reader = _Reader(builds)
     if isinstance(given, Path):
         reader.read_file(given, reader.found.lines)
     else:
@@ -73,9 +80,19 @@ def read_requirements(given: Path | Sequence[str], wheels: Sequence[Path] = ()) 
     return found
 
 
+def are_installed(lines: Sequence[str]) -> bool:
+    """Return whether this process has all that some lines ask for, if they are only names and versions."""
+    plain = [re.fullmatch(r"(\w[\w.-]*)\s*([<>=!~][^;@-]*)?", line) for line in lines]
+    has = installed_versions() if lines else {}
+    return all(
+        [one and normalized(one[1]) in has and allows(one[2] or "", has[normalized(one[1])]) for one in plain]
+    )
+
+
 @final
 class _Reader:
-    def __init__(self) -> None:
+    def __init__(self, builds: bool) -> None:
+        self._builds = builds
         self.found: Final = Requirements()
         self.constraints: Final[list[str]] = []
         self.link_versions: Final[list[tuple[str, int, int]]] = []
@@ -86,17 +103,21 @@ class _Reader:
         if whole in self._open:
             raise ConfigError(f"{path} includes itself through -r or -c; remove that line")
         self._open.append(whole)
-        self.read(read_text(path), path.parent, lines)
+        self.read(read_text(path), path.parent, lines, f"{path}: ")
         self._open.pop()
 
-    def read(self, text: str, folder: Path, lines: list[str]) -> None:
+    def read(self, text: str, folder: Path, lines: list[str], where: str = "") -> None:
         """Add lines whose relative paths begin at `folder`."""
         plain = "\n".join([_COMMENT.sub("", line).rstrip() for line in text.split("\n")])
-        for line in filter(None, [line.strip() for line in plain.replace("\\\n", "").split("\n")]):
+        joined = filter(None, [line.strip() for line in plain.replace("\\\n", "").split("\n")])
+        for line in [
+            part for one in joined for part in (_NEXT_OPTION.split(one) if one[0] == "-" else [one])
+        ]:
             option = _OPTION.fullmatch(line)
             letter = option[1].lstrip("-")[0] if option else ""
             if option is None or letter == "e":
                 lines.append(self._package(option[2] if option else line, folder) or line)
+                _check(lines[-1], where)
             elif (path := _local_path(option[2])) is None:
                 lines.append(line)
             elif letter != "f":
@@ -133,6 +154,8 @@ class _Reader:
             return ""
         for place in (path, folder / path):  # pip looks in the current directory
             if os.path.exists(place):  # noqa: PTH110 - a Path may raise
+                if not self._builds and place.suffix != ".whl":
+                    return "# a local project"
                 extras = parts[2] or (named and named[1]) or ""
                 return self.take_along(place, line) + extras + (parts[3] or "")
         if text.startswith("file:"):  # it may be a file of the nodes
@@ -151,6 +174,15 @@ class _Reader:
             except OSError as error:
                 raise ConfigError(f"cannot read the wheel {str(path)!r}: {error.strerror}") from None
         return f"./{wheel.name}"
+
+
+def _check(line: str, where: str) -> None:
+    from swarm.packages.resolver import parsed_line  # an environment without requirements needs no parser
+
+    try:
+        parsed_line(line)
+    except ConfigError as error:
+        raise ConfigError(f"{where}{error}") from None
 
 
 def _local_path(text: str) -> Path | None:

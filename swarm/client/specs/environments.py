@@ -24,9 +24,9 @@ from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 from types import ModuleType
 from typing import Any, Final
+from weakref import WeakSet
 
-from swarm.client.packages.downloads import downloaded, local_archive, platforms_of
-from swarm.client.packages.requirements import Requirements, read_requirements
+from swarm.client.packages.requirements import Requirements, are_installed, read_requirements
 from swarm.client.specs.parts import Data, PendingTask
 from swarm.client.specs.sendable import checked_text
 from swarm.client.specs.source_files import SourceFile
@@ -35,13 +35,16 @@ from swarm.core.errors import ConfigError, SwarmError
 from swarm.core.machines import TRANSFERS_TAG
 from swarm.exec.ipc.environment import (
     COLLECT_WHEELS,
+    COLLECTOR_RETRIES,
     INHERITED_VARIABLE,
+    LOCKED,
+    PLATFORMS_VARIABLE,
     Description,
     described,
     entered_folder,
+    is_locked,
 )
 from swarm.exec.ipc.variables import NODE_VARIABLE
-from swarm.exec.ipc.wheels import COLLECTOR_RETRIES, PLATFORMS_VARIABLE
 from swarm.serialization.archives import packed_files
 from swarm.serialization.serialize import dump_plain_call
 from swarm.trees.ignore_files import IGNORE_FILE, files_to_send
@@ -54,16 +57,23 @@ KEYS: Final = ("requirements", "py_modules", "working_dir", "excludes", "ignore_
 SIZE_MAX: Final = 256 * 1024 * 1024
 """Bytes of the files of a working directory, or of one module; data belongs into `mesh.put` and inputs."""
 
+_FOUND_VARIABLE: Final = "SWARM_FOUND_MODULES"
+"""How many of the last modules of an environment were not asked for."""
+_UNASKED_SIZE_MAX: Final = 100_000_000
+
 _archives: Final[dict[bytes, list[Data]]] = {}
+_holders: Final[dict[bytes, WeakSet[object]]] = {}
+"""The archives of an environment stay while one of these lives."""
 _known: Final[dict[str, bytes]] = {}
 _requirements_read: Final[dict[tuple[str, ...], Requirements]] = {}
 
 
-def packed_environment(environment: Mapping[str, Any] | None) -> bytes:
+def packed_environment(environment: Mapping[str, Any] | None, holder: object = sys) -> bytes:
     """Return an environment as `TaskOptions.environment` has it, b"" for none.
 
     Args:
         environment: see the module's text.
+        holder: its files are kept in memory while this lives; by default for ever.
 
     Raises:
         ConfigError: names the faulty value.
@@ -79,7 +89,57 @@ def packed_environment(environment: Mapping[str, Any] | None) -> bytes:
     if text not in _known:
         own = _pack(environment)
         _known[text] = _on_top_of(_read_entered(entered_folder()), own) if environment.get("inherit") else own
-    return _known[text]
+    return _held(_known[text], holder)
+
+
+def _held(packed: bytes, holder: object) -> bytes:
+    _holders.setdefault(packed, WeakSet()).add(holder)
+    return packed
+
+
+def extended(environment: bytes, modules: list[Data], lock: bytes, holder: object) -> bytes:
+    """Return an environment with further modules, and with a lock in place of its requirements."""
+    if not modules and not lock:
+        return environment
+    base = described(environment) if environment else Description({}, b"", [], [])
+    modules = [one for one in modules if one.key[:-1] not in base.modules]
+    archives, count = (
+        _archives[environment] if environment else [],
+        bool(base.working_dir) + len(base.modules),
+    )
+    last = [Data(lock, ENCODING_RAW, "packages")] if lock else archives[count:]
+    packed = Description(
+        {**base.variables, _FOUND_VARIABLE: str(len(modules))} if modules else base.variables,
+        base.working_dir,
+        [*base.modules, *[one.key[:-1] for one in modules]],
+        [LOCKED + digest_of(lock).hex()] if lock else base.requirements,
+    ).packed()
+    _archives[_held(packed, holder)] = [*archives[:count], *modules, *last]
+    return packed
+
+
+def with_inherited_packages(environment: bytes, entered: str, holder: object) -> bytes:
+    """Return an environment with the lock and the found modules of the running task, given its folder."""
+    outer = described(Path(entered, "description").read_bytes())
+    end = bool(outer.working_dir) + len(outer.modules)
+    first = end - min(int(outer.variables.get(_FOUND_VARIABLE, 0)), len(outer.modules))
+    modules = [Data(Path(entered, str(at)).read_bytes(), ENCODING_RAW, "module") for at in range(first, end)]
+    lines = described(environment).requirements if environment else []
+    takes_lock = is_locked(outer.requirements) and are_installed(lines)
+    return extended(environment, modules, Path(entered, str(end)).read_bytes() if takes_lock else b"", holder)
+
+
+def packed_unasked(module: Path) -> Data:
+    """Return the archive of a module without hidden and ignored files; ConfigError if it is too large."""
+    files_of = functools.partial(files_to_send, excludes=[".*"], names=[".gitignore"])
+    if module.is_dir() and sum([path.stat().st_size for path in files_of(module)]) > _UNASKED_SIZE_MAX:
+        raise ConfigError(f"{module} has more than 100 MB; name it in py_modules (--py-module) to send it")
+    return _packed_module(module, files_of)
+
+
+def requirements_of(lines: list[str]) -> Requirements | None:
+    """Return what the lines of an environment were read as, None if it is inherited."""
+    return _requirements_read.get(tuple(lines))
 
 
 def anchored(environment: Mapping[str, Any], folder: Path) -> dict[str, Any]:
@@ -99,8 +159,11 @@ def archives_of(environment: bytes) -> list[Data]:
 
 
 def forget_environments() -> None:
-    """Read folders again when they are next named."""
+    """Read folders again when they are next named, and drop the archives of sessions that are gone."""
     _known.clear()
+    for packed in [packed for packed, holders in list(_holders.items()) if not holders]:
+        _holders.pop(packed, None)
+        _archives.pop(packed, None)
 
 
 def inherited_environment() -> bytes:
@@ -131,7 +194,7 @@ def _read_entered(folder: str) -> bytes:
         return b""
     packed = Path(folder, "description").read_bytes()
     count = described(packed).input_count()
-    _archives[packed] = [
+    _archives[_held(packed, sys)] = [
         Data(Path(folder, str(i)).read_bytes(), ENCODING_RAW, "environment") for i in range(count)
     ]
     return packed
@@ -297,7 +360,7 @@ class JobEnvironments:
         self._wheels: dict[bytes, Data | tuple[list[str], Data | None] | None] = {}
 
     def prepare(self, environment: bytes, list_nodes: Callable[[], list[dict[str, Any]]]) -> None:
-        """Download the wheels of an environment if this computer can; else a node will.
+        """Download the wheels of an environment without a lock if this computer can; else a node will.
 
         It comes before :meth:`inputs_of`, and outside the builder's lock, since it asks the mesh.
 
@@ -310,6 +373,8 @@ class JobEnvironments:
         if len(_archives[environment]) == description.input_count():
             self._wheels[environment] = None
             return
+        from swarm.client.packages.downloads import downloaded, local_archive, platforms_of  # seldom needed
+
         found = _requirements_read[tuple(description.requirements)]
         try:
             platforms = platforms_of(list_nodes())

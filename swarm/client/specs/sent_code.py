@@ -4,9 +4,28 @@ from __future__ import annotations
 
 import functools
 import io
+from collections.abc import Iterable, Mapping
+from pathlib import Path
+from typing import Any, Protocol
 
+from swarm.client.specs.parts import Data
 from swarm.exec.ipc.environment import described
 from swarm.serialization.sent_modules import SentModules, digest
+
+
+class Follower(Protocol):
+    """Adds what tasks import to their environments; see `swarm.client.inference.following`."""
+
+    is_active: bool
+    modules: list[bytes]
+
+    def note_value(self, data: Data) -> None: ...
+    def for_call(
+        self, environment: bytes, function: Data, payload: bytes, inputs: Iterable[object]
+    ) -> bytes: ...
+    def for_script(self, environment: bytes, payload: Mapping[str, Any], path: Path | None) -> bytes: ...
+    def for_program(self, environment: bytes) -> bytes: ...
+    def last(self, environment: bytes) -> bytes: ...
 
 
 @functools.lru_cache(maxsize=64)
@@ -20,11 +39,25 @@ def modules_of(environment: bytes) -> SentModules | None:
     return SentModules(_digests(archives[:first]), _digests(archives[first:])) if archives else None
 
 
+def sources_of(environment: bytes) -> dict[str, bytes]:
+    """Return the Python files of an environment that this process has packed, by their paths."""
+    from swarm.client.specs.environments import archives_of  # likewise
+
+    if not environment:
+        return {}
+    count = bool(described(environment).working_dir) + len(described(environment).modules)
+    return _sources([archive.data for archive in archives_of(environment)[:count]])
+
+
 def _digests(archives: list[bytes]) -> dict[str, bytes]:
+    return {name: digest(source) for name, source in _sources(archives).items()}
+
+
+def _sources(archives: list[bytes]) -> dict[str, bytes]:
     import zipfile  # likewise
 
     found: dict[str, bytes] = {}
     for data in reversed(archives):  # the first is the first in `sys.path`
         with zipfile.ZipFile(io.BytesIO(data)) as archive:
-            found |= {name: digest(archive.read(name)) for name in archive.namelist() if name.endswith(".py")}
+            found |= {name: archive.read(name) for name in archive.namelist() if name.endswith(".py")}
     return found

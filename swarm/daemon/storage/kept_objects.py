@@ -24,6 +24,7 @@ from swarm.core.ids import JobId, ObjectName, object_path, parse_object_path
 from swarm.daemon.storage.block_files import blocks_in
 from swarm.daemon.storage.journal import Row, Write
 from swarm.daemon.storage.trash import Trash
+from swarm.exec.ipc.wheels import WHEEL_FILES
 from swarm.net.transfer.partial_downloads import is_stale
 from swarm.wire.codec import Body, pack, unpack_untrusted
 from swarm.wire.files import is_block
@@ -105,7 +106,12 @@ class KeptObjects:
         self.orphans = [name for name in blocks_in(self._store) if object_path(name) not in self._noted]
         spared = {object_path(name) for name in self.orphans}
         for file in sorted(self._store.iterdir()):
-            if file.name not in self._noted and file.name not in spared and is_stale(file):
+            if (
+                file.name not in self._noted
+                and file.name not in spared
+                and not file.name.startswith(WHEEL_FILES)
+                and is_stale(file)
+            ):
                 with contextlib.suppress(OSError):
                     file.unlink()
         return found

@@ -1,4 +1,4 @@
-"""The bound of a store: spare copies go first, then the oldest fetched jobs, then what is to come is refused.
+"""The bound of a store: unused packages go first, then spare copies, then fetched jobs.
 
 Everything in the folder counts: results, what clients brought, copies, and what is still being received. What
 executors write is bounded where they write it (`swarm.exec.ipc.store_quota`), by the same number.
@@ -76,10 +76,15 @@ class StoreRoom:
         self._drop_some(await trio.to_thread.run_sync(self._excess, 0, SPARE_SHARE))
 
     def _excess(self, size: int, share: float) -> int:
-        """Return how many bytes are too many when so many come, and a share of the bound; blocks."""
+        """Evict packages for so many bytes and a share of the bound, and return the excess; blocks."""
         used = store_size(self._store)
         bound = bound_of(self._store, self._bytes_max, used, self._free_bytes_min)
-        return used + size + int(share * bound) - bound
+        excess = used + size + int(share * bound) - bound
+        if excess <= 0 or size > bound:
+            return excess
+        from swarm.daemon.storage.wheel_store import evict_packages  # most stores are never full
+
+        return evict_packages(self._store, excess)
 
     def _drop_some(self, excess: int) -> None:
         for name, length in self._spare_copies() if excess > 0 else []:

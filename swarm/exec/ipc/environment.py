@@ -12,6 +12,15 @@ INHERITED_VARIABLE: Final = "SWARM_ENVIRONMENT"
 COLLECT_WHEELS: Final = b"cswarm.exec.environments\ncollect_wheels\n."
 """A pickle of `collect_wheels` under the name that all releases know; Windows cannot import its module."""
 
+PLATFORMS_VARIABLE: Final = "SWARM_WHEEL_PLATFORMS"
+"""Tells that task the platforms of the mesh, separated by spaces."""
+
+COLLECTOR_RETRIES: Final = 16
+"""It gives up after about so many nodes."""
+
+LOCKED: Final = "# lock "
+"""Followed by the lock's digest, it is the only line of requirements of an environment with a lock."""
+
 _entered: Final[list[str]] = []
 
 
@@ -32,7 +41,7 @@ class Description(NamedTuple):
         variables: of the environment of processes.
         working_dir: digest of its archive, b"" for none.
         modules: digests of the archives of modules.
-        requirements: lines as in a requirements file of pip.
+        requirements: lines as in a requirements file of pip, or one that stands for a lock.
     """
 
     variables: dict[str, str]
@@ -47,6 +56,11 @@ class Description(NamedTuple):
     def input_count(self) -> int:
         """Return how many inputs of a task belong to its environment."""
         return bool(self.working_dir) + len(self.modules) + bool(self.requirements)
+
+
+def is_locked(requirements: list[str]) -> bool:
+    """Return whether the requirements of an environment stand for a lock."""
+    return len(requirements) == 1 and requirements[0].startswith(LOCKED)
 
 
 def described(packed: bytes) -> Description:

@@ -10,12 +10,13 @@ import contextlib
 import errno
 import os
 import shutil
+import stat
 import time
 from pathlib import Path
 from typing import Final
 
 from swarm.exec.ipc.variables import FREE_MIN_VARIABLE, STORE_MAX_VARIABLE
-from swarm.exec.isolation.sandbox import FOLDERS
+from swarm.exec.isolation.sandbox import ENVIRONMENTS, FOLDERS
 
 HALF: Final = 0
 """The setting `disk` of who set none: half of what is free without the store, at any time."""
@@ -70,14 +71,26 @@ def check_room(store: Path, size: int) -> None:
 
 
 def store_size(store: Path) -> int:
-    """Return the bytes in a store, beginnings and lasting folders included; of one that is not there, 0."""
+    """Return the bytes in a store, with partial downloads, lasting folders and environments."""
     size = _folders_size(store.parent / FOLDERS)
+    size += sum([one for _, one, _ in made_folders(store.parent / ENVIRONMENTS)])
     with contextlib.suppress(FileNotFoundError), os.scandir(store) as entries:
         for entry in entries:
             with contextlib.suppress(OSError):
                 if not entry.name.startswith(TRASH_PREFIX):
                     size += entry.stat(follow_symlinks=False).st_size
     return size
+
+
+def made_folders(root: Path) -> list[tuple[float, int, Path]]:
+    """Return last use, bytes and lock file of each folder of `swarm.exec.runtime.env_cache`."""
+    found: list[tuple[float, int, Path]] = []
+    for lock in root.glob("*.lock"):
+        with contextlib.suppress(OSError, ValueError):  # another process removes some, or makes one
+            status = lock.lstat()
+            if stat.S_ISREG(status.st_mode) and 0 < status.st_size < 20:
+                found.append((status.st_mtime, int(lock.read_bytes()), lock))
+    return found
 
 
 def _folders_size(folders: Path) -> int:

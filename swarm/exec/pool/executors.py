@@ -22,7 +22,7 @@ import signal
 import socket
 import subprocess
 from collections import deque
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from pathlib import Path
 from typing import Any, Final
 
@@ -42,7 +42,7 @@ from swarm.exec.pool.link import ExecutorLink
 from swarm.exec.pool.pins import pins_in, reset_pins
 from swarm.exec.pool.server_process import MARK_VARIABLE, mark_of, start_server, wait_or_kill
 from swarm.exec.pool.watchdog import Watchdog
-from swarm.wire.executor_frames import LEFT, READY, STOPPED, ExecutorFrameReader, pack_executor_frame
+from swarm.wire.executor_frames import LEFT, READY, STOPPED, WHEELS, ExecutorFrameReader, pack_executor_frame
 from swarm.wire.facts import Failure
 from swarm.wire.messages import ERROR_NODE, ERROR_TASK, KIND_PROCESS
 
@@ -65,6 +65,9 @@ class ExecutorPool:
         environment: variables that executors see besides those of this process.
         on_ready, on_exit, on_frame: see the top of this module.
         limits: what tasks may use.
+
+    Attributes:
+        fetch_wheels: copies wheels into the store, given digests and sizes; returns why not, else "".
     """
 
     def __init__(
@@ -98,6 +101,7 @@ class ExecutorPool:
         self.prepared = trio.Event()
         self._server: subprocess.Popen[bytes] | None = None
         self._share = 1.0
+        self.fetch_wheels: Callable[[list[tuple[bytes, int]]], Awaitable[str]] | None = None
         names = (
             "spawned",
             "killed",
@@ -403,8 +407,14 @@ class ExecutorPool:
             link.pid = pid
             self._on_ready(link.executor, pid)
             frames = frames[1:]
+        if link.wanted and self._nursery is not None:
+            self._nursery.start_soon(self._bring_wheels, link, link.wanted)
+            link.wanted, frames = [], [frame for frame in frames if frame[0] != WHEELS]
         if frames:
             self._on_frame(link.executor, frames)
+
+    async def _bring_wheels(self, link: ExecutorLink, wanted: list[tuple[bytes, int]]) -> None:
+        link.answer_wheels(await self.fetch_wheels(wanted) if self.fetch_wheels else "it has no peers")
 
     def _on_ended(self, frame: list[Any]) -> None:
         _, generation, status, words = frame

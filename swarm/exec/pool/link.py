@@ -19,11 +19,13 @@ import trio
 
 from swarm.core.effects import ExecutorTask
 from swarm.core.errors import DecodeError
+from swarm.core.ids import DIGEST_SIZE
 from swarm.exec.ipc.outbox import FloodGauge, OutboxPage, create_page
 from swarm.exec.ipc.permits import PermitPipe
 from swarm.exec.pool.cgroups import ExecutorGroup
 from swarm.exec.pool.watchdog import Asked
 from swarm.exec.worker.run_frames import RunFrames
+from swarm.wire.codec import Body
 from swarm.wire.executor_frames import (
     BESIDE,
     CHECKPOINT,
@@ -34,7 +36,9 @@ from swarm.wire.executor_frames import (
     OUTPUT,
     READY,
     RECALLED,
+    WHEELS,
     ExecutorFrameReader,
+    pack_executor_frame,
 )
 from swarm.wire.live import STREAM_ITEMS, STREAM_PROGRESS
 from swarm.wire.messages import KIND_PROCESS
@@ -110,6 +114,8 @@ class ExecutorLink:
         self.group: ExecutorGroup | None = None
         self.environment = b""
         self.pins: list[str] = []
+        self.wanted: list[tuple[bytes, int]] = []
+        """digests and sizes of the wheels that it has just asked for"""
         self.offence: tuple[int, str, float, int] | None = None
         self._recalled: list[int] = []
         self._child_ends = [theirs.detach(), out[1], err[1], page, theirs_reader]
@@ -178,6 +184,11 @@ class ExecutorLink:
             self._backlog += memoryview(data)[sent:]
             self._wake.set()
         return True
+
+    def answer_wheels(self, reason: str) -> None:
+        """Tell the executor why it does not get its wheels, "" when they are in the store."""
+        self._backlog += pack_executor_frame([WHEELS, reason])
+        self._wake.set()
 
     def recall(self, handles: list[int]) -> None:
         """Take back those of the tasks that the executor has not begun; see :meth:`tell_recalled`."""
@@ -318,7 +329,12 @@ class ExecutorLink:
                 is_known = isinstance(kind, int) and size == _FRAME_SIZES.get(kind)
                 lowest = 0
             if not is_known or not isinstance(frame[1], int) or frame[1] < lowest:
-                raise DecodeError(f"kind {kind} with {size} fields")
+                if kind != WHEELS:
+                    raise DecodeError(f"kind {kind} with {size} fields")
+                rows = Body(frame[1:]).take_body()
+                while rows.has_more():
+                    row = rows.take_body()
+                    self.wanted.append((row.take_id(DIGEST_SIZE), row.take_int()))
         return frames
 
     def _receive_output(self, stream: int) -> bool:

@@ -18,8 +18,19 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Final
 
+from swarm.core.errors import SwarmError
+from swarm.exec.ipc.store_quota import made_folders
+
 SIZE_MAX: Final = 4 * 1024**3
 """Bytes of all folders together, unless they are in use."""
+
+
+PACKAGES: Final = "site-packages"
+"""The folder of installed packages. By this name scripts know to send its functions by reference."""
+
+
+class EnvironmentFailed(SwarmError):
+    """An environment cannot be made on this node."""
 
 
 class MadeFolders:
@@ -69,31 +80,34 @@ class MadeFolders:
         try:
             make(unfinished)
             size = _size_of(unfinished)
-            self._remove_unused(self._size_max - size)
+            remove_unused(
+                self.root, sum([one for _, one, _ in made_folders(self.root)]) + size - self._size_max
+            )
             os.ftruncate(lock, 0)
             os.pwrite(lock, str(size).encode(), 0)
             unfinished.rename(path)
         finally:
             shutil.rmtree(unfinished, ignore_errors=True)
 
-    def _remove_unused(self, size_max: int) -> None:
-        """Remove folders that nobody uses until the others have at most so many bytes."""
-        found: list[tuple[float, int, Path]] = []
-        for lock in self.root.glob("*.lock"):
-            with contextlib.suppress(OSError, ValueError):  # another process removes some, or makes one
-                found.append((lock.stat().st_mtime, int(lock.read_text() or "0"), lock))
-        total = sum([size for _, size, _ in found])
-        for _, size, lock in sorted(found):
-            if total <= size_max:
-                return
-            if size and _remove(lock):
-                total -= size
+    def release(self) -> None:
+        """Stop using all folders."""
+        while self._locks:
+            os.close(self._locks.popitem()[1])
+
+
+def remove_unused(root: Path, excess: int) -> int:
+    """Remove folders that nobody uses, oldest first, to free so many bytes; return what is still too much."""
+    for _, size, lock in sorted(made_folders(root)) if excess > 0 else []:
+        with contextlib.suppress(OSError):
+            if excess > 0 and size and _remove(lock):
+                excess -= size
+    return excess
 
 
 def _remove(lock: Path) -> bool:
     """Remove the folder of a lock file unless somebody uses it; the file stays, as others may wait for it."""
     unfinished = lock.with_suffix(".new")
-    descriptor = os.open(lock, os.O_RDWR)
+    descriptor = os.open(lock, os.O_RDWR | os.O_NOFOLLOW)
     try:
         fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
         shutil.rmtree(unfinished, ignore_errors=True)

@@ -2,10 +2,12 @@
 
 An *environment* is described by `TaskOptions.environment`, equal bytes for equal ones, and an executor serves
 one for as long as it lives. What must be there for it comes as the last inputs of each task: an archive of
-the working directory, one of each module, and the wheels. So the object store carries them from node to node
-like everything else, and a node without a way to the package index needs none: wheels are fetched once for
-all platforms, by the client or else by a hidden task of the job, :func:`collect_wheels`. Where those do not
-suit, pip may ask the index for what is missing.
+the working directory, one of each module, and a lock that names the wheels
+(`swarm.exec.runtime.locked_packages`).
+
+Where the client has made no lock, since it has no package index or the mesh has a release before 0.4, an
+archive of wheels takes its place, and the node runs pip. A hidden task of the job may make it:
+:func:`collect_wheels`.
 
 Packages and modules are in folders that all executors of the node share (`swarm.exec.runtime.env_cache`). The
 working directory is a copy of the executor's own, which its tasks may change.
@@ -24,29 +26,33 @@ import sys
 import sysconfig
 import tempfile
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from pathlib import Path
 from typing import IO, Final
 
-from swarm.core.errors import SwarmError
 from swarm.exec.ipc.downloads import why_none
-from swarm.exec.ipc.environment import INHERITED_VARIABLE, Description, described, note_entered
-from swarm.exec.ipc.wheels import COLLECTOR_RETRIES, PLATFORMS_VARIABLE, PipFailed, download_wheels, run_pip
+from swarm.exec.ipc.environment import (
+    COLLECTOR_RETRIES,
+    INHERITED_VARIABLE,
+    PLATFORMS_VARIABLE,
+    Description,
+    described,
+    is_locked,
+    note_entered,
+)
 from swarm.exec.isolation.sandbox import ENVIRONMENTS
 from swarm.exec.runtime import programs
-from swarm.exec.runtime.env_cache import MadeFolders
+from swarm.exec.runtime.env_cache import PACKAGES, EnvironmentFailed, MadeFolders
 from swarm.exec.runtime.failures import AttemptFailed, node_failure
 from swarm.exec.runtime.preload import unload_shadowed
 from swarm.exec.runtime.task_data import TaskInput
 from swarm.exec.runtime.this_task import this_task
+from swarm.packages.pip import PipFailed, run_pip
 from swarm.serialization import serialize
 from swarm.serialization.archives import packed_files, unpack_files
 from swarm.wire.facts import Failure, digest_of
 from swarm.wire.messages import ERROR_TASK
-
-PACKAGES: Final = "site-packages"
-"""The folder of installed requirements. By this name scripts know to send its functions by reference."""
 
 _NAMED_URL: Final = re.compile(r"([\w.-]+)\s*(\[[^\]]*\])?\s*@\s*\S+(.*)")
 _WHEEL_URL: Final = re.compile(r"https?://\S+/([^/\s#]+\.whl)(?:#\S*)?(.*)")
@@ -55,27 +61,25 @@ _REMOTE_LINKS: Final = re.compile(r"(?:-f|--find-links)[=\s]*https?://")
 _folders: Final[list[MadeFolders]] = []
 
 
-class EnvironmentFailed(SwarmError):
-    """An environment cannot be made on this node."""
-
-
 class ExecutorEnvironment:
     """The environment of this executor, entered with its first task.
 
     Args:
         home: the executor's scratch folder.
-        node: the folder of the node, for what its executors share.
+        store: the objects of the node; what its executors share is beside that folder.
+        fetch: has the node copy wheels into it; see `install_locked`.
 
     Attributes:
         folder: the working directory that was asked for, None for none.
         project: that folder and those of `py_modules`.
     """
 
-    def __init__(self, home: Path, node: Path) -> None:
+    def __init__(self, home: Path, store: Path, fetch: Callable[[list[object]], str]) -> None:
+        self._store, self._fetch = store, fetch
         self.folder: Path | None = None
         self.project: Final[list[Path]] = []
         self._home = home
-        self._made = MadeFolders(node / ENVIRONMENTS)
+        self._made = MadeFolders(store.parent / ENVIRONMENTS)
         self._entered = b""
         self._input_count = 0
         self._kept: list[Path | None] | None = None
@@ -150,6 +154,10 @@ class ExecutorEnvironment:
             programs.work_beside(self.folder)
 
     def _installed(self, requirements: list[str], wheels: TaskInput) -> Path:
+        if is_locked(requirements):
+            from swarm.exec.runtime.locked_packages import install_locked  # few executors need it
+
+            return install_locked(wheels.read(), self._made, self._store, self._fetch)
         about = [*requirements, sys.version, sysconfig.get_platform(), PACKAGES]
         name = digest_of("\n".join(about).encode() + wheels.digest).hex()
 
@@ -241,6 +249,8 @@ def collect_wheels(requirements: Sequence[str]) -> bytes:
         AttemptFailed: this node has no index, may download nothing, or its disk is full; another one is
             tried.
     """
+    from swarm.packages.resolver import download_wheels  # few executors need it
+
     platforms = os.environ.get(PLATFORMS_VARIABLE, "").split()
     given = Path.cwd()
 
@@ -295,7 +305,7 @@ def _translated(requirements: Sequence[str]) -> Iterator[None]:
     try:
         yield
     except PipFailed as error:
-        if os.strerror(errno.ENOSPC) in str(error):
+        if os.strerror(errno.ENOSPC) in error.output + str(error):
             message = f"the disk of this node has no room for {_listed(requirements)}"
             raise AttemptFailed(node_failure(message)) from None
         raise EnvironmentFailed(f"the requirements cannot be installed on this node: {error}") from None

@@ -52,6 +52,7 @@ from swarm.wire.executor_frames import (
     LEFT,
     READY,
     RUN,
+    WHEELS,
     ExecutorFrameReader,
     pack_executor_frame,
 )
@@ -110,7 +111,7 @@ class Runner:
         self._teller.install()
         self._work: WorkFolder | WorkingCopy = WorkFolder(home / "work")
         self._own = OwnExecutors(home, self._teller.tell_progress)
-        self._environment = ExecutorEnvironment(home, store.parent)
+        self._environment = ExecutorEnvironment(home, store, self._fetch_wheels)
         self._functions = FunctionCache(self._environment.project)
         self._function: TaskInput | None = None  # of the last frame that named one
         self._made: tuple[str, list[Any]] | None = None  # stem and outputs of the last frame, if it succeeded
@@ -217,6 +218,18 @@ class Runner:
             return self._channel.recv(RECEIVE_SIZE)
         except OSError:
             return b""
+
+    def _fetch_wheels(self, wanted: list[object]) -> str:
+        """Have the node copy wheels into its store; return why it cannot, else ""."""
+        self._outbox.put(pack_executor_frame([WHEELS, wanted]))
+        self._outbox.flush()
+        while data := self._channel.recv(RECEIVE_SIZE):
+            frames = self._reader.feed(data)
+            self._frames.extend(frames)
+            for frame in frames:
+                if frame[0] == WHEELS:
+                    return str(frame[1])
+        return "it is stopping"
 
     def _tell_left(self) -> None:
         """Tell the node of processes and files of ended tasks: it ends this executor, and they go with it."""

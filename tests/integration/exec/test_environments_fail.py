@@ -33,7 +33,7 @@ def test_the_last_words_of_pip_are_the_tasks_error(tmp_path: Path) -> None:
     given = TaskInput([digest_of(wheels), ENCODING_RAW, wheels, None], tmp_path)
     packed = Description({"A": "1"}, b"", [], ["--no-index", "no-such-package==3.0"]).packed()
     with pytest.raises(AttemptFailed) as caught:
-        ExecutorEnvironment(home, tmp_path).enter(packed, [given])
+        ExecutorEnvironment(home, tmp_path / "store", pytest.fail).enter(packed, [given])
     failure = caught.value.failure
     assert (failure.kind, failure.type_name) == (ERROR_TASK, "EnvironmentFailed")
     assert failure.is_failed_build(), "the leader tries another node"

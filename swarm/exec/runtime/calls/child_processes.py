@@ -16,6 +16,7 @@ from types import FunctionType, ModuleType
 from typing import Any, Final, final
 
 from swarm.core.errors import SerializationError
+from swarm.exec.runtime.calls.plain_pickle import StandInModules
 from swarm.serialization.bare_classes import class_of_key, key_of_class
 from swarm.serialization.namespaces import Namespaces
 from swarm.serialization.serialize import dump_function
@@ -35,6 +36,7 @@ class _Call:
 
 
 _call: Final = _Call()
+_stand_ins: Final = StandInModules(lambda: _call.namespaces)
 
 
 @final
@@ -57,6 +59,7 @@ class _ImportHook:
 
 def install() -> None:
     """Have the pickler of `multiprocessing` ask this module about functions and classes when it loads."""
+    _stand_ins.install()
     loaded = sys.modules.get(_PICKLER_HOME)
     if loaded is None:
         sys.meta_path.insert(0, _ImportHook())
@@ -67,6 +70,8 @@ def install() -> None:
 def enter_call(namespaces: Namespaces) -> None:
     """Take the modules and classes of the call that begins."""
     _call.token, _call.namespaces, _call.pickles = b"", namespaces, {}
+    if _stand_ins.made:
+        _stand_ins.clear()
 
 
 def call_namespaces() -> Namespaces:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import platform
 import zipfile
 from pathlib import Path
 
@@ -11,7 +10,6 @@ import pytest
 from swarm.client.packages.downloads import downloaded, platforms_of
 from swarm.client.packages.requirements import read_requirements
 from swarm.core.errors import ConfigError
-from swarm.exec.ipc import wheels
 from tests.wheels import make_wheel
 
 WHEEL = "house-1.0-py3-none-any.whl"
@@ -82,14 +80,3 @@ def test_wheels_and_dependencies_are_those_of_the_nodes_platform(tmp_path):
         assert archive.namelist() == ["fast-1.0-cp399-cp399-manylinux_2_28_armv7l.whl", WHEEL]
     index.rename(tmp_path / "gone")
     assert downloaded(requirements, platforms_of(nodes)), "it is cached"
-
-
-def test_dependencies_are_those_of_the_userland_under_a_wider_kernel(tmp_path, monkeypatch):
-    monkeypatch.setattr(wheels, "own_platform", lambda: "3.11-linux-armv6l")
-    needs = ["house; platform_machine == 'armv6l'", f"gone; platform_machine == '{platform.machine()}'"]
-    make_wheel(tmp_path / "my wheels", "fast", needs=needs)
-    wheels.run_pip(["install", "--no-index", "-f", "my wheels", "--target", "out"], ["fast"], tmp_path)
-    assert sorted([path.name for path in Path("out").glob("*-info")]) == [
-        "fast-1.0.dist-info",
-        "house-1.0.dist-info",
-    ]

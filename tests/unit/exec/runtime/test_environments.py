@@ -277,8 +277,8 @@ def test_a_node_that_may_copy_nothing_does_not_ask_the_package_index(
             raise exec_environments.EnvironmentFailed("they do not suit")
 
     monkeypatch.setattr(exec_environments, "_pip", pip)
-    monkeypatch.setattr(exec_environments, "download_wheels", lambda *_: asked.append("index"))
-    exec_environments.ExecutorEnvironment(tmp_path / "executor", tmp_path)
+    monkeypatch.setattr("swarm.packages.resolver.download_wheels", lambda *_: asked.append("index"))
+    exec_environments.ExecutorEnvironment(tmp_path / "executor", tmp_path / "store", pytest.fail)
     wheels = packed_files([])
     tell_executors(tmp_path, "the network costs money")
     for attempt in (
@@ -330,7 +330,7 @@ def install(_requirements, _wheels, folder):
 environments.install = install
 wheels = SimpleNamespace(digest=b"", path=Path("wheels"), open=lambda: None)
 description = environments.Description({variables!r}, b"", [], ["thing"])
-environments.ExecutorEnvironment(Path.cwd(), Path.cwd()).enter(description.packed(), [wheels])
+environments.ExecutorEnvironment(Path.cwd(), Path.cwd() / "store", None).enter(description.packed(), [wheels])
 print({question})
 """
 
@@ -358,3 +358,13 @@ def test_variables_set_the_time_zone_and_do_not_hide_the_requirements(tmp_path: 
 
 def test_clients_name_the_collector_of_wheels_without_importing_it() -> None:
     assert load_function(COLLECT_WHEELS) is exec_environments.collect_wheels
+
+
+def test_the_archives_of_a_session_go_with_it(tmp_path: Path) -> None:
+    root, session = make(tmp_path / "work", {"a.py": str(tmp_path)}), FakeOwner()
+    packed = packed_environment({"working_dir": str(root)}, session)
+    forget_environments()
+    assert packed in environments._archives
+    del session
+    forget_environments()
+    assert packed not in environments._archives

@@ -1,0 +1,1 @@
+"""Finding the packages that work needs, and bringing them to the nodes."""

@@ -1,0 +1,133 @@
+"""Deciding whether a task needs packages or modules; what finds and sends them is loaded only then."""
+
+from __future__ import annotations
+
+import os
+import pickle
+import threading
+from collections.abc import Callable, Iterable, Mapping
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Final, final
+
+from swarm.client.connection.session import Session
+from swarm.client.specs.parts import Data
+from swarm.core.ids import Address
+from swarm.exec.ipc.environment import INHERITED_VARIABLE, described, entered_folder
+from swarm.exec.ipc.variables import NODE_VARIABLE
+from swarm.net.security.keys import Credentials
+from swarm.serialization.needed_modules import needs_in
+from swarm.wire.levels import LEVEL_0_4
+
+if TYPE_CHECKING:
+    from swarm.client.inference.session import SessionPackages
+
+INFER_VARIABLE: Final = "SWARM_SEND_PACKAGES"
+"""``0`` sends only what an environment names."""
+_KNOWN_MAX: Final = 1024
+
+
+@final
+class Following:
+    """Returns the environments that the tasks of a session really get.
+
+    Its methods raise ConfigError if no node can have the packages, and ConnectionLost if no node answers.
+
+    Args:
+        session: knows the members.
+        access: returns credentials, addresses of nodes, and the id of the signing key or "".
+
+    Attributes:
+        infers: whether imports are followed.
+        is_active: whether even a task that needs nothing may get another environment than it names.
+        modules: changes with the own modules that are sent; empty if there are none.
+    """
+
+    def __init__(
+        self, session: Session, access: Callable[[], tuple[Credentials, list[Address], str]]
+    ) -> None:
+        self._session, self._access = session, access
+        # A node downloads only in a task of its own, which obeys the owner's policy.
+        self._is_on_node = NODE_VARIABLE in os.environ
+        self._entered = entered_folder() or os.environ.get(INHERITED_VARIABLE, "")
+        is_wanted = os.environ.get(INFER_VARIABLE, "").lower() not in ("0", "no", "off", "false")
+        self.infers = is_wanted and not self._is_on_node
+        self.is_active = bool(self._entered)
+        self.modules: list[bytes] = []
+        self._known: dict[bytes, set[str]] = {}
+        self._plain: dict[bytes, bytes] = {}
+        self._stored: set[str] = set()
+        self._packages: SessionPackages | None = None
+        self._lock = threading.Lock()
+
+    def note_value(self, data: Data) -> None:
+        """Take a value that later tasks may use."""
+        if self.infers:
+            self._stored = self._stored | self._needs_of(data)
+
+    def for_call(self, environment: bytes, function: Data, payload: bytes, inputs: Iterable[object]) -> bytes:
+        """Return the environment of a call, given what it is made of."""
+        if not self.infers or self._session.mesh_level < LEVEL_0_4:
+            return self.for_program(environment)
+        needs, is_apart = self._needs_of(function), True
+        if pickle.STACK_GLOBAL in payload:
+            needs = needs | needs_in(payload)
+        for source in inputs:
+            if isinstance(source, Data):
+                needs = needs | self._needs_of(source)
+            elif is_apart:
+                needs, is_apart = needs | self._stored, False
+        if not needs and self._packages is None:
+            return self.for_program(environment)
+        packages = self._loaded()
+        found = packages.for_task(environment, needs, is_apart)
+        self.is_active |= found != environment
+        self.modules = packages.module_keys()
+        return found
+
+    def for_script(self, environment: bytes, payload: Mapping[str, Any], path: Path | None) -> bytes:
+        """Return the environment of a script that was read from a path."""
+        if not self.infers or self._session.mesh_level < LEVEL_0_4:
+            return self.for_program(environment)
+        return self._loaded().for_script(environment, payload, path)
+
+    def for_program(self, environment: bytes) -> bytes:
+        """Return the environment of a task whose imports are not followed."""
+        found = self._plain.get(environment)
+        if found is not None:
+            return found
+        found = environment
+        if self._entered:
+            from swarm.client.specs.environments import with_inherited_packages  # most tasks have none
+
+            found = with_inherited_packages(environment, self._entered, self)
+        elif environment and described(environment).requirements and not self._is_on_node:
+            is_known = self._session.mesh_level >= LEVEL_0_4
+            return self._loaded().for_task(environment, set(), True) if is_known else environment
+        self._plain[environment] = found
+        return found
+
+    def last(self, environment: bytes) -> bytes:
+        """Return what the tasks before have got, without waiting: for further items of a map."""
+        if self._packages is None:
+            return self._plain.get(environment, environment)
+        return self._packages.last(environment)
+
+    def with_modules(self, environment: bytes) -> bytes:
+        """Return an environment with the own modules that are sent."""
+        return self._loaded().with_modules(environment) if self.modules else environment
+
+    def _needs_of(self, data: Data) -> set[str]:
+        found = self._known.get(data.key)
+        if found is None:
+            if len(self._known) > _KNOWN_MAX:
+                self._known = {}
+            found = self._known[data.key] = needs_in(data.data)
+        return found
+
+    def _loaded(self) -> SessionPackages:
+        with self._lock:
+            if self._packages is None:
+                from swarm.client.inference.session import SessionPackages
+
+                self._packages = SessionPackages(self._session, self._access)
+            return self._packages

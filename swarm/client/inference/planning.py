@@ -1,0 +1,202 @@
+"""Choosing the wheels of every node, sending those that it lacks, and telling the user."""
+
+from __future__ import annotations
+
+import tempfile
+from collections.abc import Callable, Iterable, Mapping
+from pathlib import Path
+from typing import Final, final
+
+from swarm.client.inference.nodes import Node
+from swarm.client.jobs.left_out import say_left_out
+from swarm.client.packages.downloads import cache_folder, written
+from swarm.client.packages.requirements import Requirements
+from swarm.client.stderr import say
+from swarm.core.errors import ConfigError
+from swarm.exec.ipc.wheels import wheel_file
+from swarm.packages.installed import Installed
+from swarm.packages.locks import Lock, Plan, Wheel
+from swarm.packages.resolver import OF_SWARM, Resolver
+from swarm.packages.sources import Release, Unavailable
+from swarm.serialization.needed_modules import LAZY, OPTIONAL
+
+COPIES: Final = 2
+"""The client gives a wheel to so many of the nodes that need it; the others fetch it from those."""
+_NAMES_SHOWN_MAX: Final = 6
+
+_told: Final[set[str]] = set()
+
+
+@final
+class Planning:
+    """Makes one lock.
+
+    Args:
+        nodes: the oldest Python first.
+        installed: the distributions of this computer.
+        named: the requirements that the user has named.
+        inferred: further ones, each with the prefix of its need.
+    """
+
+    def __init__(
+        self,
+        nodes: list[Node],
+        installed: dict[str, Installed],
+        named: Requirements,
+        inferred: Mapping[str, str],
+    ) -> None:
+        self._nodes, self._installed, self._named, self._inferred = nodes, installed, named, inferred
+        self._chosen: dict[str, list[Release]] = {}
+        self._failed: dict[str, Unavailable] = {}
+        self._skipped: dict[str, list[str]] = {}
+
+    def lock(self, send: Callable[[Node, Mapping[Wheel, Path]], str]) -> Lock:
+        """Return the lock, once the nodes can get its wheels without this computer.
+
+        Raises:
+            Unavailable: no node can have the packages.
+            ConfigError: the requirements are faulty, or the wheels cannot be kept here.
+        """
+        try:
+            with tempfile.TemporaryDirectory(prefix="swarm-pip-") as scratch:
+                given = Path(scratch)
+                written(self._named, given)
+                links = list(dict.fromkeys([path.parent for path in self._named.links]))
+                resolver = Resolver(self._named.lines, self._installed, cache_folder(given), given, links)
+                self._resolve(resolver, [OPTIONAL])
+                if not self._chosen and LAZY in self._inferred.values():
+                    self._resolve(resolver, [OPTIONAL, LAZY])
+                self._send(send)
+        except OSError as error:
+            raise ConfigError(f"cannot keep the wheels for the nodes on this computer: {error}") from None
+        left_out = self._tell_left_out()
+        self._tell_differences()
+        return Lock(self._plans(), left_out)
+
+    def _resolve(self, resolver: Resolver, dispensable: list[str]) -> None:
+        self._failed.clear()
+        self._skipped.clear()
+        for node in self._nodes:
+            has, wanted = node.packages or {}, dict(self._inferred)
+            names = {one.partition("[")[0] for one in wanted}
+            needed = {one.partition("[")[0] for one, prefix in wanted.items() if prefix != OPTIONAL}
+            own = [Release(name, has[name], "") for name in sorted(names) if name in has]
+            if not self._named.lines and has_all(node, self._installed):
+                self._chosen[node.name] = own
+            while node.name not in self._chosen and node.name not in self._failed:
+                try:
+                    order = sorted(wanted, key=wanted.__getitem__)  # the strongest first, to be blamed
+                    self._chosen[node.name] = resolver.resolve(node.platform, has, order)
+                except Unavailable as error:
+                    if wanted.pop(error.root, "") in dispensable:
+                        why = f"{error.root} is not sent to {{nodes}}: {error}"
+                        self._skipped.setdefault(why, []).append(node.name)
+                    elif not self._named.lines and needed <= has.keys():
+                        self._chosen[node.name] = own
+                    else:
+                        self._failed[node.name] = error
+
+    def _send(self, send: Callable[[Node, Mapping[Wheel, Path]], str]) -> None:
+        is_told = False
+        for node in self._nodes:
+            lacking = self._lacking(node)
+            why = f"transfers are forbidden now ({node.closed}); submit again later" if node.closed else ""
+            holders = [one for one in self._nodes if not one.closed]
+            rare = {
+                wheel: path
+                for wheel, path in lacking.items()
+                if sum([wheel_file(wheel.digest) in one.wheels for one in holders]) < COPIES
+            }
+            if rare and not why:
+                is_told = is_told or self._tell_sent()
+                why = send(node, rare)
+            if lacking and why:
+                del self._chosen[node.name]
+                self._failed[node.name] = Unavailable(*why.rpartition("; ")[::2])
+            else:
+                node.wheels.update([wheel_file(wheel.digest) for wheel in rare])
+
+    def _lacking(self, node: Node) -> dict[Wheel, Path]:
+        wheels = {one.wheel: one.path for one in self._chosen.get(node.name, []) if one.wheel and one.path}
+        return {wheel: path for wheel, path in wheels.items() if wheel_file(wheel.digest) not in node.wheels}
+
+    def _tell_sent(self) -> bool:
+        lacking = {
+            node.name: found for node in self._nodes if (found := self._lacking(node)) and not node.closed
+        }
+        wheels = sorted({wheel for found in lacking.values() for wheel in found}, key=lambda one: -one.size)
+        size = max([sum([wheel.size for wheel in found]) for found in lacking.values()])
+        amount = f"{size / 1e6:.1f} MB" if size >= 100_000 else f"{size / 1e3:.1f} kB"
+        packages = _listed([" ".join(wheel.file.split("-")[:2]) for wheel in wheels])
+        say(f"swarm: sending {packages} to {_listed(lacking)} ({amount}{' each' * (len(lacking) > 1)})\n")
+        return True
+
+    def _tell_left_out(self) -> dict[str, str]:
+        groups: dict[tuple[str, str], list[str]] = {}
+        for name, error in self._failed.items():
+            groups.setdefault((error.reason, error.cure), []).append(name)
+        if not self._chosen:
+            (reason, cure), names = next(iter(groups.items()))
+            alike = [name for name, error in self._failed.items() if error.cure[:20] == cure[:20]]
+            is_certain = all([error.is_certain for error in self._failed.values()])
+            reason = f"no node can have the packages; for {_listed(names)}, {reason}"
+            raise Unavailable(reason, cure.replace("{nodes}", ",".join(alike)), is_certain)
+        found: dict[str, str] = {}
+        for (reason, cure), names in groups.items():
+            why = f"{reason}; {cure.replace('{nodes}', ','.join(names))}"
+            say_left_out(names, why)
+            found |= dict.fromkeys(names, why)
+        return found
+
+    def _tell_differences(self) -> None:
+        for why, names in self._skipped.items():
+            if taking := [name for name in names if name in self._chosen]:
+                say_once(why.replace("{nodes}", ",".join(taking)))
+        places: dict[str, dict[str, list[str]]] = {}
+        for node, releases in self._chosen.items():
+            for release in releases:
+                places.setdefault(release.name, {}).setdefault(release.version, []).append(node)
+        found: list[str] = []
+        for name in sorted(places.keys() - OF_SWARM):
+            if name in self._installed:
+                places[name].setdefault(self._installed[name].version, []).insert(0, "this computer")
+            if len(places[name]) > 1:
+                versions = [f"{version} on {_listed(nodes)}" for version, nodes in places[name].items()]
+                found.append(f"{name} is {' but '.join(versions)}")
+        if found:
+            say_once(
+                f"package versions differ: {'; '.join(found)}; for equal results, install the oldest here"
+            )
+
+    def _plans(self) -> list[Plan]:
+        plans: dict[str, Plan] = {}
+        for node in self._nodes:
+            if (releases := self._chosen.get(node.name)) is not None:
+                own = {
+                    one.name: one.version for one in releases if not one.wheel and one.name not in OF_SWARM
+                }
+                plan = Plan(node.platform, [one.wheel for one in releases if one.wheel], own, [])
+                plans.setdefault(repr(plan), plan).nodes.append(node.name)
+        # Without names, the lock stays the same while nodes of one kind come and go.
+        platforms = [plan.platform for plan in plans.values()]
+        return [
+            one if platforms.count(one.platform) > 1 else one._replace(nodes=[]) for one in plans.values()
+        ]
+
+
+def say_once(text: str) -> None:
+    """Write a line on standard error, unless this process has written it."""
+    if text not in _told:
+        _told.add(text)
+        say(f"swarm: {text}\n")
+
+
+def _listed(words: Iterable[str]) -> str:
+    names = list(dict.fromkeys(words))
+    more = len(names) - _NAMES_SHOWN_MAX
+    return ", ".join(names[:_NAMES_SHOWN_MAX]) + (f" and {more} more" if more > 0 else "")
+
+
+def has_all(node: Node, installed: Mapping[str, Installed]) -> bool:
+    """Return whether a node has every package of this computer, as its own node has."""
+    return all([(node.packages or {}).get(name) == one.version for name, one in installed.items()])

@@ -1,0 +1,238 @@
+"""The packages and own modules that follow the work of one session.
+
+What a session has needed once, its later tasks get too: they may take the results of earlier ones, and an
+executor has to restart for each change of environment.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import sys
+import threading
+import time
+from collections.abc import Callable, Mapping
+from pathlib import Path
+from typing import Any, Final, final
+
+from swarm.client.connection.session import Session
+from swarm.client.inference.declared import header_lines, project_requirements
+from swarm.client.inference.imported import Imported, needs_of_source
+from swarm.client.inference.nodes import Node, Nodes
+from swarm.client.inference.planning import Planning, has_all, say_once
+from swarm.client.packages.requirements import Requirements, read_requirements
+from swarm.client.specs import environments
+from swarm.client.specs.parts import Data
+from swarm.client.specs.sent_code import sources_of
+from swarm.core.errors import ConfigError
+from swarm.core.ids import Address
+from swarm.exec.ipc.environment import described
+from swarm.net.security.keys import Credentials
+from swarm.packages.installed import Installed, installed_here
+from swarm.packages.locks import Lock
+from swarm.packages.platforms import normalized
+from swarm.packages.resolver import parsed_line
+from swarm.packages.sources import Unavailable
+from swarm.serialization.needed_modules import OPTIONAL
+
+_FRESH_S: Final = 1.0
+"""For so long, nodes and modules are taken to be as they were."""
+
+
+@final
+class SessionPackages:
+    """Completes the environments of a session's tasks; safe in any thread.
+
+    Args:
+        session: knows the members.
+        access: as for `swarm.client.inference.following.Following`.
+    """
+
+    def __init__(
+        self, session: Session, access: Callable[[], tuple[Credentials, list[Address], str]]
+    ) -> None:
+        self._session, self._access = session, access
+        self._lock = threading.Lock()
+        self._needs: set[str] = set()
+        self._modules: dict[Path, tuple[object, Data]] = {}
+        self._complete: dict[bytes, bytes] = {}
+        self._last: dict[bytes, bytes] = {}
+        self._locks: dict[object, Lock | None] = {}
+        self._peers, self._members = session.peers, {peer.node for peer in session.peers}
+        self._fresh_until_s = 0.0
+        self._leaves_out = False
+        self._uniform: dict[str, str] = {}
+
+    def with_modules(self, environment: bytes) -> bytes:
+        """Return an environment with the own modules that have been found."""
+        return environments.extended(
+            environment, [data for _, data in list(self._modules.values())], b"", self
+        )
+
+    def module_keys(self) -> list[bytes]:
+        """Return what changes with those modules."""
+        return [data.key for _, data in list(self._modules.values())]
+
+    def last(self, environment: bytes) -> bytes:
+        """Return what the last task in an environment got, without waiting."""
+        return self._last.get(environment, environment)
+
+    def for_task(self, environment: bytes, needs: set[str], is_apart: bool) -> bytes:
+        """Return the environment for a task, or raise ConfigError if no node can have its packages.
+
+        Args:
+            environment: the one that it names.
+            needs: of its pickles.
+            is_apart: it takes no result of another task.
+        """
+        with self._lock:
+            if time.monotonic() > self._fresh_until_s and self._has_changed():
+                self._complete = {}
+            if is_apart and not needs and self._leaves_out and not _lines_of(environment):
+                return self.with_modules(environment)
+            if not needs <= self._needs or environment not in self._complete:
+                main = getattr(sys.modules.get("__main__"), "__file__", None)
+                script = Path(main) if main and "-packages" not in main else None
+                found = self._last[environment] = self._completed(
+                    environment, self._needs | needs, {}, script, []
+                )
+                self._complete = {**(self._complete if needs <= self._needs else {}), environment: found}
+                self._needs |= needs
+            return self._complete[environment]
+
+    def for_script(self, environment: bytes, payload: Mapping[str, Any], path: Path | None) -> bytes:
+        """Return the environment for a script, whose tasks inherit it; raises as :meth:`for_task`."""
+        sent = sources_of(environment)
+        sources = [payload["source"], *[sent[word] for word in payload.get("args", ()) if word in sent]]
+        needs = {need for source in sources for need in needs_of_source(source)}
+        header = [] if _lines_of(environment) else header_lines(payload["source"], payload["name"])
+        with self._lock:
+            return self._completed(environment, needs, payload.get("files", {}), path, header)
+
+    def _has_changed(self) -> bool:
+        self._fresh_until_s = time.monotonic() + _FRESH_S
+        peers = self._session.peers
+        members = {peer.node for peer in peers}
+        has_new_nodes = not members <= self._members or (self._leaves_out and peers is not self._peers)
+        self._peers, self._members = peers, members
+        if has_new_nodes:
+            self._locks, self._uniform, self._leaves_out = {}, {}, False
+        edited = [path for path, (stamp, _) in self._modules.items() if _stamp_of(path) != stamp]
+        for path in edited:
+            del self._modules[path]
+        return has_new_nodes or bool(edited)
+
+    def _completed(
+        self,
+        environment: bytes,
+        needs: set[str],
+        files: Mapping[str, bytes],
+        script: Path | None,
+        header: list[str],
+    ) -> bytes:
+        lines = _lines_of(environment)
+        if not (needs or lines or header):
+            return environment
+        installed = installed_here()
+        imported = self._imported(environment, needs, files, installed)
+        if lines:
+            lock = self._lock_of_named(lines, installed)
+        else:
+            named, inferred = read_requirements(header), imported.requirements
+            if not header and (inferred or imported.has_unknown):
+                named, declared = _declared(script, installed, imported.has_unknown)
+                inferred = {**declared, **inferred}
+            lock = self._lock_of(named, inferred, installed) if named.lines or inferred else None
+            if lock is not None and not lock.left_out and not any([plan.wheels for plan in lock.plans]):
+                lock = None
+        return environments.extended(self.with_modules(environment), [], lock.packed() if lock else b"", self)
+
+    def _imported(
+        self, environment: bytes, needs: set[str], files: Mapping[str, bytes], installed: dict[str, Installed]
+    ) -> Imported:
+        """Return what the work imports, after packing the own modules among that."""
+        tried = set(self._modules)
+        while True:
+            found = Imported(needs, {**sources_of(self.with_modules(environment)), **files}, installed)
+            if found.own <= tried:
+                return found
+            for path in sorted(found.own - tried):
+                tried.add(path)
+                try:
+                    self._modules[path] = (_stamp_of(path), environments.packed_unasked(path))
+                except ConfigError as error:
+                    say_once(f"the module {path.stem} is not sent: {error}")
+
+    def _lock_of_named(self, lines: list[str], installed: dict[str, Installed]) -> Lock | None:
+        """Return None where the nodes are to try for themselves: they may have an index or a compiler."""
+        named = environments.requirements_of(lines)
+        try:
+            return self._lock_of(named, {}, installed) if named else None
+        except Unavailable as error:
+            if error.is_certain:
+                raise
+            self._locks[repr((lines, []))] = None
+            say_once(
+                f"{error.reason.rpartition('; ')[2]}, so the nodes try with their own pip; else {error.cure}"
+            )
+            return None
+
+    def _lock_of(
+        self, named: Requirements, inferred: dict[str, str], installed: dict[str, Installed]
+    ) -> Lock | None:
+        key = repr((named.lines, sorted(inferred.items())))
+        versions = {name: one.version for name, one in installed.items()}
+        if key not in self._locks and (named.lines or versions != self._uniform):
+            credentials, addresses, signer = self._access()
+            way = Nodes(credentials, addresses)
+            nodes = self._usable(way.survey(), signer)
+            self._uniform = versions if nodes and all([has_all(one, installed) for one in nodes]) else {}
+            is_needed = nodes and (named.lines or not self._uniform)
+            lock = Planning(nodes, installed, named, inferred).lock(way.send) if is_needed else None
+            self._locks[key] = lock
+            self._leaves_out |= bool(lock and lock.left_out)
+        return self._locks.get(key)
+
+    def _usable(self, nodes: list[Node], signer: str) -> list[Node]:
+        """Return the nodes that take the work. A silent one uses the plan of another of its platform."""
+        willing = [node for node in nodes if not node.trusts or signer in node.trusts]
+        known = {str(node.platform) for node in willing if node.packages is not None}
+        return [node for node in willing if node.packages is not None or str(node.platform) not in known]
+
+
+def _lines_of(environment: bytes) -> list[str]:
+    return described(environment).requirements if environment else []
+
+
+def _declared(
+    script: Path | None, installed: dict[str, Installed], has_unknown: bool
+) -> tuple[Requirements, dict[str, str]]:
+    """Return a program's declarations: as lines if it needs some that this computer lacks, else as names."""
+    try:
+        header = header_lines(script.read_text("utf-8", "replace"), script.name) if script else []
+        folder = script.absolute().parent if script else Path.cwd()
+        found = read_requirements(header) if header else project_requirements(folder)
+        lines = [line.requirement for line in map(parsed_line, found.lines) if line is not None]
+    except OSError:  # typed into standard input, or its folder is gone
+        return Requirements(), {}
+    except ConfigError as error:
+        if has_unknown:
+            raise
+        say_once(f"the declared dependencies are ignored: {error}")
+        return Requirements(), {}
+    here = [one for one in lines if one.marker is None or one.marker.evaluate({"extra": ""})]
+    if has_unknown and any([normalized(one.name) not in installed for one in here]):
+        return found, {}
+    names = [
+        normalized(one.name) + (f"[{extra}]" if extra else "")
+        for one in here
+        for extra in ("", *sorted(one.extras))
+        if normalized(one.name) in installed and normalized(one.name) not in ("pyspark", "py4j", "ray")
+    ]
+    return Requirements(), dict.fromkeys(names, OPTIONAL)
+
+
+def _stamp_of(module: Path) -> object:
+    with contextlib.suppress(OSError):
+        return [os.stat(path).st_mtime_ns for path in (*module.rglob("*.py"), module) if path.is_file()]  # noqa: PTH116
+    return None
