@@ -13,6 +13,7 @@ import contextlib
 import errno
 import os
 import stat
+import threading
 from hashlib import blake2b
 from pathlib import Path
 from typing import BinaryIO, Final, cast
@@ -23,8 +24,11 @@ from swarm.net.fsync import full_fsync, sync_folder
 from swarm.net.new_files import name_new_file
 
 READ_SIZE: Final = 1024 * 1024
-PLAIN_FILES_ONLY: Final[int] = getattr(os, "O_NOFOLLOW", 0) | getattr(os, "O_NONBLOCK", 0)
-"""Opening a pipe may wait for ever. Windows has neither flag, and no store that tasks write into."""
+PLAIN_FILES_ONLY: Final[int] = sum(
+    [getattr(os, name, 0) for name in ("O_NOFOLLOW", "O_NONBLOCK", "O_BINARY")]
+)
+"""Opening a pipe may wait for ever. Windows has only the last flag, and no store that tasks write into."""
+_SEEKING: Final = threading.Lock()
 
 
 class ObjectConflict(StorageError):
@@ -113,7 +117,12 @@ def read_at(descriptor: int, space: memoryview, start: int) -> int:
     """Fill the beginning of `space` with bytes of a file from `start` on; return how many, 0 at its end."""
     if hasattr(os, "preadv"):  # not on every phone and Mac
         return os.preadv(descriptor, [space], start)
-    data = os.pread(descriptor, len(space), start)
+    if hasattr(os, "pread"):
+        data = os.pread(descriptor, len(space), start)
+    else:  # Windows
+        with _SEEKING:
+            os.lseek(descriptor, start, os.SEEK_SET)
+            data = os.read(descriptor, len(space))
     space[: len(data)] = data
     return len(data)
 

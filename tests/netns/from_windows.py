@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import inspect
 import json
+import os
 
 import pytest
 
@@ -58,6 +59,13 @@ def test_only_paths_of_the_laptop_are_expanded(house):
     assert house.sh("swarm run --on n0 -- echo '~/x' '*.txt' '$$' %PATH%")[0] == "n0 | ~/x *.txt $$ %PATH%\n"
     assert house.sh("swarm map '*.txt' -- echo {} '*.txt'")[0] == "a.txt *.txt\nb.txt *.txt\n"
     assert house.sh("swarm fs put '*.txt' /words > /dev/null; swarm fs cat '/words/*'")[0] == "a.txtb.txt"
+
+
+def test_a_large_binary_file_goes_and_returns_unchanged(house):
+    data = b"\r\n\x1a\n" + os.urandom(5_000_000)
+    (house.work / "data").write_bytes(data)
+    house.sh("swarm map data --save out --tree -- cp {} copy")
+    assert (house.work / "out/copy").read_bytes() == data
 
 
 def test_scripts_and_paths_with_backslashes(house):

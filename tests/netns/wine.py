@@ -31,7 +31,8 @@ _OF_WINDOWS = ("cffi", "colorama", "tzdata")
 _CRYPTOGRAPHY = "cryptography==42.0.5"
 """Newer ones need a DLL that Wine 8 lacks."""
 _GAPS_OF_WINE = """
-import os, sys
+import _winapi, os, sys
+del _winapi.CopyFile2
 sys.modules["_wmi"] = None
 import trio._core._io_windows as backend
 real = backend._get_underlying_socket
@@ -99,7 +100,8 @@ class WindowsHousehold(Household):
         super().start()
         folder = self.client.folder
         packages = folder / f"user/Python{VERSION.replace('.', '')}/site-packages"
-        for part in folder.glob(f"venv/lib/python{VERSION}/site-packages/swarm*/"):
+        installed = folder / f"venv/lib/python{VERSION}/site-packages"
+        for part in (*installed.glob("swarm*/"), installed / "rain", installed / "sims"):
             shutil.copytree(part, packages / part.name)
         (packages / "sitecustomize.py").write_text(_GAPS_OF_WINE)
         how = "-al" if CACHE.stat().st_dev == folder.stat().st_dev else "-a"
@@ -108,6 +110,7 @@ class WindowsHousehold(Household):
             *("env", "--unset=PYTHONPATH", "--unset=SWARM_HOME", f"WINEPREFIX={folder}/wine", *_SETTINGS),
             f"WINEPATH={_on_windows(self._python)};{_on_windows(self._python / 'Library/bin')}",
             f"PYTHONUSERBASE={_on_windows(folder / 'user')}",
+            "PYTHONIOENCODING=utf-8",  # as on a console
             f"PIP_INDEX_URL=file:///Z:{self.index}",
         ]
         wine, programs = shlex.join(self._wine), folder / ".local/bin"

@@ -11,6 +11,7 @@ import pytest
 from swarm.compat.spark.steps import whole_text
 from swarm.datasets import files
 from swarm.fs.paths import normalize
+from swarm.net.object_files import read_at
 from swarm.serialization.serialize import dump_value
 
 FROM_WINDOWS = """
@@ -37,6 +38,15 @@ def test_a_path_in_a_result_is_loaded_where_there_is_no_posix_path(monkeypatch):
         patch.delattr(pathlib, "PosixPath")
         loaded = pickle.loads(data)
     assert loaded == [pathlib.PureWindowsPath("a/b")]
+
+
+def test_an_upload_reads_its_file_without_pread(tmp_path, monkeypatch):
+    for name in ("pread", "preadv"):
+        monkeypatch.delattr(os, name, raising=False)
+    (tmp_path / "file").write_bytes(b"abcde")
+    space = memoryview(bytearray(3))
+    with (tmp_path / "file").open("rb") as file:
+        assert [bytes(space[: read_at(file.fileno(), space, at)]) for at in (3, 0, 5)] == [b"de", b"abc", b""]
 
 
 def test_a_path_object_names_a_file_of_the_mesh():
