@@ -10,6 +10,7 @@ import shutil
 import sys
 import time
 import warnings
+from collections import Counter
 from collections.abc import Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
@@ -231,4 +232,35 @@ def du_command(paths: tuple[str, ...], home: Path | None, mesh: str, as_json: bo
     lost = [path for one in usages.values() for path in one.lost]
     if lost:
         shown = ", ".join(lost[:SHOWN_MAX]) + (", ..." if len(lost) > SHOWN_MAX else "")
-        complain(f"{counted(len(lost), 'file')} cannot be read until missing nodes are back: {shown}")
+        complain(f"{counted(len(lost), 'file')} cannot be read (`swarm fs check` says why): {shown}")
+
+
+@fs_command.command("check")
+@click.argument("paths", metavar="[PATH]...", nargs=-1)
+@mesh_options
+@json_option
+def check_command(paths: tuple[str, ...], home: Path | None, mesh: str, as_json: bool) -> None:
+    """Verify all copies of files, and name the files that cannot be read.
+
+    The nodes read the copies from their disks, and repair what they can. The exit code is 1 if a file cannot
+    be read.
+    """
+    with _files(home, mesh) as files:
+        checks = {one.path: files.check(one.path) for one in _found(files, paths or ("/",))}
+    if as_json:
+        print_json([{"path": path, **dataclasses.asdict(check)} for path, check in checks.items()])
+    damaged = sorted({path for one in checks.values() for path in one.damaged})
+    lost = sorted({path for one in checks.values() for path in one.lost})
+    if not as_json:
+        for word, found in (("damaged", damaged), ("missing", lost)):
+            for path in found:
+                click.echo(f"{word}  {printable(path)}")
+        for node, count in sum((Counter(one.nodes) for one in checks.values()), Counter[str]()).items():
+            click.echo(f"found {counted(count, 'damaged block')} on {printable(node)}")
+        total = counted(sum(one.files for one in checks.values()), "file")
+        click.echo(f"checked {total}" + ("" if damaged or lost else "; all can be read"))
+    if damaged or lost:
+        count = len({*damaged, *lost})
+        raise SwarmError(
+            f"{counted(count, 'file')} cannot be read; start missing nodes, or repeat `swarm fs put`"
+        )

@@ -42,6 +42,7 @@ from swarm.daemon.storage.disk_faults import DiskFaults
 from swarm.daemon.storage.identity_renewal import identity_facts
 from swarm.daemon.storage.journal import Journal, Row
 from swarm.daemon.storage.kept_objects import KeptObject, KeptObjects
+from swarm.daemon.storage.reserve import release_for_start
 from swarm.daemon.storage.result_keeper import ResultKeeper
 from swarm.daemon.storage.scrubber import Scrubber
 from swarm.daemon.storage.store_quota import StoreRoom
@@ -108,6 +109,7 @@ class Assembly:
     def _make(self, invitation_text: str) -> None:
         host.allow_descriptors()
         self.home.create()
+        release_for_start(self.home.root)
         lock = HomeLock(self.home)
         lock.acquire()
         self._exit.callback(lock.release)

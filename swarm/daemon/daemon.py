@@ -44,6 +44,8 @@ from swarm.daemon.gc_tuning import calm_collector
 from swarm.daemon.maintenance import Maintenance
 from swarm.daemon.sensors.capacity import CapacityKeeper
 from swarm.daemon.service_parts import ServiceParts
+from swarm.daemon.storage import reserve
+from swarm.daemon.storage.disk_faults import disk_notices
 from swarm.daemon.storage.identity_renewal import renew_identity
 from swarm.daemon.storage.result_keeper import ResultKeeper
 from swarm.daemon.storage_failure import StandIn, wait_for_room
@@ -397,6 +399,8 @@ class Daemon:
         with trio.move_on_after(PRELOAD_TIMEOUT_S if self._preload else 0):
             await self.pool.prepared.wait()
         self._write_ready()
+        if not parts.options.temporary:
+            nursery.start_soon(reserve.keep_filled, parts.home.root)
         calm_collector()
 
     async def _listen_for_meshes(self) -> None:
@@ -542,6 +546,7 @@ class Daemon:
             "id": short(self._assembly.key.node_id),
             "name": self._assembly.settings.name,
             "time": round(time.time(), 3),
+            "disks": disk_notices(self._assembly.node.gossip.members()),
         }
 
 

@@ -9,6 +9,7 @@ from typing import final
 from swarm.core.ids import Address, short
 from swarm.daemon.assembly import Assembly
 from swarm.daemon.discovery.peer_scan import Seeker
+from swarm.daemon.storage.disk_faults import disk_notices
 from swarm.daemon.storage.identity_renewal import renewal_notice
 from swarm.gossip.table.members import MemberEntry
 from swarm.net.interfaces import Interface, list_interfaces
@@ -58,10 +59,11 @@ class DiscoveryView:
         self._assembly = assembly
 
     def notices(self, seeker: Seeker) -> list[dict[str, str]]:
-        """Return what people should know about this node's network: [{code, text}]."""
+        """Return what people should know about this node's network and all disks: [{code, text}]."""
         parts = self._assembly
         found = [
-            {"code": item["code"], "text": f"{item['text']}; {item['cure']}"} for item in seeker.idle_options
+            {"code": item["code"], "text": f"{item['text']}; {item['cure']}"}
+            for item in [*seeker.idle_options, *disk_notices(parts.node.gossip.members())]
         ]
         unheard = parts.hearing.notice(seeker.dead_ways)
         if unheard:
@@ -98,6 +100,7 @@ class DiscoveryView:
             "interfaces": [interface.name for interface in interfaces],
             "named_interfaces": list(parts.settings.interfaces),
             "idle_options": seeker.idle_options,
+            "disks": disk_notices(parts.node.gossip.members()),
             "ways": parts.hearing.view(interfaces),
             "dead_ways": list(seeker.dead_ways),
             "other_meshes": parts.hearing.foreign_hosts(),

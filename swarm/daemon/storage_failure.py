@@ -15,13 +15,12 @@ import trio
 
 from swarm.core.errors import DecodeError, StorageError
 from swarm.core.ids import NO_BALLOT
+from swarm.daemon.storage.reserve import START_BYTES
 from swarm.home.directory import write_private
 from swarm.wire.codec import Body, Stamp, pack_frame, unpack_frame_untrusted
 from swarm.wire.messages import CLIENT_CALL, CLIENT_REPLY
 
 CODE_NO_MESH: Final = 3
-START_BYTES: Final = 1024 * 1024
-"""More than a node writes before it is a member again."""
 ROOM_RETRY_S: Final = 2.0
 _STAMP: Final = Stamp(b"", NO_BALLOT, 0)
 

@@ -24,6 +24,7 @@ def read_files(mesh: Mesh, folder: str) -> Row:
     except OSError as error:
         return {"error": f"{error.filename}: {error.strerror}"}
     del usage["nodes"]
+    usage.pop("damaged", None)
     return {"usage": usage, "rows": [*map(_entry, found[:LISTED_MAX])], "has_more": len(found) > LISTED_MAX}
 
 

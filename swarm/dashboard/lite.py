@@ -23,7 +23,7 @@ def lite_page(mesh: str, view: MeshView) -> str:
             size_text(node["memory_used"]) or UNKNOWN,
             heat_text(node["temperature"]),
             battery_text(node),
-            node["why_idle"] or "working",
+            (node["why_idle"] or "working") + ("; failing disk" if node.get("disk_faults") else ""),
         )
         for node in view.nodes
     ]

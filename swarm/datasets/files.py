@@ -231,6 +231,9 @@ class Storage:
         except BaseException:
             files.remove(hidden, recursive=True, missing_ok=True)
             raise
+        for one in files.list(hidden.rpartition("/")[0] or "/"):
+            if _is_draft_of(path, one.name):
+                files.remove(one.path, recursive=True, missing_ok=True)
 
     @contextlib.contextmanager
     def _local_output(self, hidden: str, path: str, check_free: Callable[[], None]) -> Iterator[Any]:
@@ -250,6 +253,9 @@ class Storage:
         except BaseException:
             shutil.rmtree(folder, ignore_errors=True)
             raise
+        for other in folder.parent.glob(".*.tmp"):
+            if _is_draft_of(path, other.name):
+                shutil.rmtree(other, ignore_errors=True)
 
 
 def _files_below(path: Path) -> Iterator[Path]:
@@ -276,6 +282,11 @@ class _MeshFolder:
             self.files.stat(self.path)  # a task that outlives its action must not bring the folder back
         if not self.files.exists(f"{self.path}/_SUCCESS"):  # the action has ended since that look
             self.files.remove(self.path, recursive=True, missing_ok=True)
+
+
+def _is_draft_of(output: str, name: str) -> bool:
+    """Return whether a name is that of another run's hidden folder, which can no longer become `output`."""
+    return bool(re.fullmatch(rf"\.{re.escape(Path(output).name)}\.[0-9a-f]{{8}}\.tmp", name))
 
 
 def checked_compression(compression: str | None) -> str:

@@ -316,6 +316,7 @@ class Prober:
                 return
         peer.round_trip_s = time.monotonic() - began
         name, told_s = health_untrusted(body)
+        self._evidence.disks |= _disks_in(json.loads(body))
         if told_s is not None:
             peer.skew_s = told_s - (began_at + peer.round_trip_s / 2)
         if name and not peer.state:
@@ -383,6 +384,14 @@ def health_untrusted(body: bytes) -> tuple[str, float | None]:
     return name if isinstance(name, str) else "", told_s
 
 
+def _disks_in(told: dict[str, Any]) -> set[tuple[str, str, str]]:
+    """Return the notices about disks in what a node has told; older releases tell none."""
+    try:
+        return {(str(one["code"]), str(one["text"]), str(one["cure"])) for one in told["disks"]}
+    except (KeyError, TypeError):
+        return set()
+
+
 def _discovery_error() -> str:
     """Return why nobody can listen on the discovery port, "" when that is possible."""
     reasons: list[str] = []
@@ -407,4 +416,5 @@ def _add_what_the_node_heard(evidence: Evidence, node: dict[str, Any]) -> None:
             known.extend([host for host in told["hosts"] if host not in known])
     evidence.join_error = evidence.join_error or str(node.get("join_error", ""))
     evidence.other_meshes = sorted({*evidence.other_meshes, *node.get("other_meshes", [])})
+    evidence.disks |= _disks_in(node)
     evidence.idle_options = list(node.get("idle_options", []))

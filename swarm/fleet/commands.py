@@ -21,6 +21,7 @@ from swarm.exec.isolation.killing import kill_children
 from swarm.exec.isolation.usage import children_of
 from swarm.exec.runtime.progress_reporting import progress
 from swarm.exec.runtime.this_task import guest_home, this_task
+from swarm.fleet.full_folders import bounded_growth
 from swarm.fleet.sent_files import install
 from swarm.folders import LastingFolder
 from swarm.home.directory import Home
@@ -49,9 +50,15 @@ class Command(NamedTuple):
                 install(Path.cwd(), Path(folder), say)
                 os.environ[SELECTION_VARIABLE] = ""  # once for each start of this process
             variables = {**os.environ, "PWD": folder, **self.variables, **more}
-            done = subprocess.run(
-                self.argv, cwd=folder, env=variables, stdin=subprocess.DEVNULL, timeout=timeout_s, check=False
-            )
+            with bounded_growth(Path(folder), this_task().job):
+                done = subprocess.run(
+                    self.argv,
+                    cwd=folder,
+                    env=variables,
+                    stdin=subprocess.DEVNULL,
+                    timeout=timeout_s,
+                    check=False,
+                )
         except subprocess.TimeoutExpired:
             return f"was killed after {timeout_s:g} s"
         except OSError as error:

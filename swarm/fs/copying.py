@@ -17,9 +17,10 @@ from typing import BinaryIO, Final, NamedTuple, TypeVar
 
 from swarm.core.ids import ObjectName
 from swarm.formats.file_names import LocalNames
+from swarm.fs.checking import without_intact_copy
 from swarm.fs.checksums import stored_size, with_sums
 from swarm.fs.paths import error_about, normalize
-from swarm.fs.remote import Located, Remote
+from swarm.fs.remote import DAMAGED, Located, Remote, damaged_error
 from swarm.fs.streams import COPIES, LANES, Upload, Writer, content_digest, new_row, read_piece
 from swarm.trees.walk import Entry, walk
 from swarm.wire.facts import digest_of
@@ -62,19 +63,23 @@ def put(remote: Remote, local: Path, path: str, copies: int | None) -> int:
     """Copy a file or what is in a folder into the mesh; return how many bytes were sent."""
     is_folder = local.is_dir()
     sources = list(_sources(local, path)) if is_folder else [_Source(local, path, local.stat().st_size)]
-    known: dict[str, Content] = {}
+    known: dict[str, Located] = {}
     with contextlib.suppress(FileNotFoundError):
         if remote.stat(path).row.is_folder() != is_folder:
             raise error_about(path, errno.ENOTDIR if is_folder else errno.EISDIR)
         for row, holders in remote.rows(path, deep=True, blocks=True):
             if all(holders) and copies in (None, row.content.copies):
-                known[row.path] = Content(row.content.size, 0.0, digest=row.content.digest)
+                known[row.path] = Located(row, holders)
+    unchanged = {
+        one.path for one in sources if one.path in known and _is_unchanged(one, known[one.path].row.content)
+    }
+    unchanged -= without_intact_copy(remote, [known[one] for one in unchanged])
     small: list[_Source] = []
     sent = 0
     for source in sources:
         if source.size == FOLDER:
             remote.ask("mkdir", source.path, overwrite=True)
-        elif _is_unchanged(source, known.get(source.path)):
+        elif source.path in unchanged:
             continue
         elif is_folder and source.size <= SMALL_BYTES:
             small.append(source)
@@ -109,8 +114,8 @@ def _pieces(local: Path, size: int) -> Iterator[bytes]:
         raise OSError(errno.EBUSY, _CHANGED, str(local))
 
 
-def _is_unchanged(source: _Source, known: Content | None) -> bool:
-    if known is None or known.size != source.size or not source.local.is_file():
+def _is_unchanged(source: _Source, known: Content) -> bool:
+    if known.size != source.size or not source.local.is_file():
         return False
     size = min(BLOCK_BYTES, max(source.size, 1))
     return known.digest == content_digest([digest_of(with_sums(one)) for one in _pieces(source.local, size)])
@@ -152,6 +157,7 @@ def get(remote: Remote, path: str, local: Path) -> int:
         return _get_file(remote, top, LocalNames().place(local.parent, local.name))
     local.mkdir(parents=True, exist_ok=True)
     packs: dict[ObjectName, list[tuple[Located, Path]]] = {}
+    damaged: list[str] = []
     size, names = 0, LocalNames(warnings.warn)
     for file in remote.rows(path, deep=True, blocks=True):
         target, content = names.place(local, file.row.path[len(path) :]), file.row.content
@@ -160,8 +166,16 @@ def get(remote: Remote, path: str, local: Path) -> int:
         elif 0 < content.size <= SMALL_BYTES:
             packs.setdefault(content.blocks[0].name, []).append((file, target))
         else:
-            size += _get_file(remote, file, target)
-    return size + sum(in_lanes(partial(_get_pack, remote, pack) for pack in packs.values()))
+            try:
+                size += _get_file(remote, file, target)
+            except OSError as error:
+                if error.strerror != DAMAGED:
+                    raise
+                damaged.append(file.row.path)
+    size += sum(in_lanes(partial(_get_pack, remote, pack, damaged) for pack in packs.values()))
+    if damaged:  # only now, so that all other files are saved
+        raise damaged_error(min(damaged))
+    return size
 
 
 def pieces_of(remote: Remote, file: Located, start: int, end: int) -> Iterator[bytes]:
@@ -178,14 +192,17 @@ def _get_file(remote: Remote, file: Located, local: Path) -> int:
         return sum(map(target.write, pieces_of(remote, file, 0, file.row.content.size)))
 
 
-def _get_pack(remote: Remote, pack: list[tuple[Located, Path]]) -> int:
+def _get_pack(remote: Remote, pack: list[tuple[Located, Path]], damaged: list[str]) -> int:
     first, contents = pack[0][0], [file.row.content for file, _ in pack]
     spans = [range(one.offset, one.offset + stored_size(one.size)) for one in contents]
-    found = remote.read(first.row.path, contents[0].blocks[0], first.holders[0], spans)
-    for (_, local), data in zip(pack, found, strict=True):
+    found = remote.salvage(first.row.path, contents[0].blocks[0], first.holders[0], spans)
+    for (file, local), data in zip(pack, found, strict=True):
+        if data is None:
+            damaged.append(file.row.path)
+            continue
         with _replacing(local) as target:
             target.write(data)
-    return sum(map(len, found))
+    return sum(len(data) for data in found if data)
 
 
 @contextlib.contextmanager

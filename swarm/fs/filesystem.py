@@ -14,6 +14,7 @@ from typing import IO, TYPE_CHECKING, Any, Final, cast
 from swarm.client.specs.reads import note_read
 from swarm.fs import copying
 from swarm.fs.appending import Appender
+from swarm.fs.checking import Check, blocks_of, check
 from swarm.fs.checksums import CHUNK_BYTES
 from swarm.fs.paths import AnyPath, error_about, normalize
 from swarm.fs.remote import Located, Remote
@@ -62,7 +63,7 @@ class Usage:
         files, size: how many files there are, and their bytes.
         stored: bytes of all their copies on the nodes that are up.
         short: paths of the files that have fewer copies than they should.
-        lost: those among them of which some block is on no node that is up.
+        lost: those among them of which some part is on no node that is up, or is known to be damaged on all.
     """
 
     files: int
@@ -226,8 +227,8 @@ class FileSystem:
     def put(self, local: AnyPath, path: AnyPath, *, copies: int | None = None) -> int:
         """Copy a local file or folder to `path`, and return how many bytes were sent.
 
-        Files that the mesh has unchanged are skipped, and others in an existing folder stay. Links are
-        followed.
+        Files that the mesh has unchanged and intact are skipped, and others in an existing folder stay. Links
+        are followed.
 
         Raises:
             OSError: EBUSY if a file changes while it is read; it is not stored.
@@ -248,15 +249,28 @@ class FileSystem:
     def usage(self, path: AnyPath = "/") -> Usage:
         """Return the space that a file or a folder takes, and which files lack copies."""
         files, size, stored, short, lost = 0, 0, {}, [], []
+        damaged, doubtful = set(self._remote.ask("usage", "/").get("damaged", ())), []
         for row, holders in self._remote.rows(normalize(path), deep=True, blocks=True):
             if not row.is_folder():
                 files, size = files + 1, size + row.content.size
                 for block, nodes in zip(row.content.blocks, holders, strict=True):
                     stored[block.name] = block.size * len(nodes)
                 fewest = min(map(len, holders), default=row.content.copies)
-                short += [row.path] * (fewest < row.content.copies)
+                is_doubtful = any(block.digest in damaged for block in row.content.blocks)
+                doubtful += [Located(row, holders)] * is_doubtful
+                short += [row.path] * (fewest < row.content.copies or is_doubtful)
                 lost += [row.path] * (not fewest)
-        return Usage(files, size, sum(stored.values()), tuple(short), tuple(lost))
+        for one in blocks_of(doubtful):
+            if one.ref.digest in damaged:
+                lost += one.damaged_files(self._remote)
+        return Usage(files, size, sum(stored.values()), tuple(short), tuple(sorted(set(lost))))
+
+    def check(self, path: AnyPath = "/") -> Check:
+        """Have the nodes read all copies of a file or a folder from their disks, and return what is damaged.
+
+        The mesh then repairs what it can. :meth:`put` replaces the other files.
+        """
+        return check(self._remote, normalize(path))
 
     def file(self, path: AnyPath, start: int = 0, end: int | None = None) -> File:
         """Return a handle of the present version of a file, or of its bytes ``[start:end]``, for tasks."""

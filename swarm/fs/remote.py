@@ -39,6 +39,7 @@ AVOID_S: Final = 30.0
 """So long a node that has failed is tried last."""
 _TEXTS: Final = {"EDQUOT": "the mesh has 500,000 files and folders, the most it may; remove some"}
 _INCOMPLETE: Final = "{} down, so files in the mesh may be missing or out of date; start {}"
+_AMNESIAC: Final = "the journal of {} was damaged, so files in the mesh may be missing; start any other nodes"
 DAMAGED: Final = "this file is damaged on every node that is up; put it again (`swarm fs check` lists all)"
 _TOO_OLD: Final = "files need swarm 0.3 on the leader and on the node that you connect to; upgrade all nodes"
 
@@ -99,6 +100,8 @@ class Remote:
             count = "1 node is" if answer["down"] == 1 else f"{answer['down']} nodes are"
             names = ", ".join(answer.get("absent", [])[:10]) or "them (see `swarm nodes`)"
             warnings.warn(_INCOMPLETE.format(count, names), stacklevel=1)
+        if "amnesiac" in answer:
+            warnings.warn(_AMNESIAC.format(answer["amnesiac"]), stacklevel=1)
         if "errno" in answer:
             name = answer["errno"]
             raise error_about(answer["path"], getattr(errno, name), _TEXTS.get(name, ""))

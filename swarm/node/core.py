@@ -187,7 +187,7 @@ class Node:
         self._led_ballot: Ballot = NO_BALLOT
         self._brought: Final = Brought(self.gateway.awaits_part, Claims(rows))
         self._asked: Final = Asked()
-        self.absences: Final = Absences(rows)
+        self.absences: Final = Absences(rows, config.is_amnesiac)
 
     # Life
 

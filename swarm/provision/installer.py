@@ -120,6 +120,7 @@ def _make_release(paths: Sequence[Path], prefix: Path, python: Path, platform: P
     identity = (str(python), platform.python, sorted(wheels), sorted(path.name for path in worse))
     digest = hashlib.sha256(repr(identity).encode()).hexdigest()
     release = prefix.absolute() / "releases" / f"{own.version}-{digest[:10]}"
+    _remove_abandoned(release.parent)
     if release.exists():
         return release
     draft = release.with_name(f".{release.name}.{os.getpid()}")
@@ -139,6 +140,17 @@ def _make_release(paths: Sequence[Path], prefix: Path, python: Path, platform: P
         else:
             error += "add one to the wheels on the member (docs/operations/offline.md)"
     raise InstallError(f"{own.file} does not load on {platform}: {error}")
+
+
+def _remove_abandoned(releases: Path) -> None:
+    """Delete the unfinished releases of installers that no longer run, as after a power cut."""
+    for draft in releases.glob(".*-*.*") if os.name == "posix" else ():
+        try:
+            os.kill(int(draft.suffix[1:]), 0)
+        except ProcessLookupError:
+            shutil.rmtree(draft, ignore_errors=True)
+        except (OSError, ValueError, OverflowError):
+            continue
 
 
 def make_environment(paths: Sequence[Path], folder: Path, python: Path, version: str) -> Path:

@@ -45,8 +45,10 @@ class Disk:
         options = f"size={size},mode=700"
         subprocess.run(["mount", "-t", "tmpfs", "-o", options, "chaos", str(folder)], check=True, timeout=20)
 
-    def fill(self) -> None:
-        """Take all the space that is left."""
+    def fill(self, *, spares_reserve: bool = False) -> None:
+        """Take all the space that is left, as a rule also what the node has set aside for its journal."""
+        for reserve in [] if spares_reserve else self._folder.glob("*/reserve"):
+            reserve.unlink()
         chunk = bytes(1024 * 1024)
         with contextlib.suppress(OSError), (self._folder / "filler").open("ab", buffering=0) as file:
             while file.write(chunk) == len(chunk):

@@ -18,7 +18,7 @@ from swarm.datasets.files import Storage
 from swarm.fs import BLOCK_BYTES, FileSystem, copying, remote
 from swarm.wire.files import is_block
 from tests.caseless_disk import ignore_case
-from tests.mesh_processes import Host, agreed_leader, wait_for
+from tests.mesh_processes import Host, agreed_leader, free_port, wait_for
 
 LARGE = random.Random(1).randbytes(2 * BLOCK_BYTES + 70_001)
 ODD = ["with space", "quo\"te's", "café ☕", "a..b", "..x", "-r", "st*r[1]", "new\nline", "100%20#?", "b\\s"]
@@ -27,7 +27,10 @@ ODD = ["with space", "quo\"te's", "café ☕", "a..b", "..x", "-r", "st*r[1]", "
 def start(host, count, *options):
     invitation = "--new"
     for number in range(count):
-        node = host.node(f"n{number}", "--cores", "1", "--listen", "127.0.0.1", "--no-multicast", *options)
+        port = ("--port", str(free_port()))  # a restarted node is looked for where it was
+        node = host.node(
+            f"n{number}", "--cores", "1", "--listen", "127.0.0.1", "--no-multicast", *port, *options
+        )
         invitation = node.join(invitation).get("invitation", invitation)
     wait_for(lambda: agreed_leader(host.nodes))
     return invitation
@@ -205,6 +208,16 @@ def test_a_late_task_leaves_no_hidden_output_of_a_dataset(files, mesh, monkeypat
     assert paths(files.list(recursive=True)) == ["/out", "/out/_SUCCESS"]
 
 
+def test_an_output_removes_what_killed_runs_have_left_of_it(files, mesh, tmp_path):
+    for name in (".out.0123abcd.tmp", ".other.0123abcd.tmp"):
+        files.write_bytes(f"/{name}/part-00000", b"half")
+        (tmp_path / name).mkdir()
+    with Storage(mesh).output("swarm://out"), Storage(None).output(tmp_path / "out"):
+        pass
+    assert paths(files.list()) == ["/.other.0123abcd.tmp", "/out"]
+    assert sorted(one.name for one in tmp_path.iterdir()) == [".other.0123abcd.tmp", "out"]
+
+
 def test_a_damaged_copy_is_not_read_and_is_replaced(files, mesh, nodes):
     files.write_bytes("/f", b"precious" * 100)
     holder = files._remote.stat("/f", blocks=True).holders[0][0]
@@ -366,7 +379,8 @@ def test_files_survive_losses_and_restarts_and_a_full_mesh_says_so(host, monkeyp
     wait_for(lambda: agreed_leader(host.nodes) and len(late.ask("nodes")) == 4)
     for node in host.nodes[:3]:
         node.kill()
-    with swarm.connect(home=late.home.root) as mesh, pytest.warns(UserWarning, match="3 nodes are down"):
+    with swarm.connect(home=late.home.root) as mesh, pytest.warns(UserWarning, match="3 nodes are down"):  # noqa: PT031
         wait_for(
             lambda: FileSystem(mesh).list() == [] and "down" in FileSystem(mesh)._remote.ask("stat", "/")
         )
+        FileSystem(mesh).write_bytes("/still", b"works")

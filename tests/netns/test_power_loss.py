@@ -261,6 +261,35 @@ def test_what_a_client_brought_survives_a_power_cut_and_the_node_that_took_it(me
         wait_for(lambda node=node: mesh.value_of(node, told) == 1_000_000, ENDS_WITHIN_S, "the answer")  # type: ignore[misc]  # its defaults
 
 
+def test_files_are_read_and_removed_while_other_programs_keep_every_disk_full(mesh: Mesh) -> None:
+    node = mesh.whole()
+
+    def fs(*words: str) -> tuple[int, str, str]:
+        return finished(node.host.swarm("fs", *words, "--home", str(node.home.root)))
+
+    def fill() -> None:
+        for disk in mesh.disks:
+            disk.fill(spares_reserve=True)
+
+    assert fs("put", __file__, "/kept")[0] == 0
+    fill()
+    code, _, errors = fs("put", __file__, "/more")
+    assert (code, "is full" in errors) == (1, True)
+    assert fs("mv", "/kept", "/moved")[0] == 0
+    mesh.kill_all()
+    fill()
+    for number in range(len(mesh.nodes)):
+        mesh.begin(number)
+    for one in mesh.nodes:
+        one.wait_ready()
+    mesh.whole()
+    fill()
+    assert fs("cat", "/moved")[1] == Path(__file__).read_text()
+    assert fs("rm", "/moved")[0] == 0
+    assert fs("ls")[:2] == (0, "")
+    assert not any(status_of(one).get("stands_aside") for one in mesh.nodes)
+
+
 def status_of(node: Node) -> dict[str, Any]:
     try:
         return dict(node.ask("status"))

@@ -235,6 +235,22 @@ def test_after_a_cold_start_answers_name_the_absent_and_writes_work(count, back)
     assert "down" not in client.answer
 
 
+def test_a_lone_node_that_has_lost_its_journal_says_so():
+    cluster = started(2)
+    client = FileClient(cluster, "client", 0)
+    written(client, "/f")
+    cluster.kill(0, power=True)
+    cluster.kill(1, power=True)
+    cluster.hosts[0].disk.tables.clear()
+    cluster.hosts[0].disk.is_damaged = True
+    cluster.start(0)
+    assert (listed(client), client.answer["amnesiac"]) == ({}, "n0")
+
+    cluster.start(1)
+    run(cluster, 20.0)
+    assert (list(listed(client)), "amnesiac" in client.answer) == (["/f"], False)
+
+
 def test_an_absent_member_is_missed_for_a_week_of_running_time():
     rows = Absences([]).note(b"n", "attic", UP)
     for _ in range(7):

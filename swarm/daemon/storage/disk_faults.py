@@ -4,26 +4,35 @@ from __future__ import annotations
 
 import contextlib
 import time
-from typing import Final, final
+from typing import Final, Protocol, final
 
 from swarm.core.effects import Persist
 from swarm.core.errors import DecodeError
-from swarm.daemon.driver import Driver
-from swarm.daemon.storage.journal import Row
+from swarm.daemon.storage.journal import Row, Write
+from swarm.gossip.table.members import Member
 from swarm.node.capacity import DISK_FAULTS
 from swarm.node.restore import stored_row
 from swarm.wire.codec import Body, pack, unpack_untrusted
 
 FORGIVEN_S: Final = 30 * 86400
 """After so long without another fault, the count begins anew."""
+NOTICES_MAX: Final = 10
 _KEY: Final = b"disk faults"
+
+
+class Outlet(Protocol):
+    """The methods of `swarm.daemon.driver.Driver` that take the count."""
+
+    def persist(self, write: Write) -> None: ...
+
+    def update_facts(self, changes: dict[str, object]) -> None: ...
 
 
 @final
 class DiskFaults:
     """See the module's text; `is_damaged` says that the journal was found damaged at this start."""
 
-    def __init__(self, rows: list[Row], driver: Driver, is_damaged: bool) -> None:
+    def __init__(self, rows: list[Row], driver: Outlet, is_damaged: bool) -> None:
         self._driver = driver
         self._count, self._last_s = 0, 0
         with contextlib.suppress(DecodeError):
@@ -48,3 +57,15 @@ class DiskFaults:
     def _count_one(self) -> None:
         self._count, self._last_s = self._recent() + 1, max(int(time.time()), 0)
         self._driver.persist(Persist("node", _KEY, pack([self._count, self._last_s]), False))
+
+
+def disk_notices(members: list[Member]) -> list[dict[str, str]]:
+    """Return what `swarm status` and `swarm doctor` say about the disks of members: [{code, text, cure}]."""
+    found: list[dict[str, str]] = []
+    for member in members:
+        count = member.facts.get(DISK_FAULTS)
+        if member.state != "left" and isinstance(count, int):
+            text = f"the disk of {member.name} has damaged data {'once' if count == 1 else f'{count} times'}"
+            cure = "run `swarm fs check`, and replace that card or disk if it happens again"
+            found.append({"code": "disk_failing", "text": text, "cure": cure})
+    return found[:NOTICES_MAX]

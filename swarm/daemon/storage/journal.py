@@ -28,6 +28,7 @@ from typing import Final, TypeAlias, final
 
 from swarm.core.effects import Erase, Persist
 from swarm.core.errors import StorageError
+from swarm.daemon.storage import reserve
 from swarm.net.fsync import sync_folder
 
 Row: TypeAlias = tuple[str, bytes, bytes]
@@ -156,6 +157,9 @@ class Journal:
         except _FAILURES as error:
             with contextlib.suppress(*_FAILURES):
                 connection.execute("ROLLBACK")
+            if _is_full(error) and reserve.release(self.path.parent):
+                self.commit(writes, durable)
+                return
             if _is_damage(error):
                 self.is_damaged = True
                 with contextlib.suppress(OSError):  # without the mark most damage is found all the same
@@ -388,6 +392,10 @@ def _log_damage(connection: sqlite3.Connection, frames: list[bool] | None) -> st
     forgotten = frames[max(known_count, 0) :]
     count = sum(forgotten[:-1])
     return f"a flipped bit or a hole in its log: {count} or more transactions are lost" if count else ""
+
+
+def _is_full(error: Exception) -> bool:
+    return getattr(error, "sqlite_errorcode", 0) in (sqlite3.SQLITE_FULL, sqlite3.SQLITE_IOERR_SHMSIZE)
 
 
 def _is_damage(error: Exception) -> bool:

@@ -11,15 +11,15 @@ import os
 import random
 from collections.abc import Callable
 from pathlib import Path
-from typing import Final, final
+from typing import Final, Protocol, final
 
 import trio
 
 from swarm.core.ids import ObjectName, object_path, parse_object_path
-from swarm.daemon.driver import Driver
 from swarm.daemon.storage.block_files import Stored, blocks_in, inspect
 from swarm.daemon.storage.disk_faults import DiskFaults
 from swarm.daemon.storage.kept_objects import KeptObjects
+from swarm.daemon.storage.result_keeper import Answers
 from swarm.home.logs import Log
 from swarm.wire.facts import Output
 from swarm.wire.files import is_block
@@ -31,6 +31,14 @@ PAUSE_MIN_S: Final = 0.5
 REST_FIRST_S: Final = 60.0
 REST_MAX_S: Final = 86400.0
 """Before a pass over all blocks: doubles from the first to this."""
+
+
+class Findings(Answers, Protocol):
+    """The inputs of `swarm.daemon.driver.Driver` that take what is found."""
+
+    def on_object_damaged(self, name: ObjectName, digest: bytes, size: int) -> None: ...
+
+    def on_object_put(self, name: ObjectName, digest: bytes, size: int, encoding: int) -> None: ...
 
 
 @final
@@ -51,7 +59,7 @@ class Scrubber:
         store: Path,
         kept: KeptObjects,
         find: Callable[[ObjectName], Output | None],
-        driver: Driver,
+        driver: Findings,
         faults: DiskFaults,
         log: Log,
     ) -> None:

@@ -97,6 +97,7 @@ function heading(node) {
     h("a.name", { href: link(node), title: node.name }, node.name),
     node.leader && isPresent(node) && badge("leader"),
     node.state !== "alive" && badge(node.state),
+    node.disk_faults > 0 && h("span.badge.is-failed", { title: "Its disk has damaged data. Run swarm fs check." }, "failing disk"),
   ];
 }
 

@@ -12,22 +12,31 @@ import os
 import shutil
 import stat
 import time
+from collections.abc import Mapping
 from pathlib import Path
 from typing import Final
 
 from swarm.exec.ipc.variables import FREE_MIN_VARIABLE, STORE_MAX_VARIABLE
+from swarm.exec.isolation.limits import MIB
 from swarm.exec.isolation.sandbox import ENVIRONMENTS, FOLDERS
 
 HALF: Final = 0
 """The setting `disk` of who set none: half of what is free without the store, at any time."""
 TRASH_PREFIX: Final = ".trash-"
 """Of files that are being deleted."""
+GROWTH_BYTES: Final = 4 * MIB
+"""By so much lasting folders may grow on a full node before their writer is stopped."""
 _FRESH_S: Final = 1.0
 _WALK_PAUSE: Final = 50
 """The folders are measured again after so many times as long as that took: they may hold many files."""
 
 _seen: dict[Path, tuple[float, int]] = {}
 _walked: dict[Path, tuple[float, int]] = {}
+
+
+def headroom(total: int) -> int:
+    """Return the bytes that objects and tasks leave free on a disk of `total` bytes."""
+    return min(max(total // 50, 32 * MIB), 512 * MIB, total // 10)
 
 
 def bound_of(store: Path, setting: int, used: int, free_bytes_min: int = 0) -> int:
@@ -37,15 +46,24 @@ def bound_of(store: Path, setting: int, used: int, free_bytes_min: int = 0) -> i
         store: the folder.
         setting: bytes, or `HALF`.
         used: how many there are; with `HALF` they may stay, however full others make the disk.
-        free_bytes_min: what has to stay free on the disk, whatever the setting.
+        free_bytes_min: what has to stay free on the disk, whatever the setting; at least :func:`headroom`.
     """
-    if setting != HALF and not free_bytes_min:
-        return setting
-    free = 0
-    with contextlib.suppress(OSError):  # then what comes fails anyway
-        free = shutil.disk_usage(store).free
+    try:
+        disk = shutil.disk_usage(store)
+    except OSError:  # it is yet to be made, or what comes fails anyway
+        return setting or used
+    free, free_bytes_min = disk.free, max(free_bytes_min, headroom(disk.total))
     bound = max((free + used) // 2, used) if setting == HALF else setting
     return min(bound, max(0, used + free - free_bytes_min))
+
+
+def why_full(store: Path, environment: Mapping[str, str]) -> str:
+    """Return why lasting folders may not grow and what helps, "" if they may; by an executor's variables."""
+    setting, free_bytes_min = environment.get(STORE_MAX_VARIABLE, ""), environment.get(FREE_MIN_VARIABLE, "0")
+    used = store_size(store)
+    if not setting.isdecimal() or used < bound_of(store, int(setting), used, int(free_bytes_min)):
+        return ""
+    return "the node's disk or its `disk` quota is full; delete files with `swarm run --lasting`"
 
 
 def check_room(store: Path, size: int) -> None:
@@ -72,7 +90,7 @@ def check_room(store: Path, size: int) -> None:
 
 def store_size(store: Path) -> int:
     """Return the bytes in a store, with partial downloads, lasting folders and environments."""
-    size = _folders_size(store.parent / FOLDERS)
+    size = folders_size(store.parent / FOLDERS)
     size += sum([one for _, one, _ in made_folders(store.parent / ENVIRONMENTS)])
     with contextlib.suppress(FileNotFoundError), os.scandir(store) as entries:
         for entry in entries:
@@ -93,7 +111,8 @@ def made_folders(root: Path) -> list[tuple[float, int, Path]]:
     return found
 
 
-def _folders_size(folders: Path) -> int:
+def folders_size(folders: Path) -> int:
+    """Return the bytes in the lasting folders: as they were lately, where counting them takes long."""
     until_s, size = _walked.get(folders, (0.0, 0))
     began_s = time.monotonic()
     if began_s >= until_s:

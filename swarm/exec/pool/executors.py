@@ -38,6 +38,7 @@ from swarm.exec.isolation.limits import VARIABLE as LIMITS_VARIABLE
 from swarm.exec.isolation.scratch_removal import remove_folder
 from swarm.exec.isolation.usage import can_measure
 from swarm.exec.pool.cgroups import ExecutorGroups, find_groups
+from swarm.exec.pool.folder_writers import FolderWriters
 from swarm.exec.pool.link import ExecutorLink
 from swarm.exec.pool.pins import pins_in, reset_pins
 from swarm.exec.pool.server_process import MARK_VARIABLE, mark_of, start_server, wait_or_kill
@@ -91,7 +92,10 @@ class ExecutorPool:
         self._on_exit = on_exit
         self._on_frame = on_frame
         self._links: dict[int, ExecutorLink] = {}
-        self._watchdog = Watchdog(limits, self._scratch, self._links.values, self._stop_task, self._hold_task)
+        writers = FolderWriters(self._store, environment)
+        self._watchdog = Watchdog(
+            limits, self._scratch, self._links.values, self._stop_task, self._hold_task, writers
+        )
         self._generation = 0
         self._orders: deque[tuple[bytes, list[int]]] = deque()
         self._order_given = trio.Event()

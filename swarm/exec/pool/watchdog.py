@@ -26,9 +26,11 @@ from typing import Final, NamedTuple, Protocol
 import trio
 
 from swarm.exec.ipc.outbox import UNCOUNTED
+from swarm.exec.ipc.store_quota import headroom
 from swarm.exec.isolation import usage
 from swarm.exec.isolation.limits import MIB, NONE, Limits, disk_offence, memory_offence, size_text
 from swarm.exec.pool.cpu_throttle import CoreShare, is_fraction
+from swarm.exec.pool.folder_writers import FolderWriters
 from swarm.wire.messages import ERROR_NODE, ERROR_TASK
 
 INTERVAL_S: Final = 0.25
@@ -41,8 +43,6 @@ _SHARE_MAX: Final = 20
 
 MEMORY_REST_SHARE: Final = 0.03
 MEMORY_REST_MAX: Final = 512 * MIB
-DISK_REST_SHARE: Final = 0.02
-DISK_REST_MAX: Final = 512 * MIB
 OFFENCE_MIN: Final = 64 * MIB
 """Nobody goes for the sake of others who has less than this above what he asked for."""
 LEFT_MIN: Final = 32 * MIB
@@ -274,6 +274,7 @@ class Watchdog:
         executors: gives the executors that there are now.
         stop: is told whom to stop.
         hold: is told after each look who stands still, and who does not.
+        writers: judges those who write into lasting folders.
     """
 
     def __init__(
@@ -283,12 +284,14 @@ class Watchdog:
         executors: Callable[[], Iterable[Watched]],
         stop: Stop,
         hold: Hold,
+        writers: FolderWriters | None = None,
     ) -> None:
         self._limits: Final = limits
         self._scratch: Final = scratch
         self._executors: Final = executors
         self._stop: Final = stop
         self._hold: Final = hold
+        self._writers: Final = writers
         self._runs: dict[int, _Run] = {}
         self._wanted = trio.Event()
         self._memory_bytes_max = 0
@@ -386,6 +389,12 @@ class Watchdog:
             for target, pids in zip(targets, trees, strict=True):
                 if run := self._runs.get(target.executor):
                     run.cores.look(target.pid, pids)
+            processes = {target.executor: pids for target, pids in zip(targets, trees, strict=True)}
+            start = time.perf_counter()
+            writer = {} if self._writers is None else self._writers.judge(processes)
+            self._counting_s += time.perf_counter() - start
+            if writer:
+                return writer, ERROR_NODE, True
         found = self._judge(uses, rest)
         if not found[0]:
             return found
@@ -450,5 +459,4 @@ def rest_of(scratch: Path) -> Rest:
         disk = shutil.disk_usage(scratch)
     except OSError:
         return Rest(memory_bytes, memory_bytes_min, -1, 0)
-    disk_bytes_min = min(int(disk.total * DISK_REST_SHARE), DISK_REST_MAX)
-    return Rest(memory_bytes, memory_bytes_min, disk.free, disk_bytes_min)
+    return Rest(memory_bytes, memory_bytes_min, disk.free, headroom(disk.total))

@@ -85,6 +85,14 @@ def _no_sync(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(installer.os, "sync", lambda: None)
 
 
+def test_an_unfinished_release_goes_unless_its_installer_runs(tmp_path: Path) -> None:
+    drafts = [tmp_path / f"releases/.0.9-abcdef.{pid}" for pid in (2**30, 1)]
+    for draft in drafts:
+        (draft / "lib").mkdir(parents=True)
+    install([small_swarm(tmp_path, "1.0")], tmp_path)
+    assert [draft.exists() for draft in drafts] == [False, True]
+
+
 def test_releases_stand_side_by_side_and_a_link_chooses(tmp_path: Path) -> None:
     prefix = tmp_path / "with space/swarm"
     first, second = [install([small_swarm(tmp_path, version)], prefix) for version in ("1.0", "2.0")]

@@ -31,9 +31,11 @@ class Absences:
 
     Attributes:
         is_recent: whether this run is in its first hour.
+        is_amnesiac: whether this node has lost rows, and no other has made up for that yet.
     """
 
-    def __init__(self, rows: list[tuple[str, bytes, bytes]]) -> None:
+    def __init__(self, rows: list[tuple[str, bytes, bytes]], is_amnesiac: bool = False) -> None:
+        self.is_amnesiac = is_amnesiac
         self._seen: Final[dict[NodeId, tuple[str, int, int]]] = {}  # name, state, hours of absence
         self._heard: Final[dict[NodeId, bool]] = {}  # of in this run
         self._age_at = math.inf

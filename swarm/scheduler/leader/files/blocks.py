@@ -83,7 +83,7 @@ class Blocks(Owner):
             and blocks without any.
         alone: node -> (blocks, bytes) that no other node has that stays.
         needed: node -> how many of its blocks lack verified copies on the nodes that stay.
-        damaged: the blocks of files of which all copies are damaged.
+        damaged: the blocks of files of which all copies are damaged, with their right digests.
         is_reading: whether name records are still to be read, which may bring files back.
         has_news: whether a block has changed since this was cleared.
     """
@@ -96,7 +96,7 @@ class Blocks(Owner):
         self.stored, self.missing, self.lost = 0, 0, 0
         self.alone: Final[dict[NodeId, tuple[int, int]]] = {}
         self.needed: Final[dict[NodeId, int]] = {}
-        self.damaged: Final[dict[ObjectName, bool]] = {}
+        self.damaged: Final[dict[ObjectName, bytes]] = {}
         self.is_reading = self.has_news = False
 
     def takers(self) -> list[Worker]:
@@ -269,7 +269,7 @@ class Blocks(Owner):
         block.needed = [one.node for one in intact + damaged if not self._may_leave(entry, block, one)]
         self._add_to_totals(block, 1)
         if block.files and damaged and not intact:
-            self.damaged[entry.key] = True
+            self.damaged[entry.key] = block.ref.digest
         else:
             self.damaged.pop(entry.key, None)
 

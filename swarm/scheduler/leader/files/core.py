@@ -47,6 +47,7 @@ from swarm.wire.messages import ANSWER
 NAMES_MAX: Final = 500_000
 REQUESTS_MAX: Final = 10_000
 """Further requests get no answer, and their clients ask again."""
+DAMAGED_MAX: Final = 1000
 LOCATED_MAX: Final = 32
 LOOK_S: Final = 0.25
 LOOK_AGAIN_S: Final = 60.0
@@ -220,6 +221,8 @@ class Files(Part):
         later, dead = absences.unheard(UP), absences.unheard(DEAD)
         absent = self._lost.nodes() + later + dead
         self.log.removals.note_absent(absent + silent)
+        if self.log.has_read and len(workers) > 1:
+            absences.is_amnesiac = False
         if not self._is_complete:
             absent += [] if self.log.has_read else absences.last_seen(STOPPED)
             is_outlived = len(later) >= (1 if absences.is_recent else len(workers))
@@ -247,10 +250,12 @@ class Files(Part):
 
     def _answer(self, call: _Call, ok: bool, value: object) -> None:
         # A writer of 0.3.0 takes only an empty answer for success.
-        if self._missed and isinstance(value, dict) and call.asked.args.get("do") != "write":
-            value["down"] = len(self._missed)
-            names = [self.term.names.get(node) or self.absences.name_of(node) for node in self._missed]
-            value["absent"] = sorted(names)
+        if isinstance(value, dict) and call.asked.args.get("do") != "write":
+            if self._missed:
+                names = [self.term.names.get(node) or self.absences.name_of(node) for node in self._missed]
+                value["down"], value["absent"] = len(names), sorted(names)
+            elif self.absences.is_amnesiac:
+                value["amnesiac"] = self.term.names.get(self.term.me, "")
         self.term.effects.append(Message(call.asked.node, ANSWER, [call.asked.number, ok, value]))
 
     # Reading
@@ -260,7 +265,7 @@ class Files(Part):
         if what == "usage":
             told: dict[str, object] = {"files": self.names.files, "size": self.names.size}
             told.update({"stored": blocks.stored, "missing": blocks.missing, "lost": blocks.lost})
-            told["damaged"] = len(blocks.damaged)
+            told["damaged"] = list(blocks.damaged.values())[:DAMAGED_MAX]
             return {**told, "nodes": [one.node for one in blocks.takers()]}
         if what == "locate":
             return self._locate(call)

@@ -61,7 +61,7 @@ def test_an_output_beyond_the_bound_is_the_fault_of_the_node(
 
 def test_the_bound_that_nobody_set_follows_the_disk(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """A node that starts while others fill its disk has room for results again when they are gone."""
-    disk = SimpleNamespace(free=0)
+    disk = SimpleNamespace(free=0, total=0)
     monkeypatch.setattr("shutil.disk_usage", lambda _folder: disk)
     monkeypatch.setenv(STORE_MAX_VARIABLE, str(HALF))
     (tmp_path / "own").write_bytes(bytes(1000))
@@ -75,8 +75,13 @@ def test_the_bound_that_nobody_set_follows_the_disk(tmp_path: Path, monkeypatch:
 def test_what_a_store_has_may_stay(
     free: int, used: int, bound: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("shutil.disk_usage", lambda _folder: SimpleNamespace(free=free))
+    monkeypatch.setattr("shutil.disk_usage", lambda _folder: SimpleNamespace(free=free, total=0))
     assert bound_of(tmp_path, HALF, used) == bound
+
+
+def test_no_quota_reaches_into_the_room_of_the_journal(tmp_path, monkeypatch):
+    monkeypatch.setattr("shutil.disk_usage", lambda _folder: SimpleNamespace(free=10**9, total=8 * 10**9))
+    assert bound_of(tmp_path, 10**12, 0) == 840_000_000
 
 
 def test_without_a_bound_everything_fits(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -92,7 +97,7 @@ def test_without_a_bound_everything_fits(tmp_path: Path, monkeypatch: pytest.Mon
 def test_what_the_owner_wants_free_stays_free(
     setting: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("shutil.disk_usage", lambda _folder: SimpleNamespace(free=1000))
+    monkeypatch.setattr("shutil.disk_usage", lambda _folder: SimpleNamespace(free=1000, total=0))
     monkeypatch.setenv(STORE_MAX_VARIABLE, str(setting))
     monkeypatch.setenv(FREE_MIN_VARIABLE, "900")
     (tmp_path / "own").write_bytes(bytes(50))
