@@ -23,6 +23,7 @@ from swarm.core.rng import Rng
 from swarm.exec.worker.pause import DRAINING, GOES_ON
 from swarm.gossip.table.interning import Interner
 from swarm.node import Node
+from swarm.wire.executor_frames import OUTPUT
 from swarm.wire.messages import ENCODING_RAW
 
 PORT = 7117
@@ -236,6 +237,35 @@ class Cluster(Loop):
         """Damage a row on a host's disk, noticed at its next start; return the row's table, "" for none."""
         self._note_fault(index, "bit")
         return self.hosts[index].disk.flip_bit(self._rng)
+
+    def flip_block_bit(self, index: int, name: ObjectName, chunk: int) -> None:
+        """Damage one chunk of a block in a host's store; its node notices when it reads the block."""
+        self._note_fault(index, "bit")
+        store = self.hosts[index].store
+        digest, size = store[name]
+        store[name] = (self.damage.with_bad_chunks(digest, self.damage.bad_chunks(digest) | 1 << chunk), size)
+
+    def scrub(self, index: int) -> None:
+        """Let a node read all its blocks, if it runs."""
+        host = self.hosts[index]
+        node = host.node
+        if node is not None:
+            for name, (digest, size) in list(host.store.items()):
+                known = node.exec.find_object(name)
+                if known is not None and known.digest != digest and self.damage.bad_chunks(digest):
+                    node.on_object_damaged(name, digest, size, host.now(self.engine.now))
+                    self._pump(host)
+
+    def print_line(self, index: int, line: bytes) -> int:
+        """Let the tasks that run on a host print a line; return how many they are."""
+        host, count = self.hosts[index], 0
+        for number, executor in host.executors.items():
+            if host.node is not None and executor.queue:
+                frame: list[object] = [OUTPUT, executor.queue[0].handle, 1, line]
+                host.node.receive_executor_frames(number, [frame], host.now(self.engine.now))
+                count += 1
+        self._pump(host)
+        return count
 
     def cut_links(self) -> None:
         """Let streams break at once that the network does not carry any more."""

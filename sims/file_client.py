@@ -9,7 +9,7 @@ from sims.cluster import Cluster
 from swarm.core.ids import NO_BALLOT
 from swarm.core.rng import Rng
 from swarm.wire.codec import Stamp, pack_frame, unpack_frame_untrusted
-from swarm.wire.files import BLOCKS_PREFIX, FILES_OP, BlockRef, Content, Row, row_untrusted
+from swarm.wire.files import BLOCKS_PREFIX, FILES_OP, BlockRef, Content, Row, parent_of, row_untrusted
 from swarm.wire.messages import CLIENT_CALL, CLIENT_REPLY
 
 COPIES: Final = 2
@@ -23,6 +23,7 @@ class FileClient:
     Attributes:
         answer: to the last request, None while it is open.
         written, removed: by id, the files whose writes and whose removals were acknowledged.
+        archived: by id, the files that it has moved away from /shared, which nobody removes afterwards.
         doomed: ids of the files that may have been removed or replaced.
     """
 
@@ -39,15 +40,19 @@ class FileClient:
         self.written: Final[dict[bytes, Row]] = {}
         self.removed: Final[dict[bytes, Row]] = {}
         self.doomed: Final[dict[bytes, bool]] = {}
+        self.archived: Final[dict[bytes, Row]] = {}
         self._removing: list[Row] = []
 
     def _unique(self, size: int) -> bytes:
         self._number += 1
         return blake2b(f"{self._name}:{self._number}".encode(), digest_size=size).digest()
 
+    def _wall_s(self) -> float:
+        return self._cluster.engine.now + self._cluster.hosts[self.attached].wall_offset_s
+
     def ask(self, what: str, path: str, more: dict[str, object] | None = None) -> None:
         """Begin a request."""
-        now = self._cluster.engine.now
+        now = self._wall_s()
         self._args = {"do": what, "path": path, "token": self._unique(8), "mtime": now, **(more or {})}
         self.answer = None
         self._send(True)
@@ -56,7 +61,7 @@ class FileClient:
         """Begin to write a file of some blocks, or several files that share one; return their rows."""
         names = [(BLOCKS_PREFIX + b"s", int.from_bytes(self._unique(3), "big"), at) for at in range(blocks)]
         refs = [BlockRef(name, self._unique(16), BLOCK_BYTES) for name in names]
-        content = Content(BLOCK_BYTES * blocks, self._cluster.engine.now, COPIES, b"", 0, len(paths), refs)
+        content = Content(BLOCK_BYTES * blocks, self._wall_s(), COPIES, b"", 0, len(paths), refs)
         self._writing = [Row(self._unique(12), 1, b"", path, content) for path in paths]
         files = [row.to_wire() for row in self._writing]
         self.ask("write", paths[0], {"files": files, "blocks": [], "copies": COPIES, "overwrite": overwrite})
@@ -66,10 +71,14 @@ class FileClient:
         """Begin a random request unless one is open. Only the file /shared is written by others too."""
         if self.answer is None:
             return
-        folder, choice = f"/{self._name}/{self._folder}", self._rng.below(10)
+        folder, choice = f"/{self._name}/{self._folder}", self._rng.below(13)
         here = [row for row in self.written.values() if row.path.startswith(folder + "/")]
         here = [row for row in here if row.id not in self.doomed]
-        if choice == 0:
+        if self._args.get("path") == "/shared" and "target" in self._args and "errno" not in self.answer:
+            self.ask("list", parent_of(str(self._args["target"])))
+        elif choice == 12:
+            self.ask("move", "/shared", {"target": f"/archive/{self._name}-{self._number}/report"})
+        elif choice in (0, 10, 11):
             self.doomed[self.write(["/shared"])[0].id] = True
         elif choice == 1 and here:
             self._folder += 1
@@ -101,6 +110,8 @@ class FileClient:
             self.written.update({row.id: row for row in self._writing})
             self.removed.update({row.id: row for row in self._removing})
         self.answer, self._writing, self._removing = value, [], []
+        if "rows" in value and str(self._args["path"]).startswith(f"/archive/{self._name}-"):
+            self.archived.update({row.id: row for row in self.rows() if not row.is_folder()})
 
     def wait(self, limit_s: float = 60.0) -> dict[str, Any]:
         """Run the cluster until the request is answered, and return the answer."""
@@ -129,7 +140,7 @@ class FileClient:
             self.attached = min([index for index in running if index >= self.attached] or running)
             self._session, self._epoch = cluster.attach(self.attached), cluster.hosts[self.attached].epoch
         for block in self._writing[0].content.blocks if self._writing and with_blocks else []:
-            if self._is_attached():
+            if self._is_attached() and not cluster.hosts[self.attached].is_full:
                 cluster.put(self.attached, block.name, block.digest, block.size)
         self._number += 1
         if self._is_attached():

@@ -11,6 +11,7 @@ from sims.cluster import Cluster
 from sims.mesh.host import Host
 from sims.mesh.observer import Observer
 from swarm.core.effects import Effect, Persist
+from swarm.core.ids import ObjectName
 
 
 @mypyc_attr(native_class=False)
@@ -39,13 +40,15 @@ class Truth(Observer):
         forgot: identities whose disk lost something that it had acknowledged: nothing they promised counts.
         forgot_at: when the last one did, -1 for never.
         downs: nodes that went down so far.
-        starving: hosts whose inputs take long.
+        starving: hosts whose inputs or syncs take long, or whose stores are full.
         starved_at: when a host last began or ceased to starve, or its disk to be stuck, -1 for never.
         stalls: host -> begin and end of the last time for which its process stood still.
         clones: host -> the host whose identity it has too. As long as there is one, nobody is well.
         cloned: identities that ever were on two hosts.
         storms: weather that is worse than any network here has by itself: "loss", "latency". As long as there
             is some, nobody is well.
+        flipped: (identity, block, chunk) of the bits that have flipped in stores.
+        printed_bytes: what all tasks have printed.
         is_cut: whether some hosts cannot reach some others. As long as that is so, nobody is well.
     """
 
@@ -64,6 +67,8 @@ class Truth(Observer):
         self.cloned: Final[dict[bytes, bool]] = {}
         self.storms: Final[dict[str, bool]] = {}
         self.is_cut = False
+        self.flipped: Final[dict[tuple[bytes, ObjectName, int], bool]] = {}
+        self.printed_bytes = 0
         self._stood: Final[dict[tuple[int, int], bool]] = {}
 
     def on_effects(self, host: Host, effects: list[Effect], now: float) -> None:

@@ -10,6 +10,7 @@ from sims.checkers.base import Checker, Truth
 from sims.checkers.checkpoints import JOB_SIZE
 from sims.checkers.frames import read_intents
 from sims.file_client import COPIES, FileClient
+from sims.mesh.damage import CHUNK_COUNT
 from sims.mesh.host import Host
 from swarm.core.ids import ObjectName
 from swarm.wire.files import NAMES_PREFIX
@@ -18,7 +19,7 @@ WELL_S: Final = 20.0
 
 
 class FileChecker(Checker):
-    """F1 the name and each block of an acknowledged file are on some disk until it is removed.
+    """F1 the name and each chunk of an acknowledged file are on some disk until it is removed.
 
     When they are on none, every disk that had them at the last look must have been destroyed or damaged.
     Where all is well, a block is on as many disks as it has copies when its file is acknowledged.
@@ -60,7 +61,17 @@ class FileChecker(Checker):
                 having = [host for host in hosts if names[host.index].get(row.id) is False]
                 self._judge(row.id, having, 1, f"the name of {row.path}")
                 for block in row.content.blocks:
-                    self._judge(block.name, self.holders(block.name), COPIES, f"a block of {row.path}")
+                    self._judge_block(block.name, f"a block of {row.path}")
+
+    def _judge_block(self, name: ObjectName, what: str) -> None:
+        holders, flipped = self.holders(name), self.truth.flipped
+        self._judge(name, holders, COPIES, what)
+        for chunk in range(CHUNK_COUNT if flipped else 0):
+            before = self._seen.get((name, chunk), [])
+            self._seen[(name, chunk)] = [one for one in before if (one, name, chunk) not in flipped]
+            damage = self.cluster.damage
+            intact = [one for one in holders if not damage.bad_chunks(one.store[name][0]) >> chunk & 1]
+            self._judge((name, chunk), intact, 0, f"a chunk of {what}")
 
     def _judge(self, key: object, having: list[Host], copies: int, what: str) -> None:
         hosts, before = self.cluster.hosts, self._seen.get(key)

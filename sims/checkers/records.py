@@ -20,6 +20,7 @@ from sims.checkers.ways import late_until
 from sims.mesh.host import Host
 from sims.mesh.observer import MESSAGE
 from swarm.core.effects import Effect, Erase, Persist, SendMessage, SendToClient
+from swarm.wire.files import is_name_record
 
 COPIES: Final = 3
 INLINE_BYTES: Final = 65536
@@ -49,7 +50,7 @@ class RecordChecker(Checker):
 
     S7 a node gives up its copy only together with a tombstone, or when as many others as there are to be
     copies have one; a single part only for a checkpoint that replaces it, on its own disk or on as many
-    others. S9 a tombstone stays for 30 days, longer
+    others. S9 the tombstone of a job stays for 30 days, longer
     than any trial.
 
     A keeper is named, and of an identity that two hosts had, the name is that of either. What counts is who
@@ -106,7 +107,7 @@ class RecordChecker(Checker):
     def on_effects(self, host: Host, effects: list[Effect], now: float) -> None:
         trimmed: dict[bytes, bool] = {}
         for effect in effects:
-            if isinstance(effect, Erase) and effect.table == "tombs":
+            if isinstance(effect, Erase) and effect.table == "tombs" and not is_name_record(effect.prefix):
                 self.fail("S9", f"{self.name(host)} forgets that job {effect.prefix.hex()[:6]} has ended")
             if isinstance(effect, Erase) and effect.table == "parts":
                 job = effect.prefix[:JOB_SIZE]

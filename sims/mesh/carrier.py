@@ -203,6 +203,9 @@ class Carrier(Streams):
         ):
             fetch.is_here = True
             self._end_fetch(now, fetch)
+        elif host.is_full and fetch.gathering is None:
+            fetch.failed.append(host.node_id)
+            self._end_fetch(now + host.settings.sync_s, fetch)
         else:
             self._go_on_fetching(now, fetch)
 
@@ -216,7 +219,7 @@ class Carrier(Streams):
             index, target.epoch, FetchObject(effect.name, effect.digest, held[1], [(host.node_id, [])])
         )
         fetch.pusher_epoch, fetch.source = host.epoch, host.index
-        is_open = target.node is not None and self.network.opens(host.index, index)
+        is_open = target.node is not None and not target.is_full and self.network.opens(host.index, index)
         if is_open and self._is_carried(host, target):
             fetch.step, wait_s = _ANSWERED, self._round_trip_s(host, target) + self._opening_s(host, target)
             self.engine.schedule(now + wait_s, kinds.FETCH, index, fetch, None)

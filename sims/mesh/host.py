@@ -44,6 +44,8 @@ class Host:
         stalled_until: true time until which its process takes no input.
         disk_stuck_until: true time before which no durable write ends.
         slow_sync_s: the shortest and longest time of a sync on a worn card; zeros on a good one.
+        is_full: its store takes no further copy; there is still room for the journal.
+        wall_offset_s: how far its wall clock is from its monotonic one.
         input_s: seconds for which an input keeps its process busy.
         work: units of `swarm.core.work` of the step that it is in.
         has_turn: whether it has taken inputs, and is about to say what follows from them.
@@ -103,6 +105,8 @@ class Host:
         self.barrier = Barrier()
         self.slow_sync_s = (0.0, 0.0)
         self._sync_rng: Final = Rng(f"{seed}:{spec.name}:syncs")
+        self.is_full = False
+        self.wall_offset_s = 0.0
         self._grouped = 0  # durable rows that the last slow sync has covered too
         self.blocked_at = 0.0
         self.links: dict[int, Stream] = {}
@@ -183,6 +187,7 @@ class Host:
             strict=settings.strict,
             scheduler=settings.scheduler,
             exec=settings.exec,
+            wall_offset_s=self.wall_offset_s,
             interner=self._interner,
         )
         self.disk.is_damaged = False

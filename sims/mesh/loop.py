@@ -18,6 +18,7 @@ from typing import Final
 
 from sims.mesh import trace as kinds
 from sims.mesh.carrier import EVERYBODY, Fetch
+from sims.mesh.damage import Damage
 from sims.mesh.disk import KEEP
 from sims.mesh.engine import Event
 from sims.mesh.host import Host
@@ -44,6 +45,7 @@ from swarm.core.effects import (
     ReadObject,
     RecallTasks,
     RenewIdentity,
+    RepairBlock,
     RunTasks,
     SendHello,
     SendMessage,
@@ -57,6 +59,7 @@ from swarm.core.rng import Rng
 from swarm.core.work import WORK
 from swarm.node import Node
 from swarm.scheduler.records.archived_jobs import ARCHIVE_TASK
+from swarm.wire.messages import ENCODING_RAW
 
 RENEWAL_S: Final = 0.5
 """Between the end of a node that yields its identity and its start with a new one."""
@@ -69,6 +72,7 @@ class Loop(Workplace, ABC):
 
     Attributes:
         client_frames: (host, session) -> frames that a client was sent and has not taken.
+        damage: what flipped bits have done to copies of blocks.
         inputs: datagrams, messages, deadlines and other inputs that nodes took.
         overflowed: datagrams lost because a process that stood still had too many waiting.
     """
@@ -77,6 +81,7 @@ class Loop(Workplace, ABC):
         super().__init__(network, trace)
         self.client_frames: dict[tuple[int, int], list[bytes]] = {}
         self._archives: dict[bytes, bytes] = {}  # by digest: the only objects whose bytes a node reads
+        self.damage: Final = Damage()
         self.inputs = 0
         self.overflowed = 0
         self._counted = 0  # of the work in this process; clients and checkers do some too
@@ -237,7 +242,7 @@ class Loop(Workplace, ABC):
             else:
                 node.on_object_missing(extra.effect.name, extra.failed, local)
         elif kind == kinds.KEPT:
-            assert isinstance(extra, (KeepObject, ReadObject, Sync)), "what the disk did carries its effect"
+            assert isinstance(extra, (KeepObject, ReadObject, RepairBlock, Sync)), "it carries its effect"
             self._end_disk_work(now, local, host, node, extra)
         elif kind == kinds.EXECUTOR:
             if arrival.source in host.executors:
@@ -249,7 +254,12 @@ class Loop(Workplace, ABC):
             self._recall_tasks(now, local, host, node, extra)
 
     def _end_disk_work(
-        self, now: float, local: float, host: Host, node: Node, effect: KeepObject | ReadObject | Sync
+        self,
+        now: float,
+        local: float,
+        host: Host,
+        node: Node,
+        effect: KeepObject | ReadObject | RepairBlock | Sync,
     ) -> None:
         if isinstance(effect, Sync):
             self._sync_disk(now, host)
@@ -258,6 +268,8 @@ class Loop(Workplace, ABC):
         held = host.store.get(effect.name)
         if isinstance(effect, ReadObject):
             node.on_object_read(effect.name, b"" if held is None else self._archives[held[0]], local)
+        elif isinstance(effect, RepairBlock):
+            self._repair(local, host, node, effect)
         elif held is None:
             node.on_object_missing(effect.name, [], local)
         elif held[0] == effect.digest:
@@ -265,6 +277,20 @@ class Loop(Workplace, ABC):
             for observer in self.observers:
                 observer.on_kept(host, effect.name, now)
             node.on_object_kept(effect.name, effect.digest, local)
+        elif self.damage.bad_chunks(held[0]):
+            node.on_object_damaged(effect.name, held[0], held[1], local)
+
+    def _repair(self, local: float, host: Host, node: Node, effect: RepairBlock) -> None:
+        """Merge the copies of a block that a host can reach into its own."""
+        name, sources = effect.name, [source for source, _ in effect.sources]
+        holders = [one for one in self.hosts if one.node is not None and one.node_id in sources]
+        reached = [host] + [one for one in holders if self._is_carried(host, one)]
+        digests = [one.store[name][0] for one in reached if name in one.store]
+        if digests and not host.is_full:
+            merged = self.damage.merged(digests)
+            if host.store.get(name, (b"", 0))[0] != merged:
+                host.store[name], host.kept[name] = (merged, effect.size), 1
+                node.on_object_put(name, merged, effect.size, ENCODING_RAW, local)
 
     def remap(self, index: int) -> None:
         """Let the translator of a host give it another port; what is sent to the one before is lost."""
@@ -424,7 +450,7 @@ class Loop(Workplace, ABC):
     def _perform_local(self, host: Host, effect: Effect, now: float) -> None:
         if isinstance(effect, (FetchObject, GatherSlices)):
             self._begin_fetch(now, host, effect)
-        elif isinstance(effect, (KeepObject, Sync)):
+        elif isinstance(effect, (KeepObject, RepairBlock, Sync)):
             when = host.sync_ends_at(now)
             self.engine.schedule(when, kinds.KEPT, host.index, Arrival(host.epoch, -1, b""), effect)
         elif isinstance(effect, SpillObject):

@@ -11,7 +11,9 @@ from sims.checkers.records import RecordChecker
 from sims.cluster import Cluster
 from sims.mesh.disk import DESTROYED, KEEP, TORN
 from sims.trials.case import Event
+from swarm.wire.files import is_block
 
+SYNC_MIN_S: Final = 0.05
 STORM_LOSS: Final = 0.2
 """The share of datagrams that networks of trials lose at most by themselves."""
 
@@ -195,11 +197,57 @@ def _pace(stage: Stage, event: Event) -> None:
     for index in event.targets:
         stage.cluster.set_pace(index, event.value)
         stage.cluster.set_slowness(index, 1.0 + 20 * event.value)
-        if event.value:
-            stage.truth.starving[index] = True
-            stage.truth.starved_at = max(stage.truth.starved_at, stage.cluster.engine.now)
-        elif stage.truth.starving.pop(index, False):
-            stage.truth.starved_at = max(stage.truth.starved_at, stage.cluster.engine.now)
+        _note_starving(stage, index)
+
+
+def _note_starving(stage: Stage, index: int) -> None:
+    host, was_starving = stage.cluster.hosts[index], stage.truth.starving.pop(index, False)
+    if host.input_s or host.slow_sync_s[1] or host.is_full:
+        stage.truth.starving[index] = True
+    if was_starving or index in stage.truth.starving:
+        stage.truth.starved_at = max(stage.truth.starved_at, stage.cluster.engine.now)
+
+
+def _slow_syncs(stage: Stage, event: Event) -> None:
+    """Let syncs take up to `value` seconds, exactly so long if it is negative, or the usual time for 0."""
+    for index in event.targets:
+        least_s = SYNC_MIN_S if event.value > 0 else -event.value
+        stage.cluster.hosts[index].slow_sync_s = (least_s, abs(event.value))
+        _note_starving(stage, index)
+
+
+def _fill(stage: Stage, event: Event) -> None:
+    for index in event.targets:
+        stage.cluster.hosts[index].is_full = event.value > 0
+        _note_starving(stage, index)
+
+
+def _flip_blocks(stage: Stage, event: Event) -> None:
+    """Damage chunk number `value` in a quarter of the blocks, the same ones on every host."""
+    for index in event.targets:
+        host = stage.cluster.hosts[index]
+        for name in [name for name in host.store if is_block(name[0]) and name[1] % 4 == 0]:
+            stage.cluster.flip_block_bit(index, name, int(event.value))
+            stage.truth.flipped[(host.node_id, name, int(event.value))] = True
+
+
+def _scrub(stage: Stage, event: Event) -> None:
+    for index in event.targets:
+        stage.cluster.scrub(index)
+
+
+def _set_wall_clock(stage: Stage, event: Event) -> None:
+    """Step wall clocks. Clients date their files by them, and a node reads its own when it starts."""
+    for index in event.targets:
+        stage.cluster.hosts[index].wall_offset_s = event.value
+
+
+def _print(stage: Stage, event: Event) -> None:
+    """Let every running task print `value` bytes."""
+    line = b"x" * int(event.value)
+    for host in stage.cluster.hosts:
+        if not host.is_halted:
+            stage.truth.printed_bytes += len(line) * stage.cluster.print_line(host.index, line)
 
 
 def _drift(stage: Stage, event: Event) -> None:
@@ -299,6 +347,12 @@ ACTS: Final[dict[str, Callable[[Stage, Event], None]]] = {
     "flip": _flip,
     "lie": _lie,
     "stick": _stick,
+    "slow-syncs": _slow_syncs,
+    "fill": _fill,
+    "flip-blocks": _flip_blocks,
+    "scrub": _scrub,
+    "wall-clock": _set_wall_clock,
+    "print": _print,
     "deafen": _deafen,
     "loss": _loss,
     "latency": _latency,

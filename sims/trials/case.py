@@ -121,6 +121,7 @@ class Case:
         turn_s: how long nodes gather inputs before they say what follows from them.
         scale: for how many real tasks each one stands in the cost of a step and the size of a slice.
         file_writers: how many clients write, rename and remove files during the first phase.
+        is_aged: whether the mesh keeps logs, and has reached its limits of remembered removals.
     """
 
     seed: int
@@ -139,6 +140,7 @@ class Case:
     turn_s: float = 0.0
     scale: int = 1
     file_writers: int = 0
+    is_aged: bool = False
     notes: tuple[str, ...] = field(default=())
 
 

@@ -9,7 +9,7 @@ from typing import Final
 from sims.mesh.settings import HostSpec
 from sims.network import NetworkConfig
 from sims.trials.case import Case, Event, JobPlan
-from sims.trials.faults import FAULTS, FAULTS_OF_OWNERS, FAULTS_OF_STRICT, Draw
+from sims.trials.faults import FAULTS, FAULTS_OF_CARDS, FAULTS_OF_OWNERS, FAULTS_OF_STRICT, Draw
 from sims.trials.jobs import groups_of, task_count
 from swarm.core.errors import ConfigError
 from swarm.core.rng import Rng
@@ -26,8 +26,8 @@ def draw(seed: int, profile: str) -> Case:
     """
     if profile not in PROFILES:
         raise ConfigError(f"no profile is called {profile!r}; there are {', '.join(PROFILES)}")
-    if profile == "boards":  # its jobs are too large for what follows
-        return _boards(seed, Rng(f"{profile}:{seed}"))
+    if profile in ("boards", "cards"):  # their jobs are too large or too long for what follows
+        return PROFILES[profile](seed, Rng(f"{profile}:{seed}"))
     case = _hungry(PROFILES[profile](seed, Rng(f"{profile}:{seed}")), Rng(f"{profile}:{seed}:hungry"))
     case = _equipped(case, Rng(f"{profile}:{seed}:equipped"))
     if profile in SUSPENDING:
@@ -147,6 +147,23 @@ def _soak(seed: int, rng: Rng) -> Case:
 def _files(seed: int, rng: Rng) -> Case:
     case = _mixed(seed, "files", rng, 2 + rng.below(5), BEGIN_S + 30.0)
     return replace(case, jobs=case.jobs[:1], file_writers=2)
+
+
+def _cards(seed: int, rng: Rng) -> Case:
+    """Files, and a job that prints all the time, on boards with bad SD cards."""
+    count = 3 + rng.below(3)
+    case = _mixed(seed, "cards", rng, count, BEGIN_S + 40.0, FAULTS_OF_CARDS)
+    service = JobPlan(at_s=BEGIN_S - 2.0, host=0, shape="chain", width=1, task_s=10.0, size_bytes=10)
+    lines = [Event(at_s=BEGIN_S + 2.0 * number, kind="print", value=200.0) for number in range(20)]
+    return replace(
+        case,
+        network=_without_much_loss(case.network),
+        events=tuple(sorted([*case.events, *lines], key=_time_of)),
+        jobs=(service,),
+        core=rng.choose([case.core, tuple(range(count))]),
+        file_writers=2,
+        is_aged=True,
+    )
 
 
 def _small(seed: int, rng: Rng) -> Case:
@@ -530,6 +547,7 @@ PROFILES: Final[dict[str, Callable[[int, Rng], Case]]] = {
     "liars": _liars,
     "boards": _boards,
     "files": _files,
+    "cards": _cards,
 }
 """soak: 5 to 8 nodes, a minute of every fault; small: 1 to 4 nodes; pair: 2 or 3 without loss; calm: only
 single crashes; handover: only crashes of leaders; lossy: no fault but loss; large: 12 to 24 nodes; apart:
@@ -537,7 +555,8 @@ long cuts, and nobody restarts; ended: cancelled and forgotten jobs; versions: t
 same twice; crowd: many rumours and loss; star: in the end everybody is reached through one host only;
 strict: a mesh of voters, with drift and sleep; lapse: one whose leaders outlive their leases; owners: nodes
 that are held back; sessions: clients that drop futures and submit checkpoints; stragglers: slow nodes, second
-copies and crashes of leaders; boards: slow nodes with a large job; files: clients that write files."""
+copies and crashes of leaders; boards: slow nodes with a large job; files: clients that write files;
+cards: the same on slow, full and damaged disks, with cold starts and long absences."""
 RELAYED: Final = ("soak", "large")
 """Profiles of which some cases end like those of star."""
 SUSPENDING: Final = ("small", "large", "owners", "star")

@@ -31,6 +31,8 @@ REACH_LIMIT_S: Final = 400.0
 """Long enough for what else is to be done, on a slow host that is alone."""
 CANCEL_LIMIT_S: Final = 1.0
 IDLE_BYTES_PER_NODE_S: Final = 8000.0
+IDLE_WRITTEN_BYTES_S: Final = 1000.0
+"""About 100 MB a day."""
 STREAM_BREAKS_S: Final = 37.0
 """A stream to who lost its power is known to be broken by then, and what may be lost was asked for."""
 HELD_UP_S: Final = 1.0
@@ -76,6 +78,10 @@ def judge_ending(trial: Trial) -> None:
     _wait_for_reach(trial, core)
     _judge_answers(trial)
     judge_files(trial, core)
+    slow = tuple([host.index for host in trial.cluster.hosts if host.slow_sync_s[1]])
+    if slow:  # up to here, progress was demanded in spite of them
+        trial.act("slow-syncs", slow)
+        settled_s = trial.cluster.engine.now
     _judge_quiet(trial, core)
     judge_copies(trial, core, settled_s)
     _judge_detection(trial, core)
@@ -95,6 +101,7 @@ def _settle(trial: Trial) -> list[Host]:
         trial.act("unclone", tuple(trial.truth.clones))
     for host in cluster.hosts:
         trial.act("pace", (host.index,))
+        trial.act("fill", (host.index,))
         if host.index in trial.case.core:
             trial.act("lie", (host.index,))
         else:
@@ -296,7 +303,7 @@ def _judge_consistency(trial: Trial, plan: JobPlan, client: SimulatedClient) -> 
 
 
 def _judge_quiet(trial: Trial, core: list[Host]) -> None:
-    """L4, L5, E3, E4: nobody else leads, traffic falls, nothing runs or waits any more.
+    """L4, L5, W2, E3, E4: nobody else leads, traffic and writes fall, nothing runs or waits any more.
 
     Something happens as long as a stream holds messages up for what was lost on it: a leader that lacks a
     node's report asks for it again, and each is everything that the node knows.
@@ -309,7 +316,7 @@ def _judge_quiet(trial: Trial, core: list[Host]) -> None:
         trial.step(cluster.engine.now + STEP_S)
     ballots = {host.node.election.ballot() for host in core if host.node is not None}
     network = cluster.network
-    begin_s = cluster.engine.now
+    begin_s, written = cluster.engine.now, sum(trial.wear.written)
     busy = _watch_traffic(trial, core)
     # Where datagrams are lost a stream breaks now and then, and brings one report; so does trying whether a
     # relay is still needed.
@@ -322,6 +329,9 @@ def _judge_quiet(trial: Trial, core: list[Host]) -> None:
         _fail(trial, "L4", "the leader changed while nothing happened")
     if busy:
         _fail(trial, "L5", busy)
+    rate = (sum(trial.wear.written) - written) / len(core) / (cluster.engine.now - begin_s)
+    if rate > IDLE_WRITTEN_BYTES_S and all([client.is_final() for _, client in trial.clients]):
+        _fail(trial, "W2", f"each node writes {rate:.0f} B/s while nothing happens")
     _judge_leftovers(trial, core)
 
 

@@ -5,9 +5,12 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final
 
+from sims.mesh.damage import CHUNK_COUNT
 from sims.trials.case import Event
 from swarm.core.rng import Rng
 from swarm.exec.worker.pause import GOES_ON
+
+WEEK_S: Final = 7 * 86400.0
 
 
 class Draw:
@@ -232,6 +235,46 @@ def _clone(drawn: Draw, at_s: float) -> None:
     drawn.add(at_s + drawn.rng.uniform(0.5, 5.0), "start", pair[1:])
 
 
+def _slow_syncs(drawn: Draw, at_s: float) -> None:
+    """Some cards or all are slow, for a while or until the mesh has shown that it makes progress."""
+    rng = drawn.rng
+    targets = rng.choose([drawn.some(2), list(range(drawn.count))])
+    drawn.add(at_s, "slow-syncs", targets, value=rng.choose([-0.4, -1.0, 1.0, 3.0]))
+    if rng.unit() < 0.6:
+        drawn.add(at_s + rng.uniform(2.0, 15.0), "slow-syncs", targets)
+
+
+def _bit_rot(drawn: Draw, at_s: float) -> None:
+    for index in drawn.some(drawn.count):
+        drawn.add(at_s, "flip-blocks", [index], value=float(drawn.rng.below(CHUNK_COUNT)))
+        drawn.add(at_s + drawn.rng.uniform(0.1, 15.0), "scrub", [index])
+
+
+def _full_disk(drawn: Draw, at_s: float) -> None:
+    targets = drawn.some(drawn.count)
+    drawn.add(at_s, "fill", targets, value=1.0)
+    drawn.add(at_s + drawn.rng.uniform(1.0, 12.0), "fill", targets)
+
+
+def _clock_step(drawn: Draw, at_s: float) -> None:
+    drawn.add(at_s, "wall-clock", drawn.some(drawn.count), value=drawn.rng.choose([0.0, 3 * WEEK_S, 1.8e9]))
+
+
+def _cold_start(drawn: Draw, at_s: float) -> None:
+    """All lose their power, and come back one by one."""
+    drawn.add(at_s, "power", list(range(drawn.count)), value=float(drawn.rng.below(2)))
+    for index in range(drawn.count):
+        drawn.add(at_s + drawn.rng.uniform(0.5, 12.0), "start", [index])
+
+
+def _long_absence(drawn: Draw, at_s: float) -> None:
+    """Some nodes are off while three weeks pass on all clocks."""
+    targets, away_s = drawn.some(drawn.count // 2), drawn.rng.uniform(12.0, 30.0)
+    drawn.add(at_s, "power", targets)
+    drawn.add(at_s + away_s - 2.0, "jump", list(range(drawn.count)), value=3 * WEEK_S)
+    drawn.add(at_s + away_s, "start", targets)
+
+
 FAULTS: Final[dict[str, Callable[[Draw, float], None]]] = {
     "crash": _crash,
     "leader": _crash_leader,
@@ -263,6 +306,17 @@ FAULTS_OF_STRICT: Final[dict[str, Callable[[Draw, float], None]]] = {
 }
 """Those that a strict mesh is promised to survive: clocks drift and are suspended but do not jump, a disk may
 lose a row but does not lie, and nobody is there twice."""
+
+FAULTS_OF_CARDS: Final[dict[str, Callable[[Draw, float], None]]] = {
+    **{name: FAULTS[name] for name in ("leader", "partition", "disk", "stuck-disk")},
+    "slow-syncs": _slow_syncs,
+    "bit-rot": _bit_rot,
+    "full-disk": _full_disk,
+    "clock-step": _clock_step,
+    "cold-start": _cold_start,
+    "long-absence": _long_absence,
+}
+"""What happens in a year to boards with cheap SD cards and no clock of their own."""
 
 FAULTS_OF_OWNERS: Final[dict[str, Callable[[Draw, float], None]]] = {
     "owner": _owner,

@@ -28,6 +28,7 @@ from sims.checkers.steps import StepChecker
 from sims.checkers.strict import ConfigurationChecker, HoldChecker, LeaseChecker, MinorityChecker
 from sims.checkers.traffic import TrafficChecker
 from sims.checkers.validation import ValidationChecker
+from sims.checkers.wear import WearChecker
 from sims.client import SimulatedClient
 from sims.cluster import Cluster
 from sims.file_client import FileClient
@@ -78,6 +79,7 @@ class Trial:
             self.files.clients.append(
                 FileClient(self.cluster, f"w{case.seed}-{number}", number % len(case.hosts))
             )
+        self.wear: Final = WearChecker(self.truth)
         fences = FenceChecker(self.truth)
         self.held: Final = HeldChecker(self.truth, fences)
         self.checkers: Final[list[Checker]] = [
@@ -104,6 +106,7 @@ class Trial:
             StepChecker(self.truth),
             self._validation,
             self.files,
+            self.wear,
         ]
         if case.quorum == STRICT:
             self.checkers.append(LeaseChecker(self.truth))
@@ -234,6 +237,8 @@ def _settings_of(case: Case) -> NodeSettings:
         scheduler = replace(scheduler, unpacked_tasks_max=0, slice_tasks=3)
     if case.results_ttl_s:
         scheduler = replace(scheduler, results_ttl_s=case.results_ttl_s)
+    if case.is_aged:
+        scheduler = replace(scheduler, keep_s=1e11, archive_s=1e9, removals_kept=2, name_tombstones_max=2)
     settings = NodeSettings(scheduler=scheduler, quorum=case.quorum, turn_s=case.turn_s)
     if case.scale == 1:
         return settings

@@ -10,7 +10,6 @@ from sims.network import NetworkConfig
 from swarm.client.jobs.job import Printed
 from swarm.core.ids import NO_BALLOT
 from swarm.wire.codec import Body, Stamp, pack_frame, unpack_frame_untrusted
-from swarm.wire.executor_frames import OUTPUT
 from swarm.wire.job_part import JobPart, TaskOptions
 from swarm.wire.messages import CLIENT_OUTPUT, CLIENT_WATCH
 
@@ -44,13 +43,7 @@ class Follower:
 
 def say(cluster: Cluster, index: int, line: bytes) -> None:
     """Let the task that runs on a host print a line."""
-    host = cluster.hosts[index]
-    assert host.node is not None
-    for number, executor in host.executors.items():
-        for task in executor.queue[:1]:
-            local = host.now(cluster.engine.now)
-            host.node.receive_executor_frames(number, [[OUTPUT, task.handle, 1, line]], local)
-    cluster._pump(host)
+    cluster.print_line(index, line)
 
 
 def kept(cluster: Cluster, job: bytes) -> bytes:
