@@ -75,7 +75,7 @@ class FileClient:
         here = [row for row in self.written.values() if row.path.startswith(folder + "/")]
         here = [row for row in here if row.id not in self.doomed]
         if self._args.get("path") == "/shared" and "target" in self._args and "errno" not in self.answer:
-            self.ask("list", parent_of(str(self._args["target"])))
+            self.ask("list", parent_of(str(self._args["target"])), {"deep": True, "after": ""})
         elif choice == 12:
             self.ask("move", "/shared", {"target": f"/archive/{self._name}-{self._number}/report"})
         elif choice in (0, 10, 11):

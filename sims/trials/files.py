@@ -49,9 +49,13 @@ def _judge_progress(trial: Trial, core: list[Host]) -> None:
         trial.step(engine.now + STEP_S)
 
 
+def _is_complete(trial: Trial, core: list[Host]) -> bool:
+    return len(core) == len(trial.cluster.hosts) and not trial.truth.forgot
+
+
 def _history_fault(trial: Trial, core: list[Host], listed: dict[bytes, Row]) -> tuple[str, str]:
     """F3, F4: with all disks back and sound, the files are those that clients were told."""
-    if len(core) == len(trial.cluster.hosts) and not trial.truth.forgot:
+    if _is_complete(trial, core):
         for client in trial.files.clients:
             kept = [row for row in client.written.values() if row.id not in client.doomed]
             for row in kept + list(client.archived.values()):
@@ -98,7 +102,11 @@ def _fault(trial: Trial, core: list[Host], listed: dict[bytes, Row]) -> str:
     for client in trial.files.clients:
         for row in [row for row in client.written.values() if row.id in known]:
             having = [sum([block.name in host.store for host in core]) for block in row.content.blocks]
-            if known[row.id] and (row.id in listed or (row.content.shares == 1 and any(having))):
+            # A file that was overwritten may have been moved away on another side, or by an absent node.
+            is_moved = row.id in listed and listed[row.id].path.startswith("/archive/")
+            is_held = row.path == "/shared" and not _is_complete(trial, core)
+            has_blocks = row.content.shares == 1 and any(having) and not is_held
+            if known[row.id] and not is_moved and (row.id in listed or has_blocks):
                 return f"{row.path} was removed, and is listed or has blocks"
             if row.id not in client.doomed and row.id not in listed:
                 return f"{row.path} is on a disk, and is not listed"
