@@ -88,3 +88,18 @@ def test_writes_to_slow_disks_cost_neither_the_leadership_nor_copies(quorum):
     assert len(writer.written) == 20
     assert {node.election.ballot() for node in cluster.running()} == {ballot}
     assert not events & {"few_copies", "member_suspect"}
+
+
+@pytest.mark.parametrize("seed", ["a", "b"])
+def test_overloaded_nodes_elect_a_leader_behind_a_cut_that_multicast_crosses(seed):
+    cluster = simple_cluster(3, seed)
+    for index in range(3):
+        cluster.start(index)
+    cluster.run_until(5.0)
+    others = sorted({0, 1, 2} - set(cluster.leaders()))
+    cluster.network.partition([cluster.leaders(), others], passes_multicast=True)
+    for index in range(3):
+        cluster.set_pace(index, 0.05)
+    while not set(cluster.leaders()) & set(others):
+        assert cluster.engine.now < 20.0
+        cluster.run_until(cluster.engine.now + 0.5)
