@@ -182,6 +182,8 @@ class ModelReplay(Checker):
         if not isinstance(effect, (SendPacket, SendMessage)):
             return
         frame = read(effect.payload)
+        if frame.kind < CLIENT_HELLO and not frame.ballot[0] and host.barrier.is_closed:
+            return  # gossip tells no fence while that is on its way to the disk
         ballot = self._number(frame.ballot)
         item = self._send_of(frame)
         if item is not None and item[0] in (ASK, GRANT, LEAD):

@@ -58,6 +58,7 @@ from swarm.daemon.storage.journal_thread import JournalThread
 from swarm.home.clock import Watch
 from swarm.home.logs import Log
 from swarm.node.barrier import Barrier
+from swarm.node.capacity import SLOW_SYNC
 
 LONGEST_WAIT_S: Final = 1.0
 """The node's clock is read at least so often, so that a sleep of the machine is noticed soon after it."""
@@ -458,7 +459,10 @@ class Driver:
             if not self._barrier.is_closed:
                 with trio.move_on_after(BATCH_DELAY_S):
                     await self._durable_wanted.wait()
+            slow_ms = self._thread.slow_sync_ms
             await self._commit()
+            if self._thread.slow_sync_ms != slow_ms:
+                self.update_facts({SLOW_SYNC: self._thread.slow_sync_ms or None})
 
     async def _commit(self) -> None:
         """Write the batch and all rows that wait, then perform what stood behind them."""

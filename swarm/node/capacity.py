@@ -46,6 +46,9 @@ SHARE: Final = "share"
 DISK_FAULTS: Final = "disk_faults"
 """Fact: how often its disk has damaged data lately; missing for never."""
 
+SLOW_SYNC: Final = "slow_sync"
+"""Fact: about how many milliseconds a sync takes on its disk; missing unless that is slow."""
+
 CHANGING: Final = (CHARGING, REASON, BATTERY, NETWORK, TEMPERATURE, SLOTS_FREE, LOAD, MEMORY_FREE)
 """All of them, those first that matter most when a description has no room for all."""
 

@@ -351,6 +351,19 @@ def test_a_leader_whose_disk_stalls_holds_up_nobody_and_says_why(mesh: Mesh, sta
         mesh.check(told)
 
 
+@skipped_for("" if compiler() else "the shim needs a C compiler")
+def test_nodes_with_slow_disks_elect_a_leader_and_are_named(mesh: Mesh) -> None:
+    leader = mesh.whole()
+    one, other = [node for node in mesh.nodes if node is not leader]
+    for control in mesh.controls:
+        control.slow_down(0.4, 0.4)
+    leader.kill()
+    wait_for(lambda: agreed_leader([one, other]) in (one.name, other.name), 40.0, "a new leader")
+    mesh.submit(one)
+    wait_for(lambda: [row["code"] for row in one.ask("status")["notices"]].count("disk_slow") == 2, 40.0)
+    assert '"disk_slow"' in finished(one.host.swarm("doctor", "--json", f"--home={one.home.root}"))[1]
+
+
 @pytest.mark.soak
 @skipped_for("" if compiler() else "the shim needs a C compiler")
 @pytest.mark.parametrize("trouble", ["no space left", "the disk hangs"])

@@ -10,7 +10,7 @@ from swarm.core.effects import Persist
 from swarm.core.errors import DecodeError
 from swarm.daemon.storage.journal import Row, Write
 from swarm.gossip.table.members import Member
-from swarm.node.capacity import DISK_FAULTS
+from swarm.node.capacity import DISK_FAULTS, SLOW_SYNC
 from swarm.node.restore import stored_row
 from swarm.wire.codec import Body, pack, unpack_untrusted
 
@@ -68,4 +68,11 @@ def disk_notices(members: list[Member]) -> list[dict[str, str]]:
             text = f"the disk of {member.name} has damaged data {'once' if count == 1 else f'{count} times'}"
             cure = "run `swarm fs check`, and replace that card or disk if it happens again"
             found.append({"code": "disk_failing", "text": text, "cure": cure})
+        sync_ms = member.facts.get(SLOW_SYNC)
+        if member.state == "alive" and isinstance(sync_ms, int):
+            text = (
+                f"the disk of {member.name} is slow: a sync takes {sync_ms / 1000:.1f} s, which delays writes"
+            )
+            cure = "stop other programs that write to it, or use a faster card or disk"
+            found.append({"code": "disk_slow", "text": text, "cure": cure})
     return found[:NOTICES_MAX]

@@ -27,6 +27,9 @@ SLOWEST_BYTES_S: Final = 1_000_000
 """A write of much has longer: so long as the slowest disk needs for its bytes."""
 ROW_BYTES: Final = 100
 """What a row takes besides its value."""
+SLOW_SYNC_S: Final = 0.3
+SLOW_COUNT: Final = 3
+"""A disk counts as slow after so many such syncs in a row, and as fast again after as many others."""
 _LOOK_S: Final = 0.5
 
 
@@ -37,12 +40,17 @@ class JournalThread:
     Args:
         journal: open; nothing else writes to it meanwhile.
         clock: monotonic seconds.
+
+    Attributes:
+        slow_sync_ms: how long syncs took when the disk became slow, 0 while it is fast.
     """
 
     def __init__(self, journal: Journal, clock: Callable[[], float] = time.monotonic) -> None:
         self._journal: Final = journal
         self._clock: Final = clock
         self._slow_s = 0.0
+        self._syncs_s = [0.0] * SLOW_COUNT
+        self.slow_sync_ms = 0
         self._is_writing = False
         # Its own thread: while all that others share are busy, a write would seem to hang that has not begun.
         self._limiter: Final = trio.CapacityLimiter(1)
@@ -88,8 +96,18 @@ class JournalThread:
         except StorageError as error:
             ends.append(error)
         finally:
-            self._slow_s = max(self._clock() - began_s, _FADING * self._slow_s)
+            took_s = self._clock() - began_s
+            self._slow_s = max(took_s, _FADING * self._slow_s)
+            if durable:
+                self._note_sync(took_s - _size_of(writes) / SLOWEST_BYTES_S)
             self._is_writing = False
+
+    def _note_sync(self, took_s: float) -> None:
+        self._syncs_s = [*self._syncs_s[1:], took_s]
+        if max(self._syncs_s) < SLOW_SYNC_S:
+            self.slow_sync_ms = 0
+        elif min(self._syncs_s) >= SLOW_SYNC_S and not self.slow_sync_ms:
+            self.slow_sync_ms = round(1000 * sum(self._syncs_s) / SLOW_COUNT)
 
     def _hangs(self) -> StorageError:
         return StorageError(
@@ -98,11 +116,14 @@ class JournalThread:
         )
 
 
+def _size_of(writes: list[Write]) -> int:
+    return sum([ROW_BYTES + (len(row.value) if isinstance(row, Persist) else 0) for row in writes])
+
+
 async def _watch(writes: list[Write], patience_s: float, scope: trio.CancelScope) -> None:
     """Cancel a write that takes too long."""
     await _sleep_awake(patience_s)
-    size = sum([ROW_BYTES + (len(row.value) if isinstance(row, Persist) else 0) for row in writes])
-    await _sleep_awake(size / SLOWEST_BYTES_S)
+    await _sleep_awake(_size_of(writes) / SLOWEST_BYTES_S)
     scope.cancel()
 
 
