@@ -390,6 +390,8 @@ class ObjectTable:
             self.copied.append(name)
         entry.is_copy = not entry.is_to_stay
         self._place(entry, ref.digest, ref.size, ref.encoding, None)
+        if not entry.is_present:
+            return  # it was released on its way, and has gone with the node's own wish for it
         if self._next_wanted(entry) is not None:
             self._request(entry)
         self._tidy(entry)

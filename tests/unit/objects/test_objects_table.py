@@ -388,3 +388,13 @@ def test_the_audit_finds_what_is_wrong(setting: Setting) -> None:
     entry.waiters[5] = None
     with pytest.raises(AssertionError, match="T1"):
         table.check_invariants()
+
+
+def test_an_object_that_is_released_while_it_is_fetched_ahead_is_dropped(setting: Setting) -> None:
+    table = setting.table
+    table.want(NAME, NODE_USER, held(1, "x", [PEER]))
+    assert [type(effect) for effect in setting.take()] == [FetchObject]
+    table.release(NAME)
+    table.on_fetched(NAME)
+    assert (setting.take(), table.find(NAME)) == ([DropObject(NAME)], None)
+    table.check_invariants()
