@@ -23,6 +23,7 @@ from typing import TYPE_CHECKING, Any, Final
 import swarm  # noqa: F401  # its table of aliases has the released paths of this package too
 
 if TYPE_CHECKING:
+    from sims.lab.scheduling.policy import Assignment
     from sims.network import NetworkConfig
     from sims.plotting import draw
     from sims.runs.comparing import compare, variants_of
@@ -47,6 +48,7 @@ if TYPE_CHECKING:
 
 _NAMES: Final = {
     "Arrivals": "sims.workload.arrivals",
+    "Assignment": "sims.lab.scheduling.policy",
     "Fault": "sims.scenario.faults",
     "GossipConfig": "swarm.gossip.config",
     "HostGroup": "sims.scenario.mesh",
@@ -75,6 +77,7 @@ _NAMES: Final = {
 
 __all__ = [
     "Arrivals",
+    "Assignment",
     "Fault",
     "GossipConfig",
     "HostGroup",

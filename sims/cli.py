@@ -221,7 +221,7 @@ def replay_command(target: str, other: str | None, is_json: bool) -> int:
     return 0 if result.is_equal() else FAILED
 
 
-@sim_command.command("plot", short_help="Plot saved runs or scenarios.")
+@sim_command.command("plot", short_help="Plot saved runs, sweeps, comparisons or scenarios.")
 @click.argument("targets", nargs=-1, required=True, metavar="DIR|FILE...")
 @click.option(
     "--kind",
@@ -235,15 +235,28 @@ def replay_command(target: str, other: str | None, is_json: bool) -> int:
 @click.option(
     "--format", "ending", default="png", type=click.Choice(["png", "svg", "pdf"]), show_default=True
 )
-def plot_command(targets: tuple[str, ...], kind: tuple[str, ...], out: str | None, ending: str) -> int:
+@click.option(
+    "--metric", multiple=True, help="Metric of a sweep to draw (default: the common ones). Repeatable."
+)
+@click.option("--over", default="", metavar="KEY", help="Swept key on the x axis (default: a numeric one).")
+def plot_command(
+    targets: tuple[str, ...],
+    kind: tuple[str, ...],
+    out: str | None,
+    ending: str,
+    metric: tuple[str, ...],
+    over: str,
+) -> int:
     """Plot the runs saved in DIR, or run the scenarios in FILE and plot them.
 
-    Several runs share one plot.
+    Several runs share one plot. The directory of a sweep or comparison gives a plot of each metric over the
+    swept key, with 95% confidence intervals.
     """
     from sims.plotting import draw
     from sims.plotting.canvas import new_figure
     from sims.runs.output import load
     from sims.runs.running import run
+    from sims.runs.sweeping import SWEEP
     from sims.runs.trace_files import TraceFiles
     from sims.scenario.reading import read_scenario
 
@@ -251,6 +264,16 @@ def plot_command(targets: tuple[str, ...], kind: tuple[str, ...], out: str | Non
     folder = Path(out or (targets[0] if len(targets) == 1 and Path(targets[0]).is_dir() else "."))
     new_figure()  # both say before the runs that nothing can be drawn or written
     TraceFiles(folder, ()).abandon()
+    if any([(Path(target) / SWEEP).is_file() for target in targets]):
+        if len(targets) > 1 or set(kind) - {"all", "makespan"}:
+            raise click.UsageError("a sweep or comparison is plotted by itself, with --metric and not --kind")
+        metrics = [*metric, "makespan_s"] if "makespan" in kind else metric
+        click.echo("\n".join(_plot_sweep(Path(targets[0]), metrics, over, folder, ending)))
+        return 0
+    if metric or over:
+        raise click.UsageError(
+            "--metric and --over are for the directory of a sweep or comparison; use --kind"
+        )
     outcomes = []
     for target in targets:
         if Path(target).is_dir():
@@ -266,6 +289,19 @@ def plot_command(targets: tuple[str, ...], kind: tuple[str, ...], out: str | Non
     return 0
 
 
+def _plot_sweep(source: Path, metrics: Sequence[str], over: str, folder: Path, ending: str) -> list[str]:
+    """Draw metrics of the sweep in `source`; return the files."""
+    from sims.plotting import draw_sweep
+    from sims.runs.comparing import usual_metrics
+    from sims.runs.sweeping import read_sweep
+
+    rows, settings = read_sweep(source)
+    paths = {metric: str(folder / f"{metric}.{ending}") for metric in metrics or usual_metrics(rows)}
+    for metric, path in paths.items():
+        draw_sweep(rows, settings, metric, over, path)
+    return list(paths.values())
+
+
 @sim_command.command("compare", short_help="Compare scenarios, settings or policies.")
 @click.argument("files", nargs=-1, required=True, metavar="FILE...")
 @set_options
@@ -279,6 +315,7 @@ def plot_command(targets: tuple[str, ...], kind: tuple[str, ...], out: str | Non
 )
 @click.option("--out", type=click.Path(file_okay=False), help="Directory for the results of all runs.")
 @click.option("--json", "is_json", is_flag=True, help="Print the result as one line of JSON.")
+@click.option("--plot", is_flag=True, help="Also plot each metric into the --out directory.")
 def compare_command(
     files: tuple[str, ...],
     nodes: int | None,
@@ -290,13 +327,19 @@ def compare_command(
     processes: int | None,
     out: str | None,
     is_json: bool,
+    plot: bool,
 ) -> int:
     """Compare scenarios on the same seeds, with 95% confidence intervals.
 
     `--set key=a,b` compares values of a key, e.g. `--set policy.placement=mesh,heft`.
     """
+    from sims.plotting.canvas import new_figure
     from sims.runs.comparing import compare, variants_of
 
+    if plot and not out:
+        raise click.UsageError("plots are files; say where with --out DIR")
+    if plot:
+        new_figure()  # says before the runs that matplotlib is missing
     scenarios = [chosen_scenario(file, None, None, None, ()) for file in files]
     variants = variants_of(scenarios, parse_axes(settings), base_values(nodes, seconds, None))
     with progress_of_cases("compare") as show:
@@ -310,6 +353,8 @@ def compare_command(
             on_done=show,
         )
     click.echo(json.dumps(compared.records()) if is_json else compared.table())
+    if plot and out:
+        click.echo("\n".join(_plot_sweep(Path(out), metric, "", Path(out), "png")), err=is_json)
     return 0
 
 
@@ -460,12 +505,16 @@ def _complain_of_cases(errors: Sequence[tuple[Any, int, str]]) -> int:
 
 
 def _report(outcome: Outcome, is_json: bool, folder: str) -> None:
+    from sims.lab.measures import undone_jobs
+
     summary = outcome.summary
     if is_json:
         click.echo(json.dumps(summary, ensure_ascii=False))
         return
     for line in summary_lines(summary):
         click.echo(line)
+    if undone := undone_jobs([summary]):
+        click.echo(f"no makespan: {undone}")
     if folder:
         click.echo(f"written into {folder}")
 

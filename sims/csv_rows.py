@@ -36,11 +36,7 @@ def read_rows(path: str | Path, columns: Sequence[Sequence[str]]) -> list[tuple[
     Raises:
         ConfigError: the file cannot be read, or its header has a column twice.
     """
-    lines = [
-        (f"{path}: line {number}", line)
-        for number, line in _numbered_rows(read_text(path, DATA_SIZE_MAX))
-        if line.strip(' \t,;|"\xa0') and not _is_comment(line.strip())
-    ]
+    lines = _lines(path)
     for index, (where, line) in enumerate(lines):
         delimiter = _delimiter([line], len(columns))
         cells = [_column_name(cell) for cell in _cells(line, delimiter, where)]
@@ -53,6 +49,25 @@ def read_rows(path: str | Path, columns: Sequence[Sequence[str]]) -> list[tuple[
             break
     delimiter = _delimiter([line for _, line in lines], len(columns))
     return [(where, _cells(line, delimiter, where)) for where, line in lines]
+
+
+def has_header(path: str | Path, columns: Sequence[Sequence[str]]) -> bool:
+    """Return whether a file has a header with all these columns; see :func:`read_rows`."""
+    for where, line in _lines(path):
+        cells = [_column_name(cell) for cell in _cells(line, _delimiter([line], len(columns)), where)]
+        if _NUMBER_START.match(cells[0]):
+            break
+        if all([any([cell in names for cell in cells]) for names in columns]):
+            return True
+    return False
+
+
+def _lines(path: str | Path) -> list[tuple[str, str]]:
+    return [
+        (f"{path}: line {number}", line)
+        for number, line in _numbered_rows(read_text(path, DATA_SIZE_MAX))
+        if line.strip(' \t,;|"\xa0') and not _is_comment(line.strip())
+    ]
 
 
 def seconds_in(cell: str, what: str, where: str) -> float:

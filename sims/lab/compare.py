@@ -10,12 +10,13 @@ from __future__ import annotations
 import csv
 import json
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from statistics import fmean
 from typing import Any, Final
 
 from sims.csv_cells import as_text
+from sims.lab.measures import Result, measure, total, undetected_share, undone_jobs
 from sims.lab.statistics import CONFIDENCE, Interval, geometric_ratio, paired_difference
 from swarm.core.errors import ConfigError
 
@@ -45,23 +46,32 @@ class ComparedRow:
     Attributes:
         name: of the setting.
         runs: pairs compared.
-        mean: of the metric.
+        mean: of the metric; None when a run has no value.
         ratio: geometric mean of metric / baseline's; None when a value is 0 or less.
-        difference: mean of metric - baseline's.
+        difference: mean of metric - baseline's; None, as the ratio, when either has no mean.
         lower, equal, higher: pairs in which the metric was so, beside that of the baseline.
+        objection: why there is no verdict, "" if there is one.
+        note: what its runs left undone.
+        jobs_unfinished, jobs_failed: in all its runs.
     """
 
     name: str
     runs: int
-    mean: float
-    ratio: Interval | None
-    difference: Interval
-    lower: int
-    equal: int
-    higher: int
+    mean: float | None
+    ratio: Interval | None = None
+    difference: Interval | None = None
+    lower: int = 0
+    equal: int = 0
+    higher: int = 0
+    objection: str = ""
+    note: str = ""
+    jobs_unfinished: int = 0
+    jobs_failed: int = 0
 
     def verdict(self) -> str:
-        """Return "lower", "higher" or "no difference", by the interval of the ratio, or of the difference."""
+        """Return "lower", "higher" or "no difference" by the interval, or else the `objection`."""
+        if self.objection or self.difference is None:
+            return self.objection
         interval, neutral = (self.difference, 0.0) if self.ratio is None else (self.ratio, 1.0)
         if not interval.excludes(neutral):
             return "no difference"
@@ -95,16 +105,15 @@ class Comparison:
                 "baseline": self.baseline,
                 "runs": row.runs,
                 "mean": row.mean,
-                "ratio": None if row.ratio is None else row.ratio.value,
-                "ratio_low": None if row.ratio is None else _known(row.ratio.low, row),
-                "ratio_high": None if row.ratio is None else _known(row.ratio.high, row),
-                "difference": row.difference.value,
-                "difference_low": _known(row.difference.low, row),
-                "difference_high": _known(row.difference.high, row),
+                **_interval_fields("ratio", row.ratio),
+                **_interval_fields("difference", row.difference),
                 "lower": row.lower,
                 "equal": row.equal,
                 "higher": row.higher,
                 "verdict": row.verdict(),
+                "jobs_unfinished": row.jobs_unfinished,
+                "jobs_failed": row.jobs_failed,
+                "note": row.note,
             }
             for row in self.rows
         ]
@@ -120,10 +129,10 @@ class Comparison:
                 [
                     row.name,
                     str(row.runs),
-                    f"{row.mean:.4g}",
+                    "-" if row.mean is None else f"{row.mean:.4g}",
                     "-" if row.ratio is None else str(row.ratio),
-                    "-" if is_baseline else f"{row.lower}/{row.equal}/{row.higher}",
-                    "baseline" if is_baseline else row.verdict(),
+                    "-" if is_baseline or row.difference is None else f"{row.lower}/{row.equal}/{row.higher}",
+                    ("baseline" if is_baseline else row.verdict()) + (f" ({row.note})" if row.note else ""),
                 ]
             )
         widths = [max([len(line[column]) for line in lines]) for column in range(len(head))]
@@ -140,17 +149,21 @@ class Comparison:
         Raises:
             ConfigError: the file cannot be written.
         """
-        records = self.records()
-        try:
-            if str(path).endswith(".json"):
-                Path(path).write_text(json.dumps(records, indent=1) + "\n", encoding="utf-8")
-                return
-            with Path(path).open("w", newline="", encoding="utf-8") as file:
-                writer = csv.DictWriter(file, list(records[0]))
-                writer.writeheader()
-                writer.writerows([as_text(record) for record in records])
-        except OSError as error:
-            raise ConfigError(f"{path}: cannot be written: {error}") from error
+        write_records(self.records(), path)
+
+
+def write_records(records: Sequence[dict[str, Any]], path: str | Path) -> None:
+    """Write the records of comparisons; see :meth:`Comparison.write`."""
+    try:
+        if str(path).endswith(".json"):
+            Path(path).write_text(json.dumps(records, indent=1) + "\n", encoding="utf-8")
+            return
+        with Path(path).open("w", newline="", encoding="utf-8") as file:
+            writer = csv.DictWriter(file, list(records[0]))
+            writer.writeheader()
+            writer.writerows([as_text(record) for record in records])
+    except OSError as error:
+        raise ConfigError(f"{path}: cannot be written: {error}") from error
 
 
 def compare(
@@ -182,7 +195,7 @@ def compare(
             if key not in result:
                 raise ConfigError(f"result {number} has no {key!r}; it has {', '.join(result)}")
     keys = [key for key in pair_by if any([key in result for result in results])]
-    found: dict[str, dict[tuple[str, ...], float]] = {}
+    found: dict[str, dict[tuple[str, ...], Result]] = {}
     for result in results:
         place = tuple([str(result.get(key)) for key in keys])
         own = found.setdefault(str(result[by]), {})
@@ -190,7 +203,7 @@ def compare(
             raise ConfigError(
                 f"{by} {result[by]} was run twice with {_named(keys, place)}; add a key to pair_by"
             )
-        own[place] = float(result[metric])
+        own[place] = result
     base_name = baseline or next(iter(found))
     if base_name not in found:
         raise ConfigError(f"the baseline {base_name!r} was not run; there are {', '.join(found)}")
@@ -201,8 +214,38 @@ def compare(
             if place not in own or place not in base:
                 lacking = name if place not in own else base_name
                 raise ConfigError(f"{by} {lacking} was not run with {_named(keys, place)}")
-        rows.append(_row(name, [own[place] for place in base], list(base.values()), confidence))
+        rows.append(
+            _judged_row(name, [own[place] for place in base], list(base.values()), metric, confidence)
+        )
     return Comparison(metric=metric, by=by, baseline=base_name, confidence=confidence, rows=rows)
+
+
+def _judged_row(
+    name: str, own: list[Result], base: list[Result], metric: str, confidence: float
+) -> ComparedRow:
+    """Return the row of a setting, without a verdict where its runs and the baseline's did unequal work."""
+    values, base_values = [
+        [value for one in runs if (value := measure(one, metric)) is not None] for runs in (own, base)
+    ]
+    notes = [undone_jobs(own)]
+    if len(values) < len(own):
+        row = ComparedRow(name=name, runs=len(own), mean=None, objection="incomplete")
+    elif len(base_values) < len(base):
+        row = ComparedRow(name=name, runs=len(own), mean=fmean(values), objection="baseline incomplete")
+    else:
+        row = _row(name, values, base_values, confidence)
+    if metric.startswith("detection_"):
+        missed, base_missed = undetected_share(own), undetected_share(base)
+        notes.append(f"{100 * missed:.3g} % of deaths not seen by all" if missed else "")
+        if missed > base_missed and row.verdict() != "higher":
+            row = replace(row, objection="incomplete")
+        elif missed < base_missed and row.verdict() != "lower":
+            row = replace(row, objection="baseline incomplete")
+    if [one.get("model") for one in own] != [one.get("model") for one in base]:
+        row = replace(row, objection="other model")
+    failed = total(own, "jobs_failed")
+    unfinished = total(own, "jobs") - total(own, "jobs_done") - failed
+    return replace(row, note=", ".join(filter(None, notes)), jobs_unfinished=unfinished, jobs_failed=failed)
 
 
 def _row(name: str, values: list[float], base: list[float], confidence: float) -> ComparedRow:
@@ -229,6 +272,7 @@ def _named(keys: Sequence[str], place: tuple[str, ...]) -> str:
     return ", ".join([f"{key} {value}" for key, value in zip(keys, place, strict=True)]) or "no key"
 
 
-def _known(value: float, row: ComparedRow) -> float | None:
-    """Return the end of an interval, None when one pair says nothing about it."""
-    return value if row.runs > 1 else None
+def _interval_fields(name: str, interval: Interval | None) -> dict[str, float | None]:
+    """Return an estimate and its ends; one pair says nothing about those."""
+    low, high = (interval.low, interval.high) if interval is not None and interval.runs > 1 else (None, None)
+    return {name: None if interval is None else interval.value, f"{name}_low": low, f"{name}_high": high}

@@ -12,6 +12,7 @@ from typing import Any, Final
 from sims.plotting import membership, traffic, work
 from sims.plotting.canvas import DPI, new_figure, save_figure, show_dollars
 from sims.plotting.plottable import Plottable
+from sims.plotting.sweeps import draw_sweep
 from sims.scenario.parts import PLOT_KINDS
 from swarm.core.errors import ConfigError
 
@@ -26,7 +27,7 @@ _DRAWERS: Final[dict[str, Callable[[Any, Sequence[Plottable]], None]]] = {
 }
 assert tuple(_DRAWERS) == PLOT_KINDS, "every kind of plot is drawn"
 
-__all__ = ["DPI", "PLOT_KINDS", "draw"]
+__all__ = ["DPI", "PLOT_KINDS", "draw", "draw_sweep"]
 
 
 def draw(kind: str, outcomes: Sequence[Plottable], path: str | Path | None = None) -> Any:

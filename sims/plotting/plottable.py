@@ -6,7 +6,7 @@ from array import array
 from collections.abc import Mapping, Sequence
 from typing import Protocol
 
-from sims.recording.rows import Death, Doubt, JobRun, Reign, Sample, TaskRun
+from sims.recording.rows import Death, Doubt, JobRun, Reign, Sample, TaskRun, Uptime
 from sims.scenario.model import Scenario
 
 
@@ -29,6 +29,8 @@ class Plottable(Protocol):
     def tasks(self) -> Sequence[TaskRun]: ...
     @property
     def jobs(self) -> Sequence[JobRun]: ...
+    @property
+    def uptimes(self) -> Sequence[Uptime]: ...
     @property
     def hosts(self) -> Sequence[str]: ...
     @property

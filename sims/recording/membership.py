@@ -13,7 +13,7 @@ from typing import Final, final
 from sims.mesh.host import Host
 from sims.mesh.observer import Observer
 from sims.recording.excuses import GRACE_S, Excuses
-from sims.recording.rows import NEVER, Death, Doubt, Event
+from sims.recording.rows import NEVER, Death, Doubt, Event, Uptime
 from swarm.core.effects import Effect, Notify
 from swarm.core.ids import short
 
@@ -93,6 +93,8 @@ class MembershipRecorder(Observer):
         self._beliefs: Final[dict[int, bytearray]] = {}
         self._watches: Final[list[_Watch]] = []
         self._open: list[_Watch] = []
+        self._up_since_s: Final[dict[int, float]] = {}
+        self._uptimes: Final[list[Uptime]] = []
         self._running_members = 0
         self._right_listed = 0
         self._wrong_listed = 0
@@ -123,6 +125,10 @@ class MembershipRecorder(Observer):
         """Return all deaths so far, in order."""
         return [watch.row() for watch in self._watches]
 
+    def uptimes(self) -> list[Uptime]:
+        """Return when nodes ran; those of one host are in order."""
+        return self._uptimes + [Uptime(host, since_s, NEVER) for host, since_s in self._up_since_s.items()]
+
     # Observing
 
     def note_formed(self) -> None:
@@ -143,6 +149,7 @@ class MembershipRecorder(Observer):
             self._members[name] = member
             self._by_number.append(member)
         self._own[host.index] = member
+        self._up_since_s[host.index] = now
         self._beliefs[host.index] = bytearray()
         member.host = host.index
         member.booted_s = now
@@ -157,6 +164,7 @@ class MembershipRecorder(Observer):
 
     def on_down(self, host: Host, how: str, now: float) -> None:
         member = self._own.pop(host.index)
+        self._uptimes.append(Uptime(host.index, self._up_since_s.pop(host.index), now))
         believed = self._beliefs.pop(host.index)
         for number in range(len(believed)):
             self._unlist(self._by_number[number], believed[number])

@@ -53,6 +53,14 @@ class Death(NamedTuple):
     restarted_s: float
 
 
+class Uptime(NamedTuple):
+    """The time for which a host's node ran; `end_s` is `NEVER` if it outlasted the run."""
+
+    host: int
+    begin_s: float
+    end_s: float
+
+
 class Doubt(NamedTuple):
     """A node took a running member for suspect or dead.
 

@@ -4,20 +4,25 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
+from html import escape
 from itertools import product
 from pathlib import Path
 from typing import Any, Final
 
-from sims.lab.compare import Comparison
+from sims.lab.compare import Comparison, write_records
 from sims.lab.compare import compare as compare_results
+from sims.lab.measures import OF_ALL_JOBS, total, undone_jobs
 from sims.runs.outcome import Summary
-from sims.runs.sweeping import Case, SweepResult, case_key, check_axes, run_cases
+from sims.runs.sweeping import Case, SweepResult, case_key, check_axes, run_cases, seeded_cases
 from sims.scenario.model import Scenario
+from sims.scenario.parts import MESH
+from sims.scenario.policy import IDEAL, PolicySettings
 from sims.scenario.source import ScenarioError
 from sims.scenario.writing import with_settings
 from swarm.core.errors import ConfigError
 
 VARIANT: Final = "variant"
+TABLE: Final = "comparison.csv"
 USUAL_METRICS: Final = (
     "makespan_s",
     "converged_s",
@@ -32,12 +37,20 @@ USUAL_METRICS: Final = (
 """Compared when no metric is named, those that every run has."""
 
 
+class Variants(dict[str, Scenario]):
+    """Scenarios by name; `settings` has, by the same names, the values that tell them apart."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.settings: dict[str, dict[str, object]] = {}
+
+
 @dataclass(frozen=True, kw_only=True)
 class Compared:
     """What came of a comparison.
 
     Attributes:
-        comparisons: one for each metric.
+        comparisons: one for each metric and each group of variants that has a baseline of its own.
         result: of the runs; its rows have the name of the variant under `VARIANT`.
     """
 
@@ -46,14 +59,18 @@ class Compared:
 
     def table(self) -> str:
         """Return the comparisons as text."""
-        return "\n\n".join([comparison.table() for comparison in self.comparisons])
+        rows = self.result.rows
+        notes = [f"All runs used the {rows[0]['model']} model."] if total(rows, "jobs") else []
+        if total(rows, "jobs_unfinished"):
+            notes.append("Unfinished jobs need more time: raise --seconds, and add --set time.end=jobs.")
+        return "\n\n".join([*[comparison.table() for comparison in self.comparisons], *notes])
 
     def records(self) -> list[dict[str, Any]]:
         """Return the rows of all comparisons as flat dicts."""
         return [record for comparison in self.comparisons for record in comparison.records()]
 
     def _repr_html_(self) -> str:
-        return f"<pre>{self.table()}</pre>"
+        return f"<pre>{escape(self.table())}</pre>"
 
 
 def variants_of(
@@ -71,7 +88,7 @@ def variants_of(
     Raises:
         ScenarioError: two have one name, a setting is unknown, or there are less than two.
     """
-    found: dict[str, Scenario] = {}
+    found = Variants()
     chosen: Mapping[str, Sequence[object]] = {} if axes is None else axes
     check_axes(chosen)
     for scenario in scenarios:
@@ -83,6 +100,7 @@ def variants_of(
             if name in found:
                 raise ScenarioError(f"two variants are called {name!r}; give the scenarios different names")
             found[name] = with_settings(scenario, {**(base or {}), **settings})
+            found.settings[name] = {"name": scenario.name, **settings} if len(scenarios) > 1 else settings
     if len(found) < 2:
         raise ScenarioError("a comparison needs two variants; name more files, or `--set key=a,b`")
     return found
@@ -98,7 +116,10 @@ def compare(
     processes: int = 0,
     on_done: Callable[[int, int, int], None] | None = None,
 ) -> Compared:
-    """Run variants on the same seeds and compare them pair by pair.
+    """Run variants on the same seeds and compare them pair by pair, all in one model.
+
+    Policies are compared where all else is equal, and other variants on equal workloads. Each such group has
+    its own baseline, in the place that `baseline` has in its group.
 
     Args:
         variants: scenarios by name.
@@ -108,17 +129,22 @@ def compare(
         out, processes, on_done: as for `sims.runs.sweeping.sweep`.
 
     Raises:
-        ScenarioError: a run failed, or a metric is not known; that is found with the first run that ends.
+        ScenarioError: variants insist on different models, a run failed, or a metric is not known.
         ConfigError: the baseline is not known.
     """
     if baseline and baseline not in variants:
         raise ConfigError(f"the baseline {baseline!r} is no variant; there are {', '.join(variants)}")
-    cases: list[Case] = []
-    for name, scenario in variants.items():
-        for seed in seeds:
-            seeded = replace(scenario, seed=seed)
-            cases.append(Case(settings={VARIANT: name}, scenario=seeded, key=case_key(seeded)))
-    about = {"variants": list(variants), "seeds": list(seeds)}
+    known = variants.settings if isinstance(variants, Variants) else {}
+    swept: dict[str, dict[str, object]] = (
+        known if known.keys() == variants.keys() else {name: {VARIANT: name} for name in variants}
+    )
+    cases = seeded_cases([({VARIANT: name, **swept[name]}, one) for name, one in variants.items()], seeds)
+    _check_models(cases)
+    axes = {
+        key: list({str(one[key]): one[key] for one in swept.values()}.values())
+        for key in {key: True for one in swept.values() for key in one}
+    }
+    about = {"variants": list(variants), "axes": axes, "seeds": list(seeds)}
 
     def check(row: Summary) -> None:
         for name in metrics:
@@ -128,23 +154,71 @@ def compare(
     if result.errors:
         settings, seed, error = result.errors[0]
         raise ScenarioError(f"{settings[VARIANT]}, seed {seed}: {error}")
-    chosen = list(metrics) or [name for name in USUAL_METRICS if _is_known(name, result.rows)]
+    chosen = list(metrics) or usual_metrics(result.rows)
     for name in chosen:
         _check_metric(name, result.rows)
+    groups = _groups(variants)
+    place = next((group.index(baseline) for group in groups if baseline in group), 0)
     comparisons = [
-        compare_results(result.rows, VARIANT, name, baseline, pair_by=("seed",)) for name in chosen
+        compare_results(
+            [row for row in result.rows if row[VARIANT] in group], VARIANT, name, group[place], ("seed",)
+        )
+        for name in chosen
+        for group in groups
     ]
-    return Compared(comparisons=comparisons, result=result)
+    compared = Compared(comparisons=comparisons, result=result)
+    if out is not None:
+        write_records(compared.records(), Path(out) / TABLE)
+    return compared
+
+
+def usual_metrics(rows: Sequence[Summary]) -> list[str]:
+    """Return those of `USUAL_METRICS` that apply to all these runs."""
+    return [name for name in USUAL_METRICS if _is_known(name, rows)]
+
+
+def _check_models(cases: Sequence[Case]) -> None:
+    names = {
+        MESH if case.scenario.beyond_ideal_model() else case.scenario.policy.model or IDEAL: case.settings[
+            VARIANT
+        ]
+        for case in cases
+    }
+    if len(names) > 1:
+        raise ScenarioError(
+            f"{names[IDEAL]} runs in the ideal model and {names[MESH]} on the mesh, so they cannot be "
+            f"compared; set policy.model to {MESH!r} for all"
+        )
+
+
+def _groups(variants: Mapping[str, Scenario]) -> list[list[str]]:
+    """Return the names of the variants in groups of one size, within which they are compared."""
+    by_setting: dict[str, list[str]] = {}
+    by_workload: dict[str, list[str]] = {}
+    for name, scenario in variants.items():
+        by_setting.setdefault(case_key(replace(scenario, policy=PolicySettings(), seed=0)), []).append(name)
+        by_workload.setdefault(repr(scenario.workloads), []).append(name)
+    for groups in (by_setting, by_workload):
+        sizes = {len(group) for group in groups.values()}
+        if len(sizes) == 1 and sizes != {1}:
+            return list(groups.values())
+    return [list(variants)]
 
 
 def _is_known(metric: str, rows: Sequence[Summary]) -> bool:
-    return all([isinstance(row.get(metric), (int, float)) for row in rows])
+    """Return whether all runs have a metric, or lack it only because jobs are not done."""
+    return all(
+        [
+            type(row.get(metric)) in (int, float) or (metric in OF_ALL_JOBS and undone_jobs([row]))
+            for row in rows
+        ]
+    )
 
 
 def _check_metric(metric: str, rows: Sequence[Summary]) -> None:
     for row in rows:
         value = row.get(metric)
-        if isinstance(value, (int, float)) and not isinstance(value, bool):
+        if _is_known(metric, [row]):
             continue
         numbers = [name for name, one in row.items() if type(one) in (int, float)]
         if metric in row:

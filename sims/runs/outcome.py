@@ -13,7 +13,7 @@ from statistics import fmean
 from typing import Any
 
 from sims.recording.leaders import time_by_leaders_s
-from sims.recording.rows import LEFT, NEVER, Death, Doubt, Event, JobRun, Reign, Sample, TaskRun
+from sims.recording.rows import LEFT, NEVER, Death, Doubt, Event, JobRun, Reign, Sample, TaskRun, Uptime
 from sims.scenario.model import Scenario
 
 Summary = dict[str, Any]
@@ -31,7 +31,8 @@ class Outcome:
         seconds: virtual seconds that passed.
         compiled: whether the cores ran as machine code.
         samples: the whole mesh from time to time.
-        deaths, doubts, reigns, tasks, jobs: see `sims.recording.rows`.
+        deaths, doubts, reigns, tasks, jobs, uptimes: see `sims.recording.rows`.
+        bound_s: no schedule gives the jobs that are done a lower mean makespan; None without any.
         hosts: names of the hosts, by number.
         bucket_s, traffic: length of a bucket, and column -> host by host one number for each bucket;
             see `sims.recording.traffic`.
@@ -51,6 +52,8 @@ class Outcome:
     reigns: Sequence[Reign] = ()
     tasks: Sequence[TaskRun] = ()
     jobs: Sequence[JobRun] = ()
+    uptimes: Sequence[Uptime] = ()
+    bound_s: float | None = None
     hosts: Sequence[str] = ()
     bucket_s: float = 1.0
     traffic: Mapping[str, array[int]] = field(default_factory=dict)
@@ -67,6 +70,7 @@ class Outcome:
             "seconds": self.seconds,
             "seed": scenario.seed,
             "placement": scenario.policy.placement,
+            "model": "mesh" if self.samples else "ideal",
             "digest": self.digest,
             "events": self.events,
             "wall_s": round(self.wall_s, 6),
@@ -187,15 +191,19 @@ class Outcome:
         found: Summary = {
             "jobs": len(self.jobs),
             "jobs_done": len([job for job in self.jobs if job.state == "done"]),
-            "jobs_failed": len([job for job in self.jobs if job.state in ("failed", "refused")]),
+            "jobs_failed": len([job for job in self.jobs if job.state in ("failed", "refused", "cancelled")]),
+            "jobs_unfinished": len([job for job in self.jobs if job.ended_s == NEVER]),
             "tasks": sum([job.tasks for job in self.jobs]),
             "runs": len(self.tasks),
             "runs_lost": len([run for run in self.tasks if run.how == "killed"]),
         }
-        done_s = [job.makespan_s() for job in self.jobs if job.makespan_s() != NEVER]
+        # A mean over only the jobs that are done would reward a run for leaving out the long ones.
+        jobs = self.jobs if found["jobs_done"] == found["jobs"] else ()
+        done_s = [job.makespan_s() for job in jobs]
         found["makespan_s"] = _rounded(fmean(done_s)) if done_s else None
         found["makespan_max_s"] = _rounded(max(done_s)) if done_s else None
-        told_s = [job.ended_s - job.submitted_s for job in self.jobs if job.ended_s != NEVER]
+        found["bound_s"] = _rounded(self.bound_s) if jobs and self.bound_s is not None else None
+        told_s = [job.ended_s - job.submitted_s for job in jobs]
         found["client_wait_s"] = _rounded(fmean(told_s)) if told_s else None
         return found
 

@@ -16,7 +16,7 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any, Final
 
-from sims.recording.rows import Death, Doubt, JobRun, Reign, Sample, TaskRun
+from sims.recording.rows import Death, Doubt, JobRun, Reign, Sample, TaskRun, Uptime
 from sims.runs.outcome import Outcome
 from sims.runs.trace_files import TRACES
 from sims.scenario.model import Scenario, graph_of
@@ -45,6 +45,7 @@ _ROWS: Final[dict[str, Callable[..., Any]]] = {
     "reigns": Reign,
     "tasks": TaskRun,
     "jobs": JobRun,
+    "uptimes": Uptime,
 }
 
 _PLAIN: Final[dict[str, type | tuple[type, ...]]] = {
@@ -173,7 +174,7 @@ def load(folder: str | Path) -> Outcome:
         ScenarioError: its scenario cannot be read, for example because a file that it names is gone.
     """
     place = Path(folder)
-    series = _read_series(place / SERIES)
+    series = {"uptimes": [], **_read_series(place / SERIES)}  # earlier releases wrote none
     scenario = read_scenario(place / SCENARIO)
     try:
         values: dict[str, Any] = {
@@ -183,7 +184,7 @@ def load(folder: str | Path) -> Outcome:
         for name, kind in _ROWS.items():
             values[name] = [kind(*row) for row in series[name]]
         traffic = {name: array("q", numbers) for name, numbers in series["traffic"].items()}
-        outcome = Outcome(scenario=scenario, traffic=traffic, **values)
+        outcome = Outcome(scenario=scenario, traffic=traffic, bound_s=series.get("bound_s"), **values)
         _check_plain(outcome)
     except (LookupError, TypeError, ValueError, AttributeError, ArithmeticError) as error:
         raise OutputError(f"{place / SERIES}: is damaged: {type(error).__name__} {error}") from None
@@ -207,7 +208,7 @@ def _check_plain(outcome: Outcome) -> None:
 
 def _series_of(outcome: Outcome) -> dict[str, Any]:
     found: dict[str, Any] = {"format": FORMAT, "version": VERSION}
-    for name in ("digest", "events", "wall_s", "seconds", "compiled", "bucket_s"):
+    for name in ("digest", "events", "wall_s", "seconds", "compiled", "bucket_s", "bound_s"):
         found[name] = getattr(outcome, name)
     found["hosts"] = list(outcome.hosts)
     found["counts"] = dict(outcome.counts)

@@ -5,16 +5,19 @@ from __future__ import annotations
 import gc
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
+from dataclasses import replace
 from hashlib import blake2b
 from time import perf_counter  # noqa: TID251 - for the speed of runs, which decides nothing
 from typing import Protocol
 
 from sims.mesh.observer import Observer
 from sims.recording.rows import Event
+from sims.runs.bounding import checked_bound_s
 from sims.runs.outcome import Outcome
 from sims.scenario.mesh import HostNames
 from sims.scenario.model import Scenario
 from sims.scenario.parts import MESH
+from sims.scenario.policy import SWARM
 from sims.scenario.source import ScenarioError
 from sims.staging.ideal import IdealStage
 from sims.staging.stage import Stage
@@ -51,16 +54,34 @@ def run(
         on_progress: called now and then with the virtual time.
 
     Raises:
-        ScenarioError: `scenario` is no Scenario.
+        ScenarioError: `scenario` is no Scenario, or asks for what its model lacks.
         InvariantBroken: the run found a bug; names the virtual time.
-        PolicyError: a policy of the ideal model cannot be loaded or decided something impossible.
+        PolicyError: a policy cannot be loaded or decided something impossible.
     """
     if not isinstance(scenario, Scenario):
         raise ScenarioError(f"{scenario!r} is no Scenario; write run(read_scenario({scenario!r})) for a file")
-    if scenario.policy.placement != MESH:
+    outcome = None
+    if scenario.policy.model != MESH and not scenario.beyond_ideal_model():
         if observers:
             raise ScenarioError("observers watch a mesh, and this scenario runs in the ideal model")
-        return _run_ideal(scenario, keep_rows, sink)
+        outcome = _run_ideal(scenario, keep_rows, sink)
+    outcome = outcome or _run_mesh(scenario, keep_rows, sink, observers, on_progress)
+    try:
+        return replace(outcome, bound_s=checked_bound_s(scenario, outcome.jobs))
+    except AssertionError as error:
+        raise InvariantBroken(f"{scenario.name}, seed {scenario.seed}: {error}") from error
+
+
+def _run_mesh(
+    scenario: Scenario,
+    keep_rows: bool,
+    sink: RowSink | None,
+    observers: Sequence[Observer],
+    on_progress: Callable[[float], None] | None,
+) -> Outcome:
+    policy = scenario.policy
+    if policy.placement == SWARM and (policy.least_gap_s or policy.delay_s):
+        raise ScenarioError(f"on a mesh, the placement {SWARM!r} has no least_gap_s or delay_s; remove them")
     begin = perf_counter()
     stage = Stage(scenario, keep_rows or sink is not None, observers)
     kept: list[Event] = []
@@ -99,6 +120,7 @@ def _outcome_of(scenario: Scenario, stage: Stage, rows: Sequence[Event], wall_s:
         reigns=stage.leaders.reigns(),
         tasks=stage.tasks.runs(),
         jobs=stage.jobs.rows(),
+        uptimes=stage.membership.uptimes(),
         hosts=[host.spec.name for host in cluster.hosts],
         bucket_s=stage.traffic.bucket_s,
         traffic=stage.traffic.columns,
@@ -115,10 +137,16 @@ def _outcome_of(scenario: Scenario, stage: Stage, rows: Sequence[Event], wall_s:
     )
 
 
-def _run_ideal(scenario: Scenario, keep_rows: bool, sink: RowSink | None) -> Outcome:
+def _run_ideal(scenario: Scenario, keep_rows: bool, sink: RowSink | None) -> Outcome | None:
+    """Return None if the run turns out to need the mesh."""
     begin = perf_counter()
     stage = IdealStage(scenario)
-    stage.run()
+    if not stage.run():
+        if scenario.policy.model:
+            raise ScenarioError(
+                f"jobs overlap, but the ideal model runs each by itself; set policy.model to {MESH!r}"
+            )
+        return None
     rows = stage.rows()
     if sink is not None:
         sink.take(rows)

@@ -25,6 +25,7 @@ from typing import Any, Final
 
 from sims.csv_cells import as_text
 from sims.interrupts import HeldInterrupts, results_as_they_end
+from sims.runs.models import in_one_model
 from sims.runs.outcome import Summary
 from sims.runs.running import run
 from sims.scenario.model import Scenario
@@ -34,6 +35,8 @@ from sims.whole_files import OutputError, write_whole
 from sims.workload.graph import TaskGraph
 from sims.workload.graph_file import document_of_graph
 from swarm.core.errors import SwarmError
+from swarm.formats.documents import parse_json
+from swarm.formats.text import DATA_SIZE_MAX, read_text
 from swarm.version import __version__
 
 CASES: Final = "cases"
@@ -101,15 +104,21 @@ def cases_of(
     Raises:
         ScenarioError: a name is unknown, or a value is wrong.
     """
-    found: list[Case] = []
+    found: list[tuple[Settings, Scenario]] = []
     check_axes(axes)
     for values in product(*axes.values()):
         settings = dict(zip(axes, values, strict=True))
-        changed = with_settings(scenario, {**(base or {}), **settings})
-        for seed in seeds:
-            seeded = replace(changed, seed=seed)
-            found.append(Case(settings=settings, scenario=seeded, key=case_key(seeded)))
-    return found
+        found.append((settings, with_settings(scenario, {**(base or {}), **settings})))
+    return seeded_cases(found, seeds)
+
+
+def seeded_cases(variants: Sequence[tuple[Settings, Scenario]], seeds: Sequence[int]) -> list[Case]:
+    """Return a case of each variant on each seed, all in one model unless they name theirs."""
+    scenarios = in_one_model([replace(scenario, seed=seed) for _, scenario in variants for seed in seeds])
+    return [
+        Case(settings=variants[place // len(seeds)][0], scenario=scenario, key=case_key(scenario))
+        for place, scenario in enumerate(scenarios)
+    ]
 
 
 def check_axes(axes: Mapping[str, Sequence[object]]) -> None:
@@ -285,6 +294,24 @@ def _run_case(scenario: Scenario) -> tuple[Summary | None, str]:
 
 
 # Files
+
+
+def read_sweep(folder: Path) -> tuple[list[Summary], list[str]]:
+    """Return the rows in the folder of a sweep or comparison, and the names of the settings that vary.
+
+    Raises:
+        ConfigError: a file cannot be read.
+        OutputError: the folder holds no results.
+    """
+    about, rows = [
+        parse_json(read_text(path, DATA_SIZE_MAX), str(path))
+        for path in (folder / SWEEP, folder / f"{RESULTS}.json")
+    ]
+    axes = about.get("axes", {"variant": []}) if isinstance(about, dict) else None
+    if isinstance(axes, dict) and isinstance(rows, list) and rows:
+        if all([isinstance(row, dict) and row.keys() >= {"name", *axes} for row in rows]):
+            return rows, list(axes)
+    raise OutputError(f"{folder}: {RESULTS}.json has no results of its {SWEEP}; run it again")
 
 
 def _json_value(value: object) -> object:

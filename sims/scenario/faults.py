@@ -182,7 +182,7 @@ class Fault:
         up_s, down_s: mean times up and down in churn, >= 0.01.
         counts_sleep: whether the clock counts the sleep, as CLOCK_BOOTTIME does.
         file: of churn: lines ``seconds,host,event`` in order of time, with the events up, crash, power-off
-            and leave.
+            and leave; or intervals of availability under the header ``host,start,end``.
     """
 
     at_s: float = field(metadata={"key": "at"})

@@ -25,8 +25,9 @@ def load_graph(path: str | Path) -> TaskGraph:
     """Return the task graph of a file; the same file is read once.
 
     Args:
-        path: of the project's JSON format, of networkx node-link JSON, or of GraphML (``.graphml``), each
-            perhaps compressed with gzip. What attributes networkx graphs need: `graph_of_networkx`.
+        path: of the project's JSON format, of WfFormat, of networkx node-link JSON, or of GraphML
+            (``.graphml``), each perhaps compressed with gzip. What attributes networkx graphs need:
+            `graph_of_networkx`.
 
     Raises:
         GraphError: the file cannot be read or is no task graph; names the file and what is wrong in it.

@@ -26,7 +26,7 @@ from sims.scenario.graphs import load_graph
 from sims.scenario.mesh import HOSTS_MAX, HostGroup, HostNames
 from sims.scenario.parts import MESH, DriverSettings, OutputSettings, SiteLink, Workload
 from sims.scenario.places import graph_groups, has_graph, topology_of
-from sims.scenario.policy import IDEAL_SETTINGS, PolicySettings
+from sims.scenario.policy import IDEAL, POLICY_SETTINGS, PolicySettings
 from sims.scenario.source import BadValue
 from sims.scenario.toml_lines import Path
 from sims.workload.generators import generate
@@ -139,8 +139,10 @@ class Scenario:
         for number, workload in enumerate(self.workloads):
             path: Path = ("workload", number) if len(self.workloads) > 1 else ("workload",)
             self._check_workload(path, workload, names)
+        if self.policy.model == IDEAL and (lacking := self.beyond_ideal_model()):
+            raise BadValue(("policy", "model"), f"model is {IDEAL!r}, which has no {lacking}; write {MESH!r}")
         if self.policy.placement == MESH:
-            self._refuse_ideal_settings()
+            self._refuse_policy_settings()
         else:
             self._check_policy()
 
@@ -167,6 +169,16 @@ class Scenario:
         return self.driver.node_settings(
             gossip=self.gossip, election=self.election, scheduler=self.scheduler, exec=self.exec
         )
+
+    def beyond_ideal_model(self) -> str:
+        """Return what this scenario has and the ideal model lacks, "" for nothing that shows before a run."""
+        if self.policy.placement == MESH:
+            return f"placement {MESH!r}"
+        if self.faults:
+            return "faults"
+        first_s = min([workload.arrivals.start_s for workload in self.workloads], default=0.0)
+        starts_s = [group.start_s + group.start_spread_s for group in self.groups() if group.start_s >= 0]
+        return "hosts that start after a job" if max(starts_s, default=0.0) > first_s else ""
 
     # Checks
 
@@ -286,13 +298,9 @@ class Scenario:
                     raise BadValue((*path, key, place), problem)
         if fault.file:
             try:
-                events = read_churn(fault.file)
+                read_churn(fault.file, names)
             except ConfigError as error:
                 raise BadValue((*path, "file"), str(error)) from None
-            for _, name, _ in events:
-                if names.number(name) < 0:
-                    problem = names.problem_of(name) or f"{name!r} is more than one host"
-                    raise BadValue((*path, "file"), f"{fault.file}: {problem}")
 
     def _check_workload(self, path: Path, workload: Workload, names: HostNames) -> None:
         problem = names.problem_of(workload.at)
@@ -315,16 +323,16 @@ class Scenario:
                     f"cores; give a host more `cores`, or the task less",
                 )
 
-    def _refuse_ideal_settings(self) -> None:
+    def _refuse_policy_settings(self) -> None:
         """Refuse settings that nodes would ignore."""
         usual = PolicySettings()
-        for name in IDEAL_SETTINGS:
+        for name in POLICY_SETTINGS:
             value = getattr(self.policy, name)
             if value != getattr(usual, name):
                 cure = "set network.sharing" if name == "network" else "remove it"
                 raise BadValue(
                     ("policy", name),
-                    f"{name} is {shown(value)}, but only the ideal model heeds it, and tasks are placed by "
+                    f"{name} is {shown(value)}, but only policies heed it, and tasks are placed by "
                     f"{MESH!r}; {cure}, or choose another placement, as 'heft'",
                 )
 
@@ -333,12 +341,6 @@ class Scenario:
             raise BadValue(
                 ("policy", "placement"),
                 f"placement is {self.policy.placement!r}, but there is no workload to place; add one",
-            )
-        if self.faults:
-            raise BadValue(
-                ("policy", "placement"),
-                f"placement is {self.policy.placement!r}, a policy of the ideal model, where nothing "
-                f"fails; remove the faults, or place by {MESH!r}",
             )
         try:
             make_policy(self.policy.placement)

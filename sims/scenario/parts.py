@@ -36,8 +36,8 @@ class Workload:
 
     Attributes:
         name: of the jobs; that of the graph when left out.
-        graph: file of a task graph (JSON as in examples/graphs, networkx node-link JSON, GraphML; ``.gz``
-            too); in Python also a `TaskGraph` or a `networkx.DiGraph`.
+        graph: file of a task graph (WfCommons' WfFormat, JSON as in examples/graphs, networkx node-link JSON,
+            GraphML; ``.gz`` too); in Python also a `TaskGraph` or a `networkx.DiGraph`.
         generator: in place of a file, a family of `sims.workload.generators`, as "map-reduce".
         parameters: of the generator and its costs, by name.
         graph_seed: of the generator, >= 0.

@@ -1,4 +1,4 @@
-"""Who places the tasks of a scenario: the nodes' scheduler, or a policy in the ideal model."""
+"""Who places the tasks of a scenario: the nodes' scheduler, or a policy, and in which model."""
 
 from __future__ import annotations
 
@@ -10,19 +10,22 @@ from sims.lab.scheduling.problem import IMODES
 from sims.network.config import SHARINGS
 from swarm.core.errors import ConfigError
 
-IDEAL_SETTINGS: Final = ("network", "imode", "least_gap_s", "delay_s")
-"""What only the ideal model heeds."""
+IDEAL: Final = "ideal"
+SWARM: Final = "swarm"
+"""The nodes' own scheduler, told what other policies are told."""
+POLICY_SETTINGS: Final = ("network", "imode", "least_gap_s", "delay_s")
+"""What the placement "mesh" does not heed."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class PolicySettings:
-    """Who places tasks. All but `placement` is for the ideal model only.
+    """Who places tasks.
 
     Attributes:
-        placement: "mesh" for the nodes' own scheduler over the simulated network; else a policy by name, or a
-            class of your own as ``file.py:Class``, in the ideal model (`sims.lab.scheduling.ideal`): the same
-            hosts and bandwidths, no latency, no faults, every job by itself. Hosts that start late are there
-            at once.
+        placement: "mesh" for the nodes' own scheduler; else a policy by name, or a class of your own as
+            ``file.py:Class``.
+        model: where a policy runs: "mesh" on complete nodes, or "ideal" with only cores and bandwidths. When
+            left out it is "ideal", unless there are faults, late hosts or jobs that overlap.
         network: how copies share bandwidth, "maxmin" or "simple"; "" as the `sharing` of the network says.
         imode: what policies know of run times and sizes: "exact", "user" or "mean".
         least_gap_s: least time between two decisions of a policy, >= 0.
@@ -30,6 +33,7 @@ class PolicySettings:
     """
 
     placement: str = "mesh"
+    model: str = ""
     network: str = ""
     imode: str = "exact"
     least_gap_s: float = 0.0
@@ -38,7 +42,7 @@ class PolicySettings:
     def __post_init__(self) -> None:
         if not self.placement:
             raise ConfigError("placement is empty; write 'mesh' or the name of a policy")
-        for name, known in (("network", ("", *SHARINGS)), ("imode", IMODES)):
+        for name, known in (("model", ("", IDEAL, "mesh")), ("network", ("", *SHARINGS)), ("imode", IMODES)):
             value = getattr(self, name)
             if value not in known:
                 raise ConfigError(

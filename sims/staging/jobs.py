@@ -8,10 +8,12 @@ from typing import Final, NamedTuple, final
 
 from sims.client import SimulatedClient
 from sims.cluster import Cluster
+from sims.lab.scheduling.problem import told_graph
 from sims.recording.rows import NEVER, Event, JobRun
 from sims.recording.tasks import TaskRecorder
 from sims.scenario.model import Scenario, graph_of
 from sims.scenario.parts import Workload
+from sims.scenario.policy import SWARM
 from sims.scenario.toml_lines import Path
 from sims.staging.agenda import Agenda
 from sims.workload.convert import job_part_of_graph
@@ -56,6 +58,7 @@ class _Job:
         self.submitted_s = NEVER
         self.accepted_s = NEVER
         self.ended_s = NEVER
+        self.last_s = NEVER
 
 
 @final
@@ -104,6 +107,11 @@ class Jobs:
         """Return whether all jobs came and ended."""
         return not self._to_come and not self._following
 
+    def find(self, job: bytes) -> tuple[int, PlannedJob]:
+        """Return the number and the plan of a job that was submitted."""
+        number = self._tasks.numbers[job]
+        return number, self._jobs[number].plan
+
     def rows(self) -> list[JobRun]:
         """Return all jobs, in the order of the workloads and of their arrival."""
         found: list[JobRun] = []
@@ -117,7 +125,7 @@ class Jobs:
                     job.submitted_s,
                     job.accepted_s,
                     job.ended_s,
-                    self._tasks.last_s(number),
+                    self._tasks.last_s(number) if job.ended_s == NEVER else job.last_s,
                     "" if client is None else ("refused" if client.refused else client.state),
                     "" if client is None else (client.refused or client.reason),
                     counts[1],
@@ -135,7 +143,10 @@ class Jobs:
         running = [host for host in hosts if self._cluster.hosts[host].node is not None]
         candidates = running or hosts or [0]
         attached = candidates[job.plan.turn % len(candidates)]
-        part = job_part_of_graph(job.plan.graph())
+        graph, policy = job.plan.graph(), self._scenario.policy
+        part = job_part_of_graph(
+            graph, told=told_graph(graph, policy.imode) if policy.placement == SWARM else None
+        )
         job.client = SimulatedClient(self._cluster, f"{self._scenario.seed}:job:{number}", part, attached)
         job.submitted_s = now
         self._tasks.numbers[job.client.job] = number
@@ -155,6 +166,7 @@ class Jobs:
                 job.accepted_s = now
             if client.is_final() or client.refused:
                 job.ended_s = now
+                job.last_s = self._tasks.last_s(number)  # behind a partition its tasks may still run
                 del self._following[number]
                 client.close()
                 text = f"job {number} {client.state or 'refused'}"

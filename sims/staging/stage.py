@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from dataclasses import replace
 from typing import Final, final
 
 from sims.cluster import Cluster
@@ -17,9 +18,12 @@ from sims.recording.tasks import TaskRecorder
 from sims.recording.traffic import TrafficRecorder
 from sims.scenario.mesh import HostNames
 from sims.scenario.model import Scenario
+from sims.scenario.parts import MESH
+from sims.scenario.policy import SWARM
 from sims.staging.acting import Actor
 from sims.staging.agenda import Agenda
 from sims.staging.jobs import Jobs
+from sims.staging.placing import Placing
 from swarm.core.rng import Rng
 
 FAULT: Final = "fault"
@@ -56,6 +60,8 @@ class Stage:
         self.cluster.observers.extend([*observers, *own])
         self._actor: Final = Actor(self.cluster, scenario, names, self._agenda, excuses)
         self.jobs: Final = Jobs(self.cluster, scenario, self._agenda, self.tasks, self._actor.choose)
+        if scenario.policy.placement not in (MESH, SWARM):
+            self.cluster.observers.append(Placing(scenario, self.cluster, self.jobs))
         self.samples: Final[list[Sample]] = []
         self._on_sample: Callable[[float], None] | None = None
         self._samples_due = 0
@@ -132,7 +138,8 @@ def build_cluster(scenario: Scenario, keeps_rows: bool = False) -> Cluster:
     """Return the mesh of a scenario, all hosts down and nothing planned."""
     seed = str(scenario.seed)
     specs = [spec for group in scenario.groups() for spec in group.specs(seed)]
-    network = Network(scenario.network, len(specs), Rng(f"{seed}:network"), scenario.topology())
+    config = replace(scenario.network, sharing=scenario.policy.network or scenario.network.sharing)
+    network = Network(config, len(specs), Rng(f"{seed}:network"), scenario.topology())
     return Cluster(specs, seed, network, Trace(keep=keeps_rows), scenario.node_settings())
 
 

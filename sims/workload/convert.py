@@ -97,7 +97,10 @@ def networkx_of_graph(graph: TaskGraph) -> networkx.DiGraph[int]:
 
 
 def job_part_of_graph(
-    graph: TaskGraph, durations_s: list[float] | None = None, has_hints: bool = False
+    graph: TaskGraph,
+    durations_s: list[float] | None = None,
+    has_hints: bool = False,
+    told: TaskGraph | None = None,
 ) -> JobPart:
     """Return the part of a job that makes a simulated mesh run a graph.
 
@@ -108,7 +111,9 @@ def job_part_of_graph(
         graph: what is run.
         durations_s: other run times (for example with noise), by task; the true ones when left out.
         has_hints: whether tasks tell the run times and sizes of `graph` as `expected_s` and `expected_bytes`.
+        told: the same graph with other run times and sizes, to be told as hints instead.
     """
+    told = told or (graph if has_hints else None)
     seconds = graph.durations_s if durations_s is None else durations_s
     options: dict[float, TaskOptions] = {}
     tasks: list[TaskSpec] = []
@@ -118,7 +123,10 @@ def job_part_of_graph(
             inputs.extend(graph.reference(item))
         cpus = float(graph.cpus[task])
         sizes = [graph.sizes_bytes[item] for item in graph.outputs[task]] or [0]
-        hints = Hints(float(graph.durations_s[task]), tuple(sizes)) if has_hints else None
+        hints = None
+        if told is not None:
+            told_bytes = [told.sizes_bytes[item] for item in told.outputs[task]] or [0]
+            hints = Hints(float(told.durations_s[task]), tuple(told_bytes))
         tasks.append(
             simulated_task(
                 graph.task_names[task],

@@ -21,6 +21,7 @@ from pathlib import Path
 from typing import Final, NoReturn
 
 from sims.workload.graph import AMOUNT, NUMBER_MAX, GraphBuilder, TaskGraph
+from sims.workload.wfformat import graph_of_workflow
 from swarm.core.errors import ConfigError, GraphError
 from swarm.formats.documents import parse_json
 from swarm.formats.text import DATA_SIZE_MAX, read_text
@@ -100,7 +101,7 @@ def document_of_graph(graph: TaskGraph) -> dict[str, object]:
 
 
 def graph_of_document(document: object, where: str = "graph") -> TaskGraph:
-    """Return the graph that a parsed file describes.
+    """Return the graph that a parsed file describes, in this format or in WfFormat.
 
     Args:
         document: the parsed JSON.
@@ -111,6 +112,8 @@ def graph_of_document(document: object, where: str = "graph") -> TaskGraph:
     """
     if not isinstance(document, Mapping):
         raise GraphError(f"{where}: a graph file holds an object, not {_shown(document)}")
+    if "format" not in document and ("workflow" in document or "schemaVersion" in document):
+        return graph_of_workflow(document, where)
     if document.get("format") != FORMAT:
         raise GraphError(f"{where}: format is {_shown(document.get('format'))}, it must be {FORMAT!r}")
     if document.get("version") != VERSION or isinstance(document.get("version"), bool):

@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from sims.interrupts import results_in_order
+from sims.lab.scheduling.bounds import check_bound, critical_path_s, work_bound_s
 from sims.lab.scheduling.ideal import IdealRun
 from sims.lab.scheduling.policies import make_policy
 from sims.lab.scheduling.problem import CLUSTERS_FILE, MIB, Problem, Worker, named_workers
@@ -120,10 +121,13 @@ def run_case(values: Mapping[str, Any]) -> dict[str, Any]:
     found = _run_mesh(case, problem) if case.policy == MESH else _run_policy(case, problem)
     makespan_s = found["makespan_s"]
     path_s = critical_path_s(problem)
+    bound_s = max(path_s, work_bound_s(problem))
+    check_bound(problem.graph.name, makespan_s, bound_s)
     return {
         **values,
+        "model": MESH if case.policy == MESH else "ideal",
         "graph": problem.graph.name,
-        "bound_s": max(path_s, work_bound_s(problem)),
+        "bound_s": bound_s,
         "slr": makespan_s / path_s if path_s else 0.0,
         "speedup": serial_s(problem) / makespan_s if makespan_s else 0.0,
         **found,
@@ -153,36 +157,6 @@ def cross(base: Mapping[str, Any], **choices: Iterable[Any]) -> list[dict[str, A
         listed = list(values)
         cases = [{**case, key: value} for case in cases for value in listed]
     return cases
-
-
-def critical_path_s(problem: Problem) -> float:
-    """Return the longest path, every task on the worker that runs it fastest, transfers left out."""
-    graph = problem.graph
-    ends_s = [0.0] * len(graph)
-    for task in range(len(graph)):
-        fastest_s = min(
-            [
-                problem.run_s(task, number)
-                for number, worker in enumerate(problem.workers)
-                if worker.cpus >= graph.cpus[task]
-            ]
-        )
-        ends_s[task] = fastest_s + max([ends_s[parent] for parent in graph.parents(task)], default=0.0)
-    return max(ends_s)
-
-
-def work_bound_s(problem: Problem) -> float:
-    """Return the core seconds of the graph over all cores times their speeds: no makespan is below it.
-
-    With factors by task and worker, every task counts with its smallest.
-    """
-    graph = problem.graph
-    power = sum([worker.cpus * worker.speed for worker in problem.workers])
-    work_s = 0.0
-    for task in range(len(graph)):
-        least = min(problem.factors[task]) if problem.factors else 1.0
-        work_s += graph.durations_s[task] * graph.cpus[task] * least
-    return work_s / power
 
 
 def serial_s(problem: Problem) -> float:

@@ -25,7 +25,7 @@ from typing import Any, Final
 
 from sims.interrupts import results_in_order
 from sims.lab.figures import new_axes, save_figure, write_rows
-from sims.lab.scheduling.cases import critical_path_s
+from sims.lab.scheduling.bounds import critical_path_s
 from sims.lab.scheduling.ideal import IdealRun
 from sims.lab.scheduling.policies import make_policy
 from sims.lab.scheduling.problem import Problem, Worker

@@ -40,6 +40,7 @@ from sims.lab.scheduling.policy import (
     Withdrawal,
     ask,
     check_decision,
+    decisions_of,
 )
 from sims.lab.scheduling.problem import Problem
 from sims.mesh.engine import Engine
@@ -395,13 +396,7 @@ class IdealRun:
             raise PolicyError(
                 f"policy {self._name}: {DECISIONS_MAX} decisions at {view.now} s, no end in sight"
             )
-        decided: object = ask(self._name, self._policy.decide, view)
-        view.new_ready = []
-        view.new_ended = []
-        view.new_copies = []
-        self._wake_s = max(float(getattr(self._policy, "wake_s", math.inf)), view.now)
-        if not isinstance(decided, list):
-            raise PolicyError(f"policy {self._name}: decide() returned {decided!r}, it must return a list")
+        decided, self._wake_s = decisions_of(self._policy, view, self._name)
         decisions = [check_decision(item, view, self._name) for item in decided]
         if not decisions:
             return

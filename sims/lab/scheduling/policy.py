@@ -6,7 +6,7 @@ every instant in which a task ended or became ready (or as seldom as the problem
 :class:`Withdrawal` objects, for tasks that shall wait without a worker, and :class:`Download` objects. A
 policy with an attribute ``wake_s`` is also called at the time that this has after a call. A smallest one::
 
-    from sims.lab.scheduling.policy import Assignment
+    from sims import Assignment
 
     class First:
         def decide(self, view):
@@ -17,8 +17,9 @@ In a file ``mine.py`` it is called ``"mine.py:First"`` (see `sims.lab.scheduling
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Sequence
-from typing import Final, Protocol, TypeAlias, final
+from typing import Final, Protocol, SupportsFloat, TypeAlias, final
 
 from sims.lab.scheduling.problem import Problem, Worker
 from sims.lab.user_code import told
@@ -211,6 +212,22 @@ def ask(policy: str, method: Callable[..., object], *arguments: object) -> objec
     except (Exception, SystemExit) as error:
         name = getattr(method, "__name__", "it")
         raise PolicyError(f"policy {policy}: {name}() failed: {told(error)}") from error
+
+
+def decisions_of(policy: Policy, view: View, name: str) -> tuple[list[object], float]:
+    """Ask a policy and clear the view's news; return the unchecked decisions and its `wake_s`.
+
+    Raises:
+        PolicyError: it failed, or returned no list.
+    """
+    decided = ask(name, policy.decide, view)
+    view.new_ready, view.new_ended, view.new_copies = [], [], []
+    if not isinstance(decided, list):
+        raise PolicyError(f"policy {name}: decide() returned {decided!r}, it must return a list")
+    wake_s: object = getattr(policy, "wake_s", math.inf)
+    if not isinstance(wake_s, SupportsFloat) or math.isnan(wake_s):
+        raise PolicyError(f"policy {name}: wake_s is {wake_s!r}, it must be seconds, or math.inf for never")
+    return decided, max(float(wake_s), view.now)
 
 
 def check_decision(decision: object, view: View, policy: str) -> Decision:

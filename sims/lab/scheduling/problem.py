@@ -29,11 +29,13 @@ class Worker:
     """A machine that runs tasks.
 
     Attributes:
+        name: of its host in a scenario, else "".
         cpus: cores, > 0.
         speed: run times are divided by it, > 0.
         up_bytes_s, down_bytes_s: rates at which it sends and receives, > 0; infinity for no limit.
     """
 
+    name: str = ""
     cpus: float = 1
     speed: float = 1.0
     up_bytes_s: float = 128.0 * MIB
@@ -134,24 +136,28 @@ class Problem:
 
         It is theirs: what a policy changes in it changes nothing that happens.
         """
-        graph = self.graph
-        if self.imode == "exact":
-            return graph.with_durations(graph.durations_s)
-        durations_s = graph.expected_durations_s
-        sizes_bytes = graph.expected_sizes_bytes
-        if self.imode == "mean":
-            durations_s = [fmean(graph.durations_s)] * len(graph)
-            sizes_bytes = [round(fmean(graph.sizes_bytes or [0]))] * len(graph.producers)
-        builder = GraphBuilder(graph.name, graph.family, graph.source)
-        for task in range(len(graph)):
-            builder.add(
-                graph.task_names[task],
-                durations_s[task],
-                [graph.reference(item) for item in graph.inputs[task]],
-                [sizes_bytes[item] for item in graph.outputs[task]],
-                graph.cpus[task],
-            )
-        return builder.build()
+        return told_graph(self.graph, self.imode)
+
+
+def told_graph(graph: TaskGraph, imode: str) -> TaskGraph:
+    """Return a copy of a graph with the run times and sizes that one of `IMODES` reveals."""
+    if imode == "exact":
+        return graph.with_durations(graph.durations_s)
+    durations_s = graph.expected_durations_s
+    sizes_bytes = graph.expected_sizes_bytes
+    if imode == "mean":
+        durations_s = [fmean(graph.durations_s)] * len(graph)
+        sizes_bytes = [round(fmean(graph.sizes_bytes or [0]))] * len(graph.producers)
+    builder = GraphBuilder(graph.name, graph.family, graph.source)
+    for task in range(len(graph)):
+        builder.add(
+            graph.task_names[task],
+            durations_s[task],
+            [graph.reference(item) for item in graph.inputs[task]],
+            [sizes_bytes[item] for item in graph.outputs[task]],
+            graph.cpus[task],
+        )
+    return builder.build()
 
 
 def named_workers(name: str, bandwidth_mib_s: float, path: str | Path = CLUSTERS_FILE) -> list[Worker]:

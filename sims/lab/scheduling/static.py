@@ -9,7 +9,7 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from typing import Final, final
 
-from sims.lab.scheduling.policy import Assignment, View
+from sims.lab.scheduling.policy import RUNNING, Assignment, View
 from sims.lab.scheduling.timeline import Timeline
 from swarm.core.rng import Rng
 
@@ -30,8 +30,12 @@ class StaticPlan:
         self._timelines: Final = [Timeline(worker.cpus) for worker in view.workers]
         count = len(view.graph)
         self._parents: Final = [view.graph.parent_bytes(task) for task in range(count)]
-        self.workers: Final = [-1] * count
+        self.workers: Final = list(view.worker_of)
         self.ends_s: Final = [0.0] * count
+        for worker, running in enumerate(view.running):  # a mesh asks for a new plan after a fault
+            for task, began_s in running.items():
+                self.ends_s[task] = max(began_s + view.run_s(task, worker) - view.now, 0.0)
+                self._timelines[worker].reserve(0.0, self.ends_s[task], view.graph.cpus[task])
 
     def begin_s(self, task: int, worker: int) -> float:
         """Return the earliest time at which a worker could begin a task whose parents are all planned."""
@@ -55,7 +59,9 @@ class StaticPlan:
         self.put_at(task, worker, self.begin_s(task, worker))
 
     def put_at(self, task: int, worker: int, begin_s: float) -> None:
-        """Plan a task on a worker from a time on."""
+        """Plan a task on a worker from a time on, unless it has begun."""
+        if self._view.states[task] >= RUNNING:
+            return
         end_s = begin_s + self._view.run_s(task, worker)
         self._timelines[worker].reserve(begin_s, end_s, self._view.graph.cpus[task])
         self.workers[task] = worker
@@ -132,7 +138,7 @@ class OnePortHeft(StaticPolicy):
     def make(self, plan: StaticPlan, view: View) -> list[float]:
         ranks = upward_ranks_s(view)
         ports = _Ports(plan, view)
-        for task in by_falling(ranks):
+        for task in [task for task in by_falling(ranks) if view.states[task] < RUNNING]:
             best, best_s = -1, 0.0
             for worker in view.fitting(task):
                 begin_s = plan.free_s(task, worker, ports.arrival_s(task, worker, False))

@@ -120,7 +120,9 @@ def test_the_gantt_chart_has_a_bar_for_every_attempt() -> None:
     bars = [(patch.get_x(), patch.get_width()) for patch in axes.patches]
     assert bars == [(run.begin_s, pytest.approx(run.end_s - run.begin_s)) for run in outcome.tasks]
     names = [label.get_text() for label in axes.get_yticklabels()]
-    assert names == [outcome.hosts[host] for host in sorted({run.host for run in outcome.tasks})]
+    assert names == list(outcome.hosts)
+    axes.figure.draw_without_rendering()
+    assert not axes.figure.legends[0].get_window_extent().overlaps(axes.get_window_extent())
     hatched = [patch for patch in axes.patches if patch.get_hatch()]
     assert len(hatched) == len([run for run in outcome.tasks if run.how != "done"])
 

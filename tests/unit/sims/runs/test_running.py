@@ -179,7 +179,7 @@ def test_policies_place_in_the_ideal_model() -> None:
     work = Workload(
         generator="map-reduce",
         parameters={"maps": 6, "reduces": 2, "duration_s": 2, "size_bytes": 1e6},
-        arrivals=Arrivals(kind="periodic", count=2, start_s=1, interval_s=5),
+        arrivals=Arrivals(kind="periodic", count=2, start_s=1, interval_s=10),
     )
     hosts = (HostGroup(name="a", cores=2, speed=2.0), HostGroup(name="b", count=2, up_bytes_s=1e6))
     plain = Scenario(hosts=hosts, workloads=(work,), policy=PolicySettings(placement="heft"))
@@ -232,14 +232,13 @@ def test_hosts_that_never_start_run_no_tasks_in_the_ideal_model() -> None:
         run(Scenario(hosts=(off,), workloads=work, policy=heft))
 
 
-def test_the_ideal_model_has_no_nodes_to_watch_and_wants_cores() -> None:
+def test_the_ideal_model_has_no_nodes_to_watch_and_skips_hosts_without_cores() -> None:
     work = (Workload(generator="grid", parameters={"rows": 2, "columns": 2}),)
     heft = PolicySettings(placement="heft")
     with pytest.raises(ScenarioError, match="observers watch a mesh"):
         run(Scenario(workloads=work, policy=heft), observers=[Observer()])
     hosts = (HostGroup(name="busy"), HostGroup(name="idle", cores=0))
-    with pytest.raises(ConfigError, match="host idle: cpus of a worker is 0"):
-        run(Scenario(hosts=hosts, workloads=work, policy=heft))
+    assert {task.host for task in run(Scenario(hosts=hosts, workloads=work, policy=heft)).tasks} == {0}
 
 
 class Breaking(Observer):

@@ -111,7 +111,7 @@ PLAIN = [
     (
         "[policy]\nimode = 'mean'",
         (
-            "f.toml: line 2: policy: imode is 'mean', but only the ideal model heeds it, and tasks are "
+            "f.toml: line 2: policy: imode is 'mean', but only policies heed it, and tasks are "
             "placed by 'mesh'; remove it, or choose another placement, as 'heft'"
         ),
     ),
@@ -368,7 +368,7 @@ def test_a_cycle_in_a_graph_names_its_tasks(tmp_path: Path) -> None:
         ("-1,n0,up", "line 1: the time -1 must be at least 0"),
         ("nan,n0,up", "line 1: the time nan must be at least 0"),
         ("1,n9,up", "there is no host, group or site 'n9'"),
-        ("1,n,up", "churn.csv: 'n' is more than one host"),
+        ("1,n,up", "churn.csv: line 1: 'n' is more than one host"),
     ],
 )
 def test_a_wrong_churn_trace_names_its_line(trace: str, words: str, tmp_path: Path) -> None:
@@ -444,9 +444,8 @@ def test_a_policy_that_cannot_be_had_names_its_line(placement: str, words: str, 
 
 def test_policies_of_the_ideal_model_know_no_faults(tmp_path: Path) -> None:
     text = "[workload]\ngenerator = 'grid'\n[policy]\nplacement = 'heft'\n[[faults]]\nat = 1\nkind = 'heal'"
-    assert "line 4: policy: placement is 'heft', a policy of the ideal model, where nothing fails" in refused(
-        text, tmp_path
-    )
+    text = text.replace("placement", "model = 'ideal'\nplacement")
+    assert "line 4: policy: model is 'ideal', which has no faults" in refused(text, tmp_path)
 
 
 def test_gossip_settings_that_do_not_exist_name_their_line(tmp_path: Path) -> None:
