@@ -20,13 +20,13 @@ REFUSED = (
     ("bare-terms", "soak", "2", "V1"),
     ("fence-not-persisted", "soak", "2", "V1"),
     ("vote-before-durable", "soak", "2", "V2"),
-    ("vote-counted-twice", "soak", "1", "V1"),
+    ("vote-counted-twice", "soak", "2", "V1"),
     ("hold-too-short", "strict", "2", "V1"),
     ("lease-without-end", "strict", "2", "V1"),
     ("suspended-lease", "strict", "2", "V1"),
     ("newborn-majority", "strict", "2", "V1"),
     ("ledger-before-durable", "strict", "2", "V2"),
-    ("changed-before-kept", "strict", "34", "V1"),
+    ("changed-before-kept", "strict", "20", "V1"),
     ("old-configuration-wins", "strict", "13", "V1"),
 )
 """Planted bugs, a case in which each shows, and what refuses the traces of its nodes."""
