@@ -83,6 +83,7 @@ class Household(boards.Boards):
         mbit: int | None = None,
     ) -> None:
         self._versions = list(dict.fromkeys([laptop, *pythons]))
+        self._pythons = pythons
         self._runtime = [path for one in self._versions for path in wheels_of(runtime_requirements(), one)]
         super().__init__(len(pythons), *options, memory_mib=memory_mib, cpu=cpu, mbit=mbit, hidden=[CACHE])
         self.work = self.client.folder / "work"
@@ -102,6 +103,7 @@ class Household(boards.Boards):
                     "--clear-groups",
                 ]
                 _log_in(host, python_of(version), board.node.home.root, "USER=nobody", "LOGNAME=nobody")
+                host.prefix.append("GPIOZERO_PIN_FACTORY=mock")
                 host.python = str(host.folder / ".local/share/swarm/current/bin/python")
         except BaseException:
             self.close()
@@ -193,6 +195,18 @@ class Household(boards.Boards):
         ended, output, errors = finished(self.client.spawn("sh", "-ec", f"cd work\n{line}"), seconds)
         assert ended == code, f"`{line}` ended with {ended}:\n{output}\n{errors}"
         return output, errors
+
+    @contextlib.contextmanager
+    def on_boards(self, *names: str):
+        """Give the boards some of the default packages during the block, as their owners would with apt."""
+        with contextlib.ExitStack() as undo:
+            for board, version in zip(self, self._pythons, strict=True):
+                wheels = [path for path in wheels_of(LIBRARIES, version) if path.name.split("-")[0] in names]
+                for wheel in wheels:
+                    for folder in unpacked(wheel, version).glob("lib/*/site-packages/*/"):
+                        copy = shutil.copytree(folder, board.host.folder / ".host" / folder.name)
+                        undo.callback(shutil.rmtree, copy)
+            yield
 
     @contextlib.contextmanager
     def boards_work(self, every: bool = False):

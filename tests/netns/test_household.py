@@ -6,10 +6,11 @@ import gzip
 import json
 import re
 import shutil
+from collections import Counter
 
 import pytest
 
-from tests.mesh_processes import EXAMPLES
+from tests.mesh_processes import EXAMPLES, wait_for
 from tests.netns.household import Household, needs_household
 from tests.netns.household_cache import REPOSITORY
 
@@ -24,12 +25,18 @@ def older_laptop():
 
 
 @pytest.fixture(params=["running_household", "older_laptop"], ids=["from-3.14", "from-3.11"])
-def either(request):
-    """Give the household in each direction; its boards must do some work."""
+def direction(request):
+    """Give the household in each direction. Its laptop runs no node."""
     house = request.getfixturevalue(request.param)
     house.clear_work()
-    with house.boards_work():
-        yield house
+    return house
+
+
+@pytest.fixture
+def either(direction):
+    """Also assert that its boards finish tasks: some adapters can fall back to a temporary local node."""
+    with direction.boards_work():
+        yield direction
 
 
 def test_boards_have_another_python_and_nothing_of_the_laptop(house):
@@ -89,3 +96,83 @@ def test_hadoop_streaming(either):
     )
     local, _ = either.sh("python mapper.py < LICENSE | sort | python reducer.py | sort")
     assert either.sh("sort counts/part-*")[0] == local != ""
+
+
+def test_spark_counts_the_words_of_a_text(either):
+    shutil.copy(EXAMPLES / "spark_wordcount.py", either.work)
+    text = either.write("licence.txt", (REPOSITORY / "LICENSE").read_text()).read_text()
+    common = {"a", "an", "and", "in", "is", "it", "of", "the", "to"}
+    counts = Counter(sorted(word for word in re.findall(r"[a-z]+", text.lower()) if word not in common))
+    expected = [f"{count:7} {word}" for word, count in counts.most_common(10)]
+    output, _ = either.sh("swarm spark-submit spark_wordcount.py licence.txt")
+    assert output.splitlines() == [*expected, f"{len(text.splitlines())} lines"]
+
+
+def test_storm(direction):
+    shutil.copytree(EXAMPLES / "storm", direction.work, dirs_exist_ok=True)
+    direction.sh("swarm storm submit --detach topologies/wordcount.py")
+    try:
+        counted = re.compile(r" n\d INFO count:\d+ most common: \[\('\w+', \d+\)")
+        wait_for(lambda: counted.search(direction.sh("swarm storm logs wordcount")[0]), 60, "a count")
+    finally:
+        direction.sh("swarm storm kill wordcount")
+
+
+def test_mpi(direction):
+    shutil.copy(EXAMPLES / "mpi/ring.py", direction.work)
+    ranks = sum(int(row["slots"]) for row in direction[0].node.ask("nodes") if row["state"] == "alive")
+    with direction.on_boards("mpi4py"):
+        direction.sh(f"swarm mpirun -n {ranks} python3 ring.py")
+    hosts = [line.split()[-1] for line in (direction.work / "ring.txt").read_text().splitlines()]
+    assert (len(hosts), set(hosts)) == (ranks, {board.name for board in direction})
+
+
+def test_gpiozero(direction):
+    shutil.copy(EXAMPLES / "blink.py", direction.work)
+    with direction.on_boards("gpiozero", "colorzero"):
+        output, _ = direction.sh("GPIOZERO_PIN_FACTORY=swarm SWARM_GPIO_NODE=n0 python blink.py")
+    assert output.split() == ["on", "off"] * 3
+
+
+def test_rain(either):
+    source = (EXAMPLES / "rain_wordcount.py").read_text()
+    either.write("count.py", source.replace("localhost", either[0].host.address))
+    output, _ = either.sh(f"python count.py {either[0].node.address[1]}")
+    assert sorted(output.splitlines()) == ["falls 2", "rain 3", "the 3"]
+
+
+def test_bigflow(either):
+    shutil.copy(EXAMPLES / "bigflow_visitors.py", either.work)
+    assert (
+        either.sh("python bigflow_visitors.py")[0] == either.sh("python bigflow_visitors.py local")[0] != ""
+    )
+
+
+def test_executor(either):
+    program = """
+import dataclasses
+@dataclasses.dataclass
+class Reading:
+    value: int | None
+def doubled(reading: Reading | None) -> Reading:
+    return Reading(reading and 2 * reading.value)
+with swarm.MeshExecutor() as pool:
+    print(list(pool.map(doubled, [Reading(2), None])))
+"""
+    assert either.run(program) == "[Reading(value=4), Reading(value=None)]"
+
+
+def test_notebook(either):
+    cells = [
+        "import statistics, swarm\ndef spread(n):\n    return statistics.pvariance(range(n))",
+        "%%time\ndef more(n):\n    return spread(n) + 1",
+        "with swarm.connect() as mesh:\n    answer = mesh.gather(mesh.map(more, [5, 7]))",
+        "print(answer, [more(5), more(7)])",
+    ]
+    program = f"""
+from jupyter_client.manager import run_kernel
+with run_kernel(startup_timeout=200) as kernel:
+    for cell in {cells!r}:
+        assert kernel.execute_interactive(cell)["content"]["status"] == "ok"
+"""
+    assert either.run(program).splitlines()[-1] == "[3, 5] [3, 5]"
