@@ -56,7 +56,8 @@ def _shell(stream: Stream, line: str, user: str, size: tuple[int, int] | None, t
     except (OSError, RuntimeError):  # it has none, or the sandbox hides it
         folder = None
     stream.send(VALUE)
-    words = [shell, "-c", line] if line else [shell, "-l"]
+    words = ["env", "-u", "OMP_NUM_THREADS"]  # the limit of tasks, which `nproc` would report
+    words += [shell, "-c", line] if line else [shell, "-l"]
     return run_command(stream, words, {"TERM": term} if size else {}, folder, size)
 
 

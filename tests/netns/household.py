@@ -103,7 +103,7 @@ class Household(boards.Boards):
                     "--clear-groups",
                 ]
                 _log_in(host, python_of(version), board.node.home.root, "USER=nobody", "LOGNAME=nobody")
-                host.prefix.append("GPIOZERO_PIN_FACTORY=mock")
+                host.prefix += ["GPIOZERO_PIN_FACTORY=mock", f"SHELL={user.pw_shell}"]
                 host.python = str(host.folder / ".local/share/swarm/current/bin/python")
         except BaseException:
             self.close()

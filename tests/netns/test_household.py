@@ -69,6 +69,10 @@ with swarm.connect(environment={"requirements": ["inflection"]}) as mesh:
         assert board.received_bytes() - count > wheel.stat().st_size
 
 
+def test_an_account_without_a_login_shell_gets_one_with_all_cores(house):
+    assert house.sh("swarm rsh n0 nproc")[0] == house.sh("env -u OMP_NUM_THREADS nproc")[0]
+
+
 def test_quickstart(either):
     assert either.sh("swarm run --all -- echo hello")[0].count("hello") == len(either)
     either.sh("seq 30000 | split -l 10000 - part-; swarm map part-* --save packed --tree -- gzip {}")
