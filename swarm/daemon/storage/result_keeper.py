@@ -27,6 +27,7 @@ from swarm.core.effects import ExecutorTask
 from swarm.core.ids import GATHERED, JobId, NodeId, ObjectName, object_path, parse_object_path
 from swarm.daemon.storage.kept_objects import KeptObjects
 from swarm.daemon.storage.store_quota import StoreRoom
+from swarm.exec.ipc.wheels import WHEEL_FILES
 from swarm.home.logs import Log
 from swarm.net.fsync import full_fsync, sync_folder
 from swarm.net.object_files import open_no_link
@@ -182,6 +183,7 @@ class ResultKeeper:
                 with contextlib.suppress(OSError, ValueError):  # it was dropped meanwhile, or is no object
                     about = entry.stat(follow_symlinks=False)
                     is_large = about.st_size > INLINE_SIZE_MAX and stat.S_ISREG(about.st_mode)
+                    is_large = is_large and not entry.name.startswith(WHEEL_FILES)  # of no job
                     if is_large and not self._kept.is_noted(entry.name, about.st_mtime_ns):
                         if (name := parse_object_path(entry.name))[2] < GATHERED:
                             found.append((about.st_mtime_ns, name, about.st_size))
