@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import gzip
+import re
 import shutil
 from pathlib import Path
 
@@ -10,8 +11,21 @@ import cronsim
 
 from tests.mesh_processes import wait_for
 from tests.netns.household import needs_household
+from tests.netns.household_cache import REPOSITORY
 
 pytestmark = needs_household()
+
+
+def test_the_pandas_script_of_the_readme_gives_the_laptops_answer(house):
+    script = re.search(r"# revenue.py\n(.*?)```", (REPOSITORY / "README.md").read_text(), re.DOTALL)[1]
+    assert script in (REPOSITORY / "docs/quickstart.md").read_text()
+    house.write("revenue.py", script)
+    for month in range(12):
+        house.write(f"sales/März {month}.csv", f"shop,amount\nnorth,{month}\nsouth,1\n")
+    with house.boards_work():
+        output, errors = house.sh("swarm submit revenue.py", seconds=600)
+    assert output == house.sh("python revenue.py")[0] == "{'north': 66, 'south': 12}\n"
+    assert "sending sales/*.csv" in errors
 
 
 def test_a_script_and_its_tasks_find_the_files_as_they_are_on_the_laptop(house):
