@@ -345,7 +345,7 @@ def test_files_survive_losses_and_restarts_and_a_full_mesh_says_so(host, monkeyp
     with swarm.connect(home=host.nodes[0].home.root) as mesh:
         files = FileSystem(mesh)
         with pytest.raises(OSError, match="remove files") as raised:
-            files.write_bytes("/too large", LARGE * 2)
+            files.write_bytes("/too large", LARGE * 4)  # blocks that arrive together may pass a quota
         assert raised.value.errno == errno.ENOSPC
         wait_for(lambda: not blocks_of(*host.nodes))
         for number in range(40):  # more than are kept as records of their own
