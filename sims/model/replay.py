@@ -30,6 +30,7 @@ from sims.checkers.base import Checker, Truth, Violation
 from sims.checkers.frames import (
     BEAT,
     CLIENT_HELLO,
+    HELLO,
     ORDERS,
     REFUSED,
     RELAYED,
@@ -252,6 +253,8 @@ class ModelReplay(Checker):
     def _note_beats(self, watched: Watched) -> None:
         """Note whose beat was heard: from itself, or growing."""
         for frame in watched.inputs:
+            if frame.kind == HELLO and frame.body[5] is False:
+                continue  # a multicast hello is no evidence of a leader
             ballot = self._number(frame.ballot)
             before, counts = watched.beats.get(ballot, (0, False))
             if frame.beat > before:
