@@ -89,6 +89,7 @@ def wrapped_path(cache: Path) -> str:
     for name, path in compilers.items():
         stamp = f"{path.stat().st_size} {path.stat().st_mtime_ns}"
         text = _WRAPPER.format(stamp=stamp, socket=SOCKET_VARIABLE, compiler=shlex.quote(str(path)))
-        if not (wrappers / name).is_file() or (wrappers / name).read_text() != text:
+        # ccache takes a wrapper that was written again for another compiler.
+        if not (wrappers / name).is_file() or not (wrappers / name).read_text().endswith(text):
             write_script(wrappers / f".{os.getpid()}", text).replace(wrappers / name)
     return os.pathsep.join(dict.fromkeys([*caches, str(wrappers), *folders]))
