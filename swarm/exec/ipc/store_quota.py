@@ -17,14 +17,14 @@ from pathlib import Path
 from typing import Final
 
 from swarm.exec.ipc.variables import FREE_MIN_VARIABLE, STORE_MAX_VARIABLE
-from swarm.exec.isolation.limits import MIB
 from swarm.exec.isolation.sandbox import ENVIRONMENTS, FOLDERS
 
+_MIB: Final = 2**20
 HALF: Final = 0
 """The setting `disk` of who set none: half of what is free without the store, at any time."""
 TRASH_PREFIX: Final = ".trash-"
 """Of files that are being deleted."""
-GROWTH_BYTES: Final = 4 * MIB
+GROWTH_BYTES: Final = 4 * _MIB
 """By so much lasting folders may grow on a full node before their writer is stopped."""
 _FRESH_S: Final = 1.0
 _WALK_PAUSE: Final = 50
@@ -36,7 +36,7 @@ _walked: dict[Path, tuple[float, int]] = {}
 
 def headroom(total: int) -> int:
     """Return the bytes that objects and tasks leave free on a disk of `total` bytes."""
-    return min(max(total // 50, 32 * MIB), 512 * MIB, total // 10)
+    return min(max(total // 50, 32 * _MIB), 512 * _MIB, total // 10)
 
 
 def bound_of(store: Path, setting: int, used: int, free_bytes_min: int = 0) -> int:
