@@ -44,12 +44,13 @@ REFRESH_S = 0.1
 ISOLATE = """
 own=$1; shift
 mount --bind "$own/.host/boot_id" /proc/sys/kernel/random/boot_id
+mount -t tmpfs shm /dev/shm
 if [ -e "$own/.host/meminfo" ]; then mount --bind "$own/.host/meminfo" /proc/meminfo; fi
 while [ "$1" != -- ]; do mount -t tmpfs -o ro hidden "$1"; shift; done; shift
 exec "$@"
 """
-"""Gives a host a boot id of its own and covers the other hosts' folders, in the mount namespace that
-`ip netns exec` has made."""
+"""Gives a host a boot id and shared memory of its own and covers the other hosts' folders, in the mount
+namespace that `ip netns exec` has made. Open MPI names its segments after the host, and all have one name."""
 
 SMALL_MEMORY = """import os
 _real = os.sysconf

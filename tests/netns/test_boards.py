@@ -19,7 +19,8 @@ from pathlib import Path
 
 def look(folders):
     boot_id = Path("/proc/sys/kernel/random/boot_id").read_text()
-    return boot_id, [bool(os.listdir(folder)) for folder in folders], Path("/proc/meminfo").read_text()
+    memory, shared_memory = Path("/proc/meminfo").read_text(), os.stat("/dev/shm").st_dev
+    return boot_id, shared_memory, [bool(os.listdir(folder)) for folder in folders], memory
 
 with swarm.connect() as mesh:
     seen = [mesh.submit(look, sys.argv[1:], tags=[f"node=n{number}"]).result() for number in range(2)]
@@ -57,8 +58,8 @@ def reaches(one: Board, other: Board) -> bool:
 
 def test_each_host_is_a_machine_that_sees_only_its_own_folder(boards: Boards) -> None:
     seen = json.loads(boards.run(LOOK_AROUND, *[host.folder for host in boards.lab.hosts]))
-    boot_ids, folders, memory = zip(*seen, strict=True)
-    assert len(set(boot_ids)) == 3
+    boot_ids, shared_memory, folders, memory = zip(*seen, strict=True)
+    assert len(set(boot_ids)) == len(set(shared_memory)) == 3
     assert folders == ([True, False, False], [False, True, False], [False, False, True])
     assert int(memory[0].split()[1]) == 300 * 1024
 

@@ -1,4 +1,4 @@
-"""Boards for real tools: all are called raspberrypi, and each has its own /dev/shm."""
+"""Boards for real tools: all are called raspberrypi."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ import pytest
 from tests.mesh_processes import COMMAND_TIMEOUT_S, clean_environment, wait_for
 from tests.netns.boards import Boards
 
-OWN_NAME = 'hostname raspberrypi; mount -t tmpfs shm /dev/shm; exec "$@"'
+OWN_NAME = 'hostname raspberrypi; exec "$@"'
 
 
 def needs(*programs):
