@@ -205,7 +205,16 @@ def _file_rows(_traffic: Traffic) -> list[bytes]:
 def _file_rows_act(packed: bytes) -> None:
     for row in files.rows_untrusted(JobPart(0, {"files": packed}, [])):
         assert files.row_untrusted(row.to_wire()).path == row.path
-        assert len(files.blocks_untrusted(row.to_wire()[-1])) == len(row.content.blocks)
+        assert len(files.blocks_untrusted(row.to_wire()[10])) == len(row.content.blocks)
+
+
+def _forgotten_removals(_traffic: Traffic) -> list[bytes]:
+    return [files.names_part(0, [], {0: 5, 7: 1 << files.PAGE_SERIALS - 1}).meta["forgotten"]]
+
+
+def _forgotten_removals_act(packed: bytes) -> None:
+    found = files.forgotten_untrusted(JobPart(0, {"forgotten": packed}, []))
+    assert files.forgotten_untrusted(files.names_part(0, [], found)) == found
 
 
 def _job_part_act(blob: bytes) -> None:
@@ -466,6 +475,9 @@ WIRE_TARGETS = [
         (DecodeError,),
     ),
     Target("file-rows", plain(_file_rows_act), _file_rows, MSGPACK, (DecodeError,)),
+    Target(
+        "forgotten-removals", plain(_forgotten_removals_act), _forgotten_removals, MSGPACK, (DecodeError,)
+    ),
     Target("job-part", plain(_job_part_act), _job_parts, MSGPACK, (DecodeError,)),
     Target(
         "data-task",

@@ -55,7 +55,7 @@ EXAMPLES: list[tuple[type[Record], tuple[Any, ...]]] = [
     (effects.GatherSlices, (NAME, [NAME], [(NAME, b"x")], [(b"n", [PLACE], [(NAME, b"d")])])),
     (effects.RepairBlock, (NAME, 9, [0], [(b"n", [PLACE])])),
     (effects.PushObject, (NAME, b"d", b"n", [PLACE])),
-    (effects.KeepObject, (NAME, b"d", True * 16)),
+    (effects.KeepObject, (NAME, b"d", True)),
     (effects.ReadObject, (NAME,)),
     (effects.SpillObject, (NAME, b"x")),
     (effects.DropObject, (NAME,)),
