@@ -13,9 +13,14 @@ from swarm.client.jobs.open_job import OpenJob
 from swarm.client.submitter import Submitter
 from swarm.errors import ActorDied, LocalProtocolError
 from swarm.processes import Receiver, Sender, parent_pid, pid_of
-from tests.release.recorded import recorder
 
 WAIT_S = 120
+MESH_INTERNALS = {
+    "allow_groups", "close_in_session", "fetch", "fetch_blocking", "fetch_output", "follow", "follow_job",
+    "for_each", "in_callers_folder", "is_running", "open", "run_trio", "sent_modules", "serve", "start_job",
+    "wait_accepted", "wait_copied",
+}  # fmt: skip
+"""The methods by which the parts of the client call each other."""
 
 
 @pytest.fixture(scope="module")
@@ -37,11 +42,7 @@ def run(reach):
 @pytest.mark.parametrize(
     ("wrapper", "wrapped", "internal"),
     [
-        (
-            aio.Mesh,
-            swarm.Mesh,
-            {"open", "serve", "close_in_session", "for_each", "fetch", "fetch_blocking", "is_running"},
-        ),
+        (aio.Mesh, swarm.Mesh, MESH_INTERNALS),
         (aio.GraphJob, swarm.GraphJob, set()),
         (aio.OpenJob, OpenJob, set()),
         (aio.Submitter, Submitter, {"imap_starter"}),
@@ -51,10 +52,9 @@ def test_no_method_is_missing(wrapper, wrapped, internal):
     methods = {
         name
         for name, member in vars(wrapped).items()
-        if inspect.isfunction(member) and not recorder.is_internal(member) and not name.startswith("_")
+        if inspect.isfunction(member) and not name.startswith("_")
     }
-    missing = {name for name in methods - internal if not hasattr(wrapper, name)}
-    assert {name for name in missing if not recorder.PLUMBING.fullmatch(name)} == set()
+    assert {name for name in methods - internal if not hasattr(wrapper, name)} == set()
 
 
 def test_a_graph_gives_all_outputs_of_a_node(run):
