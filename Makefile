@@ -96,7 +96,7 @@ $(LOWEST)/.dev: $(LOWEST)/.made pyproject.toml tools/constraints.txt tools/requi
 	@echo "installing the lowest allowed versions into $(LOWEST)"
 	@$(LOWEST)/bin/python tools/requirements.py --lowest runtime sensors qr joblib dask > $(LOWEST)/requirements.txt
 	@$(LOWEST)/bin/python $(PIP) install --no-compile -r $(LOWEST)/requirements.txt \
-		$$(grep -E '^(pytest|pytest-timeout|hypothesis)==' tools/constraints.txt)
+		$$(grep -E '^(pytest|pytest-timeout|hypothesis|pandas)==' tools/constraints.txt)
 	@touch $@
 
 $(VENV)/.bench: $(VENV)/.dev
