@@ -207,8 +207,6 @@ def ask(policy: str, method: Callable[..., object], *arguments: object) -> objec
     """
     try:
         return method(*arguments)
-    except PolicyError:
-        raise
     except (Exception, SystemExit) as error:
         name = getattr(method, "__name__", "it")
         raise PolicyError(f"policy {policy}: {name}() failed: {told(error)}") from error

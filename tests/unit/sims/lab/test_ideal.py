@@ -414,6 +414,15 @@ def test_a_begun_task_is_not_assigned_again() -> None:
         IdealRun(Problem(graph=fan(1), workers=workers(1)), recorder).run()
 
 
+def test_a_decision_that_names_a_worker_is_traced_to_its_policy_and_line() -> None:
+    class ByName:
+        def decide(self, view):
+            return [Assignment(0, view.workers[0].name)]
+
+    with pytest.raises(PolicyError, match=r"policy ByName: .* \(.*test_ideal.py, line \d+\)"):
+        IdealRun(Problem(graph=fan(1), workers=workers(1)), ByName()).run()
+
+
 def test_an_assignment_is_made_of_numbers() -> None:
     for task, worker in (("0", 0), (0, None), (True, 0), (0, 1.0)):
         with pytest.raises(PolicyError, match="names a task and a worker by number"):
