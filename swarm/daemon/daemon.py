@@ -45,7 +45,6 @@ from swarm.daemon.maintenance import Maintenance
 from swarm.daemon.sensors.capacity import CapacityKeeper
 from swarm.daemon.service_parts import ServiceParts
 from swarm.daemon.storage import reserve
-from swarm.daemon.storage.disk_faults import disk_notices
 from swarm.daemon.storage.identity_renewal import renew_identity
 from swarm.daemon.storage.result_keeper import ResultKeeper
 from swarm.daemon.storage_failure import StandIn, wait_for_room
@@ -65,6 +64,7 @@ from swarm.net.session import Sessions
 from swarm.net.transfer.object_client import ObjectClient
 from swarm.net.transfer.object_server import ObjectServer
 from swarm.net.udp import UdpEndpoint
+from swarm.node.views import disk_notices
 from swarm.version import __version__, is_compiled
 
 if TYPE_CHECKING:

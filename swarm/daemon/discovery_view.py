@@ -9,10 +9,10 @@ from typing import final
 from swarm.core.ids import Address, short
 from swarm.daemon.assembly import Assembly
 from swarm.daemon.discovery.peer_scan import Seeker
-from swarm.daemon.storage.disk_faults import disk_notices
 from swarm.daemon.storage.identity_renewal import renewal_notice
 from swarm.gossip.table.members import MemberEntry
 from swarm.net.interfaces import Interface, list_interfaces
+from swarm.node.views import as_notices, disk_notices
 
 
 @final
@@ -61,10 +61,7 @@ class DiscoveryView:
     def notices(self, seeker: Seeker) -> list[dict[str, str]]:
         """Return what people should know about this node's network and all disks: [{code, text}]."""
         parts = self._assembly
-        found = [
-            {"code": item["code"], "text": f"{item['text']}; {item['cure']}"}
-            for item in [*seeker.idle_options, *disk_notices(parts.node.gossip.members())]
-        ]
+        found = as_notices([*seeker.idle_options, *disk_notices(parts.node.gossip.members())])
         unheard = parts.hearing.notice(seeker.dead_ways)
         if unheard:
             found.append({"code": "multicast_not_heard", "text": f"{unheard} (`swarm doctor` says more)"})

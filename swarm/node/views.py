@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import Final
+
 from swarm.core.hosts import address_for_others, address_text
 from swarm.core.ids import Ballot, NodeId, short
 from swarm.core.machines import TRUSTS, cpu_features, trusted_ids
@@ -10,7 +12,7 @@ from swarm.core.resources import RESOURCES, RESOURCES_FREE, counts_in, fact_word
 from swarm.election.base import ElectionBase
 from swarm.exec.worker.core import ExecCore
 from swarm.gossip.table.members import Member
-from swarm.node.capacity import REASON, SLOTS_FREE, capacity_row, own_reason
+from swarm.node.capacity import DISK_FAULTS, REASON, SLOTS_FREE, SLOW_SYNC, capacity_row, own_reason
 from swarm.node.config import NodeConfig
 from swarm.node.election import QUORUM
 from swarm.scheduler.leader.core import Scheduler
@@ -18,6 +20,8 @@ from swarm.scheduler.leader.subscriptions import shown_state
 from swarm.scheduler.records.core import JobRecords
 from swarm.scheduler.validation.ledger import NodeRecord
 from swarm.wire.levels import LEVEL, LEVEL_FACT, level_of
+
+NOTICES_MAX: Final = 10
 
 
 def count_states(members: list[Member]) -> dict[str, int]:
@@ -36,8 +40,32 @@ def name_of(members: list[Member], node: NodeId) -> str:
     return ""
 
 
+def disk_notices(members: list[Member]) -> list[dict[str, str]]:
+    """Return what `swarm status` and `swarm doctor` say about the disks of members: [{code, text, cure}]."""
+    found: list[dict[str, str]] = []
+    for member in members:
+        count = member.facts.get(DISK_FAULTS)
+        if member.state != "left" and isinstance(count, int):
+            text = f"the disk of {member.name} has damaged data {'once' if count == 1 else f'{count} times'}"
+            cure = "run `swarm fs check`, and replace that card or disk if it happens again"
+            found.append({"code": "disk_failing", "text": text, "cure": cure})
+        sync_ms = member.facts.get(SLOW_SYNC)
+        if member.state == "alive" and isinstance(sync_ms, int):
+            text = (
+                f"the disk of {member.name} is slow: a sync takes {sync_ms / 1000:.1f} s, which delays writes"
+            )
+            cure = "stop other programs that write to it, or use a faster card or disk"
+            found.append({"code": "disk_slow", "text": text, "cure": cure})
+    return found[:NOTICES_MAX]
+
+
+def as_notices(findings: list[dict[str, str]]) -> list[dict[str, str]]:
+    """Return [{code, text, cure}] as `swarm status` shows them: [{code, text}]."""
+    return [{"code": one["code"], "text": f"{one['text']}; {one['cure']}"} for one in findings]
+
+
 def mesh_status(me: NodeId, name: str, members: list[Member], election: ElectionBase) -> dict[str, object]:
-    """Return who this node is, whom it follows and how many members it knows."""
+    """Return who this node is, whom it follows, how many members it knows and whose disks are bad."""
     leader = election.leader()
     ballot = election.ballot()
     return {
@@ -47,6 +75,7 @@ def mesh_status(me: NodeId, name: str, members: list[Member], election: Election
         "leader_id": short(leader) if leader else "",
         "ballot": [ballot[0], short(ballot[1]) if ballot[1] else ""],
         "members": count_states(members),
+        "notices": as_notices(disk_notices(members)),
     }
 
 
