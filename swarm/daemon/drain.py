@@ -85,8 +85,6 @@ class Leaving:
         while True:
             self._alone = await self._ask()
             count, size = _count(self._alone), self._alone.get("bytes", 0)
-            if self._is_for_good and isinstance(needed := self._alone.get("needed"), int):
-                count += needed
             is_known = self._alone.get("is_known") is not False  # a new leader may still be hearing of it
             if (is_known and count == 0) or not self._alone.get("others"):
                 return
@@ -101,13 +99,13 @@ class Leaving:
     async def _ask(self) -> dict[str, object]:
         """Return what the leader says is here alone; what it said last when nobody answers."""
         try:
-            return await trio.to_thread.run_sync(self._ask_leader, abandon_on_cancel=True)
+            alone = await trio.to_thread.run_sync(self._ask_leader, abandon_on_cancel=True)
         except SwarmError:
             return {**self._alone, "others": 0}
+        return {key: value for key, value in alone.items() if self._is_for_good or key != "needed"}
 
 
 def _count(alone: dict[str, object]) -> int:
-    """Return how many things are here alone."""
-    return sum(
-        [count for key in ("results", "records", "blocks") if isinstance(count := alone.get(key, 0), int)]
-    )
+    """Return how many things are here alone, or lack verified copies elsewhere."""
+    counts = [alone.get(key) for key in ("results", "records", "blocks", "needed")]
+    return sum([count for count in counts if isinstance(count, int)])

@@ -306,16 +306,21 @@ def _stop(home: Path | None, as_json: bool, drain: bool, timeout_s: float) -> No
     click.echo(f"the node (pid {pid}) has {'left' if drain else 'stopped'}")
     if kept and "results" not in kept:
         click.echo("no leader was reachable, so some results may exist only on its disk")
-    elif kept:
+    elif any(kept.get(key) for key in ("results", "records", "blocks")):
         click.echo(
             f"only on its disk, until it is back: results of ended jobs: {kept['results']} "
             f"({size_text(kept['bytes'])}), records of jobs: {kept['records']}"
             + (f", blocks of files: {kept['blocks']}" if "blocks" in kept else "")
         )
+    if kept.get("needed"):
+        click.echo(
+            f"blocks of files with too few verified copies on other nodes: {kept['needed']}; "
+            "keep its disk until `swarm fs check` can read all files"
+        )
 
 
 def _only_there(home: Home, pid: int) -> dict[str, Any]:
-    """Return what a node that left could not hand on: counts of results, their bytes, and records; or {}.
+    """Return what a node that left could not hand on: counts of results, bytes, records and blocks; or {}.
 
     Where no leader was there to say it, it is {"unknown": True}.
     """
@@ -324,7 +329,8 @@ def _only_there(home: Home, pid: int) -> dict[str, Any]:
     kept: dict[str, Any] = {}
     for event in events_in(home.log):
         if event["event"] == "left_only_here" and event.get("pid") == pid:
-            kept = {str(key): event[key] for key in ("results", "bytes", "records", "blocks") if key in event}
+            keys = ("results", "bytes", "records", "blocks", "needed")
+            kept = {key: event[key] for key in keys if key in event}
             kept = kept or {"unknown": True}
     return kept
 

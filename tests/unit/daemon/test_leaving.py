@@ -74,3 +74,16 @@ def test_it_gives_up_when_nothing_moves(tmp_path: Path, monkeypatch: pytest.Monk
     assert Bench(tmp_path / "log", 2, 1, 1).drain() == [1]
     monkeypatch.setattr(leaving, "PATIENCE_S", 60.0)
     assert Bench(tmp_path / "other", 2).drain(0.05) == [2], "the time that its owner gave is over"
+
+
+@pytest.mark.parametrize("is_for_good", [True, False])
+def test_it_reports_blocks_without_verified_copies_unless_it_restarts(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_for_good: bool
+) -> None:
+    monkeypatch.setattr(leaving, "PATIENCE_S", 0.0)
+    log, status = Log(tmp_path / "log"), {"is_idle": True, "has_told": True}
+    answer = {"results": 0, "bytes": 0, "records": 0, "others": 2, "needed": 3}
+    trio.run(Leaving(lambda: status, lambda *_: None, lambda: answer, log, 0, is_for_good).drain, 60.0)
+    log.close()
+    told = [event["needed"] for event in last_events(tmp_path / "log", 10) if event["event"] == ONLY_HERE]
+    assert told == ([3] if is_for_good else [])
