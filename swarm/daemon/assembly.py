@@ -73,6 +73,7 @@ from swarm.node.facts import merged
 from swarm.node.views import own_facts
 from swarm.registry.registry import Registry
 from swarm.scheduler.config import SchedulerConfig
+from swarm.scheduler.leader.files.absences import amnesia_row
 from swarm.wire.codec import pack, unpack_untrusted
 
 NODE_TABLE: Final = "node"
@@ -139,7 +140,7 @@ class Assembly:
             *self._first_ledger(loaded.rows),
         ]
         if self.damage:  # any block may have lost its claim
-            first += [claim_row(name) for name in blocks_in(self.home.store)]
+            first += [amnesia_row(), *map(claim_row, blocks_in(self.home.store))]
         journal.commit([*first], durable=True)
         rows = merge_rows(loaded.rows, first)
         journal.on_committed = MembersFile(self.home.members, rows).on_committed

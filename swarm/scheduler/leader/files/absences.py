@@ -19,6 +19,9 @@ TABLE: Final = "seen"
 UP: Final = 0
 DEAD: Final = 1
 STOPPED: Final = 2
+LOST: Final = 3
+OWN_PAST: Final = b"own past"
+"""Stands for the rows that this node has `LOST`. It is missed like a member, also after a restart."""
 MEMBERS_MAX: Final = 32
 HOUR_S: Final = 3600.0
 HOURS_MAX: Final = 7 * 24
@@ -35,7 +38,6 @@ class Absences:
     """
 
     def __init__(self, rows: list[tuple[str, bytes, bytes]], is_amnesiac: bool = False) -> None:
-        self.is_amnesiac = is_amnesiac
         self._seen: Final[dict[NodeId, tuple[str, int, int]]] = {}  # name, state, hours of absence
         self._heard: Final[dict[NodeId, bool]] = {}  # of in this run
         self._age_at = math.inf
@@ -46,6 +48,7 @@ class Absences:
                 self._seen[node] = (body.take_text(), body.take_int(), body.take_int())
             except DecodeError:
                 continue
+        self.is_amnesiac = is_amnesiac or OWN_PAST in self._seen
 
     def note(self, node: NodeId, name: str, state: int) -> list[Effect]:
         """Take what gossip says of another member."""
@@ -62,7 +65,8 @@ class Absences:
         return effects
 
     def forget(self, node: NodeId) -> list[Effect]:
-        """Take that a member has handed on what it had, and left."""
+        """Take that a member has handed on what it had, and left; or that `OWN_PAST` is made up for."""
+        self.is_amnesiac = self.is_amnesiac and node != OWN_PAST
         self._heard.pop(node, None)
         return [] if self._seen.pop(node, None) is None else [Erase(TABLE, node)]
 
@@ -93,3 +97,8 @@ class Absences:
     def _keep(self, node: NodeId, name: str, state: int, hours: int) -> Effect:
         self._seen[node] = (name, state, hours)
         return Persist(TABLE, node, pack([name, state, hours]), False)
+
+
+def amnesia_row() -> Persist:
+    """Return the row that a node writes when it finds its journal damaged."""
+    return Persist(TABLE, OWN_PAST, pack(["", LOST, 0]), True)

@@ -21,7 +21,7 @@ from swarm.core.effects import Message
 from swarm.core.errors import DecodeError
 from swarm.core.ids import NODE_ID_SIZE, JobId, NodeId
 from swarm.scheduler.background import WAIT, Background
-from swarm.scheduler.leader.files.absences import DEAD, STOPPED, UP, Absences
+from swarm.scheduler.leader.files.absences import DEAD, OWN_PAST, STOPPED, UP, Absences
 from swarm.scheduler.leader.files.blocks import LOST, PENDING, SAFE, Blocks
 from swarm.scheduler.leader.files.log import PART_WEIGHT, NameLog, weight_of
 from swarm.scheduler.leader.files.names import Names
@@ -222,7 +222,7 @@ class Files(Part):
         absent = self._lost.nodes() + later + dead
         self.log.removals.note_absent(absent + silent)
         if self.log.has_read and len(workers) > 1:
-            absences.is_amnesiac = False
+            self.term.effects.extend(absences.forget(OWN_PAST))
         if not self._is_complete:
             absent += [] if self.log.has_read else absences.last_seen(STOPPED)
             is_outlived = len(later) >= (1 if absences.is_recent else len(workers))
