@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import copy
 import errno
 import os
 import stat
@@ -19,7 +20,7 @@ from swarm.core.ids import ObjectName
 from swarm.formats.file_names import LocalNames
 from swarm.fs.checking import without_intact_copy
 from swarm.fs.checksums import stored_size, with_sums
-from swarm.fs.paths import error_about, normalize
+from swarm.fs.paths import SCHEME, error_about, normalize
 from swarm.fs.remote import DAMAGED, Located, Remote, damaged_error
 from swarm.fs.streams import COPIES, LANES, Upload, Writer, content_digest, new_row, read_piece
 from swarm.trees.walk import Entry, walk
@@ -157,7 +158,20 @@ def get(remote: Remote, path: str, local: Path) -> int:
         return _get_file(remote, top, LocalNames().place(local.parent, local.name))
     local.mkdir(parents=True, exist_ok=True)
     packs: dict[ObjectName, list[tuple[Located, Path]]] = {}
-    damaged: list[str] = []
+    unreadable: list[OSError] = []
+    remote = copy.copy(remote)
+
+    def save(fetch: Callable[[], int]) -> int:
+        try:
+            return fetch()
+        except OSError as error:
+            if error.errno != errno.EIO or not str(error.filename).startswith(SCHEME):
+                raise
+            if error.strerror != DAMAGED:
+                remote.missing_s = 0.0  # absent nodes are waited for once, not for each file
+            unreadable.append(error)
+            return 0
+
     size, names = 0, LocalNames(warnings.warn)
     for file in remote.rows(path, deep=True, blocks=True):
         target, content = names.place(local, file.row.path[len(path) :]), file.row.content
@@ -166,15 +180,10 @@ def get(remote: Remote, path: str, local: Path) -> int:
         elif 0 < content.size <= SMALL_BYTES:
             packs.setdefault(content.blocks[0].name, []).append((file, target))
         else:
-            try:
-                size += _get_file(remote, file, target)
-            except OSError as error:
-                if error.strerror != DAMAGED:
-                    raise
-                damaged.append(file.row.path)
-    size += sum(in_lanes(partial(_get_pack, remote, pack, damaged) for pack in packs.values()))
-    if damaged:  # only now, so that all other files are saved
-        raise damaged_error(min(damaged))
+            size += save(partial(_get_file, remote, file, target))
+    size += sum(in_lanes(partial(save, partial(_get_pack, remote, pack)) for pack in packs.values()))
+    if unreadable:  # only now, so that all other files are saved
+        raise min(unreadable, key=lambda error: error.filename)
     return size
 
 
@@ -192,16 +201,16 @@ def _get_file(remote: Remote, file: Located, local: Path) -> int:
         return sum(map(target.write, pieces_of(remote, file, 0, file.row.content.size)))
 
 
-def _get_pack(remote: Remote, pack: list[tuple[Located, Path]], damaged: list[str]) -> int:
+def _get_pack(remote: Remote, pack: list[tuple[Located, Path]]) -> int:
     first, contents = pack[0][0], [file.row.content for file, _ in pack]
     spans = [range(one.offset, one.offset + stored_size(one.size)) for one in contents]
     found = remote.salvage(first.row.path, contents[0].blocks[0], first.holders[0], spans)
-    for (file, local), data in zip(pack, found, strict=True):
-        if data is None:
-            damaged.append(file.row.path)
-            continue
-        with _replacing(local) as target:
-            target.write(data)
+    for (_, local), data in zip(pack, found, strict=True):
+        if data is not None:
+            with _replacing(local) as target:
+                target.write(data)
+    if None in found:
+        raise damaged_error(pack[found.index(None)][0].row.path)
     return sum(len(data) for data in found if data)
 
 

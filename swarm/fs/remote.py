@@ -56,9 +56,14 @@ class Located(NamedTuple):
 
 
 class Remote:
-    """The requests of one `FileSystem`; any thread may make them."""
+    """The requests of one `FileSystem`; any thread may make them.
+
+    Attributes:
+        missing_s: how long a read waits for a copy of a block.
+    """
 
     def __init__(self, mesh: Mesh | None) -> None:
+        self.missing_s = MISSING_S
         self._mesh = mesh
         self._nodes: tuple[float, Mesh | None, list[NodeId]] = (0.0, None, [])
         self._turns = itertools.count(os.urandom(1)[0])
@@ -172,7 +177,7 @@ class Remote:
         self, path: str, block: BlockRef, holders: list[NodeId], spans: list[range]
     ) -> list[bytes | None]:
         """As :meth:`read`, but with None for a span that has a chunk which is damaged in every copy."""
-        give_up, pause_s = time.monotonic() + MISSING_S, 0.0
+        give_up, pause_s = time.monotonic() + self.missing_s, 0.0
         places = [chunks_in(span) for span in spans]
         lacking = list(itertools.chain(*places))
         found: dict[range, memoryview] = {}
@@ -184,8 +189,9 @@ class Remote:
             known = self.ask("locate", path, block=block.to_wire(), bring=pause_s > 0)
             if known["is_removed"]:
                 raise error_about(path, errno.ESTALE, "the file was replaced or removed while it was read")
-            is_late = time.monotonic() > give_up
-            if not why and (is_late or (known.get("is_damaged") and set(known["holders"]) <= set(holders))):
+            is_tried = set(known["holders"]) <= set(holders)
+            is_late = is_tried and time.monotonic() >= give_up
+            if not why and (is_late or (is_tried and known.get("is_damaged"))):
                 break
             if is_late:
                 raise error_about(path, errno.EIO, why)

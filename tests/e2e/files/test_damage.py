@@ -81,6 +81,8 @@ def test_two_damaged_copies_make_a_whole_one_and_their_disks_are_named(files, no
         lambda: {row["name"] for row in first.ask("nodes") if row["disk_faults"]} >= {first.name, second.name}
     )
     assert "disk_failing" in [notice["code"] for notice in first.ask("status")["notices"]]
+    with swarm.connect(home=first.home.root) as mesh:  # as a laptop without a node asks
+        assert "disk_failing" in [notice["code"] for notice in mesh.status()["notices"]]
     assert '"disk_failing"' in command(first, "doctor", "--json")[1]
 
 
@@ -99,6 +101,20 @@ def test_a_file_that_is_damaged_everywhere_is_named_and_put_again(files, nodes, 
     assert command(nodes[0], "fs", "check")[0] == 0
 
 
+def test_get_saves_the_other_files_before_it_reports_missing_ones(files, nodes, tmp_path):
+    photos = set(blocks_of(*nodes))
+    files.write_bytes("/photos/0-large", bytes(300_000))
+    files.write_bytes("/photos/0-small", b"1")
+    for block in set(blocks_of(*nodes)) - photos:
+        block.unlink()
+    files._remote.missing_s = 1.0
+
+    with pytest.raises(OSError, match="photos/0-large") as raised:
+        files.get("/photos", tmp_path / "back")
+    assert raised.value.errno == errno.EIO
+    assert {one.name: one.read_bytes() for one in (tmp_path / "back").iterdir()} == PHOTOS
+
+
 def test_a_damaged_last_copy_is_adopted_without_a_journal_and_copied(files, nodes):
     worn, gone = holders(nodes)
     spoil(worn, "07")
@@ -111,6 +127,20 @@ def test_a_damaged_last_copy_is_adopted_without_a_journal_and_copied(files, node
     wait_for(lambda: files.check().damaged == ("/photos/07",))
     wait_for(lambda: intact_counts(nodes) in ([19, 19], [19, 19, 19]))
     assert files.read_bytes("/photos/08") == PHOTOS["08"]
+
+
+def test_a_lost_journal_is_told_of_after_a_further_restart():
+    with contextlib.closing(Host()) as host:
+        node = host.node("only", "--no-multicast", "--listen", "127.0.0.1", "--cores", "1")
+        node.join("--new")
+        node.kill()
+        for path in node.home.root.glob("journal.db*"):
+            path.unlink()
+        node.join()
+        node.kill()
+        node.join()
+        with swarm.connect(home=node.home.root) as mesh:
+            assert mesh.call("files", {"do": "usage"})["amnesiac"] == "only"
 
 
 def test_a_node_leaves_only_when_the_other_copies_are_verified(files, nodes):
