@@ -43,12 +43,19 @@ def fs_command() -> None:
 
 
 @contextlib.contextmanager
+def warnings_as_lines() -> Iterator[None]:
+    """Print warnings as other complaints are printed, without a place in the source."""
+    with warnings.catch_warnings():
+        warnings.showwarning = lambda message, *_, **__: complain(str(message))
+        yield
+
+
+@contextlib.contextmanager
 def _files(home: Path | None, mesh: str) -> Iterator[FileSystem]:
     """Give the files of a mesh, and turn their errors into one line."""
     from swarm.fs import FileSystem
 
-    with connect(home, mesh, "swarm fs") as opened, warnings.catch_warnings():
-        warnings.showwarning = lambda message, *_, **__: complain(str(message))
+    with connect(home, mesh, "swarm fs") as opened, warnings_as_lines():
         try:
             yield FileSystem(opened)
         except OSError as error:

@@ -32,13 +32,14 @@ def hadoop_command(home: Path | None, mesh: str, words: tuple[str, ...]) -> int:
     if command == "version":
         click.echo(f"Hadoop {HADOOP_VERSION}\nStreaming jobs and file commands, run by swarm")
     elif command in ("fs", "dfs"):
+        from swarm.cli.fs import warnings_as_lines
         from swarm.compat.hadoop.shell import Shell
         from swarm.fs import FileSystem
 
         if rest[2:] and rest[0].lower() in ("-put", "-copyfromlocal", "-appendtofile"):
             rest[1:-1] = local_paths(rest[1:-1])
         shell = Shell(rest)
-        with connect(home, mesh, "swarm hadoop fs") as opened:
+        with connect(home, mesh, "swarm hadoop fs") as opened, warnings_as_lines():
             return shell.run(FileSystem(opened))
     elif command == "streaming":
         _stream(rest, home, mesh)

@@ -83,7 +83,7 @@ class Shell:
     """One `fs` command.
 
     Raises:
-        ConfigError: it is unknown, or has other flags or another number of paths.
+        ConfigError: it is unknown, or has other flags, another number of paths or an empty one.
     """
 
     def __init__(self, words: Sequence[str]) -> None:
@@ -102,6 +102,8 @@ class Shell:
             raise ConfigError(
                 f"`fs {name}` takes {least}{'' if least == most else ' or more'} paths, not {len(rest)}"
             )
+        if "" in rest:  # as from an unset variable; it would stand for the user's whole folder
+            raise ConfigError(f"`fs {name}` was given an empty path; write . for your folder")
         self._paths = rest
         self._write_mode = "wb" if "f" in self._flags else "xb"
 

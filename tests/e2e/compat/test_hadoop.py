@@ -175,6 +175,7 @@ def test_file_commands(hadoop):
     hadoop("fs -appendToFile text text /shell/b/moved")
     assert "absent" in hadoop("fs -appendToFile text absent /shell/b/moved", 1).err
     assert hadoop("fs -count /shell/b").out.split() == ["1", "2", "120", "/shell/b"]
+    hadoop("fs -rm -r -f ''", 2)
     hadoop("fs -rmr /shell")
     hadoop("fs -test -e /shell", 1)
     assert hadoop("fs -lsr /shell", 1).err == "ls: `/shell': No such file or directory\n"
