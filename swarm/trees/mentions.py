@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import ast
 import contextlib
+import functools
 import itertools
 import os
 import posixpath
@@ -39,6 +40,8 @@ _MAY_WRITE: Final = re.compile(
 _NO_PATHS: Final = re.compile(r"print|add_argument|ArgumentParser|appName|setAppName")
 _MODULES: Final = ("os", "osp", "glob", "pathlib", "shutil", "io", "gzip", "bz2", "lzma", "codecs", "tarfile")
 _OF_OS_PATH: Final = ("join", "dirname", "expanduser")
+_OF_OS: Final = {"sep": "/", "curdir": ".", "pardir": ".."}
+_PATH_KEYWORDS: Final = ("path", "pathname", "top", "file")
 _MAY_EXIST: Final = ("exist_ok", "dirs_exist_ok")
 
 
@@ -51,6 +54,7 @@ class Mentions:
 
     Attributes:
         read: what may be read.
+        adrift: the rest of what is read below a folder of unknown name; "*" if such a folder is listed.
         written: what is only written, so that just its folder is needed.
         made: what is created by a call that fails if it exists.
         streamed: what Spark itself brings to the tasks.
@@ -61,12 +65,13 @@ class Mentions:
 
     def __init__(self, arguments: Sequence[str] = ()) -> None:
         self.read: Final[set[str]] = set()
+        self.adrift: Final[set[str]] = set()
         self.written: Final[set[str]] = set()
         self.made: Final[set[str]] = set()
         self.streamed: Final[set[str]] = set()
         self.modules: Final[set[str]] = set()
         self.makes_unknown = self.may_write = False
-        self._arguments = arguments
+        self._arguments, self._script = arguments, ""
         self._bound: dict[str, list[ast.expr]] = {}
         self._values: dict[str, list[str]] = {}
         self._trees: list[ast.Module] = []
@@ -102,6 +107,7 @@ class Mentions:
         except (SyntaxError, ValueError, RecursionError, MemoryError):  # whoever runs it will say so
             return
         self._trees.append(tree)
+        self._script = self._script or name
         nodes = list(ast.walk(tree))
         for node in nodes:
             if isinstance(node, ast.Name) and node.id == "__file__":
@@ -137,6 +143,10 @@ class Mentions:
                 self._bind(target, ast.Constant(None))
             case ast.arg(name):
                 self._bind(ast.Name(name), ast.Constant(None))
+            case ast.arguments(first, others, _, named, named_defaults, _, defaults):
+                last = [*first, *others, *named][::-1]
+                for parameter, default in zip(last, [*defaults, *named_defaults][::-1], strict=False):
+                    self._bind(ast.Name(parameter.arg), default or ast.Constant(None))
             case _:
                 pass
 
@@ -155,18 +165,27 @@ class Mentions:
     def _bind_calls(self, nodes: list[ast.AST]) -> None:
         """Give parameters the arguments of calls, and the options of argparse those of the command line."""
         functions = {node.name: node.args.args for node in nodes if isinstance(node, ast.FunctionDef)}
+        for kind in [node for node in nodes if isinstance(node, ast.ClassDef)]:
+            for method in [node for node in kind.body if isinstance(node, ast.FunctionDef)]:
+                is_static = "staticmethod" in map(_name_of, method.decorator_list)
+                name = kind.name if method.name == "__init__" else method.name
+                functions[name] = method.args.args[not is_static :]
         words = [part for word in self._arguments for part in word.split("=", word.startswith("-"))]
         pairs = list(itertools.pairwise(["", *words]))
         positional = iter([word for flag, word in pairs if "-" not in (flag[:1], word[:1])])
         for call in [node for node in nodes if isinstance(node, ast.Call)]:
             for parameter, value in zip(functions.get(_name_of(call.func), ()), call.args, strict=False):
                 self._bind(ast.Name(parameter.arg), value)
+            keywords = {one.arg: one.value for one in call.keywords if one.arg}
+            for name, value in keywords.items() if _name_of(call.func) in functions else ():
+                self._bind(ast.Name(name), value)
             flags = [str(one.value) for one in call.args if isinstance(one, ast.Constant)]
             if _name_of(call.func) == "add_argument" and flags:
                 given = [word for flag, word in pairs if flag in flags]
                 given += [] if flags[0].startswith("-") else itertools.islice(positional, 1)
                 name = max(flags, key=len).lstrip("-").replace("-", "_")
-                defaults = [one.value for one in call.keywords if one.arg == "default"]
+                name = str(getattr(keywords.get("dest"), "value", name))
+                defaults = [keywords["default"]] if "default" in keywords else []
                 for value in [*map(ast.Constant, given)] or defaults:
                     self._bind(ast.Name(name), value)
                     self._trees[-1].body.append(ast.Assign([ast.Name(name)], value))
@@ -186,7 +205,8 @@ class Mentions:
                 children = rest
             case ast.expr() if (values := self._evaluate(node)) != [_UNKNOWN]:
                 tokens = ["".join(one[1:]) for text in values if " " in text for one in _TOKEN.findall(text)]
-                self.read.update(_patterns([*values, *filter(_LIKE_PATH.search, tokens)]))
+                self._read(values)
+                self.read.update(_patterns(filter(_LIKE_PATH.search, tokens)))
                 for names in _MKDIR.findall("\n".join(values)):
                     self._make(names.split())
                 children = self._unknown_parts(node)
@@ -214,6 +234,7 @@ class Mentions:
         keywords = {one.arg: one.value for one in call.keywords}
         if _NO_PATHS.fullmatch(name):
             return [part for one in operands for part in self._unknown_parts(one)]
+        operands = operands or [keywords[key] for key in _PATH_KEYWORDS if key in keywords]
         is_of_data = name.startswith(("to_", "save")) or _READ_BY_SPARK.fullmatch(name)
         first, *rest = (
             call.args[name == "copytree" :] if is_of_data or name == "copytree" else operands
@@ -230,15 +251,22 @@ class Mentions:
         elif _READ_BY_SPARK.fullmatch(name):
             self.streamed.update(_patterns([part for path in paths for part in path.split(",")]))
         elif _LISTS.fullmatch(name):
-            self.read.update(_patterns(paths, True))
+            self._read(paths, name != "walk" or operands == call.args)  # trees and mails are walked too
         elif name in ("glob", "iglob", "rglob"):
             base = [keywords["root_dir"]] if "root_dir" in keywords else []
             parts = [*base, first, *[ast.Constant("**")] * (name == "rglob"), *rest]
-            self.read.update(_patterns(self._combine(posixpath.join, parts), True))
+            self._read(self._combine(posixpath.join, parts), True)
             return [inner for part in parts for inner in self._unknown_parts(part)]
         else:
+            if call.args and (name in ("system", "popen", "getoutput") or "shell" in keywords):
+                self.add_shell("\n".join(self._evaluate(call.args[0])))
             return None
         return [*self._unknown_parts(first), *[one for one in operands if one is not first], *call.keywords]
+
+    def _read(self, paths: list[str], are_paths: bool = False) -> None:
+        self.read.update(_patterns(paths, are_paths))
+        if all([path == _UNKNOWN or path.startswith(f"{_UNKNOWN}/") for path in paths]):
+            self.adrift.update(_patterns(paths) or ["*"] * are_paths)
 
     def _make(self, paths: list[str]) -> None:
         self.made.update(_patterns([path for path in paths if _UNKNOWN not in path]))
@@ -267,6 +295,8 @@ class Mentions:
                 values = self._item(value, len(self._arguments) + 1 - index)
             case ast.Attribute(value, "parent"):
                 values = self._combine(_parent, [value])
+            case ast.Attribute(owner, name) if name in _OF_OS and _name_of(owner) in ("os", "path"):
+                values = [_OF_OS[name]]
             case ast.Name(name) | ast.Attribute(_, name):
                 values = self._variable(name)
             case ast.Call():
@@ -287,6 +317,8 @@ class Mentions:
     def _item(self, sequence: ast.expr, index: int) -> list[str]:
         if _name_of(sequence) == "argv" and 0 < index <= len(self._arguments):
             return [self._arguments[index - 1]]
+        if index == 0 and self._script and (name := ast.unparse(sequence)) in ("sys.argv", "sys.path"):
+            return [self._script if name == "sys.argv" else _parent(self._script)]
         if isinstance(sequence, ast.Attribute) and sequence.attr == "parents":
             return self._combine(lambda path: _parent(path + "/.." * min(index, 99)), [sequence.value])
         return [_UNKNOWN]
@@ -299,7 +331,9 @@ class Mentions:
         if (_JOINS.fullmatch(name) and not is_of_text) or (_SAME.fullmatch(name) and len(operands) == 1):
             return self._combine(posixpath.join, operands or [ast.Constant(".")])
         if name == "format" and operands:
-            return self._combine(_formatted, operands)
+            names = [f"{{{one.arg}}}" for one in call.keywords]
+            values = [*operands, *[one.value for one in call.keywords]]
+            return self._combine(functools.partial(_formatted, names=names), values)
         function = _PATH_FUNCTIONS.get((name, len(operands)))
         return self._combine(function, operands) if function else [_UNKNOWN]
 
@@ -328,10 +362,13 @@ def _parent(path: str) -> str:
     return _UNKNOWN if path.startswith(_UNKNOWN) else posixpath.normpath(posixpath.join(path, ".."))
 
 
-def _formatted(template: str, *values: str) -> str:
-    rest = iter(values)
+def _formatted(template: str, *values: str, names: Sequence[str] = ()) -> str:
+    """Fill in the fields; the last values belong to those with `names`."""
+    rest, named = iter(values), dict(zip(reversed(names), reversed(values), strict=False))
 
     def fill(field: re.Match[str]) -> str:
+        if field[0] in named:
+            return named[field[0]]
         value = next(rest, _UNKNOWN)
         return value if field[0] in ("{}", "%s") else _UNKNOWN
 

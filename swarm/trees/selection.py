@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import fnmatch
 import glob
 import hashlib
 import itertools
@@ -84,12 +85,14 @@ class Selection:
         A pattern or folder that exceeds the limits is left out whole, so that no result comes from a part.
         """
         self._not_wanted = {*without, *mentions.made}
+        asked = set(self.files)
         # Single files come first, so that a large folder does not use up their room.
         for pattern in sorted(mentions.read, key=lambda one: (not os.path.isfile(one), one)):  # noqa: PTH113
             if _is_below(pattern):
                 self._add_pattern(pattern, mentions.makes_unknown)
             elif pattern not in without and self._is_users(pattern):
                 self.withheld[pattern] = _OUTSIDE
+        self._add_adrift(mentions, self.files.keys() - asked)
         for pattern in () if mentions.makes_unknown else filter(_is_below, mentions.read | mentions.written):
             for folder in _parents(pattern):
                 if os.path.isdir(folder) and self._is_wanted(folder):  # noqa: PTH112 - a Path may raise
@@ -148,6 +151,19 @@ class Selection:
 
     def _is_wanted(self, name: str) -> bool:
         return self._not_wanted.isdisjoint([name, *_parents(name)])
+
+    def _add_adrift(self, mentions: Mentions, found: set[str]) -> None:
+        """Look in every subfolder for what is read in one of unknown name, unless it has been found."""
+        inner = [name for name in found if "/" in name]
+        for rest in sorted(filter(_is_below, mentions.adrift)):
+            if any([fnmatch.fnmatch(name, f"*/{rest}") for name in inner]):
+                continue
+            if rest != "*" and not mentions.makes_unknown:  # which may make that very folder
+                self._add_pattern(f"*/{rest}", True)
+                continue
+            for folder in sorted({Path(match).parts[0] for match in _matches(f"*/{rest}")} - {*self.files}):
+                if self._is_wanted(folder) and not self._why_withheld(self._root / folder):
+                    self.withheld.setdefault(folder, "the script computes the name of a folder that it reads")
 
     def _add_pattern(self, pattern: str, is_files_only: bool) -> None:
         found: dict[str, Entry] = {}
@@ -244,6 +260,7 @@ def mentions_of(words: Sequence[str], variables: Iterable[str] = ()) -> Mentions
         for name in sorted(new):
             if _read_script(name, mentions) and name not in modules:
                 folders.add(posixpath.dirname(name) or ".")
+        folders.update(filter(os.path.isdir, filter(_is_below, new)))  # it may be added to sys.path
     # A bare program is looked up in PATH.
     mentions.add_words([*words[bool(words) and not re.search(r"[./]", words[0]) :], *variables])
     return mentions

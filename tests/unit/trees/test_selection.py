@@ -43,7 +43,11 @@ def files(selection):
         ("[read(f'sales/{n}.csv') for n in range(3)]", SALES),
         ("read('sales/%d.csv' % n)", SALES),
         ("read('{}/{:d}.csv'.format('sales', n))", SALES),
+        ("read('{top}/{0}.{end}'.format(n, end='csv', top='sales'))", SALES),
         ("sql(\"select * from 'sales/*.csv'\")", SALES),
+        ("for n in names: glob(f'{n}/*.csv')", SALES),
+        ("glob(pathname='sa' + 'les' + os.sep + '*.csv')", SALES),
+        ("subprocess.run('ls sales', shell=True)", f"{SALES} sales/notes"),
         ("os.listdir('./sales/')", f"{SALES} sales/notes"),
         ("p.add_argument('--data', default='sales')\nrun(**vars(args))", f"{SALES} sales/notes"),
         ("open(os.path.dirname(os.path.abspath(__file__)) + '/a.txt')", "a.txt"),
@@ -105,6 +109,33 @@ def test_a_folder_that_the_script_makes_is_not_there(source):
 def test_the_values_of_a_small_settings_file_count(text):
     Path("a.cfg").write_text(text)
     assert files(select("load('a.cfg')")) == f"a.cfg {SALES}"
+
+
+@pytest.mark.parametrize(
+    "source",
+    [
+        "os.listdir(os.curdir)",
+        "os.listdir(sys.path[0])",
+        "os.listdir(os.path.dirname(sys.argv[0]))",
+        "def f(n, folder='.', *, deep): os.listdir(folder)",
+        "def f(folder): os.walk(folder)\nf(folder='.')",
+        "class A:\n def __init__(self, at): os.scandir(at)\nA('.')",
+        "p.add_argument('-d', dest='where', default='.'); os.listdir(args.where)",
+    ],
+)
+def test_a_script_that_lists_the_current_folder_gets_it(source):
+    assert files(select(source)) == f"a.txt b[1] é.dat out/old {SALES} sales/notes"
+
+
+def test_the_folders_that_a_computed_name_may_mean_are_named():
+    assert set(select("os.listdir(f())").withheld) == {"out", "sales"}
+    assert not select("for one in Path('sales').iterdir(): os.listdir(one)").withheld
+    assert not select("ast.walk(tree)").withheld
+
+
+def test_a_module_in_a_folder_on_the_path_names_files_too():
+    Path("out/load.py").write_text("glob('sales/*.csv')")
+    assert files(select("sys.path.append('out'); import load")) == f"out/load.py out/old {SALES}"
 
 
 def test_an_output_folder_arrives_empty_and_a_cache_whole():
