@@ -199,7 +199,7 @@ class Resolver:
             if bool(extra) == bool(re.search(r"\bextra\s*==", text)):
                 with contextlib.suppress(ValueError):  # old releases have such lines
                     found += [one] if applies(one := parsed(text), platform, extra) else []
-        if self._lines:
+        if self._lines or release.name not in self._installed:
             return found
         # What this computer does without, a node can too, unless only its platform needs it.
         return [

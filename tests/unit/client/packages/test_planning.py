@@ -138,6 +138,14 @@ def test_pure_packages_need_no_index_and_go_to_two_nodes_once(laptop):
 
 
 @pytest.mark.slow
+def test_a_package_that_only_the_node_needs_brings_its_dependencies(laptop):
+    laptop.install("top", needs=["backport; platform_machine == 'armv7l'"])
+    make_wheel(Path("index"), "backport", needs=["base"])
+    make_wheel(Path("index"), "base")
+    assert releases(laptop.lock([node()], {"top": ""})) == [["backport-1.0", "base-1.0", "top-1.0"]]
+
+
+@pytest.mark.slow
 def test_a_namesake_on_the_index_never_replaces_a_private_package(laptop):
     laptop.install("local", tag=INTEL, files={"INFO/direct_url.json": '{"url": "file:///src/local"}'})
     laptop.install("private", tag=INTEL, source="SECRET = 1")
