@@ -15,6 +15,7 @@ from typing import Final
 
 _LAUNCHER: Final = "#!{shell}\n'''exec' {python} \"$0\" \"$@\"\n' '''\n"
 """Both sh and Python can read this; a plain first line could not have a long path, or one with spaces."""
+_PYTHON: Final = '#!{shell}\nexec {python} "$@"\n'
 _SCRIPT: Final = "import sys\nfrom {module} import {name}\nsys.exit({function}())\n"
 
 
@@ -34,8 +35,10 @@ def link_together(packages: Sequence[Path], folder: Path) -> None:
     _merge(packages, folder, "bin")
     programs = folder / "bin"
     programs.mkdir()
-    launcher = _LAUNCHER.format(shell=shutil.which("sh") or "/bin/sh", python=shlex.quote(sys.executable))
-    scripts: dict[str, bytes] = {}
+    places = {"shell": shutil.which("sh") or "/bin/sh", "python": shlex.quote(sys.executable)}
+    launcher = _LAUNCHER.format(**places)
+    # The system's Python may be another version, which cannot load these packages.
+    scripts = dict.fromkeys(("python", "python3"), _PYTHON.format(**places).encode())
     for file in folder.glob("*.dist-info/entry_points.txt"):
         points = configparser.ConfigParser(delimiters="=", interpolation=None, strict=False)
         points.optionxform = str  # type: ignore[assignment,method-assign]  # the documented way to keep case

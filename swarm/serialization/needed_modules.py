@@ -33,6 +33,13 @@ _MARK: Final = b"\0needs "
 _MARKED: Final = re.compile(rb"\0needs ([^\0]*)\0")
 _GLOBAL: Final = re.compile(rb"\x8c.([\w.]+)\x94(?:\x8c.[\w.]+\x94|h.|j....)\x93", re.DOTALL)
 _FEATURE: Final = re.compile(r"(?:read|to)_(parquet|feather|excel|html|xml|hdf|spss)|(plot)")
+_EXTRAS: Final = {
+    "to_markdown": "output-formatting",
+    "hist": "plot",
+    "boxplot": "plot",
+    "BeautifulSoup": "lxml",  # without it, the same page gives another tree
+}
+"""Names that do not tell which extra they need."""
 _END_BYTES: Final = 256 * 1024
 """So much of each end of a large value is searched."""
 
@@ -71,6 +78,7 @@ def features_among(names: Iterable[str]) -> set[str]:
     """Return the needs that follow from the names of attributes and variables."""
     names = set(names)
     found = {FEATURE + (one[1] or one[2]) for one in map(_FEATURE.fullmatch, names) if one}
+    found |= {FEATURE + _EXTRAS[name] for name in names & _EXTRAS.keys()}
     return found | {DYNAMIC} if names & {"import_module", "__import__", "entry_points"} else found
 
 

@@ -59,6 +59,7 @@ class Mentions:
         made: what is created by a call that fails if it exists.
         streamed: what Spark itself brings to the tasks.
         modules: the dotted names that are imported.
+        scripts: the Python files that are run, not just imported.
         makes_unknown: something is created like `made`, but its name is computed.
         may_write: Python code has a call that usually writes a file.
     """
@@ -70,9 +71,10 @@ class Mentions:
         self.made: Final[set[str]] = set()
         self.streamed: Final[set[str]] = set()
         self.modules: Final[set[str]] = set()
+        self.scripts: Final[set[str]] = set()
         self.makes_unknown = self.may_write = False
         self._arguments, self._script = arguments, ""
-        self._bound: dict[str, list[ast.expr]] = {}
+        self._bound: dict[str, list[ast.expr]] = {name: [ast.Constant(text)] for name, text in _OF_OS.items()}
         self._values: dict[str, list[str]] = {}
         self._trees: list[ast.Module] = []
         self._used: set[str] = set()
@@ -295,8 +297,6 @@ class Mentions:
                 values = self._item(value, len(self._arguments) + 1 - index)
             case ast.Attribute(value, "parent"):
                 values = self._combine(_parent, [value])
-            case ast.Attribute(owner, name) if name in _OF_OS and _name_of(owner) in ("os", "path"):
-                values = [_OF_OS[name]]
             case ast.Name(name) | ast.Attribute(_, name):
                 values = self._variable(name)
             case ast.Call():

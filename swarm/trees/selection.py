@@ -31,6 +31,11 @@ _SETTINGS: Final = (".json", ".toml", ".yaml", ".yml", ".ini", ".cfg")
 _SETTINGS_BYTES_MAX: Final = 16 * 1024
 _KEY_OR_BRACKET: Final = r'(?m)(^\s*[\w.-]+|"[^"\n]*")\s*[:=]|^\[[\w.]+\]|(?<=\s)\[|\]\s*$'
 _SYSTEM: Final = re.compile(r"/(bin|dev|etc|lib\w*|opt|proc|run|sbin|sys|usr|var)(/|$)|/[^/]*$")
+_ON_NODE: Final = re.compile(r"^/.*?/scratch/[^/]+/[^/]+/")
+"""The folder of a task."""
+_PYTHON: Final = re.compile(r"python[\d.]*|gunicorn|uvicorn")
+_COMPANIONS: Final = (".data", "_data", "-wal")
+"""Endings of files that are read with the one whose name they extend: ONNX's weights, SQLite's log."""
 _OUTSIDE: Final = "absolute, or outside the current folder"
 
 
@@ -43,17 +48,21 @@ class Selection:
 
     Attributes:
         files: files and folders by their paths on the node. A folder does not bring its content.
+        scripts: the Python files among them that are run.
         withheld: why something that is mentioned is not sent, by its path.
     """
 
     def __init__(self, flag: str = "--with") -> None:
         self.files: Final[dict[str, Path]] = {}
         self.withheld: Final[dict[str, str]] = {}
+        self.scripts: Final[set[Path]] = set()
         self._flag, self._root = flag, Path.cwd()
         self._rules = IgnoreRules(self._root, names=[".gitignore"])
         self._shown: list[str] = []
         self._size = 0
         self._not_wanted: set[str] = set()
+        self._given: set[str] = set()
+        self._written: set[str] = set()
 
     def __repr__(self) -> str:
         """Return a text that changes with the files: environments are packed once for each such text."""
@@ -84,15 +93,19 @@ class Selection:
 
         A pattern or folder that exceeds the limits is left out whole, so that no result comes from a part.
         """
-        self._not_wanted = {*without, *mentions.made}
+        self._not_wanted, self._given = {*without, *mentions.made}, {*without}
+        self._written = mentions.written - mentions.read
         asked = set(self.files)
+        named = list(filter(os.path.isfile, mentions.read))
+        companions = filter(os.path.isfile, [name + end for name in named for end in _COMPANIONS])
         # Single files come first, so that a large folder does not use up their room.
-        for pattern in sorted(mentions.read, key=lambda one: (not os.path.isfile(one), one)):  # noqa: PTH113
+        for pattern in sorted({*mentions.read, *companions}, key=lambda one: (not os.path.isfile(one), one)):  # noqa: PTH113
             if _is_below(pattern):
                 self._add_pattern(pattern, mentions.makes_unknown)
             elif pattern not in without and self._is_users(pattern):
                 self.withheld[pattern] = _OUTSIDE
         self._add_adrift(mentions, self.files.keys() - asked)
+        self.scripts.update({self._root / name for name in mentions.scripts} & {*self.files.values()})
         for pattern in () if mentions.makes_unknown else filter(_is_below, mentions.read | mentions.written):
             for folder in _parents(pattern):
                 if os.path.isdir(folder) and self._is_wanted(folder):  # noqa: PTH112 - a Path may raise
@@ -109,6 +122,15 @@ class Selection:
     def versions(self) -> dict[Path, Version | None]:
         """Return the present state of the files, so that a later edit is not overwritten."""
         return {path: version_at(path) for path in self.files.values()}
+
+    def may_replace(self, name: str) -> bool:
+        """Return whether the nodes have a file, or the command writes it anew as it would here."""
+        is_other_way = not self._given.isdisjoint([name, *_parents(name)])
+        return (
+            name in self.files
+            or is_other_way
+            or any([fnmatch.fnmatchcase(name, one) for one in self._written])
+        )
 
     def report(self) -> list[str]:
         """Return a line about what is sent unasked, and one for each reason why something is not."""
@@ -129,6 +151,7 @@ class Selection:
                 r"(?i)no.such.file|not.?found|not exist|n't exist|(not|n't|to) open|no module", line
             ):
                 for word in [*re.findall(r"""['"]([^'"]+)['"]""", line), *re.findall(r"""[^\s:'"]+""", line)]:
+                    word = _ON_NODE.sub("", word)  # noqa: PLW2901 - the rest is the path here
                     for name in [posixpath.normpath(word), *[f"{word}.py"] * ("No module" in line)]:
                         is_sent = name == "." or name in self.files or not self._is_wanted(name)
                         if _is_below(name) and not is_sent and os.path.lexists(name):
@@ -252,6 +275,7 @@ def mentions_of(words: Sequence[str], variables: Iterable[str] = ()) -> Mentions
     while True:
         modules = {file for folder in folders for name in mentions.modules for file in _module(name, folder)}
         mentions.read.update(filter(_is_below, modules))
+        mentions.scripts.update(() if seen else modules)  # those of -m
         if not (new := (line.read | modules) - seen):
             mentions.evaluate()  # only now, since a module may use the variables of another
             if not (new := set(filter(_is_below, mentions.read)) - seen):
@@ -260,7 +284,11 @@ def mentions_of(words: Sequence[str], variables: Iterable[str] = ()) -> Mentions
         for name in sorted(new):
             if _read_script(name, mentions) and name not in modules:
                 folders.add(posixpath.dirname(name) or ".")
+                mentions.scripts.add(name)
         folders.update(filter(os.path.isdir, filter(_is_below, new)))  # it may be added to sys.path
+    is_started = not mentions.scripts.isdisjoint(map(posixpath.normpath, words[:1]))
+    if not is_started and not any([_PYTHON.fullmatch(posixpath.basename(word)) for word in seen]):
+        mentions.scripts.clear()  # they are data, as for wc or a linter
     # A bare program is looked up in PATH.
     mentions.add_words([*words[bool(words) and not re.search(r"[./]", words[0]) :], *variables])
     return mentions

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import gzip
+import os
 import re
 import shutil
 from pathlib import Path
@@ -53,6 +54,21 @@ def test_a_script_and_its_tasks_find_the_files_as_they_are_on_the_laptop(house):
     assert house.sh("cat log got/log got/out/sales/1.csv")[0] == "33script3"
     assert house.sh("swarm submit --with .key jobs/sum.py")[0] == "80 3 True\n"
     assert house.sh("swarm submit --no-stdin --command -- sh -c 'cat sales/*.csv'")[0] == "33"
+
+
+def test_files_keep_their_times_and_one_that_stayed_here_is_not_replaced(house):
+    for name in ("in", "total", ".history"):
+        os.utime(house.write(name, "old"), ns=(0, 10**18 + 1))
+    script = """
+        import os
+        open("total", "w").write(str(os.stat("in").st_mtime_ns))
+        open(".history", "a").write("new")
+    """
+    house.write("job.py", script)
+    house.sh("swarm submit --save . --tree job.py")
+    assert house.sh("cat total .history .history.*")[0] == f"{10**18 + 1}oldnew"
+    house.sh("rm .history.*; swarm submit --with .history --save . --tree job.py")
+    assert house.sh("cat .history*")[0] == "oldnew"
 
 
 def test_as_file_sends_a_path(house):

@@ -123,6 +123,34 @@ def test_declared_dependencies_that_the_laptop_lacks(house):
     assert house.sh("swarm submit header/job.py; swarm submit project/tools/job.py")[0] == "1.0\n1.0\n"
 
 
+def test_packages_follow_commands_and_pickles_and_a_missed_one_is_named(house):
+    install(house, "scales", source="class Model: pass")
+    house.write("map.py", "import scales\nprint(scales.VERSION)")
+    house.write("load.py", "import pickle\nprint(type(pickle.load(open('model.pkl', 'rb'))).__name__)")
+    house.write("hidden.py", "exec('import scales')")
+    house.sh("""python -c 'import pickle, scales; pickle.dump(scales.Model(), open("model.pkl", "wb"))'""")
+    assert house.sh("swarm submit load.py")[0] == "Model\n"
+    assert house.sh("swarm submit --no-stdin --command -- sh -c 'python3 map.py'")[0] == "1.0\n"
+    house.sh("swarm hadoop mapred streaming -input load.py -output out -mapper 'python3 map.py'")
+    assert house.sh("cat out/part-*")[0].split() == ["1.0"]
+    assert "`import scales`" in house.sh("swarm submit hidden.py", code=1)[1]
+
+
+def test_an_editable_install_finds_its_version(house):
+    about = {"url": house.work.as_uri(), "dir_info": {"editable": True}}
+    house.write("site/lab-2.5.dist-info/direct_url.json", json.dumps(about))
+    house.write("site/lab-2.5.dist-info/METADATA", "Metadata-Version: 2.1\nName: lab\nVersion: 2.5\n")
+    house.write("site/lab-2.5.dist-info/RECORD", "lab.pth,,\n")
+    house.write("src/lab/__init__.py", "from importlib import metadata\nVERSION = metadata.version('lab')")
+    house.write("job.py", "import lab\nprint(lab.VERSION)")
+    assert house.sh("PYTHONPATH=$PYTHONPATH:$PWD/site:$PWD/src swarm submit job.py")[0] == "2.5\n"
+
+
+def test_dask_gets_what_it_needs_only_on_an_older_python(house):
+    house.write("job.py", "import dask.array\nprint(dask.array.ones(6, chunks=2).sum().compute())")
+    assert house.sh("swarm submit --tag node=n0 job.py", seconds=600)[0] == "6.0\n"
+
+
 def test_own_modules_work_as_at_home(house):
     house.write("src/tariff/rates.txt", "19")
     house.write(

@@ -35,7 +35,7 @@ class Delivery:
         is_tree: the files of all tasks are merged in `save`, and standard output is not saved.
         default: becomes `save` if that is None and tasks create files.
         folders: relative paths of folders here that get what tasks write into their own of that path.
-        is_replaceable: whether an existing file in `folders`, given by its relative path, may be replaced.
+        is_replaceable: whether an existing file below the current folder may be replaced, given its path.
         submitted_at: files that have changed since this `time.time` are not replaced in a tree.
         task_names: by index, of the tasks whose folders must not depend on the order in which they end.
         printed: indexes of the tasks whose standard output is printed already.
@@ -162,7 +162,8 @@ class Delivery:
             elif self.save is not None and self.save.as_posix() in self.folders:  # not twice into one folder
                 rest = [one for one in results if one.role != CREATED]
         if self.save is not None and self.is_tree:
-            self._tree = self._tree or ResultTree(self.save, (), self.submitted_at)
+            is_replaceable = self.is_replaceable if self.save == Path() else bool
+            self._tree = self._tree or ResultTree(self.save, (), self.submitted_at, is_replaceable)
             for result in [one for one in rest if one.role == FILE or (one.role == CREATED and one.size)]:
                 self._tree.save(result)
             rest = [one for one in rest if one.role == VALUE]

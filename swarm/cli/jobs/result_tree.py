@@ -86,4 +86,5 @@ class ResultTree:
             return EDITED
         if self._is_replaceable(target.as_posix()):
             return ""
-        return f"{NOT_SENT}, and only --out-dir {target.parent} would replace it"
+        flag = f"--out-dir {target.parent}" if self._only else f"--with {target}"
+        return f"{NOT_SENT}, and only {flag} would replace it"

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
@@ -112,8 +113,8 @@ def _command(
         **options,
     )
     name = Path(words[0]).name
-    missed = None if given["working_dir"] else selection.hint
-    return Work(name, lambda job: {name: job.builder.add_task(built)}, missed=missed)
+    work = Work(name, lambda job: {name: job.builder.add_task(built)})
+    return _with_files(work, None if given["working_dir"] else selection)
 
 
 def _script(words: tuple[str, ...], options: dict[str, Any], given: dict[str, Any]) -> Work:
@@ -132,11 +133,10 @@ def _script(words: tuple[str, ...], options: dict[str, Any], given: dict[str, An
         )
     name = Path(words[0]).name
     payload = script_payload(Path(words[0]), list(words[1:]))
-    missed = None
+    selection = None
     if not given["working_dir"]:
         selection = _files_of_script(words, payload, given)
         _send(selection, options)
-        missed = selection.hint
     if given["shows_output"]:
         payload["env"] = {OUTPUT_VARIABLE: "1"}
 
@@ -147,7 +147,7 @@ def _script(words: tuple[str, ...], options: dict[str, Any], given: dict[str, An
     hint = ""
     if re.search(r"^(from|import) pyspark\b", str(payload["source"]), re.MULTILINE):
         hint = "nodes get pyspark from `swarm spark-submit`, which also has --detach"
-    return Work(name, fill, is_script=True, hint=hint, missed=missed)
+    return _with_files(Work(name, fill, is_script=True, hint=hint), selection)
 
 
 def _files_of_script(words: tuple[str, ...], payload: dict[str, Any], given: dict[str, Any]) -> Selection:
@@ -165,6 +165,17 @@ def _files_of_script(words: tuple[str, ...], payload: dict[str, Any], given: dic
     if not script.is_absolute() and (selection.files or "__file__" in payload["source"]):
         payload["name"], payload["files"] = script.as_posix(), modules
     return selection
+
+
+def _with_files(work: Work, selection: Selection | None) -> Work:
+    """Let some work know what is sent; `selection` is None with --working-dir."""
+
+    def missed(error: str) -> str:
+        from swarm.client.inference.imported import package_hint
+
+        return (selection.hint(error) if selection else "") or package_hint(error)
+
+    return replace(work, missed=missed, is_replaceable=selection.may_replace if selection else bool)
 
 
 def _send(selection: Selection, options: dict[str, Any]) -> None:

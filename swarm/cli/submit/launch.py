@@ -117,8 +117,9 @@ def _delivery(work: Work, given: dict[str, Any], job: ClientJob, kept: Kept) -> 
     delivery = Delivery(given["save"], given["output"], given["as_json"], is_quiet, names, given["is_tree"])
     delivery.default = default_folder(job.job)
     delivery.task_names = {task: job.task_name(task) for task in names}
-    delivery.folders = () if given["is_tree"] and given["save"] == Path() else work.folders()
-    delivery.is_replaceable = work.is_replaceable
+    is_here = given["is_tree"] and given["save"] == Path()
+    delivery.folders = () if is_here else work.folders()
+    delivery.is_replaceable = bool if is_here and work.is_map else work.is_replaceable
     return delivery
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import os
 import pickle
 import threading
@@ -12,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Final, final
 from swarm.client.connection.session import Session
 from swarm.client.specs.parts import Data
 from swarm.core.ids import Address
-from swarm.exec.ipc.environment import INHERITED_VARIABLE, described, entered_folder
+from swarm.exec.ipc.environment import INHERITED_VARIABLE, NEEDS_VARIABLE, described, entered_folder
 from swarm.exec.ipc.variables import NODE_VARIABLE
 from swarm.net.security.keys import Credentials
 from swarm.serialization.needed_modules import needs_in
@@ -69,6 +70,8 @@ class Following:
         if not self.infers or self._session.mesh_level < LEVEL_0_4:
             return self.for_program(environment)
         needs, is_apart = self._needs_of(function), True
+        if environment:
+            needs = needs | _needs_of_files(environment)
         if pickle.STACK_GLOBAL in payload:
             needs = needs | needs_in(payload)
         for source in inputs:
@@ -88,21 +91,21 @@ class Following:
         """Return the environment of a script that was read from a path."""
         if not self.infers or self._session.mesh_level < LEVEL_0_4:
             return self.for_program(environment)
-        return self._loaded().for_script(environment, payload, path)
+        return self._loaded().for_script(environment, payload, path, _needs_of_files(environment))
 
     def for_program(self, environment: bytes) -> bytes:
-        """Return the environment of a task whose imports are not followed."""
+        """Return the environment of a task that has no imports besides those of its files."""
         found = self._plain.get(environment)
         if found is not None:
             return found
-        found = environment
+        found, needs = environment, _needs_of_files(environment) if self.infers else set[str]()
         if self._entered:
             from swarm.client.specs.environments import with_inherited_packages  # most tasks have none
 
             found = with_inherited_packages(environment, self._entered, self)
-        elif environment and described(environment).requirements and not self._is_on_node:
+        elif needs or (environment and described(environment).requirements and not self._is_on_node):
             is_known = self._session.mesh_level >= LEVEL_0_4
-            return self._loaded().for_task(environment, set(), True) if is_known else environment
+            return self._loaded().for_task(environment, needs, True) if is_known else environment
         self._plain[environment] = found
         return found
 
@@ -131,3 +134,8 @@ class Following:
 
                 self._packages = SessionPackages(self._session, self._access)
             return self._packages
+
+
+@functools.lru_cache(maxsize=64)
+def _needs_of_files(environment: bytes) -> set[str]:
+    return set(described(environment).variables.get(NEEDS_VARIABLE, "").split() if environment else ())

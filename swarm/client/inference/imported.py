@@ -2,19 +2,18 @@
 
 from __future__ import annotations
 
-import ast
 import contextlib
 import importlib.util
 import re
 import sys
-import warnings
 from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import Final, final
 
-from swarm.packages.installed import Installed, header, providers_of
+from swarm.client.specs.source_needs import needs_of_source
+from swarm.packages.installed import Installed, header, installed_here, providers_of
 from swarm.packages.platforms import normalized
-from swarm.serialization.needed_modules import DYNAMIC, FEATURE, LAZY, OPTIONAL, features_among, is_foreign
+from swarm.serialization.needed_modules import DYNAMIC, FEATURE, LAZY, OPTIONAL
 
 _STRENGTHS: Final = ("", LAZY, OPTIONAL)
 _IMPLIED: Final = {
@@ -83,9 +82,18 @@ class Imported:
             if (file, prefix) not in self._read:
                 self._read.add((file, prefix))
                 yield from needs_of_source(self._sources[file], package, prefix)
+                if re.search(rb"importlib.*metadata|pkg_resources", self._sources[file]):
+                    self.own.update(self._metadata_of(parts[0]))  # a package often asks for its own version
         if not files and place is not None:
             self.own.add(place)
         self.has_unknown |= not files and place is None and prefix != OPTIONAL
+
+    def _metadata_of(self, top: str) -> list[Path]:
+        """Return the metadata folders of the editable installs that have a module."""
+        place = _place_of(top)
+        address = place.resolve().as_uri() if place else ""
+        editable = [one for one in self._installed.values() if one.origin[1] and one.name != "swarm-mesh"]
+        return [one.folder for one in editable if address.startswith(f"{one.origin[0]}/")]
 
     def _files_of(self, parts: list[str], below: str) -> list[tuple[str, str]]:
         """Return the sent files that an import runs, with their packages; with "/", those in subfolders."""
@@ -107,6 +115,15 @@ class Imported:
                 self._add(f"{name}[{extra}]", prefix)
 
 
+def package_hint(error: str) -> str:
+    """Return the cure if the text of an error names a missing module that is installed here, else ""."""
+    for module in re.findall(r"No module named '([\w.]+)'", error)[-1:]:
+        for name in providers_of(module, installed_here()):
+            cure = f"add `import {module}` to the script, or name it in the file of --requirements"
+            return f"the package {name} is on this computer but was not sent; {cure}"
+    return ""
+
+
 def _place_of(top: str) -> Path | None:
     """Return the file or folder of a top-level module that is not in site-packages, without importing it."""
     with contextlib.suppress(ImportError, ValueError, AttributeError):
@@ -116,48 +133,3 @@ def _place_of(top: str) -> Path | None:
             is_code = place.suffix == ".py" or (place.is_dir() and any(place.glob("*.py")))
             return place if is_code and place.stem == top and top not in sys.stdlib_module_names else None
     return None
-
-
-def needs_of_source(source: str | bytes, package: str = "", prefix: str = "") -> set[str]:
-    """Return the needs of a module's source; none if this Python cannot parse it."""
-    try:
-        with warnings.catch_warnings(action="ignore"):
-            tree = ast.parse(source)
-    except (SyntaxError, ValueError, RecursionError, MemoryError):
-        return set()
-    found: set[str] = set()
-    words: set[str] = set()
-    waiting: list[tuple[ast.AST, str]] = [(tree, prefix)]
-    for node, strength in waiting:
-        found.update([strength + name for name in _names_in(node, package)])
-        words.add(getattr(node, "attr", "") or getattr(node, "id", ""))
-        children: list[ast.AST] = list(ast.iter_child_nodes(node))
-        inner = strength
-        if isinstance(node, ast.If) and "TYPE_CHECKING" in (
-            vars(node.test).get("id"),
-            vars(node.test).get("attr"),
-        ):
-            children = list(node.orelse)
-        elif isinstance(node, ast.Try) and node.handlers:
-            inner = OPTIONAL
-        elif isinstance(node, (ast.FunctionDef, ast.AsyncFunctionDef, ast.If, ast.With)):
-            inner = strength or LAZY
-        waiting += [(child, inner) for child in children]
-    return set(filter(is_foreign, found | features_among(words)))
-
-
-def _names_in(node: ast.AST, package: str) -> list[str]:
-    match node:
-        case ast.Import():
-            return [alias.name for alias in node.names]
-        case ast.ImportFrom() if package or not node.level:
-            base = package.rsplit(".", node.level - 1)[0] if node.level else ""
-            return [".".join(filter(None, (base, node.module, alias.name))) for alias in node.names]
-        case ast.Call(
-            ast.Name("import_module" | "__import__") | ast.Attribute(attr="import_module"),
-            [ast.Constant(str(name)), *_],
-        ) if re.fullmatch(r"\w[\w.]*", name):
-            return [name]
-        case ast.Constant(str(text)) if text.startswith("swarm://"):
-            return ["fsspec"]
-    return []

@@ -17,13 +17,14 @@ from typing import Any, Final, final
 
 from swarm.client.connection.session import Session
 from swarm.client.inference.declared import header_lines, project_requirements
-from swarm.client.inference.imported import Imported, needs_of_source
+from swarm.client.inference.imported import Imported
 from swarm.client.inference.nodes import Node, Nodes
 from swarm.client.inference.planning import Planning, has_all, say_once
 from swarm.client.packages.requirements import Requirements, read_requirements
 from swarm.client.specs import environments
 from swarm.client.specs.parts import Data
 from swarm.client.specs.sent_code import sources_of
+from swarm.client.specs.source_needs import needs_of_source
 from swarm.core.errors import ConfigError
 from swarm.core.ids import Address
 from swarm.exec.ipc.environment import described
@@ -100,11 +101,13 @@ class SessionPackages:
                 self._needs |= needs
             return self._complete[environment]
 
-    def for_script(self, environment: bytes, payload: Mapping[str, Any], path: Path | None) -> bytes:
+    def for_script(
+        self, environment: bytes, payload: Mapping[str, Any], path: Path | None, needs: set[str]
+    ) -> bytes:
         """Return the environment for a script, whose tasks inherit it; raises as :meth:`for_task`."""
         sent = sources_of(environment)
         sources = [payload["source"], *[sent[word] for word in payload.get("args", ()) if word in sent]]
-        needs = {need for source in sources for need in needs_of_source(source)}
+        needs = needs | {need for source in sources for need in needs_of_source(source)}
         header = [] if _lines_of(environment) else header_lines(payload["source"], payload["name"])
         with self._lock:
             return self._completed(environment, needs, payload.get("files", {}), path, header)

@@ -16,6 +16,7 @@ Folders are packed when the environment is first named, at most once for each se
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import json
 import os
@@ -30,6 +31,7 @@ from swarm.client.packages.requirements import Requirements, are_installed, read
 from swarm.client.specs.parts import Data, PendingTask
 from swarm.client.specs.sendable import checked_text
 from swarm.client.specs.source_files import SourceFile
+from swarm.client.specs.source_needs import needs_of_source
 from swarm.client.stderr import say
 from swarm.core.errors import ConfigError, SwarmError
 from swarm.core.machines import TRANSFERS_TAG
@@ -38,6 +40,7 @@ from swarm.exec.ipc.environment import (
     COLLECTOR_RETRIES,
     INHERITED_VARIABLE,
     LOCKED,
+    NEEDS_VARIABLE,
     PLATFORMS_VARIABLE,
     Description,
     described,
@@ -46,6 +49,7 @@ from swarm.exec.ipc.environment import (
 )
 from swarm.exec.ipc.variables import NODE_VARIABLE
 from swarm.serialization.archives import packed_files
+from swarm.serialization.needed_modules import LAZY, OPTIONAL, needs_in
 from swarm.serialization.serialize import dump_plain_call
 from swarm.trees.ignore_files import IGNORE_FILE, files_to_send
 from swarm.trees.selection import Selection
@@ -60,6 +64,8 @@ SIZE_MAX: Final = 256 * 1024 * 1024
 _FOUND_VARIABLE: Final = "SWARM_FOUND_MODULES"
 """How many of the last modules of an environment were not asked for."""
 _UNASKED_SIZE_MAX: Final = 100_000_000
+_PICKLES: Final = (".pkl", ".pickle", ".joblib", ".sav")
+_PICKLES_MAX: Final = 16
 
 _archives: Final[dict[bytes, list[Data]]] = {}
 _holders: Final[dict[bytes, WeakSet[object]]] = {}
@@ -202,7 +208,7 @@ def _read_entered(folder: str) -> bytes:
 
 def _pack(environment: Mapping[str, Any]) -> bytes:
     archives: list[Data] = []
-    working_dir = b""
+    working_dir, needs = b"", ""
     files_of = functools.partial(
         files_to_send,
         excludes=_list_of(environment, "excludes"),
@@ -211,7 +217,7 @@ def _pack(environment: Mapping[str, Any]) -> bytes:
     )
     if isinstance(environment.get("working_dir"), Selection):
         archives.append(_packed_selection(environment["working_dir"]))
-        working_dir = archives[0].key[:-1]
+        working_dir, needs = archives[0].key[:-1], " ".join(sorted(_needs_of(environment["working_dir"])))
     elif environment.get("working_dir"):
         if not isinstance(environment["working_dir"], (str, os.PathLike)):
             raise ConfigError(f"working_dir is the path of a folder, not {environment['working_dir']!r}")
@@ -235,7 +241,7 @@ def _pack(environment: Mapping[str, Any]) -> bytes:
     checked = {
         checked_text(str(key), "the variable"): checked_text(str(value), f"the variable {key!r} is")
         for key, value in variables.items()
-    }
+    } | ({NEEDS_VARIABLE: needs} if needs else {})
     packed = Description(checked, working_dir, modules, _requirements(environment, wheels)).packed()
     _archives[packed] = archives
     return packed
@@ -306,9 +312,21 @@ def _packed_selection(selection: Selection) -> Data:
                 f"the files to send have more than {SIZE_MAX >> 20} MiB ({max(sizes)[1]!r} alone has "
                 f"{max(sizes)[0] >> 20}); store large data in the mesh with `swarm fs put`"
             )
-        return Data(packed_files(selection.files.items()), ENCODING_RAW, "files")
+        return Data(packed_files(selection.files.items(), keeps_times=True), ENCODING_RAW, "files")
     except OSError as error:
         raise ConfigError(f"cannot send {error.filename!r}: {error.strerror}") from None
+
+
+def _needs_of(selection: Selection) -> set[str]:
+    """Return what the scripts among some files import, and what their pickles, such as models, refer to."""
+    found: set[str] = set()
+    for path in selection.scripts:
+        with contextlib.suppress(OSError):
+            found |= needs_of_source(path.read_bytes(), prefix=LAZY)
+    for path in [path for path in selection.files.values() if path.suffix in _PICKLES][:_PICKLES_MAX]:
+        with contextlib.suppress(OSError):  # it is only searched, and perhaps never loaded
+            found |= {OPTIONAL + need for need in needs_in(path.read_bytes()) if need[0].isalpha()}
+    return found
 
 
 def _packed_tree(root: Path, prefix: str, what: str, files_of: Callable[[Path], Iterator[Path]]) -> Data:

@@ -107,10 +107,11 @@ def _is_data(word: str) -> bool:
     return Path(word).parent.name != "bin"
 
 
-def environment(job: Job, folder: Path) -> dict[str, Any]:
+def environment(job: Job, folder: Path, local: Selection) -> dict[str, Any]:
     """Return the environment with a collected folder. Executors keep their copy, so each job gets its own."""
     files = Selection()
     files.add(folder, "")
+    files.scripts.update(local.scripts)
     return {
         "working_dir": files,
         "env_vars": {} if is_mrjob(job) else {"SWARM_HADOOP_JOB": job.properties["mapreduce.job.id"]},

@@ -258,7 +258,7 @@ def run_job(job: Job, mesh: Mesh, log: Log) -> None:
         selection = shipping.collect(
             job, Path(folder), lambda path, target: FileSystem(mesh).get(path, target)
         )
-        context.options["environment"] = shipping.environment(job, Path(folder))
+        context.options["environment"] = shipping.environment(job, Path(folder), selection)
         sent, written = selection.versions(), context.counter([], operator.iadd)
         tasks.written = None if shipping.is_mrjob(job) else written
         for line in selection.report():

@@ -18,6 +18,9 @@ PLATFORMS_VARIABLE: Final = "SWARM_WHEEL_PLATFORMS"
 COLLECTOR_RETRIES: Final = 16
 """It gives up after about so many nodes."""
 
+NEEDS_VARIABLE: Final = "SWARM_FILES_NEED"
+"""The needs (`swarm.serialization.needed_modules`) of the files in `working_dir`, separated by spaces."""
+
 LOCKED: Final = "# lock "
 """Followed by the lock's digest, it is the only line of requirements of an environment with a lock."""
 

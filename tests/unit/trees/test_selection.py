@@ -138,6 +138,32 @@ def test_a_module_in_a_folder_on_the_path_names_files_too():
     assert files(select("sys.path.append('out'); import load")) == f"out/load.py out/old {SALES}"
 
 
+@pytest.mark.parametrize(
+    ("words", "is_run"),
+    [
+        (["python3", "app.py"], True),
+        (["/usr/bin/python3", "-m", "app"], True),
+        (["./app.py"], True),
+        (["sh", "-c", "python app.py | sort"], True),
+        (["wc", "app.py"], False),
+    ],
+)
+def test_the_scripts_that_a_command_runs_are_known(words, is_run):
+    Path("app.py").write_text("import settings")
+    Path("settings.py").touch()
+    selection = Selection()
+    selection.add_mentioned(mentions_of(words))
+    assert selection.scripts == ({Path("app.py").absolute()} if is_run else set())
+
+
+def test_a_model_brings_its_weights_and_a_missed_file_is_named():
+    Path("a.txt.data").touch()
+    selection = select("load('a.txt')")
+    assert files(selection) == "a.txt a.txt.data"
+    error = "No such file: '/node/scratch/7-6/job.2.9/sales/notes'"
+    assert selection.hint(error).endswith("--with sales/notes")
+
+
 def test_an_output_folder_arrives_empty_and_a_cache_whole():
     assert list(select("open(f'out/{n}', 'w')").files) == ["out"]
     assert files(select("if not os.path.exists('out'): os.mkdir('out')")) == "out/old"

@@ -13,10 +13,11 @@ from pathlib import Path
 import pytest
 
 from swarm.client.inference.declared import header_lines, project_requirements
-from swarm.client.inference.imported import Imported, needs_of_source
+from swarm.client.inference.imported import Imported
 from swarm.client.inference.nodes import Node
 from swarm.client.inference.planning import Planning
 from swarm.client.packages.requirements import read_requirements
+from swarm.client.specs.source_needs import needs_of_source
 from swarm.core.errors import ConfigError
 from swarm.daemon.storage.wheel_store import evict_packages
 from swarm.exec.ipc.store_quota import store_size
