@@ -478,6 +478,14 @@ def make_path(kind: str, path: str) -> pathlib.PurePath:
     return made
 
 
+def _reduce_alias(_pickler: ByValuePickler, alias: Any) -> Any:
+    """Return how to subscript again, without the argument that Python 3.13 adds to ``ContextManager[T]``."""
+    make, (generic, arguments) = alias.__reduce__()
+    if generic in (typing.ContextManager, typing.AsyncContextManager) and arguments[1] == bool | None:
+        arguments = arguments[0]
+    return make, (generic, arguments)
+
+
 def _unless_installed(reduce: Callable[[Any], Any]) -> Callable[[ByValuePickler, Any], Any]:
     """Return what takes apart a thing that pickle would look for in its module, where others lack that."""
     return lambda _pickler, item: NotImplemented if is_installed(item) else reduce(item)
@@ -500,6 +508,10 @@ REDUCERS: Final[dict[type, Callable[[Any, Any], Any]]] = {
         (item.func,),
         {"dispatcher": item.dispatcher},
     ),
+    functools.partialmethod: lambda _, item: (
+        functools.partial(functools.partialmethod, **item.keywords),
+        (item.func, *item.args),
+    ),
     functools.cached_property: lambda _, item: (
         functools.cached_property,
         (item.func,),
@@ -512,3 +524,5 @@ REDUCERS: Final[dict[type, Callable[[Any, Any], Any]]] = {
 }
 if sys.version_info >= (3, 12):  # older ones have no such aliases, so they arrive as annotations in quotes do
     REDUCERS[typing.TypeAliasType] = _unless_installed(lambda item: (ForwardRef, (item.__name__,)))
+if sys.version_info >= (3, 13):
+    REDUCERS[type(typing.ContextManager[int])] = _reduce_alias

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import ast
+import builtins
 import io
 import re
 import sys
 import tokenize
+from collections.abc import Iterator
 from typing import Final
 
 OLDEST_MINOR: Final = 11
@@ -44,3 +46,44 @@ def _has_new_formats(text: str) -> bool:
         elif sort == "FSTRING_END":
             quotes.pop()
     return False
+
+
+def undefined_in_annotation(module: list[ast.stmt]) -> ast.Name | None:
+    """Return a name in an annotation at which loading a module surely fails before Python 3.14."""
+    bound = set(dir(builtins))
+    for statement in module:
+        if isinstance(statement, ast.If) and ast.unparse(statement.test).split(".")[-1] == "TYPE_CHECKING":
+            bound.update(*map(_bound_in, statement.orelse))
+            continue
+        if isinstance(statement, ast.ImportFrom):
+            names = {(statement.module, alias.name) for alias in statement.names}
+            if names & {("__future__", "annotations"), (statement.module, "*")}:
+                return None
+        bound.update(*map(_bound_in, ast.iter_child_nodes(statement)))
+        for annotation in _annotations_in(statement):
+            for node in ast.walk(annotation):
+                if isinstance(node, ast.Name) and node.id not in bound and not node.id.startswith("__"):
+                    return node
+        bound.update(_bound_in(statement))
+    return None
+
+
+def _bound_in(tree: ast.AST) -> Iterator[str]:
+    """Yield every name that is assigned, defined or imported anywhere in a tree."""
+    for node in ast.walk(tree):
+        if isinstance(node, ast.Name) and isinstance(node.ctx, ast.Store):
+            yield node.id
+        elif name := getattr(node, "asname", None) or getattr(node, "name", None):
+            yield name.partition(".")[0] if isinstance(name, str) else ""
+
+
+def _annotations_in(statement: ast.stmt) -> Iterator[ast.expr]:
+    """Yield the annotations that older Pythons always evaluate with a statement."""
+    if isinstance(statement, ast.AnnAssign):
+        yield statement.annotation
+    elif isinstance(statement, ast.ClassDef):
+        for inner in statement.body:
+            yield from _annotations_in(inner)
+    elif isinstance(statement, (ast.FunctionDef, ast.AsyncFunctionDef)):
+        arguments = [node for node in ast.iter_child_nodes(statement.args) if isinstance(node, ast.arg)]
+        yield from filter(None, [*[argument.annotation for argument in arguments], statement.returns])

@@ -166,6 +166,17 @@ with swarm.MeshExecutor() as pool:
     assert either.run(program) == "[Reading(value=4), Reading(value=None)]"
 
 
+def test_a_partial_method(either):
+    program = """
+import functools
+class Scale:
+    def times(self, value, by): return value * by
+    double = functools.partialmethod(times, by=2)
+print(swarm.connect().submit(lambda: Scale().double(4)).result())
+"""
+    assert either.run(program) == "8"
+
+
 def test_notebook(either):
     cells = [
         "import statistics, swarm\ndef spread(n):\n    return statistics.pvariance(range(n))",

@@ -40,6 +40,7 @@ class Keys(typing.TypedDict):
     table: DataFrame
 
 class Box[T]:
+    def hold(self, held: typing.ContextManager[T], count: typing.List[int]): return count
     def get(self, value: T) -> T: return value
 
 type Number = int | float
@@ -104,6 +105,14 @@ def test_a_script_goes_to_a_python_that_knows_its_syntax(house):
     house.write("helper.py", "try: pass\nexcept KeyError, OSError: pass")
     errors = house.sh("swarm submit main.py", code=2)[1]
     assert all(word in errors for word in ("helper.py", "3.11", "3.13", "3.14"))
+
+
+def test_a_script_with_a_forward_reference_is_refused_until_that_is_quoted(house):
+    house.write("main.py", "class Node:\n    after: Node | None\nprint(1)")
+    errors = house.sh("swarm submit main.py", code=2)[1]
+    assert all(word in errors for word in ("main.py", "line 2", "Node", "3.14"))
+    house.write("main.py", "class Node:\n    after: 'Node | None'\nprint(1)")
+    assert house.sh("swarm submit main.py")[0] == "1\n"
 
 
 def test_an_error_of_an_older_library_names_both_pythons(house):

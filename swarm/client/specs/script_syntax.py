@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import ast
+import sys
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
 from swarm.core.errors import ConfigError
 from swarm.serialization.python_needs import explain_need, note_cause, stricter_python
-from swarm.serialization.syntax import python_for_syntax
+from swarm.serialization.syntax import python_for_syntax, undefined_in_annotation
 
 
 def python_for_script(payload: Mapping[str, Any], list_nodes: Callable[[], list[dict[str, Any]]]) -> str:
@@ -18,9 +19,13 @@ def python_for_script(payload: Mapping[str, Any], list_nodes: Callable[[], list[
         ConfigError: the Python of every node that runs tasks is too old.
     """
     python = ""
-    for name, source in _surely_loaded(payload):
-        if need := python_for_syntax(source):
-            note_cause(need, name)
+    for name, source, statements in _surely_loaded(payload):
+        what, need = name, python_for_syntax(source)
+        if sys.version_info >= (3, 14) and (early := undefined_in_annotation(statements)):
+            what = f"{name} (line {early.lineno}: {early.id} without quotes, before it is defined)"
+            need = "3.14+"
+        if need:
+            note_cause(need, what)
             python = stricter_python(python, need)
     nodes = list_nodes() if python else []
     present = sorted(
@@ -31,8 +36,8 @@ def python_for_script(payload: Mapping[str, Any], list_nodes: Callable[[], list[
     return python
 
 
-def _surely_loaded(payload: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
-    """Yield name and source of the script, and of the modules that it imports without a condition."""
+def _surely_loaded(payload: Mapping[str, Any]) -> Iterator[tuple[str, str, list[ast.stmt]]]:
+    """Yield name, source and statements of the script, and of the modules that it always imports."""
     files = dict(payload.get("files") or {})
     found = [(payload.get("name", ""), payload.get("source", ""))]
     for name, source in found:
@@ -40,7 +45,7 @@ def _surely_loaded(payload: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
             statements = ast.parse(source).body
         except (SyntaxError, ValueError):  # the node reports it, unless its Python is newer
             continue
-        yield name, source
+        yield name, source, statements
         for parts in _imports(statements, name.split("/")[:-1]):
             stems = ["/".join(parts[: count + 1]) for count in range(len(parts))]
             paths = [stem + end for stem in stems for end in (".py", "/__init__.py")]
