@@ -132,7 +132,7 @@ def test_a_command_moves_on_to_the_node_that_has_its_program(house):
     program = house[1].host.folder / ".local/bin/shrink"
     program.write_text("#!/bin/sh\necho $1\n")
     program.chmod(0o755)
-    for command in ("shrink {}", "sh -c 'shrink {}'"):
+    for command in ("shrink {}", "sh -c 'shrink {}'", "sh -c 'shrink {} | cat'"):
         output, errors = house.sh(f"swarm map --range 1-20 -- {command}")
         assert sorted(map(int, output.split())) == list(range(1, 21))
         (notice,) = notices(errors)

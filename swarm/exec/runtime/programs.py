@@ -401,15 +401,17 @@ class _Run:
         for pipe in (process.stdout, process.stderr):
             if pipe is not None:
                 pipe.close()
+        if self._stdout and self._tail[2]:  # streamed output would be shown again with each attempt
+            name, said = missing_command(*self._command), self._tail[2].decode(errors="replace")
+            # A pipeline ends with the status of its last program, so there the shell's complaint must do.
+            if name and (name if status == 127 else f": {name}: ") in said:
+                raise AttemptFailed(not_found(name, said, status_text(127)))
         if status:
             words, ended = verdict(self._label, status), status_text(status)
             if (size := self._log_stdout(logged_max)) >= _PIECE_SIZE:
                 words += f" after {size} bytes of standard output"
                 words += f", of which the last {logged_max} are kept" if size > logged_max else ""
             last = (self._tail[2] or self._tail[1]).decode(errors="replace")
-            # Streamed output would be shown again with each attempt.
-            if status == 127 and self._stdout and (name := missing_command(*self._command)) and name in last:
-                raise AttemptFailed(not_found(name, last, ended))
             raise AttemptFailed(
                 Failure(ERROR_TASK, "", words, last, python_of_script(self._command[0], last), ended)
             )

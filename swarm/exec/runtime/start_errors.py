@@ -32,7 +32,9 @@ _OF_SHELLS: Final = (
 )
 _INTERPRETER: Final = re.compile(rb"#! *(?:/\S*/env +(?:-S +)?)?([\w/.+-]+)[ \t\n]")
 _QUOTED: Final = re.compile(r"""\\.|'[^']*'|"(?:\\.|[^"\\])*"|>&""")
-_COMMAND: Final = re.compile(r"(?:^|\|) *(?:exec +|\w+=\S* +)*([\w/.+-]+)(?![^\s|<>])")
+_STARTERS: Final = ("env", "exec", "ionice", "nice", "nohup", "stdbuf", "time", "timeout", "xargs")
+"""These run a later word of their command line."""
+_SETTING: Final = re.compile(r"\w+=.*|-.*|[\d.]+[smhd]?", re.DOTALL)
 
 
 def own_architecture() -> str:
@@ -56,21 +58,31 @@ def not_found(program: str, output: str = "", status: str = "") -> Failure:
 def missing_command(argv: list[str], folder: Path, environment: dict[str, str] | None) -> str:
     """Return a missing program that kept a command from doing its work, "" if none is known.
 
-    That is a script's interpreter, or a program in the pipeline with which ``sh -c`` began and ended. A shell
-    that has done other work must not be run again.
+    That is a script's interpreter, what `env` and the like were to start, or a program in the pipeline with
+    which ``sh -c`` began and ended. A shell that has done other work must not be run again.
     """
     names: list[str] = []
-    if Path(argv[0]).name in ("sh", "bash", "dash", "zsh") and argv[1:2] == ["-c"] and argv[2:]:
+    command = Path(argv[0]).name
+    if command in ("sh", "bash", "dash", "zsh") and argv[2:] and re.fullmatch(r"-[a-z]*c", argv[1]):
         line = _QUOTED.sub("?", argv[2].strip())
         if not re.search(r"[;&\n`(]|\|\|", line.replace("&&", "")):
-            names = _COMMAND.findall(line.partition("&&")[0])
+            for part in line.partition("&&")[0].split("|"):
+                names += _programs_of(re.split(r"[<>]", part)[0].split())
+    elif command in _STARTERS:
+        names = _programs_of(argv[1:])
     elif found := _INTERPRETER.match(_head_of(argv[0], folder)):
         names = [found[1].decode()]
     path = (environment or {}).get("PATH")
-    names = [name for name in names if name not in _OF_SHELLS]
+    names = [name for name in names if name not in _OF_SHELLS and re.fullmatch(r"[\w/.+-]+", name)]
     return next(
         (name for name in names if not shutil.which(folder / name if "/" in name else name, path=path)), ""
     )
+
+
+def _programs_of(words: list[str]) -> list[str]:
+    """Return the programs that the words of one command start."""
+    names = [word for word in words if not _SETTING.fullmatch(word)]
+    return names[: next((count for count, name in enumerate(names, 1) if name not in _STARTERS), None)]
 
 
 def why_not_started(error: OSError | ValueError, command: str, folder: Path) -> str:

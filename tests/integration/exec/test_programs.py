@@ -155,6 +155,13 @@ def test_bad_ends(tmp_path: Path) -> None:
         failure = await h.failure(h.program(["no-such-program-here"]))
         assert failure.is_missing_program()
         assert "'no-such-program-here'" in failure.message
+        for words in (
+            ["sh", "-c", "absent a | wc -w"],
+            ["bash", "-ec", "absent | grep a"],
+            ["env", "A=1", "timeout", "5", "absent"],
+        ):
+            assert (await h.failure(h.program(words))).is_missing_program()
+        assert await h.value(h.program(["sh", "-c", "umask 022 && echo umask >&2"])) == b""
         failure = await h.failure(h.program(["/etc/passwd"]))
         assert "program '/etc/passwd' cannot be started: [Errno 13]" in failure.message
         failure = await h.failure(h.program(["sh", "-c", "echo why >&2; exit 7"]))

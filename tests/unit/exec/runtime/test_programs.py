@@ -265,6 +265,7 @@ def test_a_system_of_32_bits_on_a_kernel_of_64_is_what_nodes_tell(monkeypatch: p
         ("absent 'a;b' > out 2>&1", "absent"),
         ("cat a | LANG=C absent && echo done", "absent"),
         ("exec absent", "absent"),
+        ("echo a | xargs -n 1 absent", "absent"),
         ("echo 'a | absent'", ""),
         ("touch a && absent", ""),
         ("absent; touch a; absent", ""),
