@@ -8,6 +8,7 @@ import inspect
 import io
 import linecache
 import sys
+import textwrap
 from collections.abc import Iterator
 from types import CellType, CodeType, FunctionType
 
@@ -24,6 +25,7 @@ def candidate_texts(code: CodeType) -> Iterator[list[str]]:
     linecache.checkcache(name)  # the module may have been edited and reloaded
     yield linecache.getlines(name)
     if not name.startswith("<"):
+        yield from _reloaded_functions(code) if "IPython.extensions.autoreload" in sys.modules else ()
         return
     if name.startswith("<frozen "):
         yield linecache.getlines(getattr(sys.modules.get(name[8:-1]), "__file__", None) or "")
@@ -34,6 +36,20 @@ def candidate_texts(code: CodeType) -> Iterator[list[str]]:
         with contextlib.suppress(OSError):  # the REPL keeps its input since Python 3.13
             yield inspect.findsource(FunctionType(code, {"__name__": "__main__"}, closure=cells))[0]
     yield from _bodies_of_magics(code)
+
+
+def _reloaded_functions(code: CodeType) -> Iterator[list[str]]:
+    """Yield what ``%autoreload`` compiles since IPython 9: each edited function alone, from its tree."""
+    names = code.co_qualname.split(".")
+    try:
+        tree = ast.parse("".join(linecache.getlines(code.co_filename)))
+    except (SyntaxError, ValueError):
+        return
+    for node in ast.walk(tree):
+        if isinstance(node, (ast.FunctionDef, ast.AsyncFunctionDef)) and node.name in names:
+            text = textwrap.dedent(ast.unparse(node))
+            yield lines_of(text)
+            yield lines_of(f"class {names[0]}:\n{textwrap.indent(text, '    ')}")
 
 
 def _bodies_of_magics(code: CodeType) -> Iterator[list[str]]:

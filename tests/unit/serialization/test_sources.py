@@ -330,10 +330,20 @@ for cell in (
     shell.run_cell(cell).raise_error()
     assert piece_of(shell.user_ns["f"].__code__), cell
 assert piece_of((lambda: "of python -c").__code__)
+import os, pathlib
+module = pathlib.Path("edited.py")
+text = "import math\n\ndef f(): return math.exp(0)\nclass C:\n    def m(self): return lambda: 0\n"
+module.write_text(text)
+for cell in ("%load_ext autoreload", "%autoreload 2", "import edited", "pass"):
+    shell.run_cell(cell).raise_error()
+module.write_text(text.replace("0", "77"))
+os.utime(module, (2**32, 2**32))
+shell.run_cell("reloaded = edited.f, edited.C.m, edited.C().m()").raise_error()
+assert all("77" in piece_of(function.__code__).text for function in shell.user_ns["reloaded"])
 """
 
 
 def test_functions_of_notebook_cells_have_source(tmp_path, monkeypatch):
     pytest.importorskip("IPython")
     monkeypatch.setenv("IPYTHONDIR", str(tmp_path))
-    subprocess.run([sys.executable, "-c", NOTEBOOK], check=True)
+    subprocess.run([sys.executable, "-c", NOTEBOOK], check=True, cwd=tmp_path)
