@@ -235,8 +235,7 @@ class JobBuilder:
             return self.add_call(
                 operator.call, (function, *args), kwargs, options, name, outputs, needs, batch
             )
-        # In a chain, plain pickle would only fail, and slowly.
-        plain = None if args and type(args[0]) is Future else dump_plain_call(args, kwargs)
+        plain = None if args and type(args[0]) is Future else dump_plain_call(args, kwargs)  # failing is slow
         sharing = None
         if (not is_constant or (has_functions and plain is None)) and may_share(args, kwargs):
             sharing = self.snapshots.sharing(function, outputs, batch, (args, kwargs))
