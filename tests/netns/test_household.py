@@ -166,6 +166,28 @@ with swarm.MeshExecutor() as pool:
     assert either.run(program) == "[Reading(value=4), Reading(value=None)]"
 
 
+def test_a_dask_group_by(either):
+    program = """
+import dask.dataframe as dd, pandas as pd
+from swarm.compat.dask import get
+table = dd.from_pandas(pd.DataFrame({"shop": list("abcab") * 20, "amount": range(100)}), npartitions=3)
+for scheduler in ("sync", get):
+    print(table.groupby("shop").amount.sum().compute(scheduler=scheduler).sort_index().to_dict())
+"""
+    either.write("shops.py", program)
+    here, there = either.sh("python shops.py", seconds=600)[0].splitlines()
+    assert here == there
+
+
+def test_joblib(either):
+    program = """
+import joblib, swarm.compat.joblib
+swarm.compat.joblib.register()
+print(joblib.Parallel(n_jobs=2, backend="swarm")(joblib.delayed(lambda n: n * n)(n) for n in range(4)))
+"""
+    assert either.run(program) == "[0, 1, 4, 9]"
+
+
 def test_a_partial_method(either):
     program = """
 import functools
