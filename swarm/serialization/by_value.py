@@ -143,12 +143,12 @@ class ByValuePickler(cloudpickle.Pickler):
             return MOVED[id(item)].__reduce__()
         if not isinstance(item, (type, FunctionType)):
             return shared_generator(item) or reduce_store(item) or reduce_instance(item)
-        if item in tracking._BUILTIN_TYPE_NAMES:  # noqa: SLF001 - such as NoneType
-            # Since Python 3.14 cloudpickle calls it `types.UnionType`, which older ones cannot subscript.
-            return NotImplemented if item is _UNION else super().reducer_override(item)
+        is_builtin = item in tracking._BUILTIN_TYPE_NAMES  # noqa: SLF001 - such as NoneType
         # Each function that travels by value names several of cloudpickle's, and looking them up is slow.
-        if (type(item) is FunctionType and item.__globals__ is vars(tracking)) or is_installed(item):
-            return NotImplemented
+        is_helper = type(item) is FunctionType and item.__globals__ is vars(tracking)
+        if is_builtin or is_helper or is_installed(item):
+            # Since Python 3.14 cloudpickle calls it `types.UnionType`, which older ones cannot subscript.
+            return super().reducer_override(item) if is_builtin and item is not _UNION else NotImplemented
         if isinstance(item, FunctionType):
             return self._reduce_function(item)
         if self._own_folder:
