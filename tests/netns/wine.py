@@ -49,7 +49,7 @@ _SETTINGS = ("WINEDEBUG=-all", "WINEDLLOVERRIDES=mscoree,mshtml,winedbg.exe=;ucr
 
 
 def windows_python() -> Path:
-    """Return the folder of conda-forge's Python for Windows, with the laptop's packages except swarm."""
+    """Return the folder of conda-forge's Python for Windows, with the laptop's packages and their `wheels`."""
     windows = {"sys_platform": "win32", "platform_system": "Windows", "platform_machine": "AMD64"}
     needed = [Requirement(line) for line in runtime_requirements()]
     wanted = [one.name for one in needed if not one.marker or one.marker.evaluate(windows)]
@@ -61,16 +61,18 @@ def windows_python() -> Path:
         create += ["--platform", "win-64", "-p", folder, f"python={VERSION}"]
         subprocess.run(create, check=True, env={**os.environ, "CONDA_OVERRIDE_WIN": "10"})
         packages = folder / "Lib/site-packages"
-        pip = [python_of(VERSION), "-I", "-m", "pip", "install", "-qq", "--upgrade", "--no-compile"]
-        pip += ["--target", packages, "--platform", "win_amd64", "--only-binary=:all:"]
+        pip = [python_of(VERSION), "-I", "-m", "pip", "-qq"]
+        target = ["--platform", "win_amd64", "--only-binary=:all:"]
         pins = ["-f", CACHE / "wheels", "-c", REPOSITORY / "tools/constraints.txt"]
-        subprocess.run([*pip, *pins, *wanted], check=True)
+        subprocess.run([*pip, "download", "--dest", folder / "wheels", *target, *pins, *wanted], check=True)
+        pip += ["install", "--upgrade", "--no-compile", "--target", packages, *target]
+        subprocess.run([*pip, "--no-index", "-f", folder / "wheels", *wanted], check=True)
         for found in packages.glob("cryptography*"):
             shutil.rmtree(found)
         subprocess.run([*pip, "--no-deps", _CRYPTOGRAPHY], check=True)
 
     key = hashlib.sha256(repr((sorted(wanted), built, _CRYPTOGRAPHY)).encode()).hexdigest()
-    return cached(f"windows-{key[:16]}", install)
+    return cached(f"windows-python-{key[:16]}", install)
 
 
 def wine_prefix() -> Path:
@@ -98,6 +100,7 @@ class WindowsHousehold(Household):
     def start(self) -> None:
         """Form the mesh, install swarm for the user of Windows, and log in from there."""
         super().start()
+        self.publish(*self._python.glob("wheels/*-win_amd64.whl"))  # swarm checks where packages came from
         folder = self.client.folder
         packages = folder / f"user/Python{VERSION.replace('.', '')}/site-packages"
         installed = folder / f"venv/lib/python{VERSION}/site-packages"
