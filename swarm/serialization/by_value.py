@@ -504,6 +504,8 @@ REDUCERS: Final[dict[type, Callable[[Any, Any], Any]]] = {
         lambda item: (tracking._make_typevar, tracking._decompose_typevar(item))  # noqa: SLF001 - as it would
     ),
     typing.ParamSpec: _unless_installed(lambda item: (typing.ParamSpec, (item.__name__,))),
+    typing.ParamSpecArgs: lambda _, item: (getattr, (item.__origin__, "args")),
+    typing.ParamSpecKwargs: lambda _, item: (getattr, (item.__origin__, "kwargs")),
     typing.TypeVarTuple: _unless_installed(lambda item: (typing.TypeVarTuple, (item.__name__,))),
     weakref.WeakKeyDictionary: lambda _, table: (weakref.WeakKeyDictionary, (dict(table),)),
     functools.singledispatchmethod: lambda _, item: (

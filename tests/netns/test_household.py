@@ -188,10 +188,12 @@ print(joblib.Parallel(n_jobs=2, backend="swarm")(joblib.delayed(lambda n: n * n)
     assert either.run(program) == "[0, 1, 4, 9]"
 
 
-def test_a_partial_method(either):
+def test_library_objects_that_each_python_pickles_in_its_own_way(either):
     program = """
-import functools
+import functools, typing
+P = typing.ParamSpec("P")
 class Scale:
+    def call(self, *args: P.args, **kwargs: P.kwargs): pass
     def times(self, value, by): return value * by
     double = functools.partialmethod(times, by=2)
 print(swarm.connect().submit(lambda: Scale().double(4)).result())
