@@ -49,7 +49,7 @@ _SETTINGS = ("WINEDEBUG=-all", "WINEDLLOVERRIDES=mscoree,mshtml,winedbg.exe=;ucr
 
 
 def windows_python() -> Path:
-    """Return the folder of conda-forge's Python for Windows, with the laptop's packages and their `wheels`."""
+    """Return the folder of conda-forge's Python for Windows, with the laptop's packages and wheels."""
     windows = {"sys_platform": "win32", "platform_system": "Windows", "platform_machine": "AMD64"}
     needed = [Requirement(line) for line in runtime_requirements()]
     wanted = [one.name for one in needed if not one.marker or one.marker.evaluate(windows)]
