@@ -195,6 +195,8 @@ class Blocks(Owner):
         self.has_news = True
         is_committing = now < block.commit_until
         entry.is_draft = not block.files and not is_committing
+        if not block.ref.size:  # its digest may be that of a damaged copy, which must not replace another
+            entry.takers = {}
         if block.files:
             self._heal(entry, block, now)
         self._recount(entry, block)
