@@ -86,7 +86,8 @@ RECORD_GIVE: Final = 54
 """[job, part, parts_total, blob]"""
 FACTS: Final = 55
 """[job, list of completions]: see swarm.wire.facts for the layout of a completion. [job, [], page] ends
-a page that was asked for. [job, [], {page: digest}, completions on disk] tells a leader what I have"""
+a page that was asked for, and [job, [], -1 - part] says that a part that was asked for is gone.
+[job, [], {page: digest}, completions on disk] tells a leader what I have"""
 JOB_INTENT: Final = 56
 """[job, what: int, value: int]: close after `value` parts, cancel, ended, or suspend; grow-only like all
 facts. The end of a large job has its summary as a fourth field"""

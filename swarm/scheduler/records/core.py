@@ -984,6 +984,8 @@ class JobRecords:
                 elif record is not None and isinstance(number, int) and number in record.parts:
                     fields: list[object] = [job, number, record.parts_total, record.parts[number]]
                     self._effects.append(Message(sender, RECORD_GIVE, fields))
+                elif isinstance(number, int):  # or the leader waits for it, and asks for nothing else
+                    self._effects.append(Message(sender, FACTS, [job, [], ~number]))
 
     def _on_compare(self, sender: NodeId, rows: list[object]) -> None:
         """Anti-entropy, push and pull (Demers et al. 1987, section 1.3); only the leader begins it."""
