@@ -203,10 +203,11 @@ def test_intents_come_with_an_offer() -> None:
     assert env.take_news() == [NEWS_INTENT] * 3
 
 
-def test_wanting_what_is_not_here_gives_nothing() -> None:
+def test_a_wanted_part_that_is_not_here_is_said_to_be_gone() -> None:
     env = RecordsEnv()
     env.receive(RECORD_WANT, [[[JOB, [0, "x", 5]], [OTHER_JOB, [0]]]])
-    assert env.take() == []
+    gone = [(FACTS, [JOB, [], -1]), (FACTS, [JOB, [], -6]), (FACTS, [OTHER_JOB, [], -1])]
+    assert [(message.kind, message.body) for message in env.take()] == gone
 
 
 def test_a_new_leader_learns_all_from_itself() -> None:
