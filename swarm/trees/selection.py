@@ -63,6 +63,7 @@ class Selection:
         self._not_wanted: set[str] = set()
         self._given: set[str] = set()
         self._written: set[str] = set()
+        self._backslashed: list[str] = []
 
     def __repr__(self) -> str:
         """Return a text that changes with the files: environments are packed once for each such text."""
@@ -105,6 +106,10 @@ class Selection:
             elif pattern not in without and self._is_users(pattern):
                 self.withheld[pattern] = _OUTSIDE
         self._add_adrift(mentions, self.files.keys() - asked)
+        # Only Windows finds them, and a pattern that matches nothing on the node raises no error there.
+        self._backslashed = sorted(
+            [one for one in mentions.backslashed if "\\" not in one and _is_below(one) and any(_matches(one))]
+        )
         self.scripts.update({self._root / name for name in mentions.scripts} & {*self.files.values()})
         for pattern in () if mentions.makes_unknown else filter(_is_below, mentions.read | mentions.written):
             for folder in _parents(pattern):
@@ -142,6 +147,11 @@ class Selection:
             if reason != _OUTSIDE:
                 cure = f"to send it, add {self._option(names[0])}"
             lines.append(f"not sending {listed(names)} ({reason}); {cure}")
+        if self._backslashed:
+            lines.append(
+                f"nodes will not find {listed(self._backslashed)}, which the script writes with backslashes; "
+                "use /, which works on Windows too"
+            )
         return lines
 
     def hint(self, error: str) -> str:

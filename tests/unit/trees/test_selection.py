@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -196,3 +197,17 @@ def test_a_working_dir_names_what_it_cannot_take():
     said = []
     assert len(list(files_to_send(Path.cwd(), say=said.append))) == 7
     assert "empty (empty folder), linked (link)" in said[0]
+
+
+@pytest.mark.parametrize(
+    ("source", "named"),
+    [
+        (r"glob.glob(r'sales\*.csv')", "sales/*.csv"),
+        (r"open('.\\sales\\1.csv')", "sales/1.csv"),
+        (r"glob.glob('sales/*.csv'); re.compile(r'sales\d+')", None),
+    ],
+)
+def test_windows_is_told_of_paths_that_only_it_understands(monkeypatch, source, named):
+    monkeypatch.setattr("swarm.trees.mentions.os", SimpleNamespace(sep="\\", path=os.path))
+    warnings = select(source).report()[1:]
+    assert [named in line for line in warnings] == [True] * bool(named)
