@@ -115,6 +115,16 @@ def test_a_job_answers_the_same_after_all_nodes_restart_and_one_is_lost(lost, af
     assert (again.state, sorted(again.results), again.refused) == ("failed", [1, 2], "")
 
 
+def test_a_job_is_archived_although_no_leader_lasts_for_its_time_in_memory():
+    mesh = Mesh(archive_s=300.0)
+    job = mesh.run("job")
+    before = mesh.answers(job)
+    mesh.restart()
+    mesh.wait(30.0)
+    assert not mesh.is_in_memory(job)
+    assert mesh.answers(job) == before
+
+
 def test_what_a_running_job_printed_outlives_a_restart_of_all_nodes():
     mesh = Mesh()
     job = mesh.submit("job", seconds=100.0).job

@@ -54,7 +54,7 @@ from swarm.scheduler.leader.reports import (
 from swarm.scheduler.leader.retention.archive_reader import Request
 from swarm.scheduler.leader.retention.archivist import Archivist
 from swarm.scheduler.leader.retention.log_replicas import LogReplicas
-from swarm.scheduler.leader.retention.periods import keep_of, ttl_of
+from swarm.scheduler.leader.retention.periods import first_ttl_of, keep_of, ttl_of
 from swarm.scheduler.leader.subscriptions import SLICE_PAUSE_S, Watches
 from swarm.scheduler.leader.suspension import SUSPENDING_OPS, mode_asked, suspend, take_suspension
 from swarm.scheduler.leader.task_intents import (
@@ -1115,7 +1115,7 @@ class Scheduler:
             job.ended_at = now
         record = self._records.record(job.job)
         job.kept_bytes += 0 if record is None else record.log.memory_bytes()
-        self._timers.set(TIMER_EXPIRE, job.job, now + ttl_of(job, self._config))
+        self._timers.set(TIMER_EXPIRE, job.job, now + first_ttl_of(job, self._config))
         self._has_ended = True
 
     def _make_room(self, now: float) -> None:

@@ -11,6 +11,10 @@ DISCARDED_TTL_S: Final = 1.0
 """Time for the end of a job to be told before the job is forgotten."""
 MEMORY_SHARE: Final = 0.05
 """A job is archived after this share of its time, if that is sooner than `archive_s`."""
+RELOADED_SHARE: Final = 1 / 30
+RELOADED_MIN_S: Final = 10.0
+"""A job that ended under an earlier leader is archived after that share of its time in memory, or after this.
+If each leader waited anew, a mesh with frequent elections would archive nothing."""
 LARGE_TASKS: Final = 20_000
 """A job of more is archived as soon as its client has had time to fetch the results."""
 
@@ -41,6 +45,14 @@ def ttl_of(job: Job, config: SchedulerConfig, is_large: bool = False) -> float:
     if keep_s:
         return min(config.archive_s, MEMORY_SHARE * keep_s)
     return config.session_ttl_s if job.is_session and not job.life[0] else config.results_ttl_s
+
+
+def first_ttl_of(job: Job, config: SchedulerConfig) -> float:
+    """Return :func:`ttl_of` for a job of whose end this leader has just learned."""
+    ttl_s = ttl_of(job, config)
+    if job.is_reloaded and keep_of(job, config):
+        return min(ttl_s, max(RELOADED_SHARE * ttl_s, RELOADED_MIN_S))
+    return ttl_s
 
 
 def period_text(seconds: float) -> str:
