@@ -397,10 +397,10 @@ class Node:
         self._advance(now)
         self.exec.on_object_missing(name, failed, now)
         self.records.on_object_missing(name, now)
-        if is_block(name[0]) and failed == [self._me] and self.election.leader():  # a writer may be waiting
-            self._own.append(Message(self.election.leader(), OBJECT_LOST, [[[*name, self._me]]]))
+        if is_block(name[0]) and failed == [self._me]:  # a writer may be waiting
+            self._answer_order(OBJECT_LOST, [[[*name, self._me]]])
             if damaged := copy_rows(self.exec, [name]):
-                self._own.append(Message(self.election.leader(), OBJECT_COPIED, [damaged]))
+                self._answer_order(OBJECT_COPIED, [damaged])
         if self.records.keeping.take_spared(name) and self.exec.find_object(name) is None:
             self._out.append(DropObject(name))
 
@@ -434,14 +434,12 @@ class Node:
         """A `KeepObject` ended well; a leader that is not the one who asked will ask for itself."""
         self._advance(now)
         self._own.extend(self._brought.claims.add(name))
-        if self.election.leader():
-            self._own.append(Message(self.election.leader(), OBJECT_KEPT, [[[*name, digest]]]))
+        self._answer_order(OBJECT_KEPT, [[[*name, digest]]])
 
     def on_object_pushed(self, name: ObjectName, target: NodeId, is_done: bool, now: float) -> None:
         """A `PushObject` ended, well or not."""
         self._advance(now)
-        if self.election.leader():
-            self._own.append(Message(self.election.leader(), OBJECT_PUSHED, [*name, target, is_done]))
+        self._answer_order(OBJECT_PUSHED, [*name, target, is_done])
 
     def on_object_read(self, name: ObjectName, data: bytes, now: float) -> None:
         """A `ReadObject` ended: the leader asked for the archive of a job."""
@@ -659,6 +657,12 @@ class Node:
             self._report(sender, request, body.has_more() and body.take_bool())
         else:
             self._own.extend(obey(self.exec, self.records, self._brought, sender, ballot, kind, body, now))
+
+    def _answer_order(self, kind: int, body: list[object]) -> None:
+        """Tell the owner of the fence: its orders are obeyed, also before its first heartbeat is heard."""
+        owner = self.election.ballot()[1]
+        if owner:
+            self._own.append(Message(owner, kind, body))
 
     # Leadership and members
 
