@@ -34,12 +34,13 @@ class FileChecker(Checker):
     def names_on(self, host: Host) -> dict[bytes, bool]:
         """Return the ids in the whole name records on a disk, and whether any of those removes them."""
         parts: dict[bytes, list[bytes]] = {}
-        for key, blob in host.disk.tables.get("parts", {}).items():
-            if key.startswith(NAMES_PREFIX) and host.disk.row("tombs", key[:JOB_SIZE]) is None:
+        disk = host.disk.acknowledged()
+        for key, blob in disk.tables.get("parts", {}).items():
+            if key.startswith(NAMES_PREFIX) and disk.row("tombs", key[:JOB_SIZE]) is None:
                 parts.setdefault(key[:JOB_SIZE], []).append(blob)
         found: dict[bytes, bool] = {}
         for job, blobs in parts.items():
-            intents = host.disk.row("intents", job)
+            intents = disk.row("intents", job)
             for blob in blobs if intents is not None and read_intents(intents)[0] == len(blobs) else []:
                 if blob not in self._rows:
                     meta = cast("list[Any]", msgpack.unpackb(blob))[2]

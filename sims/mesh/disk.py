@@ -93,6 +93,16 @@ class Disk:
         copied.is_damaged = self.is_damaged
         return copied
 
+    def acknowledged(self) -> Disk:
+        """Return the rows as they are unless the power fails: those that it has lied about too."""
+        if not self._lied:
+            return self
+        copied = self.copy()
+        for effect in self._lied:
+            copied.write(effect)
+        copied.sync()
+        return copied
+
     def load(self) -> list[tuple[str, bytes, bytes]]:
         """Return the intact rows on disk."""
         found: list[tuple[str, bytes, bytes]] = []
