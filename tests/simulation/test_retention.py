@@ -115,14 +115,17 @@ def test_a_job_answers_the_same_after_all_nodes_restart_and_one_is_lost(lost, af
     assert (again.state, sorted(again.results), again.refused) == ("failed", [1, 2], "")
 
 
-def test_a_job_is_archived_although_no_leader_lasts_for_its_time_in_memory():
-    mesh = Mesh(archive_s=300.0)
-    job = mesh.run("job")
-    before = mesh.answers(job)
+@pytest.mark.parametrize("count", [1, 120])
+def test_ended_jobs_do_not_pile_up_although_no_leader_lasts_for_their_time_in_memory(count):
+    mesh = Mesh(archive_s=3000.0)
+    jobs = [mesh.run(f"job {number}") for number in range(count)]
+    before = mesh.answers(jobs[-1])
+    assert mesh.is_in_memory(jobs[0])
     mesh.restart()
-    mesh.wait(30.0)
-    assert not mesh.is_in_memory(job)
-    assert mesh.answers(job) == before
+    mesh.wait(130.0)
+    in_memory = sum(map(mesh.is_in_memory, jobs))
+    assert in_memory == 1 if count == 1 else in_memory <= 100
+    assert mesh.answers(jobs[-1]) == before
 
 
 def test_what_a_running_job_printed_outlives_a_restart_of_all_nodes():

@@ -1115,7 +1115,7 @@ class Scheduler:
             job.ended_at = now
         record = self._records.record(job.job)
         job.kept_bytes += 0 if record is None else record.log.memory_bytes()
-        self._timers.set(TIMER_EXPIRE, job.job, now + first_ttl_of(job, self._config))
+        self._timers.set(TIMER_EXPIRE, job.job, now + first_ttl_of(job, self._config, len(self.jobs)))
         self._has_ended = True
 
     def _make_room(self, now: float) -> None:

@@ -13,8 +13,9 @@ MEMORY_SHARE: Final = 0.05
 """A job is archived after this share of its time, if that is sooner than `archive_s`."""
 RELOADED_SHARE: Final = 1 / 30
 RELOADED_MIN_S: Final = 10.0
-"""A job that ended under an earlier leader is archived after that share of its time in memory, or after this.
-If each leader waited anew, a mesh with frequent elections would archive nothing."""
+MANY_JOBS: Final = 100
+"""Among more jobs than this, one that ended under an earlier leader is archived after that share of its time
+in memory, or after those seconds. If each leader waited anew, frequent elections would let them pile up."""
 LARGE_TASKS: Final = 20_000
 """A job of more is archived as soon as its client has had time to fetch the results."""
 
@@ -47,10 +48,10 @@ def ttl_of(job: Job, config: SchedulerConfig, is_large: bool = False) -> float:
     return config.session_ttl_s if job.is_session and not job.life[0] else config.results_ttl_s
 
 
-def first_ttl_of(job: Job, config: SchedulerConfig) -> float:
-    """Return :func:`ttl_of` for a job of whose end this leader has just learned."""
+def first_ttl_of(job: Job, config: SchedulerConfig, job_count: int) -> float:
+    """Return :func:`ttl_of` for a job of whose end a leader with `job_count` jobs has just learned."""
     ttl_s = ttl_of(job, config)
-    if job.is_reloaded and keep_of(job, config):
+    if job.is_reloaded and job_count > MANY_JOBS and keep_of(job, config):
         return min(ttl_s, max(RELOADED_SHARE * ttl_s, RELOADED_MIN_S))
     return ttl_s
 
