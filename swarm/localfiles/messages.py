@@ -1,17 +1,20 @@
 """Requests and replies: the length of a JSON value in 4 bytes, that value, and the bytes of a file.
 
 A request, on the port CALLS, is ``[token, operation, path, options]``. Its reply, on REPLIES with the same
-number, is ``[error, value]``; `error` is null or ``[name of the errno, text]``.
+number, is ``[error, value]``; `error` is null or ``[name of the errno, text]``. A request to read may have
+`MAY_DEFLATE` for its bytes. The reply may then have compressed bytes, and their plain size as a third item.
 """
 
 from __future__ import annotations
 
 import errno
 import json
-from typing import Any
+from typing import Any, Final
 
 from swarm.channels.streams import Bytes
 from swarm.localfiles.access import os_error
+
+MAY_DEFLATE: Final = b"deflate"
 
 
 def packed(head: list[Any], data: Bytes = b"") -> list[Bytes]:

@@ -18,8 +18,9 @@ from swarm.channels.endpoint import DELIVERED, Event
 from swarm.channels.streams import Bytes
 from swarm.core.errors import ConnectFailed
 from swarm.core.ids import JOB_ID_SIZE
-from swarm.localfiles.messages import error_of, packed, unpacked
+from swarm.localfiles.messages import MAY_DEFLATE, error_of, packed, unpacked
 from swarm.localfiles.server import servers
+from swarm.net.streams.compression import inflate_untrusted
 from swarm.wire.channel_frames import CALLS, REPLIES
 
 Pending: TypeAlias = Callable[[], tuple[Any, Bytes]]
@@ -53,6 +54,7 @@ class Ticket(NamedTuple):
             raise ConnectionError(
                 errno.ENOTCONN, f"no route to the program that shared it: {error}", path
             ) from None
+        data = MAY_DEFLATE if operation == "read" else data
         return link.send(self.pid, path, packed([self.token, operation, path, options], data))
 
     def ask(self, operation: str, path: str, **options: Any) -> Any:
@@ -105,10 +107,10 @@ class _Link:
                     post.changed.wait_for(lambda: request.parts is not None or post.error is not None)
             if not request.parts:
                 raise ConnectionError(errno.ENOTCONN, _GONE, path)
-            (error, value), data = unpacked(request.parts)
+            (error, value, *plain_size), data = unpacked(request.parts)
             if error is not None:
                 raise error_of(error, path)
-            return value, data
+            return value, inflate_untrusted(data, plain_size[0]) if plain_size else data
 
         return wait
 

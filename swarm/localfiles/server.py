@@ -12,9 +12,11 @@ from typing import TYPE_CHECKING, Any, Final, final
 
 from swarm.channels.endpoint import DELIVERED, Event
 from swarm.core.errors import LocalProtocolError
-from swarm.core.ids import JOB_ID_SIZE
+from swarm.core.ids import JOB_ID_SIZE, NodeId
 from swarm.localfiles.access import Access, Reply, os_error
-from swarm.localfiles.messages import error_row, packed, unpacked
+from swarm.localfiles.messages import MAY_DEFLATE, error_row, packed, unpacked
+from swarm.net.streams.compression import Compression, deflate
+from swarm.net.streams.http_stream import is_same_host
 from swarm.wire.channel_frames import CALLS, REPLIES
 
 if TYPE_CHECKING:
@@ -43,6 +45,7 @@ class Server:
         self._shares: dict[str, Access] = {}
         self._lock = threading.RLock()  # the garbage collector may end a share
         self._requests: SimpleQueue[Event | None] = SimpleQueue()
+        self._compressions: Final[dict[NodeId, Compression]] = {}
         self._post: Any = new_post(*site.locate(), self.pid, is_program=True)
         self._post.handlers.append(self._on_event)
         self._post.announce()
@@ -89,7 +92,11 @@ class Server:
             try:
                 (token, operation, path, options), given = unpacked(event.parts)
                 value, data = self.perform(token, operation, path, options, given)
-                reply = packed([None, value], data)
+                may_deflate = operation == "read" and bytes(given) == MAY_DEFLATE
+                if may_deflate and self._is_worth_compressing(event.peer.node, data):
+                    reply = packed([None, value, len(data)], deflate([data]))
+                else:
+                    reply = packed([None, value], data)
             except OSError as error:
                 reply = packed([error_row(error), None])
             except (
@@ -104,6 +111,16 @@ class Server:
                     post.core.consume(event.peer, CALLS, event.size)
                     post.core.send(event.peer, REPLIES, 0, event.number, reply, time.monotonic())
                     post.write()
+
+    def _is_worth_compressing(self, node: NodeId, data: bytes) -> bool:
+        compression = self._compressions.setdefault(node, Compression())
+        with self._post.lock:
+            stream = self._post.stream_to(node)
+            if stream is not None:
+                if is_same_host(stream):
+                    return False
+                compression.look(stream)
+        return compression.wants(len(data), data)
 
     def _close(self) -> None:
         if servers.get(self.pid) is not self:  # in a forked child

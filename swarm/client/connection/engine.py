@@ -40,7 +40,9 @@ from swarm.core.errors import (
 from swarm.core.ids import Address, JobId, NodeId
 from swarm.net.dial import race
 from swarm.net.streams.activity import Activity
+from swarm.net.streams.compression import Compression
 from swarm.net.streams.websocket import WebSocket
+from swarm.wire.levels import LEVEL_0_4
 
 WELCOME_TIMEOUT_S: Final = 5.0
 GIVE_UP_S: Final = 120.0
@@ -112,6 +114,7 @@ class Engine:
             session, self.results, self.call, self._put, self._wait_for_news
         )
         self._backlogs: dict[JobId, Backlog] = {}
+        self._compression: Final = Compression()
         self._thread = 0
         self._unwatched: dict[JobId, bool] = {}
         self._token: trio.lowlevel.TrioToken | None = None
@@ -473,6 +476,7 @@ class Engine:
 
     async def _upload_all(self, link: WebSocket, outgoing: list[Outgoing]) -> None:
         self._is_uploading = True
+        self.objects.compression = self._compression if self.session.mesh_level >= LEVEL_0_4 else None
         try:
             put_batch = functools.partial(self._transport.objects.put_batch, self._address)
             await send_with_uploads(link, outgoing, put_batch, self._upload)

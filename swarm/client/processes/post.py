@@ -33,6 +33,7 @@ from swarm.core.ids import NO_BALLOT, NO_NODE, Address, NodeId
 from swarm.exec.runtime.progress_reporting import flush_output
 from swarm.net.security.keys import ALPN_CHANNEL
 from swarm.net.streams.frames import FramedStream
+from swarm.net.streams.tls import TlsStream
 from swarm.wire.channel_frames import ATTACH, DATA, PROBE, REPLIES, Header, is_channel_frame, pack_header
 from swarm.wire.codec import Body, Stamp, pack_frame, unpack_frame_untrusted
 from swarm.wire.messages import CLIENT_CALL, CLIENT_REPLY, CLIENT_WELCOME
@@ -358,6 +359,11 @@ class Post:
     def _attach(self, node: NodeId) -> None:
         header = pack_header(ATTACH, 0, 0, (b"", node, self.core.pid, node, 0, 0))
         self._send_on(node, [len(header).to_bytes(4), header])
+
+    def stream_to(self, node: NodeId) -> TlsStream | None:
+        """Return the stream of the link to a node, None if there is none; the caller has the lock."""
+        link = self._links.get(node)
+        return None if link is None else link.stream
 
     def _add_link(self, node: NodeId, link: FramedStream) -> None:
         with self.lock:

@@ -1,13 +1,17 @@
 """HTTP/1.1 on a TLS stream: h11 does the protocol, this moves its bytes.
 
 Between nodes and clients every body has a Content-Length. So h11 handles only the heads of an `Exchange`, and
-bodies pass it by, uncopied and in worker threads (`swarm.net.streams.bulk`).
+bodies pass it by, uncopied and in worker threads (`swarm.net.streams.bulk`). A body may be compressed as a
+whole if the other side has named `ACCEPTS_DEFLATE` in its request, or is known to read that. Its head then
+has the plain size in `HEADER_PLAIN_SIZE`.
 """
 
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Sequence
+import time
+import zlib
+from collections.abc import Callable, Iterator, Sequence
 from typing import Final, TypeAlias, final
 
 import h11
@@ -15,7 +19,15 @@ import trio
 
 from swarm.core.errors import ConnectionLost
 from swarm.net.streams import bulk
-from swarm.net.streams.bulk import Sink, Span
+from swarm.net.streams.bulk import PIECE_SIZE, Sink, Span, SpanReader
+from swarm.net.streams.compression import (
+    CREDIT_BYTES,
+    MEASURED_BYTES_MIN,
+    SAMPLE_SIZE,
+    SIZE_MIN,
+    Compression,
+    deflate,
+)
 from swarm.net.streams.rates import Rates
 from swarm.net.streams.tls import TlsStream
 
@@ -24,6 +36,8 @@ SEND_SIZE: Final = 256 * 1024
 """Bytes of a body that are sent at once; a connection that takes too long for them has stalled."""
 SIGN_OF_LIFE_S: Final = 5.0
 """How often who gives an object hears that it is still being taken in, while the owner's limit slows that."""
+HEADER_PLAIN_SIZE: Final = b"x-swarm-plain-size"
+ACCEPTS_DEFLATE: Final = (b"x-swarm-deflate", b"1")
 
 Headers: TypeAlias = Sequence[tuple[bytes, bytes]]
 
@@ -84,7 +98,7 @@ class Exchange:
     Attributes:
         status: of the response that has come.
         headers: of the message that has come.
-        size: of its body, bytes; None when it has no Content-Length.
+        size: of its body, bytes before any compression; None when it has no Content-Length.
         rest: what has been received behind all that was read.
     """
 
@@ -100,7 +114,8 @@ class Exchange:
         self.size: int | None = None
         self.rest = b""
         self._unread = 0
-        self._is_head = self._is_last = False
+        self._is_head = self._is_last = self._is_deflated = False
+        self._compression: Compression | None = None
         self._told_at = trio.current_time()
 
     def is_reusable(self) -> bool:
@@ -124,6 +139,12 @@ class Exchange:
         length = None if is_chunked else self.headers.get(b"content-length")
         self.size = None if length is None else int(length)  # h11 has checked that it is a number
         self._unread = 0 if self._is_head and self.status else self.size or 0
+        self._is_deflated = HEADER_PLAIN_SIZE in self.headers
+        if self._is_deflated:
+            plain = self.headers[HEADER_PLAIN_SIZE]
+            if not (plain.isdigit() and len(plain) < 20 and self._unread < int(plain) <= CREDIT_BYTES):
+                raise h11.RemoteProtocolError("the plain size of a compressed body is wrong")
+            self.size = int(plain)
         is_closing = self.headers.get(b"connection", b"").lower() == b"close" or head.http_version != b"1.1"
         self._is_last = self._is_last or is_chunked or is_closing
         return head
@@ -134,15 +155,40 @@ class Exchange:
         with trio.fail_after(self._stall_s):
             await self.stream.send_all(self._http.connection.send(head) + short_body)
 
+    async def prepare(
+        self, spans: Sequence[Span], compression: Compression | None
+    ) -> tuple[Headers, Sequence[Span]]:
+        """Return the headers of a body and what is to be sent of it; `compression` is that of the link."""
+        size = sum([span.size for span in spans])
+        self._compression = None if self.is_near else compression
+        if self._compression is not None and size >= SIZE_MIN:
+            packed = await trio.to_thread.run_sync(_deflated, spans, size, self._compression)
+            if 0 < len(packed) < size:
+                spans = [Span(packed, 0, len(packed))]
+                return [length_header(spans), (HEADER_PLAIN_SIZE, b"%d" % size)], spans
+        return [length_header(spans)], spans
+
     async def send_body(
         self, spans: Sequence[Span], note_silence: Callable[[bool], None] | None = None
     ) -> None:
         """Send the bytes of objects; see `swarm.net.streams.bulk.send`."""
+        size, began_s = sum([span.size for span in spans]), time.monotonic()
         await bulk.send(self.stream, spans, self._stall_s, self.rates.up, note_silence)
-        self._count("bytes_out", sum([span.size for span in spans]))
+        if self._compression is not None and size >= MEASURED_BYTES_MIN:
+            self._compression.note_rate(size, time.monotonic() - began_s)
+        self._count("bytes_out", size)
 
     async def receive_body(self, write: Sink, size: int) -> None:
         """Hand `write` the next `size` bytes of objects, in a thread; raises what it does, too."""
+        if not self._is_deflated:
+            await self._receive(write, size)
+            return
+        inflater = _Inflater(write, size)
+        await self._receive(inflater.write, self._unread)
+        if inflater.left:
+            raise ConnectionLost("a compressed body is shorter than its head says")
+
+    async def _receive(self, write: Sink, size: int) -> None:
         if size > self._unread:
             raise h11.RemoteProtocolError(f"the body has {self._unread} bytes, not {size}")
         if self._http.connection.they_are_waiting_for_100_continue:
@@ -169,9 +215,11 @@ class Exchange:
         headers: Headers,
         spans: Sequence[Span],
         note_silence: Callable[[bool], None] | None = None,
+        compression: Compression | None = None,
     ) -> None:
         """Answer the request with the bytes of objects."""
-        await self.send_head(h11.Response(status_code=status, headers=[*headers, length_header(spans)]))
+        about, spans = await self.prepare(spans, compression if ACCEPTS_DEFLATE[0] in self.headers else None)
+        await self.send_head(h11.Response(status_code=status, headers=[*headers, *about]))
         if not self._is_head:
             await self.send_body(spans, note_silence)
 
@@ -195,6 +243,42 @@ class Exchange:
     def _count(self, counter: str, size: int) -> None:
         self._counts[counter] += size
         self._counts["bytes_far"] += 0 if self.is_near else size
+
+
+@final
+class _Inflater:
+    """Hands on a compressed body of a known plain size, piece by piece."""
+
+    def __init__(self, write: Sink, size: int) -> None:
+        self._write: Final = write
+        self._unpacker: Final = zlib.decompressobj()
+        self.left = size
+
+    def write(self, piece: memoryview) -> None:
+        """Take the next compressed bytes; ConnectionLost if they are damaged, or stand for too many."""
+        try:
+            plain = self._unpacker.decompress(piece, PIECE_SIZE)
+            while plain:
+                if len(plain) > self.left:
+                    raise ConnectionLost("a compressed body is longer than its head says")
+                self.left -= len(plain)
+                self._write(memoryview(plain))
+                plain = self._unpacker.decompress(self._unpacker.unconsumed_tail, PIECE_SIZE)
+        except zlib.error as error:
+            raise ConnectionLost(f"a compressed body is damaged: {error}") from None
+
+
+def _deflated(spans: Sequence[Span], size: int, compression: Compression) -> bytes:
+    """Return a body compressed, b"" if that is not worth it; blocks."""
+    source, start, length = max(spans, key=lambda span: span.size)
+    skipped = max(0, length - SAMPLE_SIZE) // 2
+    sample = SpanReader([Span(source, start + skipped, min(length, SAMPLE_SIZE))]).read()
+    return deflate(_pieces(SpanReader(spans))) if compression.wants(size, sample) else b""
+
+
+def _pieces(reader: SpanReader) -> Iterator[memoryview]:
+    while reader.left:
+        yield reader.read()
 
 
 def length_header(spans: Sequence[Span]) -> tuple[bytes, bytes]:

@@ -4,7 +4,8 @@ Links need three things that trio-websocket's connections do not offer: to know 
 on receiving after they began to close, and to outlive the task that opened them.
 
 Two layouts of a binary message: one frame of our protocol (sessions of clients), or a *batch* of them,
-each behind its length in 4 bytes, big endian (between nodes).
+each behind its length in 4 bytes, big endian (between nodes). Towards another host that has said in the
+handshake that it can read them, a message may also be `DEFLATED` and one of these in the zlib format.
 """
 
 from __future__ import annotations
@@ -32,6 +33,8 @@ from wsproto.events import BytesMessage, CloseConnection, Event, Ping, TextMessa
 from swarm.core.errors import ConnectionLost, DecodeError, RemoteProtocolError
 from swarm.net.security.keys import key_of
 from swarm.net.streams.activity import Activity, ActivityMeter
+from swarm.net.streams.compression import SIZE_MIN, Compression, deflate, inflate_untrusted
+from swarm.net.streams.http_stream import Headers, is_same_host
 from swarm.net.streams.tls import TlsStream
 
 T = TypeVar("T")
@@ -43,6 +46,11 @@ GATHERED_SIZE_MAX: Final = 64 * 1024
 CLOSE_TIMEOUT_S: Final = 1.0
 BOOT_HEADER: Final = b"swarm-boot"
 """Names one life of a process: a peer that comes back with another boot has lost its older links."""
+DEFLATE_HEADER: Final = b"swarm-deflate"
+DEFLATED: Final = b"\xff"
+"""Neither a frame nor a batch begins so."""
+THREAD_SIZE_MIN: Final = 128 * 1024
+"""A message of so many bytes is compressed outside the event loop."""
 
 CLOSE_NORMAL: Final = 1000
 CLOSE_GOING_AWAY: Final = 1001
@@ -77,8 +85,12 @@ class WebSocket:
     Pings and the peer's goodbye are answered while a task receives.
     """
 
-    def __init__(self, stream: TlsStream, connection: Connection, message_size_max: int) -> None:
+    def __init__(
+        self, stream: TlsStream, connection: Connection, message_size_max: int, may_deflate: bool = False
+    ) -> None:
         self.stream: Final = stream
+        self._may_deflate: Final = may_deflate
+        self._compression: Final = Compression() if may_deflate and not is_same_host(stream) else None
         self._connection: Final = connection
         self._message_size_max: Final = message_size_max
         self._parts: list[bytes | bytearray] = []
@@ -111,18 +123,34 @@ class WebSocket:
         frames: list[bytes] = []
         size = 0
         for number, payload in enumerate(payloads, 1):
+            message = payload
+            if self._compression is not None and len(payload) >= SIZE_MIN:
+                message = await self._deflated(self._compression, payload)
             if self._connection.state is not ConnectionState.OPEN:
                 raise LinkLost("the connection is closed")
-            frames.append(self._connection.send(BytesMessage(payload)))
+            frames.append(self._connection.send(BytesMessage(message)))
             size += len(frames[-1])
             if size >= GATHERED_SIZE_MAX or number == len(payloads):
                 await self._send(b"".join(frames))
                 frames, size = [], 0
 
+    async def _deflated(self, compression: Compression, payload: bytes) -> bytes:
+        """Return a message compressed if that is worth it, else as it is."""
+        compression.look(self.stream)
+        if not compression.wants(len(payload), payload):
+            return payload
+        is_large = len(payload) >= THREAD_SIZE_MIN
+        packed = await trio.to_thread.run_sync(deflate, [payload]) if is_large else deflate([payload])
+        return DEFLATED + packed if len(packed) < len(payload) else payload
+
     async def _send(self, data: bytes) -> None:
         if self._is_torn:
             raise LinkLost("the connection broke")
         self.stream.write(data)
+        measuring = self._compression if len(data) >= SIZE_MIN else None
+        if measuring is not None:
+            measuring.look(self.stream)
+        must_wait = self.stream.unsent_bytes > 0
         try:
             await self.stream.drain()
         except BaseException as error:
@@ -130,6 +158,8 @@ class WebSocket:
             if isinstance(error, (trio.BrokenResourceError, trio.ClosedResourceError)):
                 raise LinkLost("the connection broke") from None
             raise
+        if measuring is not None and must_wait:
+            measuring.look(self.stream, was_waiting=True)
 
     async def send_batch(self, payloads: Sequence[bytes]) -> None:
         """Send all payloads as one message; see `split_batch_untrusted`.
@@ -182,8 +212,15 @@ class WebSocket:
             self._end = RemoteProtocolError(f"the size of a message exceeds {self._message_size_max} bytes")
             self._write_close(CLOSE_TOO_BIG)
         elif event.message_finished:
-            messages.append(b"".join(self._parts))
+            message = b"".join(self._parts)
             self._parts, self._size = [], 0
+            try:
+                if self._may_deflate and message[:1] == DEFLATED:
+                    message = inflate_untrusted(memoryview(message)[1:], self._message_size_max)
+            except DecodeError as error:
+                self._end = RemoteProtocolError(str(error))
+            else:
+                messages.append(message)
 
     async def _on_event(self, event: Event) -> None:
         state = self._connection.state
@@ -298,9 +335,10 @@ class _Handshake:
         self._scope.cancel()
         await trio.lowlevel.checkpoint()
 
-    def open(self, side: ConnectionType, message_size_max: int) -> WebSocket:
-        """Return the WebSocket that the handshake has opened."""
-        return WebSocket(self.stream, Connection(side, trailing_data=self.rest), message_size_max)
+    def open(self, side: ConnectionType, message_size_max: int, theirs: Headers) -> WebSocket:
+        """Return the WebSocket that the handshake has opened, given the headers of the other side."""
+        connection = Connection(side, trailing_data=self.rest)
+        return WebSocket(self.stream, connection, message_size_max, DEFLATE_HEADER in dict(theirs))
 
 
 @final
@@ -322,7 +360,7 @@ class Upgrade:
     async def accept(self, boot: bytes = b"") -> WebSocket:
         """Agree to the request and return the WebSocket; if the other side is gone, that tells."""
         await self._request.accept(extra_headers=_headers(boot))
-        return self._handshake.open(ConnectionType.SERVER, self._message_size_max)
+        return self._handshake.open(ConnectionType.SERVER, self._message_size_max, self._request.headers)
 
     async def refuse(self, status: int, reason: str) -> None:
         """Refuse the request with a status of 400 or more and a reason for people."""
@@ -353,7 +391,7 @@ async def request_upgrade(stream: TlsStream, path: str, boot: bytes = b"") -> tu
     opened = await handshake.run(
         functools.partial(wrap_client_stream, host="swarm", resource=path, extra_headers=_headers(boot))
     )
-    websocket = handshake.open(ConnectionType.CLIENT, MESSAGE_SIZE_MAX)
+    websocket = handshake.open(ConnectionType.CLIENT, MESSAGE_SIZE_MAX, opened.handshake_headers)
     return websocket, dict(opened.handshake_headers).get(BOOT_HEADER, b"")
 
 
@@ -385,7 +423,7 @@ def message_in_untrusted(answer: bytes) -> str:
 
 
 def _headers(boot: bytes) -> list[tuple[bytes, bytes]]:
-    return [(BOOT_HEADER, boot)] if boot else []
+    return [(DEFLATE_HEADER, b"1"), *([(BOOT_HEADER, boot)] if boot else [])]
 
 
 def _lost(cause: BaseException | None) -> LinkLost:

@@ -9,8 +9,6 @@ node is still receiving itself are given, too, as far as they have come.
 from __future__ import annotations
 
 import stat
-import time
-import zlib
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from enum import Enum
@@ -21,6 +19,7 @@ import trio
 
 from swarm.core.ids import NodeId
 from swarm.net.object_files import open_in_store
+from swarm.net.streams.compression import SAMPLE_SIZE, deflate, is_worth_it
 from swarm.net.transfer.blocks import BLOCK_SIZE, Blocks, choose_block, run_length
 from swarm.net.transfer.partial_downloads import Drafts
 
@@ -36,11 +35,6 @@ RUN_S: Final = 0.25
 """A fast taker that is alone gets as many blocks in a row as take so long: questions cost time, too."""
 ALONE_S: Final = 1.0
 """A taker is alone when nobody else has asked for the object for so long."""
-SAMPLE_SIZE: Final = 64 * 1024
-WORTH_SHARE: Final = 0.8
-"""A block is packed when a sample of it shrinks below this share."""
-WORTH_SPEED: Final = 1.5
-"""… and packing is so many times faster than the connection."""
 
 
 @final
@@ -196,12 +190,8 @@ def pack_if_worth(file: BinaryIO, start: int, end: int, link_bytes_s: int) -> by
     if end - start > BLOCK_SIZE:
         return None  # it has to fit into the memory of a small machine on both ends
     file.seek(start + max(0, (end - start - SAMPLE_SIZE) // 2))
-    sample = file.read(min(SAMPLE_SIZE, end - start))
-    began_s = time.perf_counter()
-    packed_size = len(zlib.compress(sample, 1))
-    speed_bytes_s = len(sample) / max(time.perf_counter() - began_s, 1e-6)
-    if packed_size > WORTH_SHARE * len(sample) or speed_bytes_s < WORTH_SPEED * link_bytes_s:
+    if not is_worth_it(file.read(min(SAMPLE_SIZE, end - start)), link_bytes_s):
         return None
     file.seek(start)
-    packed = zlib.compress(file.read(end - start), 1)
+    packed = deflate([file.read(end - start)])
     return packed if len(packed) < end - start else None

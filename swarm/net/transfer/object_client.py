@@ -22,7 +22,8 @@ from swarm.net.object_files import open_in_store
 from swarm.net.security.keys import ALPN_HTTP, Credentials
 from swarm.net.security.tls_ring import TlsRing, ring_of
 from swarm.net.streams.bulk import Span
-from swarm.net.streams.http_stream import Exchange, Headers, HttpStream, length_header
+from swarm.net.streams.compression import Compression
+from swarm.net.streams.http_stream import ACCEPTS_DEFLATE, Exchange, Headers, HttpStream
 from swarm.net.streams.rates import Rates
 from swarm.net.streams.tls import TlsStream
 from swarm.net.streams.websocket import message_in_untrusted
@@ -79,6 +80,7 @@ class ObjectClient:
         drafts: objects that are being received; others can be served from them.
         rates: how fast objects may leave and come, any speed at first.
         idle_count_max: how many connections are kept.
+        compression: of what is put; None unless all nodes are known to read compressed bodies.
     """
 
     def __init__(
@@ -92,6 +94,7 @@ class ObjectClient:
         self._find_addresses: Final = find_addresses
         self.rates: Final = Rates()
         self.idle_count_max = IDLE_COUNT_MAX
+        self.compression: Compression | None = None
         self._idle: Final[list[tuple[tuple[Address, ...], float, TlsStream]]] = []
         self._counts: Final[dict[str, int]] = dict.fromkeys(_COUNTERS, 0)
         self._unbatched: Final[set[Address]] = set()
@@ -195,6 +198,7 @@ class ObjectClient:
         if address in self._unbatched:
             return {}
         headers = [(batches.HEADER_OBJECTS, ",".join([object_path(name) for name in wanted]).encode())]
+        headers.append(ACCEPTS_DEFLATE)
         parts: list[list[bytes]] = [[] for _ in wanted]
         try:
             async with self.request((node, [address]), "GET", batches.BATCH_PATH, headers) as http:
@@ -276,7 +280,7 @@ class ObjectClient:
 
     async def _put(self, node: Source, target: str, headers: Headers, spans: list[Span]) -> tuple[int, bytes]:
         """Send a body if the node will have it; return the status and the body of the answer."""
-        headers = [length_header(spans), *headers, (b"expect", b"100-continue")]
+        headers = [*headers, (b"expect", b"100-continue")]
         async with self.request(node, "PUT", target, headers, spans) as http:
             self._counts["put"] += len(spans) if http.status == 201 else 0
             return http.status, await http.receive_short(ANSWER_SIZE_MAX)
@@ -340,6 +344,9 @@ class ObjectClient:
         http = Exchange(HttpStream(stream, h11.CLIENT), STALL_TIMEOUT_S, self.rates, self._counts)
         is_good = False
         try:
+            if body:
+                about, body = await http.prepare(body, self.compression)
+                headers = [*about, *headers]
             await http.send_head(
                 h11.Request(method=method, target=target, headers=[(b"host", b"swarm"), *headers])
             )

@@ -26,6 +26,7 @@ from swarm.exec.ipc.store_quota import bound_of, store_size
 from swarm.net.object_files import IncomingObject, ObjectConflict, is_disk_full, open_in_store, parse_range
 from swarm.net.security.keys import ROLE_NODE, peer_identity
 from swarm.net.streams.bulk import Span
+from swarm.net.streams.compression import Compression
 from swarm.net.streams.http_stream import Exchange, HttpStream
 from swarm.net.streams.rates import Rates
 from swarm.net.streams.tls import TlsStream
@@ -134,6 +135,7 @@ class ObjectServer:
         self._giver: Final = BlockGiver(store, drafts or Drafts())
         self._make_room: Final = make_room
         self._rates: Final = rates or Rates()
+        self._compression: Final = Compression()
         self._incoming_bytes = 0
         self._roomy_until_s, self._allowance = 0.0, 0
         self._put_count = 0
@@ -224,7 +226,7 @@ class ObjectServer:
     ) -> None:
         self._begin_get(http)
         listed, spans = await trio.to_thread.run_sync(locate)
-        await http.answer(200, [(header, listed)], spans)
+        await http.answer(200, [(header, listed)], spans, compression=self._compression)
 
     async def _get(self, http: Exchange, file_name: str, *, is_head: bool) -> None:
         self._begin_get(http)

@@ -320,7 +320,7 @@ def test_blocks_are_packed_where_that_is_faster(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, far: None
 ) -> None:
     monkeypatch.setattr("swarm.net.transfer.object_server.PACKED_RATE_MAX", 1e12)
-    monkeypatch.setattr(block_sender, "WORTH_SPEED", 0.0)
+    monkeypatch.setattr(block_sender, "is_worth_it", lambda *_: True)
     trio.run(_slow_link, tmp_path)
 
 
