@@ -61,17 +61,16 @@ class IncomingObject:
 
     def sync(self) -> None:
         """Bring the bytes onto the disk: its client will be told that the job is safe."""
-        descriptor = self.write(b"").fileno()
-        seal_file(descriptor)
-        full_fsync(descriptor)
+        full_fsync(self.write(b"").fileno())
 
     def place(self) -> None:
-        """Give the synced file its name, unless the same object has it; the caller syncs the folder.
+        """Give the file its name, unless the same object has it; the caller syncs the folder.
 
         Raises:
             ObjectConflict: another object has this name, and may not be replaced.
         """
         try:
+            seal_file(self.write(b"").fileno())
             (os.replace if self._may_replace else name_new_file)(self._draft, self._path)
         except FileExistsError:
             if digest_file(self._path) != self.digest():

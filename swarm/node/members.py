@@ -17,7 +17,7 @@ from swarm.election.roster import Roster
 from swarm.gossip.core import Gossip
 from swarm.gossip.table.members import Member, MemberEntry
 from swarm.gossip.table.rumours import DEAD, STATE_NAMES
-from swarm.node.capacity import MEMORY_FREE
+from swarm.node.capacity import COPIES_NOTHING, DISK_FULL, HELD, MEMORY_FREE
 from swarm.scheduler.leader.core import Scheduler
 from swarm.scheduler.leader.files import absences
 from swarm.scheduler.records.replica_selection import Keeper
@@ -34,7 +34,7 @@ class MembersView:
         mine, keepers: this node, and the other present ones that stay, as keepers of records.
         suspects: those that have not answered a probe.
         names: of all.
-        peers: [node, name, host, port] of the present ones, for clients.
+        peers: [node, name, host, port, cores] of the present ones, for clients.
         free: bytes of memory that the present ones have free, as far as they tell.
         levels: the feature levels of the present ones.
     """
@@ -74,8 +74,15 @@ def view_of(members: list[Member], me: NodeId, foreign: dict[NodeId, bool] | Non
             view.free[member.node_id] = free
         if is_present and member.addresses:
             place, port = address_for_others(member.addresses)
-            view.peers.append([member.node_id, member.name, place, port])
+            view.peers.append([member.node_id, member.name, place, port, _open_cores(member.facts)])
     return view
+
+
+def _open_cores(facts: dict[str, object]) -> float:
+    """Return on how many cores a member takes tasks and their inputs at present."""
+    cores = facts.get("cores")
+    is_closed = facts.get("draining") or facts.get(HELD) or facts.get(COPIES_NOTHING) or facts.get(DISK_FULL)
+    return float(cores) if isinstance(cores, (int, float)) and not is_closed else 0.0
 
 
 def addresses_of(members: list[Member]) -> dict[NodeId, list[Address]]:

@@ -7,7 +7,8 @@ is one part; a session that submits task by task adds one part for each bunch.
 
 * ``meta``: map; part 0 has name, session (bool: cancelled when its client is gone for good), submitter,
   on_error ("fail" or "continue"), priority (int, higher first); a later part of a session may have
-  checkpoint (bytes, see `swarm.wire.checkpoint`) and no tasks;
+  checkpoint (bytes, see `swarm.wire.checkpoint`) and no tasks; any part may have lent (bool): its large
+  data may be on any node, and is not copied with it (`swarm.scheduler.replication.loans`);
 * ``options``: list of ``[cpus, memory_bytes, retries, timeout_s, tags, python, disk_bytes, replicas,
   environment, resources, is_speculative, crashes_max, validation, signer, is_above_level_1, shares,
   python_min, pin]``;
@@ -50,6 +51,7 @@ GROUP_TAG: Final = "leader=swarm-0.3-or-later"
 GROUP_OUTPUTS_MAX: Final = 10_000
 HINT_MAX_S: Final = 1e9
 READS_MAX: Final = 32
+LENT: Final = "lent"
 TASKS_MAX: Final = 2_000_000
 """Of a job at a time; a session goes on beyond that as its checkpoints forget tasks."""
 
@@ -310,7 +312,14 @@ class JobPart(Record):
         )
 
     def stored_objects(self) -> list[tuple[int, int, Output]]:
-        """Return (task, output, object) of what the client put into a node's store for this part."""
+        """Return (task, output, object) of what is in the store of every node that keeps this part."""
+        return [] if self.meta.get(LENT) is True else self._large_objects()
+
+    def lent_tasks(self) -> list[int]:
+        """Return the tasks whose large data the client has put on some node, and can send again."""
+        return [task for task, _, _ in self._large_objects()] if self.meta.get(LENT) is True else []
+
+    def _large_objects(self) -> list[tuple[int, int, Output]]:
         found: list[tuple[int, int, Output]] = []
         for index, task in enumerate(self.tasks):
             if task.kind == KIND_DATA:

@@ -286,6 +286,8 @@ CLIENT_OUTPUT: Final = 85
 """[job, list of [task, attempt, stream, offset, data, node]] as WATCHED_OUTPUT"""
 CLIENT_CALL: Final = 86
 """[request, op: str, args: map]"""
+LEND: Final = "lend"
+"""The call by which a client shows that it can still send a job's lent data; the answer lists lost tasks."""
 CLIENT_REPLY: Final = 87
 """[request, ok: bool, value]; when not ok the value is {"code": int, "message": str}"""
 CLIENT_UNWATCH: Final = 88
@@ -293,10 +295,10 @@ CLIENT_UNWATCH: Final = 88
 CLIENT_RELEASE: Final = 89
 """[job, list of task, parts: int]: the client no longer wants these results, nor do parts after so many"""
 CLIENT_WELCOME: Final = 90
-"""[node: NodeId, name, leader: NodeId, peers: list of [NodeId, name, host, port], memory_free: int,
+"""[node: NodeId, name, leader: NodeId, peers: list of [NodeId, name, host, port, cores?], memory_free: int,
 leader_level, mesh_level] first frame of a session, and again when members change; memory_free is the least
 that this node and the leader have, rounded down to a power of two; mesh_level is the lowest of all members;
-each of the three is 0 when unknown"""
+each of the three is 0 when unknown; cores is 0 for a node that is not to get lent data"""
 
 # Job intents (JOB_INTENT.what)
 

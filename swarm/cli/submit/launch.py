@@ -98,6 +98,9 @@ def launch(work: Work, given: dict[str, Any]) -> int:
             _tell_how_to_save(job, delivery)
             return 0
         delivery.prepare()
+        if not given["word"]:  # else its parts have to be the same each time
+            is_tree = given["is_tree"] and delivery.save is not None
+            opened.engine.lend_to(job, Path(delivery.save or "").resolve() if is_tree else None)
         shows_output = given["shows_output"] or work.is_script
         with _cancelled_if_incomplete(opened, job):
             ordered = kept if work.is_map and not as_json else {}

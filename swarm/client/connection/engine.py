@@ -16,6 +16,7 @@ import math
 import random
 import threading
 from collections.abc import Iterator, Sequence
+from pathlib import Path
 from typing import Any, Final, NamedTuple, cast, final
 
 import trio
@@ -24,9 +25,10 @@ from swarm.client.connection.backlog import Backlog
 from swarm.client.connection.cancels import Cancels
 from swarm.client.connection.checkpoints import CODE_FAILED, LOOK_S, Checkpoints
 from swarm.client.connection.large_results import LargeResults
+from swarm.client.connection.loans import Loans
 from swarm.client.connection.session import Outgoing, Peer, Session, is_welcome
 from swarm.client.connection.transport import NetTransport
-from swarm.client.connection.uploads import put_upload, send_with_uploads
+from swarm.client.connection.uploads import Batch, put_upload, send_with_uploads
 from swarm.client.errors import Refused
 from swarm.client.jobs.job import ClientJob
 from swarm.client.specs.parts import PART_TASKS_MAX, UNBOUNDED, Part, Upload
@@ -41,8 +43,10 @@ from swarm.core.ids import Address, JobId, NodeId
 from swarm.net.dial import race
 from swarm.net.streams.activity import Activity
 from swarm.net.streams.compression import Compression
+from swarm.net.streams.http_stream import is_same_host
 from swarm.net.streams.websocket import WebSocket
 from swarm.wire.levels import LEVEL_0_4
+from swarm.wire.processes import META_KEY
 
 WELCOME_TIMEOUT_S: Final = 5.0
 GIVE_UP_S: Final = 120.0
@@ -109,6 +113,7 @@ class Engine:
         self.results: Final = LargeResults(
             session, transport, self.call, lambda: self._address, self._is_going_on
         )
+        self._loans: Final = Loans(session, self.objects, self.call)
         self._cancels: dict[JobId, Cancels] = {}
         self._checkpoints: Final = Checkpoints(
             session, self.results, self.call, self._put, self._wait_for_news
@@ -245,7 +250,16 @@ class Engine:
         if job.meta.get("session") is True:
             self._backlogs[job.job] = Backlog()
             job.builder.hurry = self._hurry
+            if job.builder.is_checkpointed and "owner" not in job.meta and META_KEY not in job.meta:
+                self.lend_to(job)
         return True
+
+    def lend_to(self, job: ClientJob, written: Path | None = None) -> None:
+        """Let a job that this client waits for do without replicas of its large arguments.
+
+        Files below the absolute path `written` get them all the same, since results may replace those.
+        """
+        job.builder.may_lend = functools.partial(self._loans.may_lend, written)
 
     def want_output(self, job: ClientJob) -> None:
         """Have what the tasks of a followed job say sent here too, now and from now on (trio thread)."""
@@ -431,6 +445,7 @@ class Engine:
                 nursery.start_soon(self._tick, nursery.cancel_scope)
                 nursery.start_soon(self._watch, link, nursery.cancel_scope)
                 nursery.start_soon(self._make_checkpoints)
+                nursery.start_soon(self._loans.keep_asking, self._on_wake)
                 if (known := self._transport.reach.known_nodes) is not None:
                     seen = [self._address, *[peer.address for peer in self.session.peers]]
                     with trio.CancelScope(shield=True):  # also for a command that ends at once
@@ -479,9 +494,16 @@ class Engine:
         self.objects.compression = self._compression if self.session.mesh_level >= LEVEL_0_4 else None
         try:
             put_batch = functools.partial(self._transport.objects.put_batch, self._address)
-            await send_with_uploads(link, outgoing, put_batch, self._upload)
+            await send_with_uploads(
+                link, outgoing, put_batch, self._upload, functools.partial(self._lend, link)
+            )
         finally:
             self._is_uploading = False
+
+    async def _lend(self, link: WebSocket, batch: Batch) -> bool:
+        job = self._jobs.get(batch[0][0])
+        is_draft = job is not None and job.builder.is_checkpointed
+        return await self._loans.put(batch, self._address, is_same_host(link.stream), is_draft)
 
     async def _upload(self, job: JobId, upload: Upload) -> None:
         try:
@@ -498,6 +520,7 @@ class Engine:
 
     async def _put(self, job: JobId, upload: Upload) -> None:
         await put_upload(self._transport.objects, self._address, job, upload)
+        upload.node = self.session.node if upload.is_lent else b""
 
     async def _wait_for_news(self) -> None:
         with trio.move_on_after(TICK_S):

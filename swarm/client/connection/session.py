@@ -8,7 +8,8 @@ grow what is asked for.
 
 Bytes too large for messages are uploaded before their part. Once two nodes keep them with the part, or the
 only one that there is, they are the mesh's and forgotten here. Until then the node that has them may take
-them with it when it dies, so another node gets them again.
+them with it when it dies, so another node gets them again. Lent ones stay here as long as the job needs them
+(`swarm.client.connection.loans`).
 
 States of a part: queued -> sent -> acknowledged (or refused, which ends its job here).
 """
@@ -26,6 +27,7 @@ from swarm.core.ids import NO_BALLOT, NODE_ID_SIZE, Address, JobId, NodeId, shor
 from swarm.core.released import Released
 from swarm.wire.checkpoint import Scope
 from swarm.wire.codec import Body, Stamp, pack_frame, unpack_frame_untrusted
+from swarm.wire.levels import LEVEL_0_4
 from swarm.wire.messages import (
     CLIENT_ACCEPTED,
     CLIENT_CALL,
@@ -84,11 +86,12 @@ class Follower(Protocol):
 
 @final
 class Peer:
-    """A node that a session may go to."""
+    """A node that a session may go to; `cores` is 0 if it is not to get lent uploads."""
 
-    __slots__ = ("address", "name", "node")
+    __slots__ = ("address", "cores", "name", "node")
 
-    def __init__(self, node: NodeId, name: str, address: Address) -> None:
+    def __init__(self, node: NodeId, name: str, address: Address, cores: float = 0.0) -> None:
+        self.cores: Final = cores
         self.node: Final = node
         self.name: Final = name
         self.address: Final = address
@@ -152,6 +155,7 @@ class Session:
         self._watches: dict[JobId, _Watch] = {}
         self._calls: dict[int, _Call] = {}
         self._uploads: dict[JobId, dict[tuple[int, int], Upload]] = {}  # by task and output
+        self._lent: dict[JobId, dict[int, Upload]] = {}
         self._lone: dict[JobId, list[Part]] = {}
         self._released: dict[JobId, Released] = {}
         self._closed: dict[JobId, dict[str, object]] = {}
@@ -164,7 +168,9 @@ class Session:
         """Send a part until it is acknowledged; `is_uploaded`: the attached node has its uploads already."""
         submission = _Submission(self._request(), job, part)
         self._submissions[job, part.number] = submission
-        if part.uploads:
+        if part.uploads and part.uploads[0].is_lent:
+            self._lent.setdefault(job, {}).update({one.task: one for one in part.uploads})
+        elif part.uploads:
             self._uploads.setdefault(job, {}).update({(one.task, one.output): one for one in part.uploads})
         if self._is_connected:
             self._send_part(submission, is_uploaded)
@@ -176,8 +182,19 @@ class Session:
             self._uploads[job] = {
                 key: one for key, one in self._uploads[job].items() if scope.needs_task(key[0])
             }
+        if lent := {task: one for task, one in self._lent.pop(job, {}).items() if scope.needs_task(task)}:
+            self._lent[job] = lent
         if job in self._released:
             self._released[job].keep_only(scope.needs_task)
+
+    def lent(self) -> dict[JobId, dict[int, Upload]]:
+        """Return the uploads that jobs may need again, by task."""
+        return dict(self._lent)
+
+    def upload_again(self, job: JobId, task: int) -> None:
+        """Send a lent upload that the mesh has lost."""
+        if self._is_connected and task in self._lent.get(job, {}):
+            self._outgoing.append((job, self._lent[job][task]))
 
     def watch(self, job: JobId, with_output: bool, follower: Follower) -> None:
         """Have a follower told about a job until :meth:`unwatch`; its first news are the whole state."""
@@ -203,6 +220,7 @@ class Session:
         """Stop following a job, and forget what was uploaded for it."""
         if self._watches.pop(job, None) is not None and self._is_connected:
             self._send(CLIENT_UNWATCH, [job])
+        self._lent.pop(job, None)
         self._uploads.pop(job, None)
         self._lone.pop(job, None)
         self._released.pop(job, None)
@@ -272,7 +290,9 @@ class Session:
         return any([key[0] == job and key[1] < number for key in self._submissions])
 
     def is_awaited(self, job: JobId, upload: Upload) -> bool:
-        """Return whether a part that is not acknowledged needs an upload."""
+        """Return whether a part that is not acknowledged needs an upload, or no node has a lent one."""
+        if upload.is_lent:
+            return upload.task in self._lent.get(job, {})
         parts = [submission.part for key, submission in self._submissions.items() if key[0] == job]
         return any([upload is other for part in parts for other in part.uploads])
 
@@ -400,7 +420,7 @@ class Session:
             uploads = self._uploads.get(job, {})
             for upload in submission.part.uploads:
                 uploads.pop((upload.task, upload.output), None)
-        elif submission.part.uploads:
+        elif submission.part.uploads and not submission.part.uploads[0].is_lent:
             self._lone.setdefault(job, []).append(submission.part)
 
     def _on_refused(self, body: Body) -> None:
@@ -424,6 +444,7 @@ class Session:
     def _end_job(self, job: JobId, error: SwarmError) -> None:
         for key in [key for key in self._submissions if key[0] == job]:
             del self._submissions[key]
+        self._lent.pop(job, None)
         self._uploads.pop(job, None)
         self._lone.pop(job, None)
         self._released.pop(job, None)
@@ -458,7 +479,8 @@ class Session:
                 raise DecodeError("a peer is an array")
             fields = Body(row)
             peer, peer_name = fields.take_id(NODE_ID_SIZE), fields.take_text()
-            peers.append(Peer(peer, peer_name, (fields.take_text(), fields.take_int())))
+            address = (fields.take_text(), fields.take_int())
+            peers.append(Peer(peer, peer_name, address, fields.take_number() if fields.has_more() else 0.0))
             names[peer] = peer_name
         self.node, self.node_name, self.peers = node, name, peers
         self.memory_free = body.take_int() if body.has_more() else 0
@@ -471,7 +493,8 @@ class Session:
     def _send_part(self, submission: _Submission, is_uploaded: bool = False) -> None:
         part = submission.part
         if not is_uploaded:
-            self._outgoing.extend((submission.job, upload) for upload in part.uploads)
+            is_old = self.mesh_level < LEVEL_0_4  # such a node takes no part without its uploads
+            self._outgoing.extend((submission.job, one) for one in part.uploads if is_old or not one.node)
         body: list[object] = [submission.request, submission.job, part.number, part.blob, part.total]
         self._send(CLIENT_SUBMIT, [*body, True] if part.may_run_first else body)
 

@@ -34,8 +34,10 @@ def object_of(job: JobId, upload: Upload) -> batches.Outgoing:
     return batches.Outgoing((job, upload.task, upload.output), data, upload.encoding, upload.digest)
 
 
-async def put_upload(objects: ObjectClient, address: Address, job: JobId, upload: Upload) -> None:
-    """Give a node one upload; a file is read while it is sent.
+async def put_upload(
+    objects: ObjectClient, address: Address, job: JobId, upload: Upload, is_draft: bool = False
+) -> None:
+    """Give a node one upload; a file is read while it is sent. A draft is not synced.
 
     Raises:
         ConfigError: its file has changed.
@@ -43,12 +45,13 @@ async def put_upload(objects: ObjectClient, address: Address, job: JobId, upload
     """
     file = upload.file
     if file is None:
-        await objects.put_object(address, *object_of(job, upload))
+        await objects.put_object(address, *object_of(job, upload), is_draft)
         return
     file.read(1)
     name = (job, upload.task, upload.output)
     try:
-        await objects.put_object(address, name, Span(file.path, 0, file.size), upload.encoding, upload.digest)
+        span = Span(file.path, 0, file.size)
+        await objects.put_object(address, name, span, upload.encoding, upload.digest, is_draft)
     except ConnectionLost:  # also when the node's digest differs, which no new connection would cure
         file.check()
         raise
@@ -59,6 +62,7 @@ async def send_with_uploads(
     outgoing: Sequence[Outgoing],
     put_batch: Callable[[list[batches.Outgoing]], Awaitable[bool]],
     put: Callable[[JobId, Upload], Awaitable[None]],
+    lend: Callable[[Batch], Awaitable[bool]] | None = None,
 ) -> None:
     """Send frames and uploads.
 
@@ -67,6 +71,7 @@ async def send_with_uploads(
         outgoing: what to send.
         put_batch: uploads several objects; returns False when the node takes them only one by one.
         put: uploads one.
+        lend: uploads lent ones of one job to any node; returns False when it has not.
 
     Raises:
         ExceptionGroup: of ConnectionLost, when the node does not take them any more.
@@ -78,8 +83,13 @@ async def send_with_uploads(
     async def lane() -> None:
         for batch in waiting:
             is_sent = False
+            if lend is not None and batch[0][1].is_lent:
+                async with alone if batch[0][1].size > batches.MEDIUM_BYTES_MAX else contextlib.nullcontext():
+                    is_sent = await lend(batch)
             with contextlib.suppress(ConfigError):  # `put` reports it to the job that it concerns
-                is_sent = len(batch) > 1 and await put_batch([object_of(*item) for item in batch])
+                is_sent = is_sent or (
+                    len(batch) > 1 and await put_batch([object_of(*item) for item in batch])
+                )
             if not is_sent:
                 async with alone:  # else large ones share the network, and the room in the store
                     for job, upload in batch:
@@ -100,6 +110,10 @@ async def send_with_uploads(
                     await arrived[id(item)].wait()
 
 
+def _loan_of(item: tuple[JobId, Upload]) -> JobId | None:
+    return item[0] if item[1].is_lent else None
+
+
 def _batches_of(uploads: Batch) -> Iterator[Batch]:
     """Yield the uploads in batches, in order; one that is more than medium makes a batch of its own."""
     batch: Batch = []
@@ -107,7 +121,8 @@ def _batches_of(uploads: Batch) -> Iterator[Batch]:
     for item in uploads:
         size = item[1].size
         is_large = size > batches.MEDIUM_BYTES_MAX
-        if batch and (is_large or size > room or len(batch) == batches.BATCH_COUNT_MAX):
+        is_full = size > room or len(batch) == batches.BATCH_COUNT_MAX
+        if batch and (is_large or is_full or _loan_of(item) != _loan_of(batch[0])):
             yield batch
             batch = []
         if not batch:

@@ -26,7 +26,10 @@ UNBOUNDED: Final = 2**62
 
 @dataclass(slots=True, eq=False, repr=False)
 class Upload:
-    """Bytes too large for a message, to be put into the store of the node that gets the part."""
+    """Bytes too large for a message, to be put into the store of the node that gets the part.
+
+    If they are lent (`swarm.client.connection.loans`), any node will do, and `node` is the one that got them.
+    """
 
     task: int
     data: bytes
@@ -34,6 +37,8 @@ class Upload:
     digest: bytes = b""
     output: int = 0
     file: SourceFile | None = None  # has the bytes in place of `data`
+    is_lent: bool = False
+    node: bytes = b""
 
     @property
     def size(self) -> int:

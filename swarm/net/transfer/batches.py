@@ -27,6 +27,8 @@ from swarm.wire.messages import ENCODINGS
 BATCH_PATH: Final = "/batch"
 HEADER_OBJECTS: Final = b"x-swarm-objects"
 HEADER_SIZES: Final = b"x-swarm-sizes"
+HEADER_DRAFT: Final = b"x-swarm-draft"
+"""In any PUT: its client can send it again, so it is neither synced nor kept across a restart."""
 BATCH_BYTES_MAX: Final = 4 * 1024 * 1024
 """The sender has a whole batch in memory."""
 BATCH_COUNT_MAX: Final = 200
@@ -103,8 +105,8 @@ def locate_batch(store: Path, names: Sequence[ObjectName]) -> tuple[bytes, list[
     return b",".join(sizes), spans
 
 
-async def keep_together(store: Path, files: Sequence[IncomingObject]) -> None:
-    """Bring files onto the disk under their names; several threads let the disk commit them together.
+async def keep_together(store: Path, files: Sequence[IncomingObject], is_draft: bool = False) -> None:
+    """Give files their names, on the disk unless they are drafts; threads let it commit them together.
 
     Raises:
         ObjectConflict: another object has one of the names.
@@ -125,10 +127,11 @@ async def keep_together(store: Path, files: Sequence[IncomingObject]) -> None:
     def place() -> None:
         for file in files:
             file.place()
-        sync_folder(store)
+        if not is_draft:
+            sync_folder(store)
 
     async with trio.open_nursery() as nursery:
-        for _ in files[:SYNC_THREADS]:
+        for _ in [] if is_draft else files[:SYNC_THREADS]:
             nursery.start_soon(trio.to_thread.run_sync, sync)
     if errors:
         raise errors[0]

@@ -42,6 +42,7 @@ STALL_TIMEOUT_S: Final = 15.0
 long a silent source can take; there is no bound on a transfer that moves."""
 LINKS_MIN: Final = 128 * 1024
 """Objects of so many bytes are linked within a host; smaller ones are copied as fast."""
+_DRAFT: Final = [(batches.HEADER_DRAFT, b"1")]
 _COUNTERS: Final = (
     "fetched",
     "put",
@@ -215,7 +216,13 @@ class ObjectClient:
         return found
 
     async def put_object(
-        self, address: Address, name: ObjectName, data: bytes | Span, encoding: int, digest: bytes = b""
+        self,
+        address: Address,
+        name: ObjectName,
+        data: bytes | Span,
+        encoding: int,
+        digest: bytes = b"",
+        is_draft: bool = False,
     ) -> None:
         """Give an object to the node at `address`.
 
@@ -225,6 +232,7 @@ class ObjectClient:
             data: the bytes, or where they are; then `digest` is needed.
             encoding: an ``ENCODING_`` of `swarm.wire.messages`.
             digest: of `data`, if the caller knows it.
+            is_draft: whether the node may lose it when it restarts, and so need not sync it.
 
         Raises:
             ConnectFailed: the node cannot be reached.
@@ -233,18 +241,21 @@ class ObjectClient:
         """
         target, headers = f"/objects/{object_path(name)}", [(b"x-swarm-encoding", b"%d" % encoding)]
         span = data if isinstance(data, Span) else Span(data, 0, len(data))
-        status, body = await self._put((b"", [address]), target, headers, [span])
+        status, body = await self._put((b"", [address]), target, headers + _DRAFT * is_draft, [span])
         if status != 201:
             raise StorageError(f"{address[0]} refused the object: {message_in_untrusted(body)}")
         expected = digest if isinstance(data, Span) else digest or digest_of(data)
         _check_receipt(address, body, "digest", expected.hex())
 
-    async def put_batch(self, address: Address, objects: Sequence[batches.Outgoing]) -> bool:
+    async def put_batch(
+        self, address: Address, objects: Sequence[batches.Outgoing], is_draft: bool = False
+    ) -> bool:
         """Give a node several objects in one request; return False when it wants them one by one.
 
         Args:
             address: of any node of the mesh.
             objects: within the bounds of `swarm.net.transfer.batches`.
+            is_draft: as for :meth:`put_object`.
 
         Raises:
             ConnectFailed, ConnectionLost: as :meth:`put_object`.
@@ -254,7 +265,9 @@ class ObjectClient:
         listed = [f"{object_path(item.name)}:{len(item.data)}:{item.encoding}" for item in objects]
         headers = [(batches.HEADER_OBJECTS, ",".join(listed).encode())]
         spans = [Span(item.data, 0, len(item.data)) for item in objects]
-        status, body = await self._put((b"", [address]), batches.BATCH_PATH, headers, spans)
+        status, body = await self._put(
+            (b"", [address]), batches.BATCH_PATH, headers + _DRAFT * is_draft, spans
+        )
         if status == 404:
             self._unbatched.add(address)
         if status == 201:

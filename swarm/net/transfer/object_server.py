@@ -106,6 +106,7 @@ class ObjectServer:
         rates: Rates | None = None,
         free_bytes_min: int = 0,
         control: Callable[[str], Awaitable[str]] | None = None,
+        on_draft: Callable[[ObjectName, bytes, int, int], None] | None = None,
     ) -> None:
         """Prepare.
 
@@ -123,9 +124,11 @@ class ObjectServer:
             control: performs ``PUT /control/<word>``; returns why it refuses, "" when it is done.
             rates: how fast objects may leave and come; None for any speed.
             free_bytes_min: a PUT that would leave less of the disk free is refused.
+            on_draft: in place of `on_put`, for an object that was not synced; None syncs all.
         """
         self._store: Final = store
         self._on_put: Final = on_put
+        self._on_draft: Final = on_draft
         self._store_bytes_max: Final = store_bytes_max
         self._free_bytes_min: Final = free_bytes_min
         self._health: Final = health
@@ -308,6 +311,7 @@ class ObjectServer:
         # Another node pushes a replica, and the leader tells this one to look for it.
         replica = http.headers.get(b"x-swarm-replica")
         is_repair = replica is not None and len(objects) == 1 and is_block(objects[0].name[0])
+        on_draft = self._on_draft if batches.HEADER_DRAFT in http.headers else None
         paths = [self._store / object_path(item.name) for item in objects]
         files = [IncomingObject(path, self._put_count, is_repair) for path in paths]
         self._incoming_bytes += size
@@ -317,7 +321,7 @@ class ObjectServer:
             digests = [file.digest().hex() for file in files]
             if replica not in (None, digests[0].encode()):
                 raise _Refused(422, f"the object has the digest {digests[0]}", "bad_requests")
-            await batches.keep_together(self._store, files)
+            await batches.keep_together(self._store, files, on_draft is not None)
         except ObjectConflict as error:
             raise _Refused(409, str(error), "conflicts") from None
         except OSError as error:
@@ -329,7 +333,7 @@ class ObjectServer:
                 file.abandon()
         if replica is None:
             for item, file in zip(objects, files, strict=True):
-                self._on_put(item.name, file.digest(), item.size, item.encoding)
+                (on_draft or self._on_put)(item.name, file.digest(), item.size, item.encoding)
         return digests
 
     async def _check_quota(self, size: int) -> None:

@@ -47,6 +47,7 @@ from swarm.wire.messages import (
     CLIENT_WELCOME,
     JOB_RELEASE,
     JOB_UPDATE,
+    LEND,
     WATCH,
     WATCHED_OUTPUT,
 )
@@ -74,6 +75,7 @@ LEADER_OPS: Final = (
     "remove",
     "fetched",
     "checkpoint",
+    LEND,
     FILES_OP,
 )
 OWN_OPS: Final = ("status", "nodes")
@@ -154,7 +156,7 @@ class Gateway:
         """Take where clients can go when this node dies, and how much they may submit at a time.
 
         Args:
-            peers: [node, name, host, port] of each member.
+            peers: [node, name, host, port, cores] of each member.
             names: of all members.
             free: bytes of memory that members have free, as far as they tell.
             levels: the feature levels of the present members.

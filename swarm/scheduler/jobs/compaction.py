@@ -73,7 +73,7 @@ def note_brought(job: Job, node: NodeId) -> None:
     holding = job.records.get(node)
     for task in job.tasks.unpacked() if job.verdict and job.has_brought else job.checkpointed:
         is_stored = task.spec.kind == KIND_DATA and task.state == DONE and not task.has_data()
-        if is_stored and holding is not None and task.part in holding.parts:
+        if is_stored and task.index not in job.lent and holding is not None and task.part in holding.parts:
             task.holders[node] = True
 
 

@@ -102,6 +102,7 @@ class Job:
         classes: the different options of its tasks -> the `klass` of the tasks that have them.
         has_brought: whether some of its data was put into the stores of nodes, and may be out of reach.
         has_pinned: whether some of its tasks are pinned to a node.
+        lent, has_lender: the data that its client can send again; whether that client is there.
         has_speculative: whether some of its tasks may get a second copy.
         has_validation: whether some of its tasks have a quorum.
         disagreement: why one of those cannot go on at present, "" when all can.
@@ -171,6 +172,8 @@ class Job:
         self.parts_waiting: dict[int, JobPart] = {}
         self._rest: JobPart | None = None  # of the part that was added last
         self.is_cancelled, self.has_brought, self.changed = False, False, True
+        self.lent: Final[dict[int, bool]] = {}
+        self.has_lender = False
         self.classes: dict[TaskOptions, int] = {}
         self.ready: list[list[int]] = []
         self._keys: Final = HeapKeys()
@@ -241,6 +244,8 @@ class Job:
         if number < self.parts_added or number in self.parts_waiting:
             return
         self.parts_waiting[number] = part
+        for index in part.lent_tasks():
+            self.lent[index] = True
         if part.checkpoint is not None and number > self.next_checkpoint_part:
             self.next_checkpoint, self.next_checkpoint_part = part.checkpoint, number
         self.add_waiting(estimates, most)

@@ -86,6 +86,7 @@ from swarm.scheduler.recovery.loading import (
     split_plain,
     verdict_of,
 )
+from swarm.scheduler.replication.loans import Loans
 from swarm.scheduler.replication.record_replicas import Custody
 from swarm.scheduler.replication.replicator import Replicator
 from swarm.scheduler.replication.result_durability import Results
@@ -173,6 +174,7 @@ class Scheduler:
         self.replicator: Final = Replicator(term)
         self.results: Final = Results(term, self.replicator)
         self.dispatcher.relay = self.results.relay_inputs
+        self._loans: Final = Loans(term, self.results)
         self.quarantine: Final = Quarantine(term)
         self.archivist: Final = Archivist(term, self.watches, self.background, self.replicator)
         self.lost_clients: Final = LostClients(term, self.watches, self.dispatcher, self.pending)
@@ -195,6 +197,7 @@ class Scheduler:
             self._validator,
             self._reputation,
             self.results,
+            self._loans,
             self._logs,
             self.archivist,
             self.files.blocks,
@@ -221,6 +224,7 @@ class Scheduler:
             self.archivist,
             self.files,
             self._directory,
+            self._loans,
             self._loads,
             self._timers,
             self._effects,
@@ -411,6 +415,7 @@ class Scheduler:
         self.custody.note_job(item.job, now)
         if not take_part(job, record, item, self.dispatcher.estimates):
             self.counts["malformed"] += 1
+        self._loans.renew(job, now)
         if apply_checkpoint(job, self.dispatcher.estimates):
             self._take_checkpoint(job, now)
         drop_released(job, self.pending)
@@ -628,6 +633,8 @@ class Scheduler:
         if not is_on:
             if node in self.watches.watchers(job_id):
                 self.watches.unwatch(job_id, node)
+                if not self.watches.watchers(job_id):
+                    self._loans.note_unwatched(job_id, now)
                 self.lost_clients.watch(job_id, now)
             return
         self.watches.watch(job_id, node)

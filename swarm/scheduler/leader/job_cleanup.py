@@ -62,7 +62,7 @@ def finish_job(
     job.kept_bytes = bytes_in_memory(job)
     records.intend(job.job, INTENT_END, VERDICTS.index(job.verdict) + 1, now)
     for task in job.tasks.unpacked():
-        if task.spec.kind == KIND_DATA and not task.is_kept:
+        if task.spec.kind == KIND_DATA and not task.is_kept and task.index not in job.lent:
             drop = [node for node in task.holders if task.has_data() or node not in job.records]
             dispatcher.release(job, task.index, task.spec.output_count, drop)
             task.holders = {node: True for node in task.holders if node not in drop}

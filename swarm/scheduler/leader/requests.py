@@ -27,11 +27,12 @@ from swarm.scheduler.leader.timeline import running_of
 from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.recovery.loading import Load
 from swarm.scheduler.replication.drain import only_on
+from swarm.scheduler.replication.loans import Loans
 from swarm.scheduler.term import Term
 from swarm.scheduler.workers import lowest_level
 from swarm.wire.facts import Completion
 from swarm.wire.levels import LEVEL_0_2
-from swarm.wire.messages import ANSWER, INTENT_CANCEL
+from swarm.wire.messages import ANSWER, INTENT_CANCEL, LEND
 from swarm.wire.processes import META_KEY, PROCESS_OPS
 
 Answer: TypeAlias = tuple[bool, object]
@@ -49,7 +50,7 @@ class Requests:
     """The requests of one term.
 
     Args:
-        term, dispatcher, watches, archivist, files, directory: the parts of the leader that know the answers.
+        term, dispatcher, watches, archivist, files, directory, loans: the parts that know the answers.
         loads: the jobs whose records are still being read.
         timers, effects: those of the scheduler.
         ask_for_load: has a job read, deferred or not.
@@ -67,6 +68,7 @@ class Requests:
         archivist: Archivist,
         files: Files,
         directory: Directory,
+        loans: Loans,
         loads: dict[JobId, Load],
         timers: Timers,
         effects: list[Effect],
@@ -81,6 +83,7 @@ class Requests:
         self._archivist: Final = archivist
         self._files: Final = files
         self._directory: Final = directory
+        self._loans: Final = loans
         self._loads: Final = loads
         self._timers: Final = timers
         self._effects: Final = effects
@@ -162,6 +165,14 @@ class Requests:
         is_mixed = lowest_level(self._dispatcher.workers) < LEVEL_0_2
         return (True, propose(job, None if is_mixed else asked.args.get("after"), self._term.config))
 
+    def answer_lender(self, asked: Request, now: float) -> Answer:
+        """Answer which lent data of a job its client has to upload again."""
+        job = find_job(self._jobs, asked.args.get("job"))
+        if not isinstance(job, Job):
+            return (False, {"code": CODE_FAILED, "message": job})
+        self._loans.renew(job, now)
+        return (True, self._loans.lacking(job))
+
     def answer_query(self, asked: Request, now: float) -> Answer:
         """Answer a request that changes nothing."""
         op, args, is_sure = asked.op, asked.args, self._dispatcher.has_all_reports()
@@ -229,6 +240,7 @@ class Requests:
 _ANSWERS: Final[dict[str, Callable[[Requests, Request, float], Answer]]] = {
     "cancel": Requests.answer_cancel,
     "checkpoint": Requests.answer_checkpoint,
+    LEND: Requests.answer_lender,
     "only_on": Requests.answer_only_on,
     **dict.fromkeys(SUSPENDING_OPS, Requests.answer_intent),
     **dict.fromkeys(PROCESS_OPS, Requests.answer_process),

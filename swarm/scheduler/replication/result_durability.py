@@ -143,7 +143,7 @@ class Results(Owner):
         if job is None or task is None or not _is_stored(task) or not _has_refs(task, entry.refs):
             return False
         entry.wanted, entry.most = self._wanted(job, task), self._most(task)
-        entry.must_sync = job.is_safekeeping and entry.wanted > 0
+        entry.must_sync = (job.is_safekeeping or task.index in job.lent) and entry.wanted > 0
         entry.uses = -1 if task.consumers_left or job.is_safekeeping else len(task.dependents)
         self.replicator.set_holders(entry, list(task.holders), task.ran_on)
         return True
@@ -156,7 +156,7 @@ class Results(Owner):
     def _wanted(self, job: Job, task: Task) -> int:
         replicas = task.spec.options.replicas
         if task.spec.kind == KIND_DATA:
-            return 0  # it is replicated with the record
+            return self._config.replicas if is_left_behind(job, task) else 0  # else it goes with the record
         if not job.verdict and not job.is_safekeeping:
             return replicas if replicas > 1 else 0
         if job.is_session or not task.is_kept:
@@ -320,6 +320,20 @@ class Results(Owner):
         """Have `may_end` asked again of the jobs whose time has come."""
         while (due := self._timers.pop_due(now)) is not None:
             self.term.touched[due[1]] = True
+
+
+def is_left_behind(job: Job, task: Task) -> bool:
+    """Return whether a task is lent data that may be needed when its lender can no longer send it again."""
+    if task.index not in job.lent or job.is_session or (job.has_lender and not job.verdict):
+        return False
+    if task.consumers_left or task.is_kept:
+        return True
+    for index in task.dependents:
+        # One whose result is in a store runs again if that is lost before the end.
+        is_done = job.tasks.state_of(index) == DONE
+        if not is_done or (not job.verdict and not job.tasks[index].has_data()):
+            return True
+    return False
 
 
 def _is_stored(task: Task) -> bool:

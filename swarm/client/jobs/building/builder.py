@@ -67,7 +67,7 @@ from swarm.serialization.serialize import Reference, dump_plain_call, dump_value
 from swarm.serialization.source.python_needs import stricter_python
 from swarm.wire.checkpoint import Scope
 from swarm.wire.facts import Output, digest_of
-from swarm.wire.job_part import TASKS_MAX, JobPart, Read, TaskOptions, TaskSpec, digest_of_task
+from swarm.wire.job_part import LENT, TASKS_MAX, JobPart, Read, TaskOptions, TaskSpec, digest_of_task
 from swarm.wire.levels import LEVEL_0_2, LEVEL_0_3, LEVEL_0_4
 from swarm.wire.messages import INLINE_SIZE_MAX, KIND_DATA, KIND_GROUP, KIND_PYTHON, KIND_SCRIPT
 from swarm.wire.ranges import MARK
@@ -111,6 +111,7 @@ class JobBuilder:
         sent_modules: returns the modules that tasks import from an environment.
         following: adds packages and modules to environments; None where there is no mesh.
         may_slice: whether numbered outputs of the next calls may become slices, which `swarm results` lacks.
+        may_lend: returns whether the uploads of a part are to be lent (`swarm.client.connection.loans`).
         hurry: has parts taken at once; returns whether the calling thread may wait for that.
     """
 
@@ -131,6 +132,7 @@ class JobBuilder:
         self.is_checkpointed = meta.get("session") is True
         self.weight, self.released_count = 0, 0
         self.hurry: Callable[[], bool] = lambda: False
+        self.may_lend: Callable[[list[Upload]], bool] = lambda _uploads: False
         self.groups: Final = JobGroups(self._append)
         self.mesh_level: Callable[[], int] = lambda: 0
         self.list_nodes: Callable[[], list[dict[str, Any]]] = list
@@ -550,7 +552,12 @@ class JobBuilder:
             self._pending_bytes -= size
             # Under the lock: no task that is added later can use a future that is gone by now.
             specs = [task.spec(self._is_kept(task, index, end)) for index, task in enumerate(taken, first)]
-        blob = JobPart(first, self._meta if number == 0 else {}, specs).to_wire()
+        meta = self._meta if number == 0 else {}
+        if uploads and self.may_lend(uploads):
+            meta = {**meta, LENT: True}
+            for upload in uploads:
+                upload.is_lent = True
+        blob = JobPart(first, meta, specs).to_wire()
         weight, run_count = size + TASK_WEIGHT * count, sum([spec.kind not in _UNRUN for spec in specs])
         self.weight += weight
         return Part(number, blob, uploads, total, weight, run_count, self.is_checkpointed)
