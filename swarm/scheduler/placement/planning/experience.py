@@ -15,7 +15,7 @@ from swarm.core.errors import DecodeError
 from swarm.core.ids import NODE_ID_SIZE, NodeId
 from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.jobs.estimates import PACE_GAIN, Estimates
-from swarm.scheduler.placement.planning.links import Links
+from swarm.scheduler.placement.planning.links import VOTES_MAX, Links
 from swarm.scheduler.workers import Worker
 from swarm.wire.batches import cut_rows
 from swarm.wire.codec import Body
@@ -88,7 +88,7 @@ class Experience:
         for heir in heirs:
             names = list(estimates.changed) if heir in self._heirs else list(estimates.profiles)
             batches = cut_rows([self._row(name) for name in names[-NAMES_TOLD_MAX:]]) or [[]]
-            effects.extend([Message(heir.node, ESTIMATES, [rows, nodes]) for rows in batches])
+            effects.extend([Message(heir.node, ESTIMATES, [rows, nodes, links.sharing]) for rows in batches])
         self.due_at, self._heirs = math.inf, heirs
         estimates.changed, links.has_changed = {}, False
         return effects
@@ -116,6 +116,8 @@ class Experience:
                 rate_bytes_s = _figure(entry, 0.0)
                 if rate_bytes_s > 0:
                     self.links.set_rate(node, is_up, rate_bytes_s)
+        if body.has_more():
+            self.links.sharing = min(body.take_index(), VOTES_MAX)
 
 
 def _figure(body: Body, least: float) -> float:

@@ -3,6 +3,10 @@
 A transfer is as fast as the slower of its two ends allows, and shares each end with others. What it achieved
 is therefore a lower bound for both ends. It lowers an estimate only when neither end explains it, even with
 its sharing counted, and then the one that came closest.
+
+On one radio channel, transfers also slow each other down that have no end in common. Each transfer that
+overlapped with such others is a vote: did it take as long as a share of its links explains, or a share of
+one channel?
 """
 
 from __future__ import annotations
@@ -19,6 +23,10 @@ LOWERING_MIN_S: Final = 0.25
 RATE_MIN_BYTES_S: Final = 1e3
 RATE_MAX_BYTES_S: Final = 1e11
 NODES_MAX: Final = 2_000
+OVERLAP: Final = 0.75
+"""A transfer votes if it had at most this share of a channel for each second that it had of its links."""
+VOTES_MAX: Final = 4
+SHARED_VOTES: Final = 2
 
 
 @final
@@ -28,6 +36,7 @@ class Links:
     Attributes:
         assumed_bytes_s: of a link that has carried nothing yet.
         up, down: node -> bytes per second, as far as measured.
+        sharing: the votes for one channel less those against it, from 0 to `VOTES_MAX`.
         has_changed: since somebody last cleared it.
     """
 
@@ -35,7 +44,29 @@ class Links:
         self.assumed_bytes_s = assumed_bytes_s
         self.up: Final[dict[NodeId, float]] = {}
         self.down: Final[dict[NodeId, float]] = {}
+        self.sharing = 0
         self.has_changed = False
+
+    def is_shared(self) -> bool:
+        """Return whether all transfers are taken to share one channel."""
+        return self.sharing >= SHARED_VOTES
+
+    def note_overlap(
+        self, source: NodeId, target: NodeId, size_bytes: int, own_s: float, all_s: float
+    ) -> bool:
+        """Take a transfer that had its links for `own_s`, and would have had one channel for `all_s`.
+
+        Returns:
+            Whether the channel explains it better.
+        """
+        if own_s < LOWERING_MIN_S or not 0 < all_s <= OVERLAP * own_s:
+            return self.is_shared()
+        if not all([node in self.up or node in self.down for node in [source, target]]):
+            return self.is_shared()  # it may be slower than an assumed rate for any reason
+        is_shared = size_bytes / self.between_bytes_s(source, target) < math.sqrt(own_s * all_s)
+        self.sharing = max(0, min(self.sharing + (1 if is_shared else -1), VOTES_MAX))
+        self.has_changed = True
+        return is_shared
 
     def rate_bytes_s(self, node: NodeId, is_up: bool) -> float:
         """Return how fast a node sends, or receives."""

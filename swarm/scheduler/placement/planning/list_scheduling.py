@@ -2,6 +2,7 @@
 
 HEFT's second phase with insertion (Topcuoglu, Hariri, Wu 2002, section 4.3), with each transfer booked on the
 sender's and on the receiver's link (Sinnen, Sousa, "Communication contention in task scheduling", 2005).
+Where the links are one radio channel, it is booked on that too.
 Earliest finish is blind to what a choice costs later tasks, so two charges may be added to it: for the time
 that the task's inputs take on the links, and for bringing its outputs to where they will be needed.
 """
@@ -61,6 +62,7 @@ class ListScheduler:
         self._fitting_widths: list[float] = []
         self._is_used: Final = [False] * len(model.hosts)
         self._up_bytes_s: Final = max([host.up_bytes_s for host in hosts])
+        self._channel_s = math.fsum([host.sending_s for host in model.hosts])  # until when it is booked
         for host in hosts:
             self._is_used[host.number] = True
 
@@ -184,7 +186,7 @@ class ListScheduler:
         for item in work.inputs:
             assert item.source is not None, "parents are planned first"
             item.source.sent_s = item.source.up_s
-        there_s, received_s = 0.0, host.down_s
+        there_s, received_s, channel_s = 0.0, host.down_s, self._channel_s
         for item in work.inputs:
             source, arrival_s = item.source, item.arrivals.get(host.number, -1.0)
             if arrival_s < 0 and source is not None:
@@ -192,7 +194,11 @@ class ListScheduler:
                 source.sent_s = max(item.made_s, source.sent_s) + up_s
                 received_s = max(source.sent_s - up_s, received_s) + down_s
                 arrival_s = max(source.sent_s, received_s)
+                if self._model.is_shared:
+                    channel_s = max(item.made_s, channel_s) + max(up_s, down_s)
+                    arrival_s = max(arrival_s, channel_s)
                 if is_booked:
+                    self._channel_s = channel_s
                     source.up_s, host.down_s = source.sent_s, received_s
                     item.arrivals[host.number] = arrival_s
             there_s = max(there_s, arrival_s)

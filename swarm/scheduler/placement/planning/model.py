@@ -113,6 +113,7 @@ class Model:
 
     Attributes:
         is_whole: whether it has all tasks of the job that are still to be given out.
+        is_shared: whether all links are one channel, which carries one transfer after another.
         edge_count: of all works together.
         doubt: share by which run times may be off. That hurts most on a slow node, so this share of a task's
             run time is added to its end.
@@ -122,7 +123,7 @@ class Model:
         self.hosts: Final[list[Host]] = []
         self.works: Final[list[Work]] = []
         self.items: Final[list[Item]] = []
-        self.is_whole = True
+        self.is_whole, self.is_shared = True, False
         self.edge_count = 0
         self.doubt = 0.0
 

@@ -78,6 +78,7 @@ class Survey:
         left = len(job.tasks) - job.done - job.failed - job.cancelled - job.running
         self._limit: Final = WHOLE_MAX if left <= WHOLE_MAX else HORIZON
         self.model.is_whole = left <= WHOLE_MAX
+        self.model.is_shared = transfers.links.is_shared()
         forecast.revise(self.workers, now)
         for worker in self.workers:
             self._add_host(worker)

@@ -1,7 +1,8 @@
 """The transfers that the leader has ordered ahead of tasks, and which further ones the links have room for.
 
 A transfer begins when more urgent ones leave room on the sender's and on the receiver's link. So an object
-that is needed first does not share a link with all that are needed later. Each transfer that ends is a
+that is needed first does not share a link with all that are needed later. Where all links
+are one channel, that has to have room too. Each transfer that ends is a
 measurement (`links`). None has to end: the task of one that is overdue is given out, and its node fetches the
 object as it does for any task, with all that follows when that fails.
 """
@@ -63,6 +64,7 @@ class Flight:
         name: ObjectName,
         up: Direction,
         down: Direction,
+        channel_clock_s: float,
         size_bytes: int,
         rate_bytes_s: float,
         now: float,
@@ -75,6 +77,7 @@ class Flight:
         self.began_at: Final = now
         self.up_clock_s: Final = up.clock_s
         self.down_clock_s: Final = down.clock_s
+        self.channel_clock_s: Final = channel_clock_s
         self.consumer = -1
         self.needed_at = math.inf
         self.due_at = now + PATIENCE * size_bytes / rate_bytes_s + PATIENCE_S
@@ -96,6 +99,7 @@ class Transfers:
         self.flights: Final[dict[NodeId, list[Flight]]] = {}
         self.stirred: dict[NodeId, bool] = {}
         self.due_at = math.inf
+        self._channel: Final = Direction(b"", True)  # has all transfers
         self._ups: Final[dict[NodeId, Direction]] = {}
         self._downs: Final[dict[NodeId, Direction]] = {}
 
@@ -120,6 +124,9 @@ class Transfers:
 
     def can_send(self, source: NodeId, target: NodeId, needed_at: float) -> bool:
         """Return the same of the sender's link; if it has none, `target` is stirred when that may change."""
+        if self.links.is_shared() and _queued_s(self._channel, needed_at) >= QUEUE_S:
+            self._channel.waiting[target] = True
+            return False
         up = self._ups.get(source)
         if up is None or self._has_room(up, needed_at):
             return True
@@ -146,7 +153,10 @@ class Transfers:
             self.flights[target] = []
         up.advance(now)
         down.advance(now)
-        flight = Flight(name, up, down, size_bytes, self.links.between_bytes_s(source, target), now)
+        self._channel.advance(now)
+        rate_bytes_s = self.links.between_bytes_s(source, target)
+        flight = Flight(name, up, down, self._channel.clock_s, size_bytes, rate_bytes_s, now)
+        self._channel.flights.append(flight)
         up.flights.append(flight)
         down.flights.append(flight)
         self.flights[target].append(flight)
@@ -169,6 +179,9 @@ class Transfers:
         up, down, size_bytes, took_s = flight.up, flight.down, flight.size_bytes, now - flight.began_at
         up_s = took_s if flight.is_overdue else up.clock_s - flight.up_clock_s
         down_s = took_s if flight.is_overdue else down.clock_s - flight.down_clock_s
+        all_s = took_s if flight.is_overdue else self._channel.clock_s - flight.channel_clock_s
+        if self.links.note_overlap(up.node, down.node, size_bytes, min(up_s, down_s), all_s):
+            up_s = down_s = all_s  # its links are not to blame
         self.links.note_transfer(up.node, down.node, size_bytes, up_s, down_s)
         if flight.is_overdue:
             return
@@ -180,13 +193,13 @@ class Transfers:
     def _leave(self, flight: Flight, now: float) -> None:
         if flight.is_overdue:
             return
-        for direction in [flight.up, flight.down]:
+        self.stirred[flight.down.node] = True
+        for direction in [flight.up, flight.down, self._channel]:
             direction.advance(now)
             direction.flights.remove(flight)
-        self.stirred[flight.down.node] = True
-        if flight.up.waiting:
-            self.stirred.update(flight.up.waiting)
-            flight.up.waiting = {}
+            if direction.waiting:
+                self.stirred.update(direction.waiting)
+                direction.waiting = {}
 
     def expire(self, now: float) -> None:
         """Stop waiting for the transfers that are overdue."""
@@ -216,3 +229,12 @@ class Transfers:
         self.flights.pop(node, None)
         self._ups.pop(node, None)
         self._downs.pop(node, None)
+
+
+def _queued_s(direction: Direction, needed_at: float) -> float:
+    """Return how long the transfers take, one after the other, that are needed by some time."""
+    queued_s = 0.0
+    for flight in direction.flights:
+        if flight.needed_at <= needed_at:
+            queued_s += flight.size_bytes / flight.rate_bytes_s
+    return queued_s
