@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from swarm.core.effects import Effect, KeepObject, Message, PushObject, RepairBlock
 from swarm.core.errors import DecodeError
-from swarm.core.ids import NODE_ID_SIZE, Ballot, JobId, NodeId, ObjectName
+from swarm.core.ids import JOB_ID_SIZE, NODE_ID_SIZE, Ballot, JobId, NodeId, ObjectName
 from swarm.exec.worker.core import ExecCore
 from swarm.node.claims import Claims
 from swarm.node.exchange import Brought
@@ -31,6 +31,7 @@ from swarm.wire.messages import (
     RETRACTED,
 )
 from swarm.wire.orders import (
+    PAYLOAD_AT,
     Assignment,
     GroupDescription,
     InputRef,
@@ -139,6 +140,17 @@ def _keep_or_push(
     return effects
 
 
+def _find_payload(core: ExecCore, records: JobRecords, row: list[object]) -> bytes | None:
+    """Return the payload that an assignment refers to; if it is not here, give the attempt back."""
+    body, place = Body(row), Body([row[PAYLOAD_AT]]).take_body()
+    job, task, attempt = body.take_id(JOB_ID_SIZE), body.take_index(), body.take_index()
+    record = records.record(job)
+    payload = None if record is None else record.payload_of(task, place.take_index(), place.take_bytes())
+    if payload is None:
+        core.give_back((job, task, attempt))
+    return payload
+
+
 def _assign(
     core: ExecCore, records: JobRecords, leader: NodeId, rows: list[object], now: float
 ) -> list[Effect]:
@@ -147,6 +159,11 @@ def _assign(
     for row in rows:
         if not isinstance(row, list):
             raise DecodeError("an assignment is an array")
+        if len(row) > PAYLOAD_AT and isinstance(row[PAYLOAD_AT], list):
+            payload = _find_payload(core, records, row)
+            if payload is None:
+                continue
+            row = [*row[:PAYLOAD_AT], payload, *row[PAYLOAD_AT + 1 :]]  # noqa: PLW2901
         assignment = assignment_untrusted(row)
         verdict = records.verdict(assignment.job)
         record = records.record(assignment.job)

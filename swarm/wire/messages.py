@@ -105,7 +105,8 @@ level] the answer to REPORT_WANTED, behind RECORD_OFFER and FACTS; running tasks
 whether they are in TASKS_BESIDE, and for how many seconds they have run. Release 0.2.0 omits the last item,
 and 0.1.0 the last two"""
 ASSIGN: Final = 61
-"""[list of assignments]: see swarm.wire.orders"""
+"""[list of assignments]: see swarm.wire.orders; from level 4 on, a payload may be [part, digest] for a node
+that keeps the task's part"""
 CANCEL_ATTEMPTS: Final = 62
 """[list of [job, task, attempt]]"""
 RELEASE_OBJECTS: Final = 63
@@ -166,8 +167,8 @@ OBJECT_PUSHED: Final = 113
 """[job, task, output, target: NodeId, is_done: bool]: how an OBJECT_PUSH has ended"""
 
 ESTIMATES: Final = 115
-"""[list of [name, runs, seconds, bytes], list of [node, pace, up_bytes_s, down_bytes_s]] from the leader to
-the nodes that may lead next: what it has measured; bytes are -1 and rates 0 where unknown"""
+"""[list of [name, runs, seconds, bytes], list of [node, pace, up_bytes_s, down_bytes_s], sharing?] from the
+leader to the nodes that may lead next: what it has measured; bytes are -1 and rates 0 where unknown"""
 
 NODE_RECORDS: Final = 125
 """[list of [node, version, valid, invalid, streak, strikes, credit, recent credit, granted at, runs]] from

@@ -4,7 +4,8 @@
 timeout_s, disk_bytes, environment, resources, checkpoint | nil, signature, shares, pin]``, those after the
 timeout only as far as one of them is set, with function and each input ``[task, output, digest | nil, size,
 encoding, data | nil, holders]``; objects belong to the job of the task that uses them. Resources are rounded
-up, and shares are the exact ones if there is a fraction.
+up, and shares are the exact ones if there is a fraction. From level 4 on, a node that has the task's part
+may get ``[part, digest]`` for the payload.
 
 An input with ENCODING_GROUP names a group, whose description went ahead as an object of that encoding:
 ``[digest, is_sliced, members]``, each member as an input.
@@ -21,6 +22,8 @@ from swarm.core.resources import Resources, resource_words, resources_untrusted,
 from swarm.wire.codec import Body, unpack_untrusted
 from swarm.wire.facts import Output, digest_of
 from swarm.wire.task_checkpoints import TaskCheckpoint, task_checkpoint_untrusted
+
+PAYLOAD_AT: Final = 6
 
 
 @final
@@ -228,6 +231,11 @@ class Assignment(Record):
         if self.pin:
             fields.append(self.pin)
         return fields
+
+
+def refer_to_payload(row: list[object], part: int, payload: bytes) -> None:
+    """Replace the payload in the row of an assignment by where it is, for a node that keeps that part."""
+    row[PAYLOAD_AT] = [part, digest_of(payload)]
 
 
 def assignment_untrusted(fields: list[object]) -> Assignment:

@@ -613,8 +613,8 @@ class Scheduler:
     def _take_completions(self, sender: NodeId, body: Body, now: float) -> None:
         completions = completions_untrusted(body)
         for job_id, completion in completions:
-            if self._records.add_completion(job_id, completion):
-                is_live = completion.node == sender
+            is_live = completion.node == sender
+            if self._records.add_completion(job_id, completion, is_live):
                 self._take_completion(job_id, completion, is_live, now)
                 job = self.jobs.get(job_id)
                 if is_live and (job is None or not job.is_final_task(completion.task)):

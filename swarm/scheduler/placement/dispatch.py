@@ -43,13 +43,16 @@ from swarm.scheduler.workers import CUT_S, Worker, nearest_miss
 from swarm.wire.batches import BYTES_MAX, cut_rows, weight_of
 from swarm.wire.facts import Completion
 from swarm.wire.job_part import TaskOptions
+from swarm.wire.levels import LEVEL_0_4
 from swarm.wire.messages import ASSIGN, CANCEL_ATTEMPTS, OBJECT_GIVE, OBJECT_WANTED, RELEASE_OBJECTS, RETRACT
-from swarm.wire.orders import Assignment, brought_rows
+from swarm.wire.orders import Assignment, brought_rows, refer_to_payload
 from swarm.wire.task_checkpoints import TaskCheckpoint
 
 ORDER_BATCH: Final = 1000
 QUEUED_BYTES_MAX: Final = 4e6
 """Intermediate results of this size fill the queue of a slot, however quickly they are made."""
+REFERRED_BYTES_MIN: Final = 4096
+"""A payload of this size is not sent to a node that has it in a part."""
 RETRACTIONS_MAX: Final = 2
 RETRACT_PAUSE_S: Final = 0.1
 RETRY_S: Final = 0.5
@@ -404,6 +407,8 @@ class Dispatcher:
             # Its inputs would not fit into a message: they go ahead by themselves, and it finds them there.
             self._bring.setdefault(worker.node, []).extend(brought_rows(order))
             row = make_assignment(job, task, attempt, worker.node, is_lent, saved).to_wire()
+        if len(spec.payload) >= REFERRED_BYTES_MIN and _keeps_payload(job, task, worker):
+            refer_to_payload(row, task.part, spec.payload)
         self._assign.setdefault(worker.node, []).append(row)
 
     def give_comparison(self, job: Job, task: Task, worker: Worker, votes: list[Vote]) -> int:
@@ -570,6 +575,13 @@ class Dispatcher:
         self.planner.fetcher.orders.clear()
         _flush(self._release, RELEASE_OBJECTS, effects)
         return effects
+
+
+def _keeps_payload(job: Job, task: Task, worker: Worker) -> bool:
+    """Return whether another node keeps the part of a task. One that has lost it gives the task back."""
+    holding = job.records.get(worker.node)
+    is_able = worker.level >= LEVEL_0_4 and not worker.is_leader and not task.retractions
+    return is_able and holding is not None and task.part in holding.parts
 
 
 def _carries_data(order: Assignment) -> bool:

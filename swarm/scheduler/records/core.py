@@ -148,7 +148,7 @@ class JobRecords:
             "given_up": 0,
             "differing": 0,
         }
-        self._fresh: dict[JobId, list[Completion]] = {}
+        self._fresh: dict[JobId, list[tuple[Completion, NodeId]]] = {}
         self._astray: dict[JobId, list[Completion]] = {}
         self.acceptances = Acceptances(config, node_id, self._effects)
         self._giving_up = GivingUp(config.replicas)
@@ -310,19 +310,24 @@ class JobRecords:
             record.summary = summary
             self._effects.append(Persist(TABLE_INTENTS, job + SUMMARY_KEY, pack(summary), False))
 
-    def add_completion(self, job: JobId, completion: Completion) -> bool:
-        """Keep a completion as a fact, on disk when this node keeps the record; return whether it is new."""
+    def add_completion(self, job: JobId, completion: Completion, is_first_hand: bool = False) -> bool:
+        """Keep a completion as a fact, on disk when this node keeps the record; return whether it is new.
+
+        `is_first_hand`: the node that it names has just reported it, and so has it already.
+        """
         is_new = self._merge_fact(job, completion)
         if is_new and self._leader == self._me:
-            self._fresh.setdefault(job, []).append(completion)
+            self._fresh.setdefault(job, []).append(
+                (completion, completion.node if is_first_hand else NO_NODE)
+            )
         return is_new
 
     def has_fresh(self) -> bool:
         """Return whether :meth:`take_fresh` would return any."""
         return len(self._fresh) > 0
 
-    def take_fresh(self) -> dict[JobId, list[Completion]]:
-        """Return and clear the completions that became known while this node leads, by job."""
+    def take_fresh(self) -> dict[JobId, list[tuple[Completion, NodeId]]]:
+        """Return and clear the completions that this leader has learnt, each with a node that has it."""
         fresh = self._fresh
         self._fresh = {}
         return fresh

@@ -11,8 +11,8 @@ from swarm.scheduler.records.fact_table import FactTable
 from swarm.scheduler.records.job_log import JobLog
 from swarm.wire.checkpoint import Scope
 from swarm.wire.codec import Body, pack, unpack_untrusted
-from swarm.wire.facts import Completion
-from swarm.wire.job_part import JobPart
+from swarm.wire.facts import Completion, digest_of
+from swarm.wire.job_part import JobPart, job_part_untrusted
 
 TABLE_PARTS: Final = "parts"
 TABLE_INTENTS: Final = "intents"
@@ -72,6 +72,18 @@ class JobRecord:
         self.scope: Scope | None = None
         self.checkpoint_part = -1
         self.trimmed: Scope | None = None
+        self._decoded: JobPart | None = None  # the part in which a payload was looked up last
+
+    def payload_of(self, task: int, number: int, digest: bytes) -> bytes | None:
+        """Return the payload of a task in some part, None unless that is here and has this digest."""
+        blob, part = self.parts.get(number), self._decoded
+        if blob is None:
+            return None
+        if part is None or part.blob is not blob:
+            part = self._decoded = job_part_untrusted(blob)
+        at = task - part.first_task
+        payload = part.tasks[at].payload if 0 <= at < len(part.tasks) else b""
+        return payload if digest_of(payload) == digest else None
 
     def note_checkpoint(self, number: int, scope: Scope) -> None:
         """Take that a part holds a checkpoint."""

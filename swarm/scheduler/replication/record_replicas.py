@@ -32,6 +32,7 @@ from swarm.scheduler.records.replica_selection import Keeper, are_enough, choose
 from swarm.scheduler.replication.record_copy import Copying
 from swarm.scheduler.term import Part, Term
 from swarm.wire.facts import Completion
+from swarm.wire.levels import LEVEL_0_3
 from swarm.wire.messages import KIND_DATA
 
 FACTS_FLUSH_S: Final = 0.1
@@ -237,11 +238,14 @@ class Custody(Part):
         """Send what keepers were not sent yet: the news to the told, all that they lack to the others."""
         self._timers.cancel(_TIMER_FACTS, b"")
         self._spread_at, jobs = now, self.term.jobs
-        for job_id, completions in self._records.take_fresh().items():
+        for job_id, fresh in self._records.take_fresh().items():
             if job_id not in jobs:
                 continue
             for node in self._listeners(job_id):
-                self._records.send_facts(node, job_id, completions)
+                worker = self.term.workers.get(node)
+                keeps_own = worker is not None and worker.level >= LEVEL_0_3
+                lacking = [one for one, holder in fresh if holder != node or not keeps_own]
+                self._records.send_facts(node, job_id, lacking)
         for job in jobs.values():
             told = self._told.setdefault(job.job, {})
             if len(told) >= len(job.records):
