@@ -16,7 +16,7 @@ from swarm.core.ids import JOB_ID_SIZE, NodeId
 from swarm.localfiles.access import Access, Reply, os_error
 from swarm.localfiles.messages import MAY_DEFLATE, error_row, packed, unpacked
 from swarm.net.streams.compression import Compression, deflate
-from swarm.net.streams.http_stream import is_same_host
+from swarm.net.streams.tls import is_same_host
 from swarm.wire.channel_frames import CALLS, REPLIES
 
 if TYPE_CHECKING:

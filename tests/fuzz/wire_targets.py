@@ -24,6 +24,7 @@ from swarm.election.ballots import pack_ballot, unpack_ballot_untrusted
 from swarm.gossip.config import GossipConfig
 from swarm.gossip.table.rumours import unpack_rumour_untrusted
 from swarm.home.json_text import to_json
+from swarm.net.streams.compression import deflate, inflate_untrusted
 from swarm.net.streams.websocket import split_batch_untrusted
 from swarm.net.transfer.slices import SliceReceiver, entries_untrusted, request_untrusted
 from swarm.node import Node
@@ -527,6 +528,12 @@ WIRE_TARGETS = [
     Target("items", plain(_read_items), lambda _: [b"".join(pack_item(0, 0, b"item"))]),
     Target("executor-frames", plain(_feed), _executor_frames, errors=(DecodeError,)),
     Target("batch", plain(_split), _batches, errors=(DecodeError, RemoteProtocolError)),
+    Target(
+        "deflated",
+        plain(lambda data: inflate_untrusted(data, 1000)),
+        lambda _: [deflate([b"text" * 100])],
+        errors=(DecodeError,),
+    ),
     Target("session", _session, lambda traffic: traffic[SESSION], MSGPACK),
     Target("journal-rows", plain(_restore), _row_sets, MSGPACK, (DecodeError,), share=3),
     Target(

@@ -43,7 +43,7 @@ from swarm.core.ids import Address, JobId, NodeId
 from swarm.net.dial import race
 from swarm.net.streams.activity import Activity
 from swarm.net.streams.compression import Compression
-from swarm.net.streams.http_stream import is_same_host
+from swarm.net.streams.tls import is_same_host
 from swarm.net.streams.websocket import WebSocket
 from swarm.wire.levels import LEVEL_0_4
 from swarm.wire.processes import META_KEY

@@ -161,4 +161,6 @@ class Loans:
         except Refused as refusal:
             await trio.sleep(0.0 if refusal.code == CODE_NO_MESH else REFUSED_S)
             return []
+        except SwarmError:  # too many questions are open
+            return []
         return [task for task in answer if isinstance(task, int)] if isinstance(answer, list) else []

@@ -29,7 +29,7 @@ from swarm.net.streams.compression import (
     deflate,
 )
 from swarm.net.streams.rates import Rates
-from swarm.net.streams.tls import TlsStream
+from swarm.net.streams.tls import TlsStream, is_same_host
 
 HEADER_SIZE_MAX: Final = 16 * 1024
 SEND_SIZE: Final = 256 * 1024
@@ -40,15 +40,6 @@ HEADER_PLAIN_SIZE: Final = b"x-swarm-plain-size"
 ACCEPTS_DEFLATE: Final = (b"x-swarm-deflate", b"1")
 
 Headers: TypeAlias = Sequence[tuple[bytes, bytes]]
-
-
-def is_same_host(stream: TlsStream) -> bool:
-    """Return whether both ends of a connection are on this host."""
-    sock = stream.socket
-    try:
-        return bool(sock.getpeername()[0] == sock.getsockname()[0])
-    except OSError:  # it is gone
-        return False
 
 
 class HttpStream:

@@ -235,6 +235,15 @@ class TlsStream(trio.abc.AsyncResource):
             raise trio.ClosedResourceError
 
 
+def is_same_host(stream: TlsStream) -> bool:
+    """Return whether both ends of a connection are on this host."""
+    sock = stream.socket
+    try:
+        return bool(sock.getpeername()[0] == sock.getsockname()[0])
+    except OSError:  # it is gone
+        return False
+
+
 def count_unacknowledged(sock: socket.socket) -> int:
     """Return the bytes in the send buffer of a socket, 0 where the system does not tell."""
     try:

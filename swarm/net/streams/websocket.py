@@ -34,8 +34,8 @@ from swarm.core.errors import ConnectionLost, DecodeError, RemoteProtocolError
 from swarm.net.security.keys import key_of
 from swarm.net.streams.activity import Activity, ActivityMeter
 from swarm.net.streams.compression import SIZE_MIN, Compression, deflate, inflate_untrusted
-from swarm.net.streams.http_stream import Headers, is_same_host
-from swarm.net.streams.tls import TlsStream
+from swarm.net.streams.http_stream import Headers
+from swarm.net.streams.tls import TlsStream, is_same_host
 
 T = TypeVar("T")
 

@@ -5,6 +5,8 @@ from __future__ import annotations
 import pytest
 
 from swarm.scheduler.placement.planning.links import Links
+from swarm.scheduler.placement.planning.list_scheduling import ListScheduler
+from swarm.scheduler.placement.planning.model import Host, Item, Model, Work
 from swarm.scheduler.placement.planning.timelines import Cores
 from swarm.scheduler.placement.planning.transfers import Transfers
 
@@ -45,3 +47,41 @@ def test_a_task_needs_one_gap():
     for begin_s in (1.0, 3.0):
         cores.book(begin_s, begin_s + 1.0, 2.0)
     assert [cores.earliest_s(0.5, seconds, 1.0) for seconds in (0.5, 1.0, 1.5)] == [0.5, 2.0, 4.0]
+
+
+def after_pairs(together_s):
+    """Return the transfers after a -> b and c -> d have each taken 2 s alone, and so long side by side."""
+    transfers = Transfers(Links(5e6))
+    pairs, name = [(b"a", b"b"), (b"c", b"d")], (b"j", 0, 0)
+    for now, (source, target) in zip((0.0, 10.0), pairs, strict=True):
+        transfers.begin(source, target, name, 10 * MB, now)
+        transfers.end(target, name, True, now + 2.0)
+    for source, target in pairs:
+        transfers.begin(source, target, name, 10 * MB, 20.0)
+    for _, target in pairs:
+        transfers.end(target, name, True, 20.0 + together_s)
+    transfers.begin(b"a", b"b", name, 10 * MB, 30.0).needed_at = 40.0
+    return transfers
+
+
+@pytest.mark.parametrize(("together_s", "is_shared"), [(2.2, False), (4.0, True)])
+def test_transfers_without_a_common_end_show_whether_there_is_one_channel(together_s, is_shared):
+    transfers = after_pairs(together_s)
+    assert transfers.links.is_shared() == is_shared
+    assert transfers.can_send(b"c", b"d", 50.0) != is_shared
+    assert transfers.links.between_bytes_s(b"c", b"d") == pytest.approx(5e6, rel=0.1)
+
+
+@pytest.mark.parametrize("is_shared", [False, True])
+def test_further_nodes_are_left_idle_when_the_channel_cannot_feed_them(is_shared):
+    model = Model()
+    model.is_shared = is_shared
+    model.hosts.extend(Host(number, 1.0, 1.0, 5e6, 5e6) for number in range(8))
+    for number in range(16):  # four nodes have the inputs; each takes 2.5 s to move, and 1 s to use
+        work, item = Work(number, number, 1.0, [1.0] * 8), Item(12.5e6, model.hosts[number % 4], 0.0)
+        work.inputs.append(item)
+        item.users.append(work)
+        model.works.append(work)
+        model.items.append(item)
+    schedule = ListScheduler(model, model.hosts, 0.0, 0.0).run(model.works)
+    assert sum(host >= 4 for host in schedule.hosts) == (1 if is_shared else 4)

@@ -1,0 +1,77 @@
+"""The workloads of `tests.bench.wifi`: their cost, and their answers when a board dies meanwhile."""
+
+from __future__ import annotations
+
+import hashlib
+import importlib.util
+import json
+import random
+import shutil
+import sys
+import time
+
+import pytest
+
+from tests.bench.files import SSHD
+from tests.bench.wifi import WARM_UP_SCALE, WORKLOADS, House, measure, table
+from tests.mesh_processes import wait_for
+from tests.netns.boards import needs_boards
+
+pytestmark = [pytest.mark.bench, needs_boards(), pytest.mark.timeout(1800)]
+
+HAS_PEERS = SSHD and shutil.which("parallel") and importlib.util.find_spec("distributed")
+SCALE = 0.4
+
+
+@pytest.mark.skipif(not HAS_PEERS, reason="needs sshd, GNU parallel and dask.distributed")
+def test_on_one_channel_beside_the_peers(capsys):
+    figures = measure(WORKLOADS, {"swarm": sys.executable})
+    with capsys.disabled():
+        print(f"\n{table(figures)}")
+    assert max(row["swarm"].seconds / row["peer"].seconds for row in figures.values()) <= 1.2
+
+
+@pytest.fixture(scope="module")
+def house():
+    with House() as made:
+        made.start()
+        yield made
+
+
+@pytest.mark.parametrize("is_leader", [True, False], ids=["leader", "other"])
+@pytest.mark.parametrize("workload", WORKLOADS)
+def test_the_answer_is_right_when_a_board_is_killed(house, workload, is_leader):
+    house.work(workload, WARM_UP_SCALE)
+    leader = house.leader()
+    victim = leader if is_leader else random.choice([board for board in house if board is not leader])
+    before = victim.tasks_done()
+
+    def kill():
+        wait_for(lambda: victim.tasks_done() > before, 60.0, "work on the board")
+        victim.kill()
+
+    try:
+        house.work(workload, SCALE, meanwhile=kill)
+    finally:
+        victim.restart()
+
+
+def test_a_map_survives_its_client_and_then_a_board(house):
+    names = [f"scan{number}" for number in range(12)]
+    for name in names:
+        (house.client.folder / name).write_bytes(random.randbytes(1_000_000))
+    slow = ("sh", "-c", 'sleep 5; sha256sum <"$1"', "sh", "{}")
+    client = house.client.swarm("map", "--name", "scans", *names, "--", *slow)
+    client.stdout.readline()
+    client.kill()
+    time.sleep(8.0)  # 18 MB of replicas take half of that
+    victim = house.leader()
+    victim.kill()
+    try:
+        (job,) = [row["job"] for row in json.loads(house.command("jobs", "--json")) if row["name"] == "scans"]
+        house.command("attach", job)
+        printed = house.command("results", job, "--json")
+    finally:
+        victim.restart()
+    for name in names:
+        assert hashlib.sha256((house.client.folder / name).read_bytes()).hexdigest() in printed

@@ -1,0 +1,57 @@
+"""A replica holder is not sent the arguments and results that it has."""
+
+from __future__ import annotations
+
+from swarm.exec.worker.config import ExecConfig
+from swarm.exec.worker.core import ExecCore
+from swarm.node.exchange import Brought
+from swarm.node.orders import obey
+from swarm.scheduler.config import SchedulerConfig
+from swarm.scheduler.records.core import JobRecords
+from swarm.wire.codec import Body
+from swarm.wire.job_part import TaskOptions, TaskSpec
+from swarm.wire.levels import LEVEL_0_3, LEVEL_0_4
+from swarm.wire.messages import ASSIGN, FACTS, KIND_PROGRAM, RECORD_OFFER, RECORD_STORE
+from swarm.wire.orders import PAYLOAD_AT
+from tests.unit.scheduler.scheduler_builder import JOB, ME, ONE, TWO, bag, part
+from tests.unit.scheduler.scheduler_env import SchedulerEnv
+
+CONFIG = SchedulerConfig(replicas=3)
+LONG = part(TaskSpec(KIND_PROGRAM, "t", -1, bytes(10_000), [], 1, TaskOptions(), True))
+
+
+def kept_by_two(work, level):
+    env = SchedulerEnv(1, cores=0.0, config=CONFIG)
+    env.submit(work)
+    for node in (ONE, TWO):
+        env.join(node, level=level)
+        env.receive(node, RECORD_OFFER, [[[JOB, [0], 1, False, 0, [], 0]]])
+    env.wait(1.0)
+    env.join(ONE, level=level, cores=1.0)
+    return env
+
+
+def test_an_older_node_gets_the_payload():
+    (given,) = kept_by_two(LONG, LEVEL_0_3).take_given(1)
+    assert given.order.payload == bytes(10_000)
+
+
+def test_a_holder_finds_the_payload_in_its_part_or_gives_the_task_back():
+    env = kept_by_two(LONG, LEVEL_0_4)
+    (body,) = env.take(ASSIGN, ONE)
+    assert not isinstance(body[0][0][PAYLOAD_AT], bytes)
+    for blob, is_found in [(LONG.to_wire(), True), (bag(1).to_wire(), False), (b"", False)]:
+        core, records = ExecCore(ExecConfig(), ONE, 1.0, 1 << 30), JobRecords(CONFIG, ONE)
+        records.receive_message(ME, RECORD_STORE, [1, JOB, 0, 1, blob], 0.0)
+        obey(core, records, Brought(lambda _: False), ME, (1, ME), ASSIGN, Body(body), 0.0)
+        assert core.inventory()[0] == ([(JOB, 0, 1)] if is_found else [])
+        assert core.take_reports().returned == ([] if is_found else [(JOB, 0, 1)])
+    env.retracted(ONE, [(JOB, 0, 1)])
+    assert env.take_given(1)[0].order.payload == bytes(10_000)
+
+
+def test_a_result_goes_to_the_holders_that_did_not_make_it():
+    env = kept_by_two(bag(2), LEVEL_0_4)
+    env.done(env.take_given()[0])
+    env.wait(1.0)
+    assert (len(env.take(FACTS, ONE)), len(env.take(FACTS, TWO))) == (0, 1)
