@@ -79,7 +79,13 @@ class House(Boards):
             scheduler = ("-m", "distributed.cli.dask_scheduler", "--no-dashboard", "--host", first.address)
             _serve(first, *scheduler)
             for board in self:
-                options = ("--nthreads=1", "--no-dashboard", "--no-nanny", f"--host={board.host.address}")
+                options = (
+                    "--nthreads=1",
+                    "--no-dashboard",
+                    "--no-nanny",
+                    "--memory-limit=1GiB",
+                    f"--host={board.host.address}",
+                )
                 _serve(board.host, "-m", "distributed.cli.dask_worker", self._scheduler, *options)
             wait = f"distributed.Client({self._scheduler!r}, timeout=120).wait_for_workers({len(self)})"
             self.run(f"import distributed\n{wait}")
