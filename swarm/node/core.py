@@ -56,7 +56,7 @@ from swarm.node.capacity import COPIES_NOTHING, HELD, REASON, SHARE, STRAIN
 from swarm.node.claims import Claims
 from swarm.node.config import NodeConfig
 from swarm.node.election import Foreigners, make_election, quorum_status, why_no_leader
-from swarm.node.exchange import Brought, pass_news, serve_gateway, tell_fetched
+from swarm.node.exchange import Brought, fill_in_results, pass_news, serve_gateway, tell_fetched
 from swarm.node.facts import check_room, fitted, merged
 from swarm.node.handover import Handover
 from swarm.node.members import addresses_of, reachable, tell_absences, tell_election, tell_scheduler, view_of
@@ -91,6 +91,7 @@ from swarm.wire.messages import (
     ENCODING_RAW,
     HELLO,
     JOB_ENDED,
+    JOB_UPDATE,
     MORE_FACTS,
     NEWS_FROM_LEADER,
     OBJECT_COPIED,
@@ -663,7 +664,8 @@ class Node:
             self._tell_scheduler_news(now)
             self.scheduler.receive_message(sender, kind, body, now)
         elif kind in NEWS_FROM_LEADER:
-            self.gateway.receive_message(sender, kind, body, ballot, now)
+            news = fill_in_results(self.records, body) if kind == JOB_UPDATE else body
+            self.gateway.receive_message(sender, kind, news, ballot, now)
         elif kind == CHANNEL_FRAME and body and isinstance(body[0], bytes) and is_channel_frame(body[0]):
             self._out.append(SendToClient(SWITCH_SESSION, body[0]))
         elif kind in ORDERS or kind == REFUSED:

@@ -6,21 +6,27 @@ from collections.abc import Callable
 from typing import Final, final
 
 from swarm.core.effects import Effect, LeaderChanged, Message
-from swarm.core.ids import JobId, NodeId, ObjectName
+from swarm.core.errors import DecodeError
+from swarm.core.ids import JOB_ID_SIZE, JobId, NodeId, ObjectName
 from swarm.exec.worker.core import ExecCore
 from swarm.node.claims import Claims
 from swarm.node.reports import copy_rows
 from swarm.scheduler.gateway.core import Gateway
 from swarm.scheduler.gateway.requests import BringObject, CloseJob, Preview, Submission
 from swarm.scheduler.leader.core import Scheduler
+from swarm.scheduler.leader.resubmit import with_data
 from swarm.scheduler.records.core import JobRecords
 from swarm.scheduler.records.job_facts import NEWS_FORGET, NEWS_TRIM
 from swarm.wire.batches import cut_rows
-from swarm.wire.facts import Output
+from swarm.wire.codec import Body
+from swarm.wire.facts import Output, completion_untrusted
 from swarm.wire.messages import INTENT_CLOSE, OBJECT_COPIED
 
 NAMES_KEPT: Final = 1_000
 """So many names of objects are kept before those that are gone are looked for."""
+_COMPLETIONS: Final = 4
+_PLACE: Final = 8
+"""Positions in a JOB_UPDATE."""
 
 
 def serve_gateway(gateway: Gateway, records: JobRecords, core: ExecCore, now: float) -> list[Effect]:
@@ -44,6 +50,28 @@ def serve_gateway(gateway: Gateway, records: JobRecords, core: ExecCore, now: fl
         elif core.fetch_object(one.name, one.ref, False, now):
             gateway.on_object_here(one.name)
     return others + gateway.take_effects()
+
+
+def fill_in_results(records: JobRecords, fields: list[object]) -> list[object]:
+    """Return a JOB_UPDATE with the bytes that the leader has left out because this node has them.
+
+    A result that is not here after all stays without them, and its client fetches it like a large one.
+    """
+    place = fields[_PLACE] if len(fields) > _PLACE else None
+    if not isinstance(place, list) or len(place) < 3 or place[2] is not True:
+        return fields
+    rows: list[object] = []
+    try:
+        facts = records.facts_of(Body(fields).take_id(JOB_ID_SIZE))
+        for row in Body([fields[_COMPLETIONS]]).take_list():
+            told = completion_untrusted(Body([row]).take_list())
+            outputs = told.outputs or []
+            for number, output in enumerate(outputs):
+                outputs[number] = with_data(output, number, facts.of_task(told.task))
+            rows.append(told.to_wire())
+    except DecodeError:
+        return fields
+    return [*fields[:_COMPLETIONS], rows, *fields[_COMPLETIONS + 1 :]]
 
 
 def pass_news(

@@ -133,7 +133,8 @@ JOB_UPDATE: Final = 72
 """[job, state: str, parts: int, counts: [total, done, failed, running], completions, reason: str, is_whole:
 bool, attempts: int, [number of these news, of this piece of them]]; all pieces but the last say "running",
 and those of an ended job have `sending_reason` of its state for a reason. Rows [node, why, python] of the
-nodes that are left out may follow"""
+nodes that are left out may follow. From level 4 on, true behind the two numbers says that the bytes of
+results are left out because the receiver's record has them"""
 ASK: Final = 73
 """[request, op: str, args: map]: a query on behalf of a client of the sender"""
 ANSWER: Final = 74

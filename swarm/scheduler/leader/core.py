@@ -55,7 +55,7 @@ from swarm.scheduler.leader.retention.archive_reader import Request
 from swarm.scheduler.leader.retention.archivist import Archivist
 from swarm.scheduler.leader.retention.log_replicas import LogReplicas
 from swarm.scheduler.leader.retention.periods import first_ttl_of, keep_of, ttl_of
-from swarm.scheduler.leader.subscriptions import SLICE_PAUSE_S, Watches
+from swarm.scheduler.leader.subscriptions import SLICE_PAUSE_S, Watches, has_sizable_results
 from swarm.scheduler.leader.suspension import take_suspension
 from swarm.scheduler.leader.task_intents import heed_task_intents, is_overruled
 from swarm.scheduler.placement.dispatch import Dispatcher
@@ -907,7 +907,10 @@ class Scheduler:
         for job in jobs:
             self.lost_clients.end_uncalled(job, now)
             if job.changed:
-                earliest = min(earliest, self.watches.tell_news(job, now))
+                having: list[NodeId] | None = None
+                if has_sizable_results(job):
+                    having = self.custody.update_keepers(job.job, self.watches.watchers(job.job), now)
+                earliest = min(earliest, self.watches.tell_news(job, now, having))
         self.dispatcher.steal(now)
         earliest = min(earliest, self.dispatcher.planner.wake_at)
         if earliest < math.inf:

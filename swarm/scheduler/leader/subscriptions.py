@@ -22,6 +22,7 @@ from swarm.wire.facts import Completion, data_bytes, without_data
 from swarm.wire.live import NO_TASK, progress_untrusted
 from swarm.wire.messages import JOB_UPDATE, WATCHED_OUTPUT, sending_reason
 
+SIZABLE_BYTES: Final = 2048
 DATA_BYTES_MAX: Final = 16 * 1024 * 1024
 """Bytes of small results that one update brings along; of the others the client is told, and asks."""
 LISTED_BYTES_MAX: Final = 32 * 1024 * 1024
@@ -184,8 +185,10 @@ class Watches:
         for node in self.watchers(job):
             self.tell_forgotten(job, verdict, node, why)
 
-    def tell_news(self, job: Job, now: float) -> float:
+    def tell_news(self, job: Job, now: float, having: list[NodeId] | None = None) -> float:
         """Send what changed since the last time to all watchers who have been sent the whole before.
+
+        Those among `having` have the results in their records, and fill them in (`fill_in_results`).
 
         Returns:
             When to call this again for counts that were held back; infinity when there are none.
@@ -202,12 +205,22 @@ class Watches:
         updates = job.updates
         job.updates = []
         job.changed = False
+        if having:
+            bare = [without_data(completion) for completion in updates]
+            self._tell(job, [node for node in watchers if node in having], bare, False, known, True)
+            watchers = [node for node in watchers if node not in having]
         if watchers:
             self._tell(job, watchers, updates, False, known)
         return math.inf
 
     def _tell(
-        self, job: Job, nodes: list[NodeId], completions: list[Completion], is_whole: bool, known: int
+        self,
+        job: Job,
+        nodes: list[NodeId],
+        completions: list[Completion],
+        is_whole: bool,
+        known: int,
+        is_bare: bool = False,
     ) -> None:
         """Send news to watchers who know so many of the nodes that are left out."""
         rows: list[object] = []
@@ -227,7 +240,9 @@ class Watches:
                 if state != "running" and (not is_last or (job.job, node) in self.replays):
                     state, reason = "running", sending_reason(state)
                 body: list[object] = [job.job, state, job.parts_added, counts, batch, reason]
-                body.extend([is_whole, job.attempts, [self._said, number]])
+                body.extend(
+                    [is_whole, job.attempts, [self._said, number, True] if is_bare else [self._said, number]]
+                )
                 if number == 0 and len(job.left_out) > known:
                     body.append(list(job.left_out.values())[known:])
                 self._effects.append(Message(node, JOB_UPDATE, body))
@@ -279,6 +294,14 @@ class Watches:
         effects = self._effects
         self._effects = []
         return effects
+
+
+def has_sizable_results(job: Job) -> bool:
+    """Return whether it pays not to send a job's news of results to a node that has them in its record."""
+    size = 0
+    for completion in job.updates:
+        size += data_bytes(completion)
+    return SIZABLE_BYTES * max(len(job.updates), 1) <= size <= DATA_BYTES_MAX
 
 
 def _is_unknown(job: Job) -> bool:

@@ -32,7 +32,7 @@ from swarm.scheduler.records.replica_selection import Keeper, are_enough, choose
 from swarm.scheduler.replication.record_copy import Copying
 from swarm.scheduler.term import Part, Term
 from swarm.wire.facts import Completion
-from swarm.wire.levels import LEVEL_0_3
+from swarm.wire.levels import LEVEL_0_3, LEVEL_0_4
 from swarm.wire.messages import KIND_DATA
 
 FACTS_FLUSH_S: Final = 0.1
@@ -258,6 +258,15 @@ class Custody(Part):
                 if node == self._me or (is_heard and not self._records.pulls.is_awaited(job.job, node)):
                     told[node] = True
                     self._catch_up(job, node, now)
+
+    def update_keepers(self, job: JobId, nodes: list[NodeId], now: float) -> list[NodeId]:
+        """Return those of `nodes` that keep a job and can fill in results, having sent them all its facts."""
+        workers, told = self.term.workers, self._told.get(job, {})
+        able = [node for node in nodes if node in workers and workers[node].level >= LEVEL_0_4]
+        keepers = [node for node in able if node in told and node != self._me]
+        if keepers:
+            self.spread(now)
+        return keepers
 
     def _listeners(self, job: JobId) -> list[NodeId]:
         """Return who is sent news of a job: the told keepers and those who are about to be keepers."""

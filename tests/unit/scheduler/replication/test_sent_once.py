@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from swarm.exec.worker.config import ExecConfig
 from swarm.exec.worker.core import ExecCore
-from swarm.node.exchange import Brought
+from swarm.node.exchange import Brought, fill_in_results
 from swarm.node.orders import obey
 from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.records.core import JobRecords
 from swarm.wire.codec import Body
 from swarm.wire.job_part import TaskOptions, TaskSpec
 from swarm.wire.levels import LEVEL_0_3, LEVEL_0_4
-from swarm.wire.messages import ASSIGN, FACTS, KIND_PROGRAM, RECORD_OFFER, RECORD_STORE
+from swarm.wire.messages import ASSIGN, FACTS, JOB_UPDATE, KIND_PROGRAM, RECORD_OFFER, RECORD_STORE
 from swarm.wire.orders import PAYLOAD_AT
 from tests.unit.scheduler.scheduler_builder import JOB, ME, ONE, TWO, bag, part
 from tests.unit.scheduler.scheduler_env import SchedulerEnv
@@ -55,3 +55,16 @@ def test_a_result_goes_to_the_holders_that_did_not_make_it():
     env.done(env.take_given()[0])
     env.wait(1.0)
     assert (len(env.take(FACTS, ONE)), len(env.take(FACTS, TWO))) == (0, 1)
+
+
+def test_the_holder_at_which_a_client_waits_gets_a_result_once():
+    env, text = kept_by_two(bag(2), LEVEL_0_4), "x" * 5000
+    env.watch(TWO)
+    env.take(JOB_UPDATE)
+    env.done(env.take_given()[0], text=text)
+    (facts,), (update,) = env.take(FACTS, TWO), env.take(JOB_UPDATE, TWO)
+    assert text not in repr(update)
+    records = JobRecords(CONFIG, TWO)
+    assert fill_in_results(records, update) == update, "without the fact, the client has to fetch it"
+    records.receive_message(ME, FACTS, facts, 0.0)
+    assert fill_in_results(records, update)[4] == facts[1]
