@@ -24,6 +24,8 @@ from swarm.wire.facts import Output, digest_of
 from swarm.wire.task_checkpoints import TaskCheckpoint, task_checkpoint_untrusted
 
 PAYLOAD_AT: Final = 6
+REFERRED_BYTES_MIN: Final = 4096
+"""A payload of this size is not sent to a node that has it in a part."""
 
 
 @final

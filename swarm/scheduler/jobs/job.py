@@ -103,6 +103,7 @@ class Job:
         has_brought: whether some of its data was put into the stores of nodes, and may be out of reach.
         has_pinned: whether some of its tasks are pinned to a node.
         lent, has_lender: the data that its client can send again; whether that client is there.
+        passed_by: that of its record.
         has_speculative: whether some of its tasks may get a second copy.
         has_validation: whether some of its tasks have a quorum.
         disagreement: why one of those cannot go on at present, "" when all can.
@@ -174,6 +175,7 @@ class Job:
         self.is_cancelled, self.has_brought, self.changed = False, False, True
         self.lent: Final[dict[int, bool]] = {}
         self.has_lender = False
+        self.passed_by: dict[int, list[NodeId]] = {}
         self.classes: dict[TaskOptions, int] = {}
         self.ready: list[list[int]] = []
         self._keys: Final = HeapKeys()

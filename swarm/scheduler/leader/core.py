@@ -415,6 +415,7 @@ class Scheduler:
         self.custody.note_job(item.job, now)
         if not take_part(job, record, item, self.dispatcher.estimates):
             self.counts["malformed"] += 1
+        job.passed_by = record.passed_by
         self._loans.renew(job, now)
         if apply_checkpoint(job, self.dispatcher.estimates):
             self._take_checkpoint(job, now)

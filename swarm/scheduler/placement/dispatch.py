@@ -45,14 +45,12 @@ from swarm.wire.facts import Completion
 from swarm.wire.job_part import TaskOptions
 from swarm.wire.levels import LEVEL_0_4
 from swarm.wire.messages import ASSIGN, CANCEL_ATTEMPTS, OBJECT_GIVE, OBJECT_WANTED, RELEASE_OBJECTS, RETRACT
-from swarm.wire.orders import Assignment, brought_rows, refer_to_payload
+from swarm.wire.orders import REFERRED_BYTES_MIN, Assignment, brought_rows, refer_to_payload
 from swarm.wire.task_checkpoints import TaskCheckpoint
 
 ORDER_BATCH: Final = 1000
 QUEUED_BYTES_MAX: Final = 4e6
 """Intermediate results of this size fill the queue of a slot, however quickly they are made."""
-REFERRED_BYTES_MIN: Final = 4096
-"""A payload of this size is not sent to a node that has it in a part."""
 RETRACTIONS_MAX: Final = 2
 RETRACT_PAUSE_S: Final = 0.1
 RETRY_S: Final = 0.5
@@ -578,10 +576,11 @@ class Dispatcher:
 
 
 def _keeps_payload(job: Job, task: Task, worker: Worker) -> bool:
-    """Return whether another node keeps the part of a task. One that has lost it gives the task back."""
+    """Return whether another node has the part of a task. One that has lost it gives the task back."""
     holding = job.records.get(worker.node)
     is_able = worker.level >= LEVEL_0_4 and not worker.is_leader and not task.retractions
-    return is_able and holding is not None and task.part in holding.parts
+    is_kept = holding is not None and task.part in holding.parts
+    return is_able and (is_kept or worker.node in job.passed_by.get(task.part, []))
 
 
 def _carries_data(order: Assignment) -> bool:

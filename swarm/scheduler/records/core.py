@@ -56,7 +56,7 @@ from swarm.scheduler.records.job_log import TABLE_LOGS, log_rows, merge_logs
 from swarm.scheduler.records.pending_writes import Keeping, Promise, fetch_time_s
 from swarm.scheduler.records.pulls import Pulls
 from swarm.scheduler.records.replica_eviction import GivingUp
-from swarm.scheduler.records.write_behind import UnsyncedPart, WriteBehind, is_plain
+from swarm.scheduler.records.write_behind import UnsyncedPart, WriteBehind, has_large_payloads, is_plain
 from swarm.scheduler.records.write_path import Acceptances, PartAccepted, PartRefused
 from swarm.wire.batches import cut_rows
 from swarm.wire.checkpoint import scope_untrusted
@@ -249,6 +249,8 @@ class JobRecords:
         parts_total = self._records[job].parts_total
         fetch_s = fetch_time_s([output for _, _, output in part.stored_objects()])
         asked = self.acceptances.begin(token, job, number, parts_total, blob, fetch_s, now)
+        if has_large_payloads(blob, part):
+            self._records[job].passed_by[number] = asked
         self._tell_leader(job, number, asked, now)
 
     def _why_refused(self, job: JobId, number: int, blob: bytes) -> str:
@@ -566,6 +568,8 @@ class JobRecords:
         sources = body.take_ids(NODE_ID_SIZE) if body.has_more() else [sender]
         asked = UnsyncedPart(sender, request, job, number, blob, part)
         self._store(asked, parts_total, sources, request != NO_REQUEST, now)
+        if job in self._records and has_large_payloads(blob, part):
+            self._records[job].passed_by[number] = [sender]
 
     def _store(
         self, asked: UnsyncedPart, parts_total: int, sources: list[NodeId], may_wait: bool, now: float
@@ -855,7 +859,9 @@ class JobRecords:
             return False
         if not is_plain(number, parts_total, asked.part):
             return False
-        self._keep(job, number, 0, asked.blob, asked.part, False)
+        # A client's large payloads become known when they are copied, so that orders can refer to the copies.
+        if asked.asker != NO_NODE or not has_large_payloads(asked.blob, asked.part):
+            self._keep(job, number, 0, asked.blob, asked.part, False)
         record.written[number] = self._behind.add(asked)
         self._effects.append(Persist(TABLE_PARTS, job + number.to_bytes(4, "big"), asked.blob, False))
         return True

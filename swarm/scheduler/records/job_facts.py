@@ -47,6 +47,7 @@ class JobRecord:
         log: what the job printed.
         summary: the row in `swarm jobs` of a large job that has ended, so that no leader has to read it.
         kept: parts that this node has on its disk with all objects they refer to, or is writing there.
+        passed_by: part with large payloads -> the nodes that it came from or was sent to, confirmed or not.
         is_kept: whether it keeps the record: it has parts on disk, and then facts and intents too.
         submitted_at, ended_at: when a client brought the job, and when this node heard of its end; -1 where
             that was before this node started, or kept the record.
@@ -67,6 +68,7 @@ class JobRecord:
         self.summary: dict[str, object] = {}
         self.kept: dict[int, bool] = {}
         self.written: dict[int, int] = {}  # parts that are on their way to the disk -> number of their sync
+        self.passed_by: Final[dict[int, list[NodeId]]] = {}
         self.is_kept = False
         self.submitted_at, self.ended_at = -1.0, -1.0
         self.scope: Scope | None = None
@@ -102,6 +104,8 @@ class JobRecord:
         self.parts = {number: blob for number, blob in self.parts.items() if scope.needs_part(number)}
         self.kept = {number: True for number in self.kept if scope.needs_part(number)}
         self.written = {number: sync for number, sync in self.written.items() if scope.needs_part(number)}
+        for number in [number for number in self.passed_by if not scope.needs_part(number)]:
+            del self.passed_by[number]
         self.task_intents = {task: value for task, value in self.task_intents.items() if scope.may_run(task)}
         # Also without parts: a power cut may have undone the end of the erasure of a whole copy.
         for key, value in self.facts.trim(scope):

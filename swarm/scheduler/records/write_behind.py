@@ -10,6 +10,7 @@ from typing import Final, final
 
 from swarm.core.ids import JobId, NodeId
 from swarm.wire.job_part import JobPart
+from swarm.wire.orders import REFERRED_BYTES_MIN
 
 
 @final
@@ -63,3 +64,8 @@ class WriteBehind:
 def is_plain(number: int, parts_total: int, part: JobPart) -> bool:
     """Return whether a part is nothing but more tasks of a job that has begun."""
     return number > 0 and not parts_total and part.checkpoint is None and not part.stored_objects()
+
+
+def has_large_payloads(blob: bytes, part: JobPart) -> bool:
+    """Return whether the tasks of a part are, on average, too large to be sent to a node twice."""
+    return len(blob) >= REFERRED_BYTES_MIN * max(len(part.tasks), 1)

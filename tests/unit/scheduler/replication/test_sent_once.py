@@ -8,12 +8,13 @@ from swarm.node.exchange import Brought, fill_in_results
 from swarm.node.orders import obey
 from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.records.core import JobRecords
+from swarm.scheduler.records.replica_selection import Keeper
 from swarm.wire.codec import Body
 from swarm.wire.job_part import TaskOptions, TaskSpec
 from swarm.wire.levels import LEVEL_0_3, LEVEL_0_4
 from swarm.wire.messages import ASSIGN, FACTS, JOB_UPDATE, KIND_PROGRAM, RECORD_OFFER, RECORD_STORE
 from swarm.wire.orders import PAYLOAD_AT
-from tests.unit.scheduler.scheduler_builder import JOB, ME, ONE, TWO, bag, part
+from tests.unit.scheduler.scheduler_builder import JOB, ME, ONE, TWO, bag, data, part
 from tests.unit.scheduler.scheduler_env import SchedulerEnv
 
 CONFIG = SchedulerConfig(replicas=3)
@@ -68,3 +69,16 @@ def test_the_holder_at_which_a_client_waits_gets_a_result_once():
     assert fill_in_results(records, update) == update, "without the fact, the client has to fetch it"
     records.receive_message(ME, FACTS, facts, 0.0)
     assert fill_in_results(records, update)[4] == facts[1]
+
+
+def test_an_order_follows_the_copy_of_its_part_and_refers_to_it():
+    env = SchedulerEnv(1, cores=0.0, config=CONFIG)
+    env.join(ONE, level=LEVEL_0_4, cores=1.0)
+    env.records.acceptances.on_keepers(Keeper(ME, ME, 0), [Keeper(ONE, ONE, 0)], 0.0)
+    env.submit(part(data(), session=True), total=0)
+    env.outbox.clear()
+    later = part(*LONG.tasks, first=1)
+    env.records.accept(9, JOB, 1, 0, later.to_wire(), later, 0.0, True)
+    env.pump()
+    assert [one.kind for one in env.outbox if one.kind in (ASSIGN, RECORD_STORE)] == [RECORD_STORE, ASSIGN]
+    assert not isinstance(env.take(ASSIGN)[0][0][0][PAYLOAD_AT], bytes)
