@@ -7,14 +7,20 @@ The bar appears after a moment, so that quick waits stay silent, and rich is imp
 from __future__ import annotations
 
 import contextvars
+import datetime
+import math
 import os
 import sys
 import threading
 import time
 import types
 from collections.abc import Sequence
-from typing import Any, Final, Protocol, Self, cast, final
+from typing import TYPE_CHECKING, Any, Final, Protocol, Self, cast, final
 
+if TYPE_CHECKING:
+    from rich.live import Live
+
+BAR_WIDTH: Final = 20
 APPEAR_S: Final = 0.7
 REFRESH_S: Final = 0.2
 
@@ -65,6 +71,63 @@ def is_wanted() -> bool:
     """Return whether there is a terminal or a notebook to draw on."""
     is_terminal = sys.stderr is not None and sys.stderr.isatty()
     return os.environ.get("SWARM_PROGRESS", "1") != "0" and (is_terminal or is_notebook())
+
+
+@final
+class ProgressBar:
+    """A line on standard error that shows how many tasks have ended; for one thread.
+
+    Args:
+        is_shown: None shows it if standard error is a terminal, unless ``SWARM_PROGRESS=0``.
+    """
+
+    def __init__(self, is_shown: bool | None = None) -> None:
+        is_shown = is_wanted() and not is_notebook() if is_shown is None else is_shown
+        self._draw_at = time.monotonic() + APPEAR_S if is_shown else math.inf
+        self._began = ("", 0.0, -1)  # the label, and when it was first given with how many ended tasks
+        self._live: Live | None = None
+
+    def draw(self, label: str, total: int, done: int, failed: int = 0, note: str = "") -> None:
+        """Show these counts, unless the bar is new or was just drawn; cheap to call often."""
+        now, ended = time.monotonic(), done + failed
+        if self._began[0] != label or self._began[2] < 0:
+            self._began = (label, now, ended)
+        if now < self._draw_at:
+            return
+        from rich.console import Console
+        from rich.live import Live
+        from rich.progress_bar import ProgressBar as Bar
+        from rich.table import Column, Table
+        from rich.text import Text
+
+        self._draw_at = now + REFRESH_S
+        counts = counts_text(total, done, failed, ended - self._began[2], now - self._began[1])
+        words = "".join([one if one.isprintable() else " " for one in f"{label} {counts}  {note}".strip()])
+        line = Table.grid(Column(width=BAR_WIDTH), Column(no_wrap=True, ratio=1), padding=(0, 1), expand=True)
+        line.add_row(Bar(total, ended), Text(words))
+        if self._live is None:
+            console = Console(stderr=True, force_terminal=True, force_jupyter=False)
+            # What is printed meanwhile goes above the bar, and so to standard error: not if it is for a file.
+            is_above = sys.stdout is not None and sys.stdout.isatty()
+            self._live = Live(console=console, auto_refresh=False, transient=True, redirect_stdout=is_above)
+            self._live.start()
+            console.show_cursor()  # else Ctrl-Z or a kill leaves the terminal without one
+        self._live.update(line, refresh=True)
+
+    def erase(self) -> None:
+        """Remove the line until it is drawn again."""
+        if self._live is not None:
+            self._live.stop()
+            self._live = None
+
+
+def counts_text(total: int, done: int, failed: int, seen: int, elapsed_s: float) -> str:
+    """Return the counts of a bar; the time left follows from the `seen` tasks that ended in `elapsed_s`."""
+    ended = done + failed
+    text = f"{ended}/{total}, {failed} failed" if failed else f"{ended}/{total}"
+    if seen > 0 and ended < total:
+        return f"{text}, {datetime.timedelta(seconds=round(elapsed_s * (total - ended) / seen))} left"
+    return f"{text} after {datetime.timedelta(seconds=round(elapsed_s))}"
 
 
 @final
@@ -175,29 +238,9 @@ class Progress:
         return "" if told is None else f"{told[0]:.0%} {told[1]}".rstrip()
 
     def _draw(self) -> None:
-        if self._ended.wait(APPEAR_S):
-            return
-        from rich.console import Console
-        from rich.progress import BarColumn, MofNCompleteColumn, TextColumn, TimeElapsedColumn
-        from rich.progress import Progress as Bars
-
-        columns = (
-            TextColumn("{task.description}"),
-            BarColumn(),
-            MofNCompleteColumn(),
-            TextColumn("{task.fields[failed]}"),
-            TextColumn("{task.fields[doing]}", markup=False),
-            TimeElapsedColumn(),
-        )
-        console = Console(stderr=True)
-        with Bars(*columns, console=console, transient=True, refresh_per_second=1 / REFRESH_S) as bars:
-            bar = bars.add_task("tasks", total=None, failed="", doing="")
+        bar = ProgressBar()
+        try:
             while not self._ended.wait(REFRESH_S):
-                total, done, failed = self._counts()
-                bars.update(
-                    bar,
-                    total=total,
-                    completed=done + failed,
-                    failed=f"{failed} failed" if failed else "",
-                    doing="" if self._job is None else self._job.doing(),
-                )
+                bar.draw("tasks", *self._counts(), "" if self._job is None else self._job.doing())
+        finally:
+            bar.erase()

@@ -23,7 +23,7 @@ import swarm.adapter
 from swarm.datasets.batches import records_of
 from swarm.datasets.engines import Engine
 from swarm.datasets.errors import DatasetError
-from swarm.datasets.progress import ProgressLine, StageProgress
+from swarm.datasets.progress import StageProgress
 from swarm.datasets.tasks import Counter, Counts, Program, Split
 
 _REFRESH_S: Final = 0.2
@@ -178,7 +178,8 @@ class Runner:
         if self._is_closed:
             raise DatasetError("the context of this dataset is closed; make the dataset again in an open one")
         waits: list[_Wait] = []
-        line = ProgressLine(self.settings.progress)
+        shown = self.settings.progress
+        bar = swarm.adapter.ProgressBar(False if callable(shown) else shown)
         memory_bytes = self.buffer_bytes()
         self._cancelled[threading.get_ident()] = False
         try:
@@ -186,9 +187,9 @@ class Runner:
                 for stage, indices in self._plan(last, partitions):
                     waits.append(self._start(stage, indices, memory_bytes))
                     if not self.engine.takes_futures:
-                        self._wait(waits[-1], line)
+                        self._wait(waits[-1], bar)
             for wait in waits:
-                self._wait(wait, line)
+                self._wait(wait, bar)
             if last.outputs:
                 return []
             outcomes = {index: self.engine.result(task) for index, task in last.tasks.items()}
@@ -201,7 +202,7 @@ class Runner:
             raise
         finally:
             self._cancelled.pop(threading.get_ident(), None)
-            line.erase()
+            bar.erase()
 
     def buffer_bytes(self) -> int:
         """Return how much a sort or a table may hold in a task."""
@@ -267,7 +268,7 @@ class Runner:
         self.history.append(progress := StageProgress(stage.number, fusion.name(), len(indices)))
         return _Wait(stage, {index: stage.tasks[index] for index in indices}, missing, progress)
 
-    def _wait(self, wait: _Wait, line: ProgressLine) -> None:
+    def _wait(self, wait: _Wait, bar: swarm.adapter.ProgressBar) -> None:
         """Wait for the tasks and add their counts; raise the first error."""
         swarm.adapter.release_slot()  # if the driver is itself a task
         stage, pending = wait.stage, set(wait.tasks.values())
@@ -281,7 +282,11 @@ class Runner:
                 wait.progress.failed = len(errors)
                 raise errors[0]
             wait.progress.done = len(wait.tasks) - len(pending)
-            line.draw(wait.progress)
+            bar.draw(
+                f"stage {stage.number}", wait.progress.total, wait.progress.done, note=wait.progress.name
+            )
+            if callable(self.settings.progress):
+                self.settings.progress(wait.progress)
         for index, task in wait.tasks.items() if stage.outputs else ():
             with self._lock:
                 if self.counters and index not in stage.counted:

@@ -4,18 +4,20 @@ from __future__ import annotations
 
 from types import SimpleNamespace
 
-from swarm.cli.jobs.terminal import Terminal, progress_text
+from swarm.cli.jobs.terminal import Terminal
+from swarm.client.progress import ProgressBar, counts_text
 
 
 def test_the_time_left_follows_from_the_pace_so_far():
-    assert progress_text(200, 47, 3, 50, 100.0) == "[#####---------------] 50/200, 3 failed, 0:05:00 left"
-    assert progress_text(200, 50, 0, 0, 1.0) == "[#####---------------] 50/200"
+    assert counts_text(200, 47, 3, 50, 100.0) == "50/200, 3 failed, 0:05:00 left"
+    assert counts_text(200, 50, 0, 0, 1.0) == "50/200 after 0:00:01"
 
 
 def test_output_replaces_the_bar_and_an_unfinished_line_is_not_overwritten(monkeypatch, capsys):
     monkeypatch.setattr("swarm.client.progress.is_wanted", lambda: True)
     monkeypatch.setattr("swarm.client.progress.APPEAR_S", 0.0)
     monkeypatch.setattr("swarm.client.progress.REFRESH_S", 0.0)
+    monkeypatch.setenv("TERM", "xterm")
     job = SimpleNamespace(counts=(2, 1, 0, 1), doing=str)
     terminal = Terminal(lambda task: f"t{task}", (2,))
     terminal.show_progress(job)
@@ -23,4 +25,18 @@ def test_output_replaces_the_bar_and_an_unfinished_line_is_not_overwritten(monke
     terminal.write(2, b"half")
     terminal.show_progress(job)
     terminal.finish()
-    assert capsys.readouterr().err == "\r[##########----------] 1/2  \x1b[K\r\r\x1b[Kt1 | line\nhalf"
+    drawn, _, rest = capsys.readouterr().err.rpartition("\x1b[2K")
+    assert "1/2" in drawn
+    assert rest == "t1 | line\nhalf"
+
+
+def test_a_bar_leaves_redirected_output_alone_and_shows_notes_as_text(monkeypatch, capsys):
+    monkeypatch.setattr("swarm.client.progress.APPEAR_S", 0.0)
+    monkeypatch.setenv("TERM", "xterm")
+    bar = ProgressBar(True)
+    bar.draw("tasks", 2, 1, note="[red]\x1b]0;title")
+    print("a result")
+    bar.erase()
+    out, err = capsys.readouterr()
+    assert out == "a result\n"
+    assert "[red] ]0;title" in err
