@@ -13,8 +13,8 @@ import os
 from pathlib import Path
 from typing import Final, final
 
-from swarm.core.errors import DecodeError, StorageError
-from swarm.wire.codec import pack, unpack_untrusted
+from swarm.core.errors import StorageError
+from swarm.wire.codec import pack
 
 MAGIC: Final = "swarm recording"
 VERSION: Final = 1
@@ -80,32 +80,3 @@ class Recorder:
             except OSError:
                 self.is_full = True
                 return
-
-
-def read_recording(path: Path) -> tuple[list[object], list[list[object]]]:
-    """Return (header, inputs) of a recording; a torn last frame is left out.
-
-    Raises:
-        StorageError: the file cannot be read or is not a recording.
-    """
-    try:
-        data = path.read_bytes()
-    except OSError as error:
-        raise StorageError(f"cannot read the recording {path}: {error.strerror}") from None
-    frames: list[list[object]] = []
-    start = 0
-    while start + _PREFIX <= len(data):
-        size = int.from_bytes(data[start : start + _PREFIX], "little")
-        if start + _PREFIX + size > len(data):
-            break
-        try:
-            fields = unpack_untrusted(data[start + _PREFIX : start + _PREFIX + size])
-        except DecodeError as error:
-            raise StorageError(f"the recording {path} is damaged: {error}") from None
-        if not isinstance(fields, list):
-            raise StorageError(f"the recording {path} is damaged: a frame is no array")
-        frames.append(fields)
-        start += _PREFIX + size
-    if not frames or frames[0][:2] != [MAGIC, VERSION]:
-        raise StorageError(f"{path} is not a recording of this version")
-    return frames[0][2:], frames[1:]

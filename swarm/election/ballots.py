@@ -6,7 +6,7 @@ both sides of a partition shrink their electorate.
 
 from __future__ import annotations
 
-from swarm.core.ids import NO_BALLOT, NODE_ID_SIZE, Ballot, NodeId
+from swarm.core.ids import NODE_ID_SIZE, Ballot, NodeId
 from swarm.wire.codec import COUNTER_MAX, Body, pack, unpack_untrusted
 
 
@@ -45,5 +45,4 @@ def unpack_ballot_untrusted(row: bytes) -> Ballot:
     Raises:
         DecodeError: these are not the bytes of a ballot.
     """
-    ballot = Body([unpack_untrusted(row)]).take_body().take_ballot()
-    return ballot if is_ballot(ballot) else NO_BALLOT
+    return Body([unpack_untrusted(row)]).take_body().take_ballot()

@@ -81,7 +81,7 @@ class ElectionBase(ABC):
         """Take the fittest members.
 
         Args:
-            council: as `choose_council` returns it, fittest first, with this node when it is a member.
+            council: as `Roster.council` returns it, fittest first, with this node when it is a member.
             now: seconds.
         """
 

@@ -91,7 +91,7 @@ class Election(ElectionBase):
         """Replace the council.
 
         Args:
-            council: as `choose_council` returns it, fittest first, with this node when it is a member.
+            council: as `Roster.council` returns it, fittest first, with this node when it is a member.
             now: seconds.
         """
         assert len(council) <= self._config.council_size, "a council has a bounded size"

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from typing import Final, TypeAlias, final
 
-from swarm.core.ids import NO_NODE, Address, NodeId
+from swarm.core.ids import Address, NodeId
 from swarm.core.records import Record
 from swarm.election.config import ElectionConfig
 
@@ -45,31 +45,24 @@ class Candidate(Record):
         return (self.node_id, self.address, self.fitness, self.state, self.dead_for_s)
 
 
-def choose_council(
-    candidates: list[Candidate], leader: NodeId = NO_NODE, config: ElectionConfig | None = None
-) -> list[tuple[NodeId, Address]]:
-    """Return the council, fittest first; equal fitness goes by node id.
-
-    Args:
-        candidates: everybody gossip knows who may be elected, this node included, each once; any order.
-        leader: the incumbent, whose fitness counts as a little higher, so that a newcomer that is hardly
-            fitter does not displace it; NO_NODE when there is none.
-        config: gives size, grace and hysteresis; the defaults when None.
-
-    Returns:
-        At most `config.council_size` members that are alive, suspect, or dead for less than the grace.
-    """
-    settings = ElectionConfig() if config is None else config
-    return [(node_id, address) for _, node_id, address in rank_all(candidates, leader, settings)]
-
-
 def rank_all(
     candidates: list[Candidate],
     leader: NodeId,
     config: ElectionConfig,
     favoured: list[NodeId] | None = None,
 ) -> list[Rank]:
-    """Return the ranks of the council, fittest first; see `choose_council`."""
+    """Return the ranks of the council, fittest first; equal fitness goes by node id.
+
+    Args:
+        candidates: everybody gossip knows who may be elected, this node included, each once; any order.
+        leader: the incumbent, whose fitness counts as a little higher, so that a newcomer that is hardly
+            fitter does not displace it; NO_NODE when there is none.
+        config: gives size, grace and hysteresis.
+        favoured: others whose fitness counts like the leader's.
+
+    Returns:
+        At most `config.council_size` members that are alive, suspect, or dead for less than the grace.
+    """
     ranked: list[Rank] = []
     for candidate in candidates:
         rank = rank_of_candidate(candidate, leader, config, favoured)

@@ -17,7 +17,7 @@ from swarm.election.council import Candidate, Rank, rank_all, rank_of_candidate
 
 @final
 class Roster:
-    """Follows the changes of members, and says who forms the council by `choose_council`."""
+    """Follows the changes of members, and says who forms the council by `rank_all`."""
 
     def __init__(self, config: ElectionConfig) -> None:
         self._config: Final = config

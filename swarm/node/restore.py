@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from swarm.core.errors import DecodeError
 from swarm.core.ids import NO_BALLOT, Address, Ballot, NodeId
+from swarm.election.ballots import unpack_ballot_untrusted
 from swarm.wire.codec import Body, unpack_untrusted
 
 
@@ -18,7 +19,7 @@ def stored_row(rows: list[tuple[str, bytes, bytes]], key: bytes) -> bytes:
 def stored_ballot(rows: list[tuple[str, bytes, bytes]], key: bytes) -> Ballot:
     """Return the ballot that an earlier run persisted under `key`, NO_BALLOT when there is none."""
     try:
-        return Body([unpack_untrusted(stored_row(rows, key))]).take_body().take_ballot()
+        return unpack_ballot_untrusted(stored_row(rows, key))
     except DecodeError:
         return NO_BALLOT
 

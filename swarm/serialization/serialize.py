@@ -424,13 +424,8 @@ def no_input(reference: Reference) -> int:
 # And back
 
 
-def load_function(data: bytes) -> Callable[..., Any]:
-    """Return the callable that :func:`dump_function` made bytes of; raises whatever its loading raises."""
-    return load_function_and_levels(data)[0]
-
-
 def load_function_and_levels(data: bytes) -> tuple[Callable[..., Any], dict[str, int]]:
-    """Do what :func:`load_function` does, and return what :func:`with_log_levels` has added."""
+    """Return what :func:`dump_function` and :func:`with_log_levels` made bytes of; loading may raise."""
     file = io.BytesIO(data)
     function = pickle.load(file)
     if not callable(function):

@@ -24,6 +24,7 @@ from swarm.home.options import DaemonOptions
 from swarm.net.security.invitation import Invitation, new_secret
 from swarm.net.security.keys import MeshKeys
 from tests.mesh_processes import descendants, is_running, logged_at, read_log, wait_for
+from tests.shortcuts import read_recording
 
 ROOT = Path(__file__).resolve().parents[2]
 DAEMON_MAX_MIB = 54.0
@@ -313,7 +314,6 @@ def test_invitations_for_clients(homes: Callable[[str], Path]) -> None:
 
 
 def test_a_node_records_its_inputs(homes: Callable[[str], Path]) -> None:
-    from swarm.daemon.recorder import read_recording
 
     path = homes("a")
     start(path, record=True, name="recorded")

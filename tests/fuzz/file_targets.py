@@ -13,11 +13,9 @@ from swarm.core.errors import (
     ConfigError,
     DecodeError,
     GraphError,
-    StorageError,
 )
 from swarm.core.ids import object_path
 from swarm.daemon.config.config_file import load_settings, parse_address, parse_size
-from swarm.daemon.recorder import Recorder, read_recording
 from swarm.daemon.storage.journal import Journal
 from swarm.daemon.storage.kept_objects import KeptObjects
 from swarm.exec.runtime.failures import AttemptFailed
@@ -74,20 +72,6 @@ def _journals(traffic: Traffic) -> list[bytes]:
     connection.execute("VACUUM")
     journal.close()
     return [path.read_bytes()]
-
-
-def _recording(data: bytes) -> None:
-    path = folder("recording") / "recording"
-    path.write_bytes(data)
-    read_recording(path)
-
-
-def _recordings(traffic: Traffic) -> list[bytes]:
-    path = folder("recording") / "made"
-    recorder = Recorder(path, ["seed", [["t", b"k", b"v"]], {"name": "me"}])
-    recorder.close()
-    frame = pack(["receive_packet", [b"payload", ["10.0.0.1", 7117]], 1.5])
-    return [path.read_bytes(), path.read_bytes() + len(frame).to_bytes(4, "little") + frame]
 
 
 def _kept_objects(data: bytes) -> None:
@@ -165,7 +149,6 @@ def _programs(traffic: Traffic) -> list[bytes]:
 
 FILE_TARGETS = [
     Target("journal-file", _journal, _journals),
-    Target("recording", plain(_recording), _recordings, errors=(StorageError,)),
     Target(
         "kept-objects",
         plain(_kept_objects),

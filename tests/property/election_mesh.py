@@ -7,8 +7,9 @@ from typing import Final
 from swarm.core.ids import Address, Ballot, NodeId
 from swarm.core.rng import Rng
 from swarm.election.core import Election
-from swarm.election.council import Candidate, choose_council
+from swarm.election.council import Candidate
 from tests.property.mesh_base import MeshBase, MeshNode
+from tests.shortcuts import choose_council
 
 DETECTION_S: Final = 1.0
 

@@ -13,10 +13,11 @@ from swarm.core.rng import Rng
 from swarm.election.ballots import unpack_ballot_untrusted
 from swarm.election.config import ElectionConfig
 from swarm.election.core import Election
-from swarm.election.council import Candidate, choose_council
+from swarm.election.council import Candidate
 from swarm.election.votes import VoteRound
 from swarm.wire.codec import Stamp, pack
 from tests.effort import examples
+from tests.shortcuts import choose_council
 
 NODES = [bytes([number]) * 16 for number in range(1, 7)]
 SELF = NODES[2]

@@ -124,10 +124,6 @@ class Template:
         for at in range(0 if is_verbatim else len(command)):
             self._check_names(at, {cell.casefold() for cell in first})
 
-    def command_for(self, row: Row, number: int) -> list[str]:
-        """Return the command for a row, whose position from 1 is `number`."""
-        return [word for at in range(len(self.words)) for word in self.word_at(at, row, number)]
-
     def word_at(self, at: int, row: Row, number: int) -> list[str]:
         """Return what a word of the command becomes; raises UsageError if a shell would run a value."""
         pattern = self.words[at]

@@ -33,13 +33,14 @@ from swarm.core.effects import (
 from swarm.core.errors import StorageError
 from swarm.core.ids import NO_BALLOT
 from swarm.daemon import driver as driver_module
-from swarm.daemon.recorder import Recorder, read_recording
+from swarm.daemon.recorder import Recorder
 from swarm.daemon.storage.journal import Write
 from swarm.exec.worker.pause import DRAINING, GOES_ON
 from swarm.node.reports import TERM_ENDED
 from swarm.wire.codec import Stamp, pack_frame
 from swarm.wire.messages import BEAT, PING, STAND, VOTE_REPLY
 from tests.daemon_bench import HERE, NAME, PEER, Bench, NotedWorld, play, settle
+from tests.shortcuts import read_recording
 
 
 def packet(number: int) -> SendPacket:

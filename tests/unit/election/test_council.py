@@ -7,11 +7,11 @@ import pytest
 from swarm.election.config import ElectionConfig
 from swarm.election.council import (
     Candidate,
-    choose_council,
     is_majority,
     merge_addresses,
     rank_of,
 )
+from tests.shortcuts import choose_council
 
 
 def member(number: int, fitness: int = 0, state: str = "alive", dead_for_s: float = 0.0) -> Candidate:

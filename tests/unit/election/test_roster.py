@@ -8,8 +8,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from swarm.election.config import ElectionConfig
-from swarm.election.council import Candidate, choose_council
+from swarm.election.council import Candidate
 from swarm.election.roster import Roster
+from tests.shortcuts import choose_council
 
 CONFIG = ElectionConfig(council_size=3, council_grace_s=3.0)
 STATES = ("alive", "suspect", "dead", "left")

@@ -11,9 +11,10 @@ import pytest
 
 from swarm.core.errors import StorageError
 from swarm.core.ids import short
-from swarm.daemon.recorder import Recorder, read_recording
+from swarm.daemon.recorder import Recorder
 from swarm.home import json_text
 from swarm.home.logs import VALUE_SIZE_MAX, Log, plain_value
+from tests.shortcuts import read_recording
 
 NODE = b"n" * 16
 
@@ -163,27 +164,6 @@ def test_a_recording_is_bounded(tmp_path: Path) -> None:
     assert [fields[2] for fields in inputs] == [float(number) for number in range(len(inputs))]
 
 
-def test_a_torn_recording_ends_early(tmp_path: Path) -> None:
-    path = tmp_path / "recording"
-    recorder = Recorder(path, ["seed"])
-    recorder.record("one", (), 1.0)
-    recorder.record("two", (), 2.0)
-    recorder.close()
-    path.write_bytes(path.read_bytes()[:-3])
-    assert read_recording(path) == (["seed"], [["one", [], 1.0]])
-
-
-@pytest.mark.parametrize(
-    "data", [b"", b"\x01\x00\x00\x00\x05", b"\x01\x00\x00\x00\xc1", b"\x01\x00\x00\x00\x90"]
-)
-def test_what_is_no_recording(tmp_path: Path, data: bytes) -> None:
-    (tmp_path / "x").write_bytes(data)
-    with pytest.raises(StorageError, match="recording"):
-        read_recording(tmp_path / "x")
-
-
 def test_recordings_that_cannot_be_opened(tmp_path: Path) -> None:
-    with pytest.raises(StorageError, match="cannot read"):
-        read_recording(tmp_path / "missing")
     with pytest.raises(StorageError, match="cannot record"):
         Recorder(tmp_path / "no" / "x", [])

@@ -25,11 +25,11 @@ from swarm.serialization.serialize import (
     function_name,
     load_call,
     load_exception,
-    load_function,
     load_value,
     load_value_file,
 )
 from swarm.wire.messages import ENCODING_PICKLE, ENCODING_RAW
+from tests.shortcuts import load_function
 
 
 class Mark(Reference):

@@ -13,6 +13,7 @@ from swarm.cli.submit.map_items import Item, file_items, range_items, task_names
 from swarm.cli.submit.map_tables import read_lines, read_table
 from swarm.cli.submit.map_template import Template, check_syntax, split_sources
 from swarm.core.errors import ConfigError
+from tests.shortcuts import command_for
 
 
 @pytest.mark.parametrize(
@@ -35,7 +36,7 @@ from swarm.core.errors import ConfigError
     ],
 )
 def test_placeholders(command, item, expected):
-    assert Template(command).command_for((item,), 7) == expected
+    assert command_for(Template(command), (item,), 7) == expected
 
 
 @pytest.mark.parametrize(
@@ -87,7 +88,7 @@ def test_a_name_in_a_legacy_encoding_is_refused_with_its_cure(tmp_path):
 def test_columns_by_number_and_by_name():
     template = Template(["run", "{2/.}", "-s={seed}", "{-1}", "{}", "echo {}"], 2, ["Seed", "file"], True)
     expected = ["run", "b", "-s=1", "d/b.c", "1", "d/b.c", "echo 1 d/b.c"]
-    assert template.command_for((Item("1"), Item("d/b.c")), 1) == expected
+    assert command_for(template, (Item("1"), Item("d/b.c")), 1) == expected
     with pytest.raises(click.UsageError, match="no column is called 'sed'; the header has seed"):
         Template(["run", "out/{sed}.txt"], 1, ["seed"], True)
 
@@ -105,7 +106,7 @@ def test_the_rest_of_parallels_syntax_is_refused_unless_verbatim(line):
 
     with pytest.raises(click.UsageError, match=r"--verbatim|before `--`"):
         parse()
-    words = Template(line.split(), is_verbatim=True).command_for((Item("{}"),), 1)
+    words = command_for(Template(line.split(), is_verbatim=True), (Item("{}"),), 1)
     assert words in (line.split(), [*line.split(), "{}"])
 
 
@@ -161,7 +162,7 @@ def test_an_endless_list_is_refused_while_it_is_read(monkeypatch):
 def test_a_columns_name_may_end_like_a_part():
     template = Template(["echo", "{No.}", "{no..}", "{file.}", "{in/}"], 3, ["No.", "file", "in/"], True)
     row = (Item("1.5"), Item("a.b"), Item("c/d"))
-    assert template.command_for(row, 1) == ["echo", "1.5", "1", "a", "c/d"]
+    assert command_for(template, row, 1) == ["echo", "1.5", "1", "a", "c/d"]
 
 
 def test_misspelt_names_and_a_forgotten_header_are_reported():

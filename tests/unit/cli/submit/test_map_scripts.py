@@ -12,6 +12,7 @@ import pytest
 
 from swarm.cli.submit.map_items import Item
 from swarm.cli.submit.map_template import Template
+from tests.shortcuts import command_for
 
 SIGNS = [*"'\"\\$`*?[]{}()<>|&;#~!=, \t\né2a-", "$(echo RAN)", "`echo RAN`", "$HOME", "\nEOF\n", "{}", "\\\n"]
 CHANCE = random.Random(1)
@@ -37,7 +38,7 @@ OF_BASH = {
 
 
 def output(command, *values):
-    words = Template(command, len(values), has_columns=True).command_for(tuple(map(Item, values)), 1)
+    words = command_for(Template(command, len(values), has_columns=True), tuple(map(Item, values)), 1)
     return subprocess.run(words, capture_output=True, check=True).stdout.decode()
 
 
@@ -88,12 +89,12 @@ def test_scripts_print_what_they_print_in_gnu_parallel(script, values, tmp_path,
 @pytest.mark.parametrize("script", ["{} | cat", "{1} -n a", " {}; true", "{} > /dev/stdout"])
 def test_a_value_that_only_begins_a_script_is_one_word(script):
     template, row = Template(["sh", "-c", script]), (Item("true; echo RAN"),)
-    assert not subprocess.run(template.command_for(row, 1), capture_output=True, check=False).stdout
+    assert not subprocess.run(command_for(template, row, 1), capture_output=True, check=False).stdout
     assert (len(template.doubts_of([row])), template.doubts_of([(Item("echo"),)])) == (1, [])
 
 
 def test_the_name_of_a_file_is_never_a_line_of_shell():
-    words = Template(["sh", "-c", "{}"]).command_for((Item("a;echo RAN", Path("a")),), 1)
+    words = command_for(Template(["sh", "-c", "{}"]), (Item("a;echo RAN", Path("a")),), 1)
     assert not subprocess.run(words, capture_output=True, check=False).stdout
 
 
@@ -116,6 +117,6 @@ def test_the_name_of_a_file_is_never_a_line_of_shell():
 )
 def test_only_plain_values_go_where_text_is_code(shell, script):
     template = Template([shell, "-c", script])
-    assert template.command_for((Item("12"),), 1)[2] == script.replace("{}", "12")
+    assert command_for(template, (Item("12"),), 1)[2] == script.replace("{}", "12")
     with pytest.raises(click.UsageError, match="as an argument"):
-        template.command_for((Item("a[$(echo RAN)]"),), 1)
+        command_for(template, (Item("a[$(echo RAN)]"),), 1)

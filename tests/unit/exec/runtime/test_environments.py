@@ -27,8 +27,8 @@ from swarm.exec.runtime import environments as exec_environments
 from swarm.exec.runtime.failures import AttemptFailed
 from swarm.exec.runtime.packages.env_cache import MadeFolders
 from swarm.serialization.folders.archives import packed_files, unpack_files
-from swarm.serialization.serialize import load_function
 from swarm.wire.messages import ERROR_NODE, KIND_DATA, KIND_PYTHON
+from tests.shortcuts import load_function
 from tests.unit.client.client_harness import FakeOwner, call, take
 
 
