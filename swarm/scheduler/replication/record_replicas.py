@@ -80,6 +80,7 @@ class Custody(Part):
         self._refused: dict[tuple[JobId, NodeId], tuple[float, float]] = {}
         self._withheld: dict[JobId, dict[NodeId, int]] = {}
         self._laggards: dict[NodeId, bool] = {}
+        self._growing: dict[JobId, dict[NodeId, bool]] = {}  # who has taken new parts since the last look
         self._free_at = 0.0
         self._timers: Final = Timers()
         self._uncompared: dict[JobId, bool] = {}
@@ -103,6 +104,9 @@ class Custody(Part):
             # The completions went before the parts, on the same stream; yet it may have forgotten them.
             if holding.fact_count >= copying.fact_count:
                 self._told.setdefault(job.job, {})[node] = True
+        before = job.records.get(node)
+        if before is not None and _newest(holding) > _newest(before):
+            self._growing.setdefault(job.job, {})[node] = True
         job.records[node] = holding
         if _NOBODY in self._withheld.get(job.job, {}):
             if node != self._me:
@@ -182,6 +186,7 @@ class Custody(Part):
         self._told.pop(job, None)
         self._dirty.pop(job, None)
         self._uncompared.pop(job, None)
+        self._growing.pop(job, None)
         self._withheld.pop(job, None)
         self._timers.cancel(_TIMER_END, job)
         self._timers.cancel(_TIMER_SPARE, job)
@@ -326,11 +331,16 @@ class Custody(Part):
         whole: list[NodeId] = []
         partial: list[NodeId] = []
         without: list[NodeId] = []
+        growing, is_arriving = self._growing.pop(job.job, {}), False
         for keeper in live:
             holding = job.records.get(keeper.node)
             copying = self._copyings.get((job.job, keeper.node))
             if (copying is not None and copying.has_parts()) or _has_all(holding, record.parts):
                 whole.append(keeper.node)
+                continue
+            if keeper.node in growing and holding is not None and _lacks_only_newer(holding, record.parts):
+                whole.append(keeper.node)  # the entry node is still sending to it
+                self._dirty[job.job], is_arriving = True, True
                 continue
             until_s, _ = self._refused.get((job.job, keeper.node), (now, 0.0))
             if until_s > now or not self.term.workers[keeper.node].has_reported:
@@ -355,7 +365,8 @@ class Custody(Part):
             copying.fact_count = len(record.facts)
             copying.patience_s = fetch_time_s([one for task in _brought(job) for one in task.outputs or []])
             self._begin(copying, now)
-        self._see_spare(job, live, whole, len(partial) + len(chosen), now)
+        if not is_arriving:
+            self._see_spare(job, live, whole, len(partial) + len(chosen), now)
         if without and not are_enough(live, copies, whole + chosen):
             self._dirty[job.job] = True
 
@@ -453,6 +464,15 @@ class Custody(Part):
                 assert node in jobs[job_id].records, "C1: who is told is no keeper"
         for job_id in self._withheld:
             assert jobs[job_id].verdict, "C2: an end is withheld before there is one"
+
+
+def _newest(holding: Holding) -> int:
+    return max(holding.parts, default=-1)
+
+
+def _lacks_only_newer(holding: Holding, parts: dict[int, bytes]) -> bool:
+    newest = _newest(holding)
+    return all([number > newest or number in holding.parts for number in parts])
 
 
 def _has_all(holding: Holding | None, parts: dict[int, bytes]) -> bool:

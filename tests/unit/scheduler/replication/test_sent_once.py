@@ -82,3 +82,20 @@ def test_an_order_follows_the_copy_of_its_part_and_refers_to_it():
     env.pump()
     assert [one.kind for one in env.outbox if one.kind in (ASSIGN, RECORD_STORE)] == [RECORD_STORE, ASSIGN]
     assert not isinstance(env.take(ASSIGN)[0][0][0][PAYLOAD_AT], bytes)
+
+
+def test_parts_that_are_still_arriving_are_copied_only_once_they_stop():
+    env = SchedulerEnv(3, cores=0.0, config=CONFIG)
+    for number in range(4):
+        env.submit(part(data(str(number)), first=number, session=True), number=number, total=0)
+    for node, held in [(ONE, [0]), (TWO, [0]), (ONE, [0, 1]), (TWO, [0, 2])]:
+        env.receive(node, RECORD_OFFER, [[[JOB, held, 0, False, 0, [], 0]]])
+    env.outbox.clear()
+
+    def copied(node):
+        return [body[2] for body in env.take(RECORD_STORE, node)]
+
+    env.wait(CONFIG.recopy_delay_s + 1)
+    assert (copied(ONE), copied(TWO)) == ([], [1, 3]), "a gap is repaired in any case"
+    env.wait(CONFIG.recopy_delay_s)
+    assert copied(ONE) == [2, 3]
