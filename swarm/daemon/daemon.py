@@ -184,7 +184,7 @@ class Daemon:
             self.object_client.rates,
             parts.settings.limits.free_bytes_min,
             self._control,
-            driver.on_object_put,
+            parts.inputs.on_draft_put,
         )
         served = (self.links, self.sessions, self.object_server, parts.keys.serve, self.channels)
         self.server = Server(parts.sockets, credentials, *served)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final, final
 
-from swarm.core.ids import Address, ObjectName
+from swarm.core.ids import Address, ObjectName, object_path
 from swarm.daemon.discovery.key_service import KeyService
 from swarm.daemon.discovery.pairing_client import is_sign_of_a_mesh
 from swarm.daemon.discovery.pairing_server import Admission
@@ -103,6 +103,12 @@ class Inputs:
         """Note an object that a client has put into the store, then pass it on."""
         if self._driver is not None and self._kept is not None and name != wheel_name(digest):
             self._kept.note(name, digest, size, encoding)
+            self._driver.on_object_put(name, digest, size, encoding)
+
+    def on_draft_put(self, name: ObjectName, digest: bytes, size: int, encoding: int) -> None:
+        """Pass on an object that its client can send again, and that is to stay off the disk."""
+        if self._driver is not None and self._kept is not None:
+            self._kept.drafts.add(object_path(name))
             self._driver.on_object_put(name, digest, size, encoding)
 
     def _take(self, datagram: bytes, source: Address) -> str:

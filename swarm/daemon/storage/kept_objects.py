@@ -50,6 +50,7 @@ class KeptObjects:
 
     Attributes:
         orphans: blocks of files that :meth:`restore` found without a fitting note. They may be last copies.
+        drafts: files that a session's client can send again. They are not synced unless the leader asks.
     """
 
     def __init__(self, store: Path, persist: Callable[[Write], None]) -> None:
@@ -57,6 +58,7 @@ class KeptObjects:
         self._persist = persist
         self._trash = Trash()
         self.orphans: list[ObjectName] = []
+        self.drafts: Final[set[str]] = set()
         self._noted: dict[str, int] = {}  # -> when a result was modified, in ns; 0 for what was brought
 
     def note(self, name: ObjectName, digest: bytes, size: int, encoding: int) -> None:
@@ -81,6 +83,7 @@ class KeptObjects:
     def drop(self, name: ObjectName) -> None:
         """Delete an object, noted or not, there or not."""
         path = object_path(name)
+        self.drafts.discard(path)
         is_synced = self._noted.pop(path, None) is not None
         with contextlib.suppress(OSError):
             (self._trash.put if is_synced else Path.unlink)(self._store / path)

@@ -180,6 +180,8 @@ class ResultKeeper:
                         with contextlib.suppress(OSError):  # a task may have made a folder of that name
                             Path(entry.path).unlink()
                     continue
+                if entry.name in self._kept.drafts:
+                    continue
                 with contextlib.suppress(OSError, ValueError):  # it was dropped meanwhile, or is no object
                     about = entry.stat(follow_symlinks=False)
                     is_large = about.st_size > INLINE_SIZE_MAX and stat.S_ISREG(about.st_mode)

@@ -163,3 +163,27 @@ def test_only_outputs_that_nobody_ends_are_taken_for_unfinished() -> None:
     assert result_keeper._is_of_the_dead(f".{FILE}.{PID_OF_NOBODY}")
     assert not result_keeper._is_of_the_dead(f".{FILE}.{os.getpid()}")
     assert not result_keeper._is_of_the_dead(f".get-7f00-1-{fetched}")
+
+
+def test_a_draft_is_not_synced_in_passing(tmp_path):
+    draft, result = (NAME[0], 4, 0), (NAME[0], 5, 0)
+    for name in (draft, result):
+        (tmp_path / object_path(name)).write_bytes(SECRET)
+    written = []
+    kept, output = KeptObjects(tmp_path, written.append), Output(digest_of(SECRET), len(SECRET), 0, None)
+    kept.drafts.add(object_path(draft))
+    room = StoreRoom(tmp_path, 10**9, list, lambda *_: None)
+    keeper = ResultKeeper(tmp_path, kept, lambda _: output, room, Answers(), Log(tmp_path / "log"))
+
+    async def look():
+        async with trio.open_nursery() as nursery:
+            await nursery.start(keeper.run)
+            keeper.look_soon()
+            while not written:  # noqa: ASYNC110
+                await trio.sleep(0.05)
+            nursery.cancel_scope.cancel()
+
+    trio.run(look)
+    assert [write.key for write in written] == [f"{object_path(result)}/".encode()]
+    kept.drop(draft)
+    assert not kept.drafts
