@@ -20,7 +20,7 @@ from collections.abc import Callable
 from typing import Final, Protocol, TypeAlias, final
 
 from swarm.client.errors import Refused
-from swarm.client.specs.parts import Part, Upload
+from swarm.client.specs.parts import UNBOUNDED, Part, Upload
 from swarm.client.specs.sendable import packed
 from swarm.core.errors import DecodeError, SwarmError
 from swarm.core.ids import NO_BALLOT, NODE_ID_SIZE, Address, JobId, NodeId, short
@@ -352,10 +352,11 @@ class Session:
     def retry_watches(self) -> None:
         """Ask again about jobs of which nothing was heard on this connection; call it about every second.
 
-        The leader may not have known the job yet, or there was none.
+        The leader may not have known the job yet, or there was none. While parts are on their way, so would
+        the question be, behind them: its answer would bring all results so far a second time.
         """
         for job, watch in self._watches.items():
-            if not watch.is_answered:
+            if not watch.is_answered and not self.is_unacknowledged_before(job, UNBOUNDED):
                 self.watch_again(job)
 
     def receive_frame_untrusted(self, payload: bytes) -> None:

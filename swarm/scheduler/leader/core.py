@@ -416,6 +416,7 @@ class Scheduler:
         if not take_part(job, record, item, self.dispatcher.estimates):
             self.counts["malformed"] += 1
         job.passed_by = record.passed_by
+        self.custody.note_receiving(item.job, job.passed_by.get(item.number, []))
         self._loans.renew(job, now)
         if apply_checkpoint(job, self.dispatcher.estimates):
             self._take_checkpoint(job, now)

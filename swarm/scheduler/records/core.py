@@ -568,6 +568,8 @@ class JobRecords:
         sources = body.take_ids(NODE_ID_SIZE) if body.has_more() else [sender]
         asked = UnsyncedPart(sender, request, job, number, blob, part)
         self._store(asked, parts_total, sources, request != NO_REQUEST, now)
+        if request != NO_REQUEST and self._leader == self._me:
+            self.pulls.note_unasked(job, number, len(blob), now)
         if job in self._records and has_large_payloads(blob, part):
             self._records[job].passed_by[number] = [sender]
 

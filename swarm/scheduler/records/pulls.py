@@ -21,6 +21,9 @@ ITEMS_MAX: Final = 64
 """Items in the first request and in any; the size of the last answer decides in between."""
 PATIENCE_S: Final = 8.0
 """No job waits longer for the next answer of a node."""
+STREAM_BYTES_MIN: Final = 64 * 1024
+STREAM_S: Final = 4.0
+"""For so long after a part of that size has come unasked, later ones are taken to be on their way."""
 
 
 @final
@@ -60,7 +63,13 @@ class Pulls:
         self._news: Final = news
         self._sources: Final[dict[NodeId, _Source]] = {}
         self._asked: Final[dict[tuple[JobId, int], NodeId]] = {}
+        self._streams: dict[JobId, tuple[int, float]] = {}  # the last part that came unasked, and until when
         self.due_at = math.inf
+
+    def note_unasked(self, job: JobId, number: int, size: int, now: float) -> None:
+        """Take that an entry node has sent a part: on a slow link, others offer the next ones sooner."""
+        if size >= STREAM_BYTES_MIN:
+            self._streams[job] = (number, now + STREAM_S)
 
     def want_parts(self, node: NodeId, job: JobId, numbers: list[int]) -> None:
         """Note parts that a node offers and that are missing here."""
@@ -79,6 +88,8 @@ class Pulls:
         """Handle the arrival of an item of `size` bytes."""
         node = self._asked.pop((job, item), None)
         if node is None:
+            if item >= 0:
+                self.note_unasked(job, item, size, now)
             return
         source = self._sources[node]
         del source.asked[(job, item)]
@@ -89,6 +100,8 @@ class Pulls:
     def ask(self, now: float) -> None:
         """Send the next request to each node that has none open, or has not answered it in time."""
         self.due_at = math.inf
+        if self._streams:
+            self._streams = {job: stream for job, stream in self._streams.items() if stream[1] > now}
         for source in self._sources.values():
             if source.asked and source.until <= now:
                 source.is_silent = True
@@ -131,6 +144,7 @@ class Pulls:
 
     def forget_job(self, job: JobId) -> None:
         """Forget a job."""
+        self._streams.pop(job, None)
         for source in self._sources.values():
             source.digests.pop(job, None)
             source.wanted.pop(job, None)
@@ -153,6 +167,8 @@ class Pulls:
                     needless.append(item)
                 elif len(source.asked) >= source.window:
                     break
+                elif job in self._streams and item > self._streams[job][0]:
+                    self.due_at = min(self.due_at, self._streams[job][1])
                 elif (job, item) not in self._asked:
                     self._asked[(job, item)], source.asked[(job, item)] = node, True
                     items.append(item)

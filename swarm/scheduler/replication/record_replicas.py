@@ -80,7 +80,7 @@ class Custody(Part):
         self._refused: dict[tuple[JobId, NodeId], tuple[float, float]] = {}
         self._withheld: dict[JobId, dict[NodeId, int]] = {}
         self._laggards: dict[NodeId, bool] = {}
-        self._growing: dict[JobId, dict[NodeId, bool]] = {}  # who has taken new parts since the last look
+        self._growing: dict[JobId, dict[NodeId, bool]] = {}  # who was sent new parts since the last look
         self._free_at = 0.0
         self._timers: Final = Timers()
         self._uncompared: dict[JobId, bool] = {}
@@ -106,7 +106,7 @@ class Custody(Part):
                 self._told.setdefault(job.job, {})[node] = True
         before = job.records.get(node)
         if before is not None and _newest(holding) > _newest(before):
-            self._growing.setdefault(job.job, {})[node] = True
+            self.note_receiving(job.job, [node])
         job.records[node] = holding
         if _NOBODY in self._withheld.get(job.job, {}):
             if node != self._me:
@@ -122,6 +122,11 @@ class Custody(Part):
             self._confirm(job.job, node, holding.fact_count)
         self.note_job(job.job, now)
         self.want_spread(now)
+
+    def note_receiving(self, job: JobId, nodes: list[NodeId]) -> None:
+        """Take that an entry node is sending parts to some nodes: the next look leaves the rest to it."""
+        for node in nodes:
+            self._growing.setdefault(job, {})[node] = True
 
     def note_job(self, job: JobId, now: float) -> None:
         """Take that the record of a job has changed."""
@@ -338,7 +343,7 @@ class Custody(Part):
             if (copying is not None and copying.has_parts()) or _has_all(holding, record.parts):
                 whole.append(keeper.node)
                 continue
-            if keeper.node in growing and holding is not None and _lacks_only_newer(holding, record.parts):
+            if keeper.node in growing and _lacks_only_newer(holding, record.parts):
                 whole.append(keeper.node)  # the entry node is still sending to it
                 self._dirty[job.job], is_arriving = True, True
                 continue
@@ -470,7 +475,9 @@ def _newest(holding: Holding) -> int:
     return max(holding.parts, default=-1)
 
 
-def _lacks_only_newer(holding: Holding, parts: dict[int, bytes]) -> bool:
+def _lacks_only_newer(holding: Holding | None, parts: dict[int, bytes]) -> bool:
+    if holding is None:
+        return True
     newest = _newest(holding)
     return all([number > newest or number in holding.parts for number in parts])
 

@@ -205,6 +205,16 @@ def test_news_reach_the_follower() -> None:
     assert follower.rows == [[0, 1, 1, 0, b"hi"]]
 
 
+def test_a_watch_is_not_repeated_behind_parts_that_are_on_their_way() -> None:
+    session = Session()
+    connect(session)
+    session.submit(JOB, Part(0, b"part", [], 0))
+    session.watch(JOB, False, FakeFollower())
+    sent(session)
+    session.retry_watches()
+    assert sent(session) == []
+
+
 def test_watches_without_news_are_repeated() -> None:
     session = Session()
     connect(session)

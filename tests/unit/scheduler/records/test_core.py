@@ -19,6 +19,7 @@ from swarm.scheduler.records.job_facts import (
     TABLE_PARTS,
     TABLE_TOMBS,
 )
+from swarm.scheduler.records.pulls import STREAM_S
 from swarm.wire.codec import pack
 from swarm.wire.messages import (
     FACTS,
@@ -42,7 +43,9 @@ from tests.unit.scheduler.scheduler_builder import (
     OTHER_JOB,
     TWO,
     bag,
+    data,
     failed,
+    part,
 )
 
 # Taking parts
@@ -428,3 +431,16 @@ def test_malformed_messages_are_counted_and_dropped(kind: int, body: list[object
     env.receive(kind, body)
     assert env.core.counts["malformed"] == 1
     assert env.take_news() == []
+
+
+def test_parts_behind_a_large_one_are_pulled_only_when_no_more_come() -> None:
+    leader = RecordsEnv(leader=ME)
+    large = part(data("x" * 70_000), first=1)
+    leader.receive(RECORD_STORE, [1, JOB, 1, 0, large.to_wire()], ONE)
+    leader.receive(RECORD_OFFER, [[[JOB, [0, 1, 2], 0, False, 0]]], TWO)
+    assert leader.take_messages(RECORD_WANT) == [(TWO, [[[JOB, [0]]]])]
+    leader.receive(RECORD_GIVE, [JOB, 0, 0, part(data()).to_wire()], TWO)
+    assert leader.take_messages(RECORD_WANT) == []
+    assert leader.core.next_deadline() <= STREAM_S
+    leader.core.handle_deadline(STREAM_S)
+    assert leader.take_messages(RECORD_WANT) == [(TWO, [[[JOB, [2]]]])]

@@ -14,7 +14,7 @@ from swarm.wire.job_part import TaskOptions, TaskSpec
 from swarm.wire.levels import LEVEL_0_3, LEVEL_0_4
 from swarm.wire.messages import ASSIGN, FACTS, JOB_UPDATE, KIND_PROGRAM, RECORD_OFFER, RECORD_STORE
 from swarm.wire.orders import PAYLOAD_AT
-from tests.unit.scheduler.scheduler_builder import JOB, ME, ONE, TWO, bag, data, part
+from tests.unit.scheduler.scheduler_builder import JOB, ME, ONE, OTHER_JOB, TWO, bag, data, part
 from tests.unit.scheduler.scheduler_env import SchedulerEnv
 
 CONFIG = SchedulerConfig(replicas=3)
@@ -99,3 +99,13 @@ def test_parts_that_are_still_arriving_are_copied_only_once_they_stop():
     assert (copied(ONE), copied(TWO)) == ([], [1, 3]), "a gap is repaired in any case"
     env.wait(CONFIG.recopy_delay_s)
     assert copied(ONE) == [2, 3]
+
+
+def test_a_part_that_has_just_left_is_not_sent_again_by_an_early_look():
+    env = SchedulerEnv(3, cores=0.0, config=CONFIG)
+    env.records.acceptances.on_keepers(Keeper(ME, ME, 0), [Keeper(one, one, 0) for one in (ONE, TWO)], 0.0)
+    env.submit(bag(1), OTHER_JOB)
+    env.wait(CONFIG.recopy_delay_s - 0.5)
+    env.submit(LONG)
+    env.wait(1.0)
+    assert [body[1] for body in env.take(RECORD_STORE, ONE)].count(JOB) == 1
