@@ -23,7 +23,7 @@ from swarm.scheduler.jobs.task_states import ASSIGNED, READY, Task
 from swarm.scheduler.placement.decisions import WHY_EARLIEST, WHY_FOLLOWS, WHY_INPUTS_THERE, WHY_ONLY_FIT
 from swarm.scheduler.placement.group_orders import describe_groups
 from swarm.scheduler.placement.left_out import note_unfit
-from swarm.scheduler.placement.locality import PASSED_MAX, Locality
+from swarm.scheduler.placement.locality import PASSED_MAX, WAIT_MAX_S, Locality
 from swarm.scheduler.placement.nesting import Nesting
 from swarm.scheduler.placement.node_choice import (
     choose_ahead,
@@ -60,6 +60,9 @@ second for so many tasks of the job. That may last a day, and to look at 100,000
 RELAYED_RETRY_S: Final = 0.1
 RELAYED_TASKS_S: Final = 200
 """The same for tasks whose inputs are being relayed."""
+LINK_MARGIN: Final = 2.0
+"""Tasks stay with the nodes that have their payloads if those run them so many times as fast as a link could
+carry them to others. The rate of the link may be a guess."""
 CONFINED_RETRY_S: Final = 0.1
 CONFINED_MAX: Final = 100
 """So many tasks of a kind, whose only nodes are full, one pass sets aside in favour of those behind them."""
@@ -256,6 +259,8 @@ class Dispatcher:
             if job.has_validation:
                 able = self.redundancy.for_first_run(job, task, able, now)
             near = self.locality.nearest(task, able, now)
+            if not near and len(task.spec.payload) >= REFERRED_BYTES_MIN:
+                near = self._with_payload(job, task, able, now)
             worker = self.choose(job, task, near or able, now)
             if worker is not None:
                 task.why = WHY_INPUTS_THERE if near else WHY_EARLIEST if len(workers) > 1 else WHY_ONLY_FIT
@@ -272,6 +277,25 @@ class Dispatcher:
                 job.push_back(task)
                 break
         return placed + self._place_passed(job, passed, most - placed, now)
+
+    def _with_payload(self, job: Job, task: Task, able: list[Worker], now: float) -> list[Worker]:
+        """Return the nodes that have a task's payload if no other could help them, else []."""
+        holders: list[Worker] = []
+        cores, link_bytes_s = 0.0, 0.0
+        for worker in able:
+            if not (worker.is_leader or _keeps_payload(job, task, worker)):
+                link_bytes_s = max(link_bytes_s, self.experience.links.rate_bytes_s(worker.node, False))
+            elif worker.could_run(task.spec.options) and not worker.is_stuck and not worker.quarantine:
+                if worker.backlog_s <= LINK_MARGIN * self._config.window_s * worker.cores:  # no long tasks
+                    holders.append(worker)
+                    cores += worker.cores * worker.speed
+        if not (link_bytes_s and cores and self.estimates.is_measured(task)) or task.failed_on:
+            return []
+        size = len(task.spec.payload) + max(self.estimates.output_bytes(task, 0), 0.0)
+        if LINK_MARGIN * self.estimates.task_s(task) * task.spec.options.cpus / cores > size / link_bytes_s:
+            return []
+        task.local_until, task.why_bytes = task.local_until or now + WAIT_MAX_S, len(task.spec.payload)
+        return holders
 
     def _place_passed(self, job: Job, passed: list[tuple[Task, list[Worker]]], most: int, now: float) -> int:
         """Give the tasks that have waited long enough for the nodes with their files to any node."""

@@ -53,7 +53,7 @@ from swarm.scheduler.records.job_facts import (
     task_intents_untrusted,
 )
 from swarm.scheduler.records.job_log import TABLE_LOGS, log_rows, merge_logs
-from swarm.scheduler.records.pending_writes import Keeping, Promise, fetch_time_s
+from swarm.scheduler.records.pending_writes import FETCH_BYTES_S, Keeping, Promise, fetch_time_s
 from swarm.scheduler.records.pulls import Pulls
 from swarm.scheduler.records.replica_eviction import GivingUp
 from swarm.scheduler.records.write_behind import UnsyncedPart, WriteBehind, has_large_payloads, is_plain
@@ -248,9 +248,16 @@ class JobRecords:
         self._giving_up.pledge(job, now)
         parts_total = self._records[job].parts_total
         fetch_s = fetch_time_s([output for _, _, output in part.stored_objects()])
-        asked = self.acceptances.begin(token, job, number, parts_total, blob, fetch_s, now)
-        if has_large_payloads(blob, part):
-            self._records[job].passed_by[number] = asked
+        is_large = has_large_payloads(blob, part)
+        fetch_s += len(blob) / FETCH_BYTES_S if is_large else 0.0
+        record = self._records[job]
+        if is_large and number == 0:  # the leader gets every part and result in any case
+            record.first_keeper = self._leader
+        asked = self.acceptances.begin(
+            token, job, number, parts_total, blob, fetch_s, now, record.first_keeper
+        )
+        if is_large:
+            record.passed_by[number] = asked
         self._tell_leader(job, number, asked, now)
 
     def _why_refused(self, job: JobId, number: int, blob: bytes) -> str:

@@ -48,6 +48,7 @@ class JobRecord:
         summary: the row in `swarm jobs` of a large job that has ended, so that no leader has to read it.
         kept: parts that this node has on its disk with all objects they refer to, or is writing there.
         passed_by: part with large payloads -> the nodes that it came from or was sent to, confirmed or not.
+        first_keeper: the node that this one asks first to keep the parts that a client brings, b"" for any.
         is_kept: whether it keeps the record: it has parts on disk, and then facts and intents too.
         submitted_at, ended_at: when a client brought the job, and when this node heard of its end; -1 where
             that was before this node started, or kept the record.
@@ -69,6 +70,7 @@ class JobRecord:
         self.kept: dict[int, bool] = {}
         self.written: dict[int, int] = {}  # parts that are on their way to the disk -> number of their sync
         self.passed_by: Final[dict[int, list[NodeId]]] = {}
+        self.first_keeper: NodeId = b""
         self.is_kept = False
         self.submitted_at, self.ended_at = -1.0, -1.0
         self.scope: Scope | None = None

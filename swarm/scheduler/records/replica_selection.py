@@ -39,7 +39,13 @@ class Keeper(Record):
 
 
 def choose_keepers(
-    job: JobId, me: Keeper, others: list[Keeper], count: int, without: list[NodeId], having: list[NodeId]
+    job: JobId,
+    me: Keeper,
+    others: list[Keeper],
+    count: int,
+    without: list[NodeId],
+    having: list[NodeId],
+    first: NodeId = b"",
 ) -> list[NodeId]:
     """Return the nodes that keep the record of `job` besides `me`.
 
@@ -53,11 +59,16 @@ def choose_keepers(
         count: copies wanted in all, those there are included, >= 1.
         without: nodes that must not be chosen (they failed to confirm).
         having: nodes besides `me` that have a copy or were asked to keep one: their hosts come last, too.
+        first: a node that ranks before all others.
 
     Returns:
         At most `count - 1` node ids less those in `having`, best first.
     """
     ranked = _ranked(job, others, without + having)
+    if first:
+        ranked = [row for row in ranked if row[2].node == first] + [
+            row for row in ranked if row[2].node != first
+        ]
     wanted = count - 1 - len(having)
     chosen: list[NodeId] = []
     hosts: list[bytes] = [me.host]

@@ -62,6 +62,7 @@ class Acceptance:
         self.blob: Final = blob
         self.patience_s = patience_s
         self.fetch_s = 0.0
+        self.first: NodeId = b""
         self.asked_at = 0.0
         self.tokens: list[int] = []
         self.waiting: list[NodeId] = []
@@ -115,18 +116,27 @@ class Acceptances:
         return node not in self._suspects and node not in acceptance.disconnected
 
     def begin(
-        self, token: int, job: JobId, part: int, parts_total: int, blob: bytes, fetch_s: float, now: float
+        self,
+        token: int,
+        job: JobId,
+        part: int,
+        parts_total: int,
+        blob: bytes,
+        fetch_s: float,
+        now: float,
+        first: NodeId = b"",
     ) -> list[NodeId]:
         """Have a part kept that this node has written already; return who was asked to.
 
-        `fetch_s`: how long a keeper may take to fetch what the part refers to.
+        `fetch_s`: how long a keeper may take to get the part, if it is large, and what that refers to.
+        `first`: the node that is to be a keeper if it can.
         """
         acceptance = self._open.get((job, part))
         if acceptance is not None:
             acceptance.tokens.append(token)
             return acceptance.waiting[:]
         acceptance = Acceptance(self._next_request, job, part, parts_total, blob, self._config.record_retry_s)
-        acceptance.fetch_s = fetch_s
+        acceptance.fetch_s, acceptance.first = fetch_s, first
         self._next_request += 1
         acceptance.tokens.append(token)
         self._open[(job, part)] = acceptance
@@ -202,7 +212,8 @@ class Acceptances:
             acceptance.parts_total,
             acceptance.blob,
         ]
-        for node in choose_keepers(acceptance.job, self._me, self._others, copies, acceptance.failed, having):
+        job, first = acceptance.job, acceptance.first
+        for node in choose_keepers(job, self._me, self._others, copies, acceptance.failed, having, first):
             acceptance.waiting.append(node)
             self._effects.append(Message(node, RECORD_STORE, fields))
         acceptance.asked_at = now

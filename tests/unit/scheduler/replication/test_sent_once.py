@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from swarm.exec.worker.config import ExecConfig
 from swarm.exec.worker.core import ExecCore
 from swarm.node.exchange import Brought, fill_in_results
@@ -10,11 +12,12 @@ from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.records.core import JobRecords
 from swarm.scheduler.records.replica_selection import Keeper
 from swarm.wire.codec import Body
-from swarm.wire.job_part import TaskOptions, TaskSpec
+from swarm.wire.job_part import Hints, TaskOptions, TaskSpec
 from swarm.wire.levels import LEVEL_0_3, LEVEL_0_4
 from swarm.wire.messages import ASSIGN, FACTS, JOB_UPDATE, KIND_PROGRAM, RECORD_OFFER, RECORD_STORE
 from swarm.wire.orders import PAYLOAD_AT
-from tests.unit.scheduler.scheduler_builder import JOB, ME, ONE, OTHER_JOB, TWO, bag, data, part
+from tests.unit.scheduler.records_env import RecordsEnv
+from tests.unit.scheduler.scheduler_builder import JOB, ME, ONE, OTHER_JOB, THREE, TWO, bag, data, part
 from tests.unit.scheduler.scheduler_env import SchedulerEnv
 
 CONFIG = SchedulerConfig(replicas=3)
@@ -109,3 +112,33 @@ def test_a_part_that_has_just_left_is_not_sent_again_by_an_early_look():
     env.submit(LONG)
     env.wait(1.0)
     assert [body[1] for body in env.take(RECORD_STORE, ONE)].count(JOB) == 1
+
+
+@pytest.mark.parametrize(("duration_s", "nodes"), [(0.001, {ONE}), (0.05, {ONE, THREE})])
+def test_a_node_without_the_part_gets_only_tasks_that_outlast_their_transfer(duration_s, nodes):
+    hints = Hints(duration_s, ())
+    spec = TaskSpec(KIND_PROGRAM, "t", -1, bytes(60_000), [], 1, TaskOptions(), True, hints)
+    env = SchedulerEnv(1, cores=0.0, config=CONFIG)
+    env.submit(part(*[spec] * 6))
+    for node in (ONE, THREE):
+        env.join(node, level=LEVEL_0_4, cores=1.0, held="paused")
+    env.receive(ONE, RECORD_OFFER, [[[JOB, [0], 1, False, 0, [], 0]]])
+    for node in (ONE, THREE):
+        env.join(node, level=LEVEL_0_4, cores=1.0)
+    assert {message.peer for message in env.outbox if message.kind == ASSIGN} == nodes
+
+
+@pytest.mark.parametrize("leader", [ONE, TWO, THREE])
+def test_large_parts_go_to_the_leader_and_one_more_who_have_time_for_all(leader):
+    env = RecordsEnv(leader, config=CONFIG)
+    env.core.acceptances.on_keepers(
+        Keeper(ME, ME, 0), [Keeper(one, one, 0) for one in (ONE, TWO, THREE)], 0.0
+    )
+    for number in range(8):
+        env.accept(part(*LONG.tasks * 100, first=100 * number), number=number, total=8)
+    env.core.handle_deadline(CONFIG.record_retry_s + 1)
+    asked = {node for node, _ in env.take_messages(RECORD_STORE)}
+    assert len(asked) == 2
+    assert leader in asked
+    env.core.handle_deadline(10.0)
+    assert {node for node, _ in env.take_messages(RECORD_STORE)} == {ONE, TWO, THREE} - asked
