@@ -26,7 +26,6 @@ if TYPE_CHECKING:
     from swarm.client.jobs.settable_future import SettableFuture
     from swarm.client.jobs.task_errors import blank_error
     from swarm.client.mesh import Mesh, current_mesh, default_mesh
-    from swarm.client.progress import ProgressBar
     from swarm.client.specs.options import size_bytes
     from swarm.client.specs.scripts import script_payload
     from swarm.client.specs.shared_future import SharedFuture
@@ -39,7 +38,6 @@ _HOMES: Final = {
     "Executor": "swarm.client.executor",
     "ExternalProcess": "swarm.exec.runtime.external_process",
     "OpenJob": "swarm.client.jobs.open_job",
-    "ProgressBar": "swarm.client.progress",
     "SettableFuture": "swarm.client.jobs.settable_future",
     "SharedFuture": "swarm.client.specs.shared_future",
     "blank_error": "swarm.client.jobs.task_errors",
@@ -79,7 +77,6 @@ __all__ = [  # noqa: RUF022 - by subject, as the manual shows them
     "fetch_result",
     "original_errors",
     "blank_error",
-    "ProgressBar",
     # Inside a task
     "release_slot",
     "emit_item",

@@ -20,6 +20,7 @@ from typing import Any, Final, Protocol, final
 
 import swarm
 import swarm.adapter
+from swarm.adapter.progress import ProgressBar
 from swarm.datasets.batches import records_of
 from swarm.datasets.engines import Engine
 from swarm.datasets.errors import DatasetError
@@ -179,7 +180,7 @@ class Runner:
             raise DatasetError("the context of this dataset is closed; make the dataset again in an open one")
         waits: list[_Wait] = []
         shown = self.settings.progress
-        bar = swarm.adapter.ProgressBar(False if callable(shown) else shown)
+        bar = ProgressBar(False if callable(shown) else shown)
         memory_bytes = self.buffer_bytes()
         self._cancelled[threading.get_ident()] = False
         try:
@@ -268,7 +269,7 @@ class Runner:
         self.history.append(progress := StageProgress(stage.number, fusion.name(), len(indices)))
         return _Wait(stage, {index: stage.tasks[index] for index in indices}, missing, progress)
 
-    def _wait(self, wait: _Wait, bar: swarm.adapter.ProgressBar) -> None:
+    def _wait(self, wait: _Wait, bar: ProgressBar) -> None:
         """Wait for the tasks and add their counts; raise the first error."""
         swarm.adapter.release_slot()  # if the driver is itself a task
         stage, pending = wait.stage, set(wait.tasks.values())

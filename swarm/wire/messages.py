@@ -177,7 +177,7 @@ the leader to all nodes, and from each to a new leader: what is recorded about n
 counts"""
 
 TASK_CHECKPOINT: Final = 126
-"""[job, task, checkpoint | nil] to the leader, and from it to keepers: the state that a task has saved
+"""[job, task, checkpoint | nil] to the leader, and from it to holders: the state that a task has saved
 (`swarm.wire.task_checkpoints`); nil: the task has ended, drop it"""
 
 # Who takes which kinds: orders are fenced, the rest is facts and news
@@ -205,8 +205,8 @@ NEWS_FROM_LEADER: Final = (JOB_UPDATE, ANSWER, WATCHED_OUTPUT)
 # Streams between nodes: spare copies (facts; never fenced)
 
 RECORD_SPARE: Final = 100
-"""[job, keepers: list[NodeId]] from the leader: there are more copies than needed, yours is one too many; ask
-these keepers, and give it up when enough of them have confirmed theirs"""
+"""[job, holders: list[NodeId]] from the leader: there are more copies than needed, yours is one too many; ask
+these holders, and give it up when enough of them have confirmed theirs"""
 RECORD_CHECK: Final = 101
 """[job, digest: bytes (see swarm.scheduler.records.replica_eviction)]: have you all of this on your disk,
 and will you keep
@@ -217,17 +217,17 @@ RECORD_CHECKED: Final = 102
 # Streams between nodes: more facts (never fenced)
 
 RECORD_COMPARE: Final = 108
-"""[list of [job, digest of completions and intents]] between the leader and a keeper of ended jobs: a keeper
+"""[list of [job, digest of completions and intents]] between the leader and a holder of ended jobs: a holder
 that differs reports its completions anew, and then its digest"""
 TASK_INTENTS: Final = 109
 """[job, flat list: task, value, task, value ...]: as INTENT_SUSPEND, for single tasks; the highest value
 there is, 1,000,000, cancels one"""
 JOB_TRIM: Final = 110
 """[job, part, scope, is_replicated: bool] from the leader: drop what the checkpoint in this part replaces
-(`swarm.wire.checkpoint`); a keeper that lacks the part does so only when enough others have it"""
+(`swarm.wire.checkpoint`); a holder that lacks the part does so only when enough others have it"""
 JOB_LOG: Final = 111
-"""[job, log: bytes] between the leader and keepers: what the job printed, to be merged and kept with its
-record. From level 0.4, [is_tail: bool] may follow: these are the new rows and the one before them. A keeper
+"""[job, log: bytes] between the leader and holders: what the job printed, to be merged and kept with its
+record. From level 0.4, [is_tail: bool] may follow: these are the new rows and the one before them. A holder
 that lacks that one answers with an empty log, which asks for all rows"""
 
 # Streams between nodes: channels (never fenced)
