@@ -54,8 +54,9 @@ def test_a_failed_map_is_read_retried_saved_and_removed(mesh, tmp_path):
     ]
     printed = {(one.task, one.stream, one.data) for one in job.logs()}
     assert {("a", "stdout", b"out a\n"), ("b", "stderr", b"err b\n")} <= printed
-    with pytest.warns(UserWarning, match="some results are missing"):
+    with pytest.warns(UserWarning, match="some results are missing") as warned:
         assert [one.name for one in job.results()] == ["a"]
+    assert [one.filename for one in warned] == [__file__]
 
     (tmp_path / "mended").touch()
     again = job.retry()

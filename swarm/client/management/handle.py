@@ -36,7 +36,8 @@ def list_jobs(session: Session) -> list[JobInfo]:
 def get_job(session: Session, identity: object) -> JobHandle:
     """Return the job whose id begins so; see :meth:`swarm.Mesh.get_job`."""
     if not isinstance(identity, str) or not identity:
-        raise ConfigError(f"a job's id is a text such as '3kq7', not {identity!r:.60}; see mesh.list_jobs()")
+        given = "a JobInfo: pass its `id`" if isinstance(identity, JobInfo) else f"{identity!r:.60}"
+        raise ConfigError(f"a job's id is a text such as '3kq7', not {given}; see mesh.list_jobs()")
     return JobHandle(session, _row_of(asker(session), identity)["job"])
 
 
@@ -165,7 +166,7 @@ class JobHandle:
     def _listed(self) -> tuple[str, list[list[Result]]]:
         state, tasks = list_results(self._session, self.id, True, self._say)
         if state != "done":
-            self._say(f"job {self.id} is not done (its state is {state!r}), so some results are missing")
+            self._say(f"job {self.id} is in the state {state!r}, so some results are missing")
         return state, tasks
 
 

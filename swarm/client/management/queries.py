@@ -7,6 +7,7 @@ shown; programs find it in the JSON field ``task`` and may pass it instead of a 
 from __future__ import annotations
 
 import contextlib
+import inspect
 import warnings
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Final, TypeAlias
@@ -31,8 +32,11 @@ def asker(opened: Session) -> Ask:
 
 
 def warn(text: str) -> None:
-    """Issue a Python warning; the default `Say`."""
-    warnings.warn(text, stacklevel=2)
+    """Issue a Python warning at the line that called swarm; the default `Say`."""
+    level, frame = 1, inspect.currentframe()
+    while frame is not None and frame.f_globals.get("__name__", "").startswith("swarm."):
+        level, frame = level + 1, frame.f_back
+    warnings.warn(text, stacklevel=level)
 
 
 def job_details(ask: Ask, identity: str, named: str | None = None, say: Say = warn) -> dict[str, Any]:
