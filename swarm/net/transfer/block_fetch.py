@@ -21,7 +21,7 @@ import trio
 
 from swarm.core.errors import ConnectionLost, RemoteProtocolError, TransportError
 from swarm.core.ids import NODE_ID_SIZE, Address, NodeId
-from swarm.net.streams.http_stream import Exchange, Headers
+from swarm.net.streams.http_stream import ACCEPTS_DEFLATE, Exchange, Headers
 from swarm.net.streams.rates import RateLimit
 from swarm.net.streams.websocket import message_in_untrusted
 from swarm.net.transfer.blocks import every_other, write_blocks
@@ -269,7 +269,7 @@ class BlockFetch:
             if self._lane_count > 1 and not source.is_empty:
                 wanted = every_other(wanted)
             self._asked[source] = _Asked(wanted, source, blocks.step)
-            headers = [(HEADER_WANTED, write_blocks(wanted))] if blocks.count > 1 else []
+            headers = [(HEADER_WANTED, write_blocks(wanted))] if blocks.count > 1 else [ACCEPTS_DEFLATE]
             if source.rate:
                 headers.append((HEADER_RATE, b"%d" % source.rate))
             async with self._request((source.node, source.addresses), "GET", target, headers) as http:
@@ -286,7 +286,8 @@ class BlockFetch:
 
     async def _take_range(self, source: _Source, http: Exchange) -> None:
         blocks = self._draft.blocks
-        start, end, size, is_packed = _range_untrusted(http.status, http.headers, blocks.size)
+        plain = {b"content-length": b"%d" % http.size} if http.size is not None else {}
+        start, end, size, is_packed = _range_untrusted(http.status, http.headers | plain, blocks.size)
         if not blocks.within(start, end) & self._asked[source].blocks:
             raise RemoteProtocolError("the holder gave what it was not asked for")
         self._draft.begin(start, end)

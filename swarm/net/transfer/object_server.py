@@ -260,9 +260,11 @@ class ObjectServer:
             start, end = found or (0, size)
             if found:
                 headers.append((b"content-range", b"bytes %d-%d/%d" % (start, end - 1, size)))
-            return await http.answer(
-                206 if found else 200, headers, [Span(file.fileno(), start, end - start)]
+            spans, compression = (
+                [Span(file.fileno(), start, end - start)],
+                None if is_head else self._compression,
             )
+            return await http.answer(206 if found else 200, headers, spans, compression=compression)
 
     async def _give_block(self, http: Exchange, file_name: str) -> None:
         """Give one block of those that are wanted, or say that there is none at present."""

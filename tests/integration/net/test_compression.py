@@ -14,6 +14,7 @@ from swarm.net.streams import compression, http_stream, websocket
 from swarm.net.streams.bulk import Span
 from swarm.net.streams.compression import Compression, deflate, inflate_untrusted
 from swarm.net.transfer.batches import Outgoing
+from swarm.wire.facts import digest_of
 from tests.integration.net.mesh_sockets import until
 from tests.integration.net.test_batches import digests, run
 from tests.integration.net.test_http import FILE, JOB
@@ -61,6 +62,11 @@ def test_objects(tmp_path, far):
             one.name: one.data for one in items
         }
         assert client.statistics()["bytes_out"] < 2 * len(TEXT)
+        source = (b"", [node.address])
+        path = await client.fetch_object(
+            items[0].name, digest_of(TEXT), len(TEXT), [source], tmp_path / "mine"
+        )
+        assert path.read_bytes() == TEXT
         assert client.statistics()["bytes_in"] < len(TEXT)
 
     run(body, tmp_path)
