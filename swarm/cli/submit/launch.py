@@ -14,7 +14,7 @@ from swarm.cli.jobs.delivery import Delivery, default_folder
 from swarm.cli.jobs.ending import show_detached, show_end
 from swarm.cli.jobs.follow import Follower
 from swarm.cli.jobs.terminal import Terminal
-from swarm.cli.shared import complain, connect
+from swarm.cli.shared import ask, complain, connect
 from swarm.cli.submit.dry_run import dry_run
 from swarm.cli.text import printable
 
@@ -104,7 +104,11 @@ def launch(work: Work, given: dict[str, Any]) -> int:
         shows_output = given["shows_output"] or work.is_script
         with _cancelled_if_incomplete(opened, job):
             ordered = kept if work.is_map and not as_json else {}
-            _run(opened, job, work, ordered, delivery, shows_output)
+            try:
+                _run(opened, job, work, ordered, delivery, shows_output)
+            except KeyboardInterrupt:
+                _interrupt(opened, job, delivery, given["home"], given["mesh"])
+                raise
         more: dict[str, object] = {"wall_s": round(time.monotonic() - started, 3)}
         if work.is_script:
             more["results"] = {}
@@ -138,8 +142,7 @@ def _tell_how_to_save(job: ClientJob, delivery: Delivery) -> None:
 def _run(
     opened: Mesh, job: ClientJob, work: Work, ordered: Kept, delivery: Delivery, shows_output: bool
 ) -> None:
-    """Start a job and wait for its end; an interrupt cancels it, and saves what has ended."""
-    from swarm.core.ids import short
+    """Start a job and wait for its end."""
 
     def step(_job: ClientJob) -> None:
         in_order.step(follower.drain)
@@ -152,18 +155,31 @@ def _run(
     follower = Follower(job, in_order.take if ordered else terminal.take, step)
     opened.start_job(job, with_output=shows_output)
     try:
-        try:
-            follower.wait()
-        finally:
-            terminal.finish()
-    except KeyboardInterrupt:
-        if _cancel(opened, job):
-            name = short(job.job)
-            complain(f"job {name} is cancelled; `swarm retry {name}{delivery.options()}` runs the rest")
-            delivery.keep_up(opened, job, is_last=True)
-            if job.counts[1] and delivery.places():
-                complain(f"the results so far are in {' and '.join(delivery.places())}")
-        raise
+        follower.wait()
+    finally:
+        terminal.finish()
+
+
+def _interrupt(opened: Mesh, job: ClientJob, delivery: Delivery, home: Path | None, mesh: str) -> None:
+    """Cancel a job, and save what has ended."""
+    from swarm.core.errors import SwarmError
+    from swarm.core.ids import short
+
+    name, is_cancelled = short(job.job), False
+    if is_sending := job.counts[0] < job.builder.run_count:  # in this session it would wait for the uploads
+        with contextlib.suppress(SwarmError, TimeoutError):
+            ask("cancel", {"job": name}, home, mesh, CANCEL_TIMEOUT_S)
+            is_cancelled = True
+    if not (is_cancelled or _cancel(opened, job)):
+        complain(f"job {name} may still be running; `swarm cancel {name}` ends it")
+        return
+    if is_sending:
+        complain(f"job {name} is cancelled before all of its tasks were sent")
+    else:
+        complain(f"job {name} is cancelled; `swarm retry {name}{delivery.options()}` runs the rest")
+    delivery.keep_up(opened, job, is_last=True)
+    if job.counts[1] and delivery.places():
+        complain(f"the results so far are in {' and '.join(delivery.places())}")
 
 
 def _cancel(opened: Mesh, job: ClientJob) -> bool:

@@ -25,7 +25,7 @@ from swarm.client.connection.backlog import Backlog
 from swarm.client.connection.cancels import Cancels
 from swarm.client.connection.checkpoints import CODE_FAILED, LOOK_S, Checkpoints
 from swarm.client.connection.large_results import LargeResults
-from swarm.client.connection.loans import Loans
+from swarm.client.connection.loans import SPREAD_BYTES, Loans
 from swarm.client.connection.session import Outgoing, Peer, Session, is_welcome
 from swarm.client.connection.transport import NetTransport
 from swarm.client.connection.uploads import Batch, put_upload, send_with_uploads
@@ -45,6 +45,7 @@ from swarm.net.streams.activity import Activity
 from swarm.net.streams.compression import Compression
 from swarm.net.streams.tls import is_same_host
 from swarm.net.streams.websocket import WebSocket
+from swarm.net.transfer.batches import BATCH_BYTES_MAX
 from swarm.wire.levels import LEVEL_0_4
 from swarm.wire.processes import META_KEY
 
@@ -494,16 +495,18 @@ class Engine:
         self.objects.compression = self._compression if self.session.mesh_level >= LEVEL_0_4 else None
         try:
             put_batch = functools.partial(self._transport.objects.put_batch, self._address)
-            await send_with_uploads(
-                link, outgoing, put_batch, self._upload, functools.partial(self._lend, link)
-            )
+            lent_bytes_max = BATCH_BYTES_MAX if is_same_host(link.stream) else SPREAD_BYTES
+            lend = functools.partial(self._lend, link)
+            await send_with_uploads(link, outgoing, put_batch, self._upload, lend, lent_bytes_max)
         finally:
             self._is_uploading = False
 
     async def _lend(self, link: WebSocket, batch: Batch) -> bool:
-        job = self._jobs.get(batch[0][0])
-        is_draft = job is not None and job.builder.is_checkpointed
+        is_draft = self._is_session(batch[0][0])
         return await self._loans.put(batch, self._address, is_same_host(link.stream), is_draft)
+
+    def _is_session(self, job: JobId) -> bool:
+        return job in self._jobs and self._jobs[job].builder.is_checkpointed
 
     async def _upload(self, job: JobId, upload: Upload) -> None:
         try:
@@ -511,6 +514,9 @@ class Engine:
         except (StorageError, ConfigError) as error:  # the node has no room, or a file has changed
             if not self.session.is_awaited(job, upload):
                 return  # the mesh has the part and its arguments; this was one more copy
+            if isinstance(error, ConfigError) and upload.node and upload.file and not self._is_session(job):
+                self._loans.give_up(job, upload, upload.file.path)
+                return
             followed = self._jobs.pop(job, None)
             self.session.unwatch(job)
             if followed is not None:

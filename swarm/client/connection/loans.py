@@ -18,6 +18,7 @@ from swarm.client.connection.session import Peer, Session
 from swarm.client.connection.uploads import Batch, object_of, put_upload
 from swarm.client.errors import CODE_NO_MESH, Refused
 from swarm.client.specs.parts import Upload
+from swarm.client.stderr import say
 from swarm.core.errors import ConfigError, ConnectionLost, SwarmError
 from swarm.core.ids import Address, JobId, NodeId
 from swarm.net.transfer.object_client import ObjectClient
@@ -26,6 +27,8 @@ from swarm.wire.messages import LEND
 
 MEMORY_BYTES_MAX: Final = 128 * 1024 * 1024
 """Of lent bytes that are in no file. Further arguments are replicated, and forgotten here."""
+SPREAD_BYTES: Final = 1024 * 1024
+"""At most so much goes to one node in a row: one that waits for its turn would be given others' inputs."""
 ASK_S: Final = 1.0
 REFUSED_S: Final = 12.0
 """Pause after a leader has not known the job: long enough for the engine to find out why."""
@@ -136,6 +139,15 @@ class Loans:
         for _, upload in batch:
             upload.node = node
         return True
+
+    def give_up(self, job: JobId, upload: Upload, path: str) -> None:
+        """Say that a lent file cannot be sent again. Its tasks wait for the node that has it on its disk."""
+        self._session.lent().get(job, {}).pop(upload.task, None)
+        node = self._session.name_of(upload.node)
+        say(
+            f"swarm: {path!r} has changed or is gone, and {node}, which has the only copy, is down; "
+            f"its task waits until {node} is back, or until you cancel the job\n"
+        )
 
     async def keep_asking(self, wake: Callable[[], None]) -> None:
         """Show the leader that this client is there, and queue what it lacks; `wake` has that sent.

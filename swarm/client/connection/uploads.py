@@ -63,6 +63,7 @@ async def send_with_uploads(
     put_batch: Callable[[list[batches.Outgoing]], Awaitable[bool]],
     put: Callable[[JobId, Upload], Awaitable[None]],
     lend: Callable[[Batch], Awaitable[bool]] | None = None,
+    lent_bytes_max: int = batches.BATCH_BYTES_MAX,
 ) -> None:
     """Send frames and uploads.
 
@@ -72,13 +73,14 @@ async def send_with_uploads(
         put_batch: uploads several objects; returns False when the node takes them only one by one.
         put: uploads one.
         lend: uploads lent ones of one job to any node; returns False when it has not.
+        lent_bytes_max: of a batch of those.
 
     Raises:
         ExceptionGroup: of ConnectionLost, when the node does not take them any more.
     """
     uploads = [item for item in outgoing if not isinstance(item, bytes)]
     arrived = {id(item): trio.Event() for item in uploads}
-    waiting, alone = _batches_of(uploads), trio.Lock()
+    waiting, alone = _batches_of(uploads, lent_bytes_max), trio.Lock()
 
     async def lane() -> None:
         for batch in waiting:
@@ -114,7 +116,7 @@ def _loan_of(item: tuple[JobId, Upload]) -> JobId | None:
     return item[0] if item[1].is_lent else None
 
 
-def _batches_of(uploads: Batch) -> Iterator[Batch]:
+def _batches_of(uploads: Batch, lent_bytes_max: int) -> Iterator[Batch]:
     """Yield the uploads in batches, in order; one that is more than medium makes a batch of its own."""
     batch: Batch = []
     room = 0
@@ -126,7 +128,7 @@ def _batches_of(uploads: Batch) -> Iterator[Batch]:
             yield batch
             batch = []
         if not batch:
-            room = 0 if is_large else batches.BATCH_BYTES_MAX
+            room = 0 if is_large else lent_bytes_max if item[1].is_lent else batches.BATCH_BYTES_MAX
         batch.append(item)
         room -= size
     if batch:

@@ -18,7 +18,7 @@ import math
 from array import array
 from typing import Final, final
 
-from swarm.core.ids import INDEX_MAX, AttemptKey, JobId, NodeId
+from swarm.core.ids import INDEX_MAX, AttemptKey, JobId, NodeId, short
 from swarm.scheduler.jobs.estimates import Estimates
 from swarm.scheduler.jobs.history import History
 from swarm.scheduler.jobs.parentage import NO_LIFE, account_of, caller_of, life_of, parent_of
@@ -103,6 +103,7 @@ class Job:
         has_brought: whether some of its data was put into the stores of nodes, and may be out of reach.
         has_pinned: whether some of its tasks are pinned to a node.
         lent, has_lender: the data that its client can send again; whether that client is there.
+        left_at_part: how many parts it had when its last client hung up, -1 if none has or it is a session.
         passed_by: that of its record.
         has_speculative: whether some of its tasks may get a second copy.
         has_validation: whether some of its tasks have a quorum.
@@ -174,7 +175,7 @@ class Job:
         self._rest: JobPart | None = None  # of the part that was added last
         self.is_cancelled, self.has_brought, self.changed = False, False, True
         self.lent: Final[dict[int, bool]] = {}
-        self.has_lender = False
+        self.has_lender, self.left_at_part = False, -1
         self.passed_by: dict[int, list[NodeId]] = {}
         self.classes: dict[TaskOptions, int] = {}
         self.ready: list[list[int]] = []
@@ -867,6 +868,9 @@ class Job:
 
     def told_reason(self) -> str:
         """Return what people are told: why it ended as it did, or why it cannot go on at present."""
+        if self.left_at_part == self.parts_added and not (self.verdict or self.has_all_parts()):
+            cure = f"run `swarm cancel {short(self.job)}`, and submit it again"
+            return f"waiting: its client left before it had sent all tasks; {cure}"
         return self.reason or ("" if self.verdict else SAFEKEEPING if self.is_safekeeping else self.stall)
 
     def has_all_parts(self) -> bool:

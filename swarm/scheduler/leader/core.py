@@ -637,6 +637,7 @@ class Scheduler:
                 self.watches.unwatch(job_id, node)
                 if not self.watches.watchers(job_id):
                     self._loans.note_unwatched(job_id, now)
+                    self.lost_clients.note_hung_up(job_id)
                 self.lost_clients.watch(job_id, now)
             return
         self.watches.watch(job_id, node)

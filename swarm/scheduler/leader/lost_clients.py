@@ -75,6 +75,12 @@ class LostClients(Part):
             if is_found and self._lost:
                 self._places[job_id] = self._lost.copy()
 
+    def note_hung_up(self, job_id: JobId) -> None:
+        """Take that the last client of a job has gone; a job that lacks parts says so until one comes."""
+        job = self.term.jobs.get(job_id)
+        if job is not None and not job.is_session:
+            job.left_at_part = job.parts_added
+
     def lose_watcher(self, node: NodeId, has_reported: bool, now: float) -> None:
         """Take that a node went; one that never reported may have clients of which nobody here knows."""
         for job_id in self._watches.drop_node(node):

@@ -149,7 +149,9 @@ def again(job: Job, records: JobRecords, cursor: Cursor, first: int, may_split: 
         cursor.has_more = True
         return cursor.finish([], "sources")
     if plan.lost:
-        return f"job {short(job.job)} cannot be run again: its argument {plan.lost} is lost; submit it anew"
+        what = "one of its inputs" if plan.lost == "data" else f"its input {plan.lost!r}"
+        cure = "start the nodes that are off and retry, or submit it again"
+        return f"job {short(job.job)} cannot be run again: no running node has {what}; {cure}"
     further = list(plan.further)
     places = {source: place for place, source in enumerate(further)}
     specs: list[TaskSpec] = []

@@ -90,3 +90,15 @@ def test_a_session_ends_with_its_client():
     env, _ = lent(session=True)
     env.wait(LEASE_S + 1)
     assert not replicated(env)
+
+
+def test_a_job_says_that_its_client_left_before_its_last_part():
+    env = SchedulerEnv(3, config=CONFIG)
+    env.watch()
+    env.submit(part(task()), total=0)
+    assert env.job().told_reason() == ""
+    env.receive(ONE, WATCH, [JOB, False])
+    env.watch(TWO)
+    assert "swarm cancel" in env.job().told_reason()
+    env.submit(part(task(), first=1), number=1, total=0)
+    assert env.job().told_reason() == ""
