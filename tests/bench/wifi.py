@@ -56,9 +56,9 @@ class Figures(NamedTuple):
 class House(Boards):
     """The boards with their cards on one channel."""
 
-    def __init__(self, python: str = sys.executable, count: int = 3) -> None:
+    def __init__(self, python: str = sys.executable, count: int = 3, cores: int = 1) -> None:
         super().__init__(
-            count, "--cores", "1", memory_mib=1024, cpu=None, mbit=None, python=python, card_mib=4000
+            count, "--cores", str(cores), memory_mib=1024, cpu=None, mbit=None, python=python, card_mib=4000
         )
         self._ssh: list[str] = []
         self._scheduler = ""

@@ -30,6 +30,8 @@ Batch: TypeAlias = list[tuple[JobId, Upload]]
 
 def object_of(job: JobId, upload: Upload) -> batches.Outgoing:
     """Return an upload with its bytes in memory; ConfigError if its file has changed."""
+    if upload.node and upload.file is not None:  # sent again, maybe hours later
+        upload.file.check(by_digest=True)
     data = upload.data if upload.file is None else upload.file.read()
     return batches.Outgoing((job, upload.task, upload.output), data, upload.encoding, upload.digest)
 
@@ -48,6 +50,8 @@ async def put_upload(
         await objects.put_object(address, *object_of(job, upload), is_draft)
         return
     file.read(1)
+    if upload.node:
+        await trio.to_thread.run_sync(file.check, True, abandon_on_cancel=True)
     name = (job, upload.task, upload.output)
     try:
         span = Span(file.path, 0, file.size)

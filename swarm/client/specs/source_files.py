@@ -36,13 +36,14 @@ class SourceFile:
             digest = hashlib.file_digest(file, lambda: hashlib.blake2b(digest_size=DIGEST_SIZE)).digest()
             return cls(os.path.realpath(path), file.tell(), status.st_mtime_ns, digest)
 
-    def check(self) -> None:
-        """Raise ConfigError if the file has changed since it was hashed."""
+    def check(self, by_digest: bool = False) -> None:
+        """Raise ConfigError if the file has changed since it was hashed; `by_digest` reads all of it."""
         try:
             status = Path(self.path).stat()
+            is_same = not by_digest or self.at(Path(self.path)).digest == self.digest
         except OSError as error:
             raise self._unreadable(error) from None
-        if (status.st_size, status.st_mtime_ns) != (self.size, self.mtime_ns):
+        if not is_same or (status.st_size, status.st_mtime_ns) != (self.size, self.mtime_ns):
             raise ConfigError(
                 f"{self.path!r} changed while it was being sent; submit again when it is complete"
             )

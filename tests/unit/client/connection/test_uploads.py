@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import os
+
 import pytest
 import trio
 import trio.testing
 
-from swarm.client.connection.uploads import send_with_uploads
+from swarm.client.connection.uploads import object_of, put_upload, send_with_uploads
 from swarm.client.specs.parts import Upload
-from swarm.core.errors import ConnectionLost
+from swarm.client.specs.source_files import SourceFile
+from swarm.core.errors import ConfigError, ConnectionLost
 
 JOB = b"j" * 10
 
@@ -51,3 +54,28 @@ def test_no_frame_follows_a_lost_upload():
     with pytest.RaisesGroup(pytest.RaisesExc(ConnectionLost, match="gone")):
         send(node)
     assert node.events[-1] == b"c"
+
+
+def test_a_file_is_not_sent_again_if_only_its_content_has_changed(tmp_path):
+    path = tmp_path / "photo"
+    path.write_bytes(b"one")
+    upload = Upload(0, b"", 0, file=(file := SourceFile.at(path)), is_lent=True, node=b"n")
+    assert object_of(JOB, upload).data == b"one"
+    path.write_bytes(b"two")
+    os.utime(path, ns=(file.mtime_ns, file.mtime_ns))
+    with pytest.raises(ConfigError):
+        object_of(JOB, upload)
+    with pytest.raises(ConfigError):
+        trio.run(put_upload, None, ("", 0), JOB, upload)
+
+
+def test_lent_uploads_travel_in_smaller_batches():
+    sizes = []
+
+    async def lend(batch):
+        sizes.append(len(batch))
+        return True
+
+    outgoing = [(JOB, Upload(task, bytes(400_000), 0, is_lent=True)) for task in range(5)]
+    trio.run(send_with_uploads, Node(), outgoing, None, None, lend, 1_000_000)
+    assert sizes == [2, 2, 1]
