@@ -112,11 +112,10 @@ def test_a_deleted_input_waits_for_its_board(house):
     assert client.wait() == 0
 
 
-@pytest.mark.parametrize("seconds", [0, 1, 2])
-def test_files_seldom_move_between_boards(seconds):
+@pytest.mark.parametrize("seconds", [0, 1])
+def test_files_seldom_move_between_boards_while_the_channel_is_the_limit(seconds):
     with House(cores=2) as house:
         house.start()
         before, names = house.lab.shared_bytes(), scans(house, 60, "slow")
         house.command("map", *names, "--", "sh", "-c", f'sleep {seconds}; md5sum "$1"', "sh", "{}")
-        print(house.lab.shared_bytes() - before)
         assert house.lab.shared_bytes() - before < 1.2 * 60e6

@@ -103,7 +103,7 @@ class Loans:
 
     def may_lend(self, written: Path | None, uploads: list[Upload]) -> bool:
         """Return whether uploads can be kept for later; files in the folder `written` may be replaced."""
-        if self._session.mesh_level < LEVEL_0_4:
+        if self._session.mesh_level < LEVEL_0_4 or not all([one.may_stay for one in uploads]):
             return False
         if written is not None:
             if any([Path(one.file.path).is_relative_to(written) for one in uploads if one.file is not None]):

@@ -37,6 +37,7 @@ class Upload:
     digest: bytes = b""
     output: int = 0
     file: SourceFile | None = None  # has the bytes in place of `data`
+    may_stay: bool = True  # in this client's memory, once the mesh has it
     is_lent: bool = False
     node: bytes = b""
 

@@ -341,6 +341,8 @@ class JobBuilder:
             self.following.note_value(data)
         with self._lock:
             index = self._append_data(data, None)
+            if self._uploads and self._uploads[-1].task == index:
+                self._uploads[-1].may_stay = keeps_copy
             future: Future[Any] = Future(self._owner, index)
             self._table.register(future)
         is_here = keeps_copy or data.size <= INLINE_SIZE_MAX
