@@ -234,8 +234,11 @@ def test_only_fetched_jobs_make_room_the_oldest_first():
     for number in (3, 1):
         mesh.ask("fetched", jobs[number])
     mesh.restart()
-    host = next(host for host in mesh.hosts() if host.index not in mesh.cluster.leaders())
-    assert [job for job, _ in host.node.fetched_jobs()] == jobs[1:]
+    for host in mesh.hosts():  # each job's objects are on two of the three
+        held = [job for job in jobs[1:] if any(name[0] == job for name in host.store)]
+        assert [job for job, _ in host.node.fetched_jobs()] == held
+    followers = [host for host in mesh.hosts() if host.index not in mesh.cluster.leaders()]
+    host = next(host for host in followers if host.index in mesh.holders(jobs[3], 1))
     host.node.evict(jobs[3], host.now(mesh.cluster.engine.now))
     mesh.wait(2.0)
     assert f"the store of n{host.index} was full" in mesh.ask("results", jobs[3])

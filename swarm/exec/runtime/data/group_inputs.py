@@ -88,7 +88,7 @@ class _Slice(TaskInput):
 
     def __init__(self, file: _IndexedFile, entry: SliceEntry) -> None:
         self.digest, self.encoding, self.data, self._file = entry.digest, entry.encoding, None, None
-        self._indexed, self._entry = file, entry
+        self._indexed, self._entry, self._path = file, entry, None
 
     def load(self) -> object:
         return (
