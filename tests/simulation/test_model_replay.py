@@ -20,7 +20,7 @@ REFUSED = (
     ("bare-terms", "soak", "2", "V1"),
     ("fence-not-persisted", "soak", "2", "V1"),
     ("vote-before-durable", "soak", "2", "V2"),
-    ("vote-counted-twice", "soak", "2", "V1"),
+    ("vote-counted-twice", "soak", "3", "V1"),
     ("hold-too-short", "strict", "2", "V1"),
     ("lease-without-end", "strict", "2", "V1"),
     ("suspended-lease", "strict", "2", "V1"),
