@@ -176,10 +176,11 @@ def _bytes_per_node(count: int) -> float:
 
 def _compile_engine(folder: Path) -> Callable[[], float]:
     """Compile the engine with a handler in `folder`; return what measures its events/s there."""
-    package = folder / "sims"
-    package.mkdir()
-    (package / "__init__.py").touch()
-    shutil.copy(Path(sims.__path__[0], "engine.py"), package)
+    package = folder / "sims" / "mesh"
+    package.mkdir(parents=True)
+    for place in (package, package.parent):
+        (place / "__init__.py").touch()
+    shutil.copy(Path(sims.__path__[0], "mesh", "engine.py"), package)
     shutil.copy(ticking.__file__, folder)
     environment = os.environ | {"PYTHONPATH": str(folder)}
 
