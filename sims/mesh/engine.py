@@ -4,7 +4,7 @@ Equal times happen in the order in which they were scheduled, so a run depends o
 
 The heap is written out here instead of taken from `heapq`: compiled, it compares the numbers of two events
 where they lie, which is more than twice as fast as comparing tuples of objects, and as fast as no queue of
-other shape that keeps the exact order (docs/reference/benchmarks.md has figures). Nothing is ever taken out
+other shape that keeps the exact order (tests/bench/test_simulator.py compares). Nothing is ever taken out
 of its middle: who plans a deadline anew keeps the time that counts and ignores events of other times.
 """
 

@@ -1,8 +1,7 @@
 """The figures of the SWIM and Lifeguard papers, simulated: ``python -m sims.lab.swim.papers --out FOLDER``.
 
 Writes `detection.csv` and `false_positives.csv` with one row for each run, and a plot of each, and prints
-tables for docs/reference/benchmarks.md. `--quick` takes fewer and smaller runs. Runs go over processes;
-progress is shown on a terminal.
+tables. `--quick` takes fewer and smaller runs. Runs go over processes; progress is shown on a terminal.
 """
 
 from __future__ import annotations
