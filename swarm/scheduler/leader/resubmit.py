@@ -149,9 +149,7 @@ def again(job: Job, records: JobRecords, cursor: Cursor, first: int, may_split: 
         cursor.has_more = True
         return cursor.finish([], "sources")
     if plan.lost:
-        what = "one of its inputs" if plan.lost == "data" else f"its input {plan.lost!r}"
-        cure = "start the nodes that are off and retry, or submit it again"
-        return f"job {short(job.job)} cannot be run again: no running node has {what}; {cure}"
+        return _lost_input(job, plan.lost)
     further = list(plan.further)
     places = {source: place for place, source in enumerate(further)}
     specs: list[TaskSpec] = []
@@ -188,6 +186,12 @@ def again(job: Job, records: JobRecords, cursor: Cursor, first: int, may_split: 
         "bring": bring,
         "sources": sources,
     }
+
+
+def _lost_input(job: Job, name: str) -> str:
+    what = "one of its inputs" if name == "data" else f"its input {name!r}"
+    cure = "start the nodes that are off and retry, or submit it again"
+    return f"job {short(job.job)} cannot be run again: no running node has {what}; {cure}"
 
 
 def _refusal(job: Job) -> str:
