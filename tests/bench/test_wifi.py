@@ -69,7 +69,9 @@ def test_a_map_survives_its_client_and_then_a_board(house):
     victim = house.leader()
     victim.kill()
     try:
-        (job,) = [row["job"] for row in json.loads(house.command("jobs", "--json")) if row["name"] == "scans"]
+        rows = json.loads(house.command("jobs", "--json"))
+        job = next((row["job"] for row in rows if row["name"] == "scans"), None)
+        assert job is not None, [(row["name"], row["state"], row["reason"]) for row in rows]
         house.command("attach", job)
         printed = house.command("results", job, "--json")
     finally:

@@ -57,7 +57,7 @@ class OpenJob:
 
     def put(self, value: object) -> Future[Any]:
         """Store a value once, for many tasks to use; as :meth:`swarm.Mesh.put`."""
-        return self._job.builder.add_value(value)
+        return self._job.builder.add_value(value, may_lend=False)  # the caller may unload its future
 
     def put_piece(self, value: object) -> Future[Any]:
         """Store a value without keeping it in this process; the job must store no other values.

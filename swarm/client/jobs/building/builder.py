@@ -326,10 +326,13 @@ class JobBuilder:
             KIND_SCRIPT, checked_text(name, "the name"), None, content, Inputs(self), options, ()
         )
 
-    def add_value(self, value: object, name: str = "data", keeps_copy: bool = True) -> Future[Any]:
+    def add_value(
+        self, value: object, name: str = "data", keeps_copy: bool = True, may_lend: bool = True
+    ) -> Future[Any]:
         """Add a value for many tasks to use and return its future, which is done.
 
         Without `keeps_copy`, the future of a large value fetches it from the mesh when it is read.
+        Without that or `may_lend`, the mesh replicates it, so that this process need not keep it.
 
         Raises:
             SerializationError: it cannot be pickled.
@@ -342,7 +345,7 @@ class JobBuilder:
         with self._lock:
             index = self._append_data(data, None)
             if self._uploads and self._uploads[-1].task == index:
-                self._uploads[-1].may_stay = keeps_copy
+                self._uploads[-1].may_stay = keeps_copy and may_lend
             future: Future[Any] = Future(self._owner, index)
             self._table.register(future)
         is_here = keeps_copy or data.size <= INLINE_SIZE_MAX
