@@ -495,7 +495,8 @@ class Engine:
         self.objects.compression = self._compression if self.session.mesh_level >= LEVEL_0_4 else None
         try:
             put_batch = functools.partial(self._transport.objects.put_batch, self._address)
-            lent_bytes_max = BATCH_BYTES_MAX if is_same_host(link.stream) else SPREAD_BYTES
+            is_lending = any([not isinstance(item, bytes) and item[1].is_lent for item in outgoing])
+            lent_bytes_max = SPREAD_BYTES if is_lending and not is_same_host(link.stream) else BATCH_BYTES_MAX
             lend = functools.partial(self._lend, link)
             await send_with_uploads(link, outgoing, put_batch, self._upload, lend, lent_bytes_max)
         finally:
