@@ -18,6 +18,7 @@ import json
 import os
 import pkgutil
 import re
+import runpy
 import shutil
 import socket
 import sqlite3
@@ -29,6 +30,7 @@ import time
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
+from unittest import mock
 
 import click
 
@@ -51,6 +53,20 @@ SUBMIT = (
     "sys.path[0] = '/proc/self/cwd'; del sys.argv[0]; "
     "(runpy.run_path if sys.argv[0].endswith('.py') else runpy.run_module)(sys.argv[0], run_name='__main__')"
 )
+PROJECT = {
+    "report.py": "import imported, rates\n"
+    "print(imported.VERSION, rates.RATE, open('data/rows.csv').read(), file=open('report.txt', 'w'))\n",
+    "rates.py": "RATE = 7\n",
+    "data/rows.csv": "a,b",
+    "pin.py": "import declared\nprint(declared.VERSION, open('rows.csv').read())\n",
+    "pins.txt": "--no-index\n--find-links wheels\ndeclared\n",
+    "inputs/early.txt": "x",
+    "inputs/small.txt": "x" * 20,
+    "inputs/large.txt": "x" * 300_000,
+}
+SLOW_LINES = "for n in 1 2 3 4 5; do echo line $n >&2; sleep 6; done"
+# Only the node that is recorded has the variable, so two tasks are left for the one that opens its home.
+COUNT = 'case {/} in early*) ;; *) sleep "${RECORDED_PAUSE:-0}";; esac; wc -c < {} > {/.}.count'
 
 # Names
 
@@ -232,12 +248,32 @@ def write_files_and_commands(home: Path) -> None:
         time.sleep(0.2)
 
 
+def write_project(home: Path) -> None:
+    """Add work that needs files and wheels of a folder which is not recorded, and a log in segments."""
+    folder, as_user = home.parent, ("-c", SUBMIT, "swarm")
+    make_wheel = runpy.run_path(str(RELEASES.parent / "wheels.py"))["make_wheel"]
+    make_wheel(folder / "wheels", "declared", "2.5")
+    shutil.unpack_archive(make_wheel(folder / "wheels", "imported", "1.5"), folder / "site-packages", "zip")
+    for name, text in PROJECT.items():
+        (folder / name).parent.mkdir(exist_ok=True)
+        (folder / name).write_text(text, encoding="utf-8")
+    gated = ("submit", "--detach", "--tag=gate=open")
+    with mock.patch.dict(os.environ, PYTHONPATH=str(folder / "site-packages")):
+        run(home, *as_user, *gated, "--name=sent", "report.py")
+    run(home, *as_user, *gated, "--name=required", "--requirements=pins.txt", "--working-dir=data", "pin.py")
+    run(home, *as_user, "submit", "--name=logged", "--command", "--", "sh", "-c", SLOW_LINES)
+    inputs = [name for name in PROJECT if name.startswith("inputs/")]
+    run(home, *as_user, "map", "--detach", "--name=map", "--cpus=0.25", *inputs, "--", "sh", "-c", COUNT)
+    wait_for_task(home, "map")
+
+
 def write_home(home: Path) -> None:
     """Let the release write a home: jobs in every stored form, files, a policy, and a rotated key."""
     for name in ("stored_jobs.py", "stored_module.py", "stored_state.py"):
         shutil.copy(RELEASES / name, home.parent)
     (home.parent / "script.py").write_text(SCRIPT, encoding="utf-8")
-    join(home, "--new --name stored --no-multicast --listen 127.0.0.1 --preset local --cores 4")
+    with mock.patch.dict(os.environ, RECORDED_PAUSE="3600"):
+        join(home, "--new --name stored --no-multicast --listen 127.0.0.1 --preset local --cores 4")
     ask(home, "policy set frozen_s=77 upload_rate=5000000")
     ask(home, "key rotate")
     second = home.with_name("second")
@@ -246,6 +282,7 @@ def write_home(home: Path) -> None:
     wait_for_task(home, "quorum")
     ask(second, "leave")
     run(home, "-c", SUBMIT, "stored_state.py", "archived")
+    write_project(home)
     wait_for_row(home, "archived")
     run(home, "-c", SUBMIT, "stored_jobs.py")
     run(home, "-c", SUBMIT, "swarm", "submit", "--detach", "--name=script", "--tag=gate=open", "script.py")
@@ -291,7 +328,7 @@ def finish_jobs(home: Path) -> None:
     """Start the node of a recorded home with the tag that its jobs wait for, and wait for them."""
     join(home, "--tag gate=open")
     for job in ask(home, "jobs"):
-        if job["name"] in ("finished", "unfinished", "script"):
+        if job["name"] in ("finished", "unfinished", "script", "sent", "required", "map"):
             run(home, "-m", "swarm", "attach", job["job"])
 
 

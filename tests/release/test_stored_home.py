@@ -2,6 +2,7 @@
 
 import json
 import pickle
+import re
 
 import pytest
 
@@ -126,3 +127,23 @@ def test_files_schedules_services_and_lasting_folders_open(stored):
         assert [row["name"] for row in recorder.ask(home, listing)] == [name]
         recorder.run(home, "-m", "swarm", *removal.split(), name)
         assert recorder.ask(home, listing) == []
+
+
+@pytest.mark.parametrize("stored", RELEASES[3:], ids=lambda path: path.name, indirect=True)
+def test_wheels_sent_files_appended_logs_and_unfinished_maps_open(stored):
+    _, node = stored
+    home, saved = node.home.root, node.host.folder / "saved"
+    recorder.join(home, "--tag gate=open")
+
+    def printed(command, name, *words):
+        wait_for(lambda: job_named(node, name)["state"] == "done", 120, f"the end of {name}")
+        return recorder.run(home, "-m", "swarm", command, job_named(node, name)["job"], *words)
+
+    for name in ("sent", "map"):
+        printed("results", name, "--save", str(saved), "--tree")
+    assert (saved / "report.txt").read_text() == "1.5 7 a,b\n"
+    counts = {path.stem: int(path.read_text()) for path in saved.rglob("*.count")}
+    assert counts == {"early": 1, "small": 20, "large": 300_000}
+    assert "2.5 a,b" in printed("attach", "required")
+    logged = printed("logs", "logged", "--json")
+    assert re.findall(r"line (\d)", logged) == list("12345")

@@ -22,7 +22,7 @@ print(swarm.__file__)
 """
 
 
-@pytest.mark.parametrize("version", ["0.1.0", "0.2.0", "0.3.0"])
+@pytest.mark.parametrize("version", ["0.1.0", "0.2.0", "0.3.0", "0.4.0"])
 def test_objects_travel_between_releases(tmp_path, version):
     (tmp_path / "new").mkdir()
     environments = {"new": {"PYTHONPATH": str(tmp_path / "new")}, "old": environment_of(version, tmp_path)}
