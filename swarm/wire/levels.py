@@ -13,7 +13,8 @@ LEVEL_0_1: Final = 1
 LEVEL_0_2: Final = 2
 LEVEL_0_3: Final = 3
 LEVEL_0_4: Final = 4
-LEVEL: Final = LEVEL_0_4
+LEVEL_0_5: Final = 5
+LEVEL: Final = LEVEL_0_5
 """The level of this build."""
 
 LEVEL_FACT: Final = "level"
