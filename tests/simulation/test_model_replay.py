@@ -17,19 +17,20 @@ from sims.trials.drawing import draw
 PROFILES = ("soak", "small", "pair", "calm", "handover", "lossy", "apart", "star")
 FAULTS_S = 30.0
 REFUSED = (
-    ("bare-terms", "soak", "2", "V1"),
-    ("fence-not-persisted", "soak", "2", "V1"),
-    ("vote-before-durable", "soak", "2", "V2"),
-    ("vote-counted-twice", "soak", "3", "V1"),
-    ("hold-too-short", "strict", "2", "V1"),
-    ("lease-without-end", "strict", "2", "V1"),
-    ("suspended-lease", "strict", "2", "V1"),
-    ("newborn-majority", "strict", "2", "V1"),
-    ("ledger-before-durable", "strict", "2", "V2"),
-    ("changed-before-kept", "strict", "20", "V1"),
-    ("old-configuration-wins", "strict", "13", "V1"),
+    ("bare-terms", "soak", 2, "V1"),
+    ("fence-not-persisted", "soak", 2, "V1"),
+    ("vote-before-durable", "soak", 2, "V2"),
+    ("vote-counted-twice", "soak", 3, "V1"),
+    ("hold-too-short", "strict", 2, "V1"),
+    ("lease-without-end", "strict", 2, "V1"),
+    ("suspended-lease", "strict", 2, "V1"),
+    ("newborn-majority", "strict", 2, "V1"),
+    ("ledger-before-durable", "strict", 2, "V2"),
+    ("changed-before-kept", "strict", 20, "V1"),
+    ("old-configuration-wins", "strict", 13, "V1"),
 )
-"""Planted bugs, a case in which each shows, and what refuses the traces of its nodes."""
+"""Planted bugs, the seed at which the search begins, and what refuses the traces of their nodes."""
+SEEDS_SEARCHED = 60
 
 
 @pytest.mark.parametrize("profile", PROFILES)
@@ -56,18 +57,23 @@ def test_every_step_of_a_strict_mesh_is_one_of_the_model(seed: int) -> None:
 
 @pytest.mark.parametrize(("name", "profile", "first", "refusal"), REFUSED, ids=[row[0] for row in REFUSED])
 def test_the_trace_of_a_node_with_a_planted_bug_is_refused(
-    name: str, profile: str, first: str, refusal: str, tmp_path: Path
+    name: str, profile: str, first: int, refusal: str, tmp_path: Path
 ) -> None:
     (bug,) = [bug for bug in load_bugs() if bug.name == name]
     place = plant(bug, tmp_path)
-    asked = ["replay", "--cases", "1", "--first", first, "--profile", profile, "--processes", "1"]
-    done = subprocess.run(
-        [sys.executable, "-P", "-m", "sims.model", *asked],
-        cwd=place,
-        env={**os.environ, "PYTHONPATH": str(place)},
-        capture_output=True,
-        text=True,
-        check=False,
-    )
-    assert done.returncode == 1, done.stderr
-    assert f"REFUSED {profile} {first}: {refusal}: " in done.stdout
+    # Any change of the engine changes which seeds show a bug.
+    for seed in range(first, first + SEEDS_SEARCHED):
+        asked = ["replay", "--cases", "1", "--first", str(seed), "--profile", profile, "--processes", "1"]
+        done = subprocess.run(
+            [sys.executable, "-P", "-m", "sims.model", *asked],
+            cwd=place,
+            env={**os.environ, "PYTHONPATH": str(place)},
+            capture_output=True,
+            text=True,
+            check=False,
+        )
+        assert "replay of 1 cases" in done.stdout, done.stderr
+        if f"REFUSED {profile} {seed}: {refusal}: " in done.stdout:
+            assert done.returncode == 1
+            return
+    pytest.fail(f"{refusal} refused none of {SEEDS_SEARCHED} seeds from {first}")
