@@ -7,7 +7,6 @@ import importlib.util
 import json
 import random
 import shutil
-import signal
 import sys
 import time
 
@@ -15,8 +14,9 @@ import pytest
 
 from tests.bench.files import SSHD
 from tests.bench.wifi import WARM_UP_SCALE, WORKLOADS, House, measure, table
-from tests.mesh_processes import finished, wait_for
+from tests.mesh_processes import wait_for
 from tests.netns.boards import needs_boards
+from tests.netns.test_slow_uploads import scans
 
 pytestmark = [pytest.mark.bench, needs_boards(), pytest.mark.timeout(1800)]
 
@@ -78,40 +78,6 @@ def test_a_map_survives_its_client_and_then_a_board(house):
         victim.restart()
     for name in names:
         assert hashlib.sha256((house.client.folder / name).read_bytes()).hexdigest() in printed
-
-
-def scans(house, count, prefix):
-    names = [f"{prefix}{number:02}" for number in range(count)]
-    for name in names:
-        (house.client.folder / name).write_bytes(random.randbytes(1_000_000))
-    return names
-
-
-def test_an_interrupt_during_the_upload_cancels_the_job(house):
-    client = house.client.swarm("map", "--name", "cut", *scans(house, 80, "cut"), "--", "md5sum")
-    client.stdout.readline()
-    client.send_signal(signal.SIGINT)
-    assert finished(client, 60.0)[0] == 130
-    (row,) = [row for row in json.loads(house.command("jobs", "--json")) if row["name"] == "cut"]
-    assert row["state"] == "cancelled"
-    assert row["tasks"]["total"] < 80
-
-
-def test_a_deleted_input_waits_for_its_board(house):
-    names = scans(house, 9, "gone")
-    expected = [hashlib.md5((house.client.folder / name).read_bytes()).hexdigest() for name in names]
-    client = house.client.swarm("map", *names, "--", "sh", "-c", 'sleep 6; md5sum <"$1"', "sh", "{}")
-    first = client.stdout.readline()
-    for name in names:
-        (house.client.folder / name).unlink()
-    victim = house.leader()
-    victim.kill()
-    try:
-        assert any("only copy" in line for line in client.stderr)
-    finally:
-        victim.restart()
-    assert [line.split()[0] for line in [first, *client.stdout]] == expected
-    assert client.wait() == 0
 
 
 @pytest.mark.parametrize("seconds", [0, 1])
