@@ -33,7 +33,7 @@ FUZZ_SECONDS ?= 600
 WORK := .build
 # `make changed` looks at everything since it last passed, else since the upstream branch, else the last commit.
 BASE ?= $(shell cat $(WORK)/changed.passed 2>/dev/null || git merge-base HEAD @{upstream} 2>/dev/null || echo HEAD~)
-CHANGED_SECONDS ?= 750
+CHANGED_SECONDS ?= 300
 
 ROOT := $(CURDIR)
 BIN := $(abspath $(VENV))/bin
@@ -140,9 +140,9 @@ test-slow: $(VENV)/.dev $(VENV)/.swarm $(PURE)/.swarm  ## all tests on the compi
 	@$(BIN)/python tools/side_by_side.py netns "$(MAKE) netns" cores "$(MAKE) -k cores sockets parity" \
 		e2e-1 "$(MAKE) e2e PART=1/3" e2e-2 "$(MAKE) e2e PART=2/3" e2e-3 "$(MAKE) e2e PART=3/3"
 
-changed: $(VENV)/.dev $(PURE)/.dev $(PURE)/.swarm  ## lint, the source rules and the tests near the changes since BASE, on the pure build
+changed: $(VENV)/.dev $(PURE)/.dev $(PURE)/.docs $(PURE)/.swarm  ## all deterministic checks, and tests with real nodes near the changes since BASE
 	@$(PURE_BIN)/python tools/changed.py $(BASE) $(CHANGED_SECONDS) > $(WORK)/changed.txt
-	@$(PURE_BIN)/python tools/side_by_side.py checks "$(MAKE) -k lint types contracts" \
+	@$(PURE_BIN)/python tools/side_by_side.py checks "$(MAKE) -k lint types contracts docs" \
 		$(foreach part,1 2 3,$(part) "$(MAKE) changed-part PART=$(part)/3")
 	@$(if $(ARGS),,git rev-parse HEAD > $(WORK)/changed.passed)
 

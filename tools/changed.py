@@ -2,9 +2,9 @@
 
     python tools/changed.py BASE SECONDS
 
-The change is everything since the commit BASE, committed or not. Tests that changed, and tests that
-quote text which the change removed, are always chosen. The others are ranked by how close they are to the
-changed files, and chosen while their recorded durations add up to at most SECONDS.
+Deterministic tests are always chosen. Those with real nodes are chosen by the change, which is everything
+since the commit BASE, committed or not: all that changed or quote text which the change removed, and then
+the closest to the changed files, while their recorded durations add up to at most SECONDS.
 """
 
 from __future__ import annotations
@@ -15,13 +15,9 @@ import subprocess
 import sys
 from pathlib import Path
 
-ALWAYS, SAME_MODULE, SAME_AREA, UNRELATED = range(4)
-SOURCE_RULES = (
-    "tests/test_manual.py",
-    "tests/test_repository.py",
-    "tests/test_tidy.py",
-    "tests/release/test_interface.py",
-)
+DETERMINISTIC, ALWAYS, SAME_MODULE, SAME_AREA, UNRELATED = range(5)
+# A sample of the soak, which alone takes a third as long as all other deterministic tests.
+TRIALS = "tests/simulation/test_trials.py"
 MANUAL_TESTS = ("tests/e2e/test_manual_examples.py", "tests/e2e/test_quickstart.py")
 UNKNOWN_DURATION_S = 10.0
 _PHRASE_WORDS = 4
@@ -51,6 +47,12 @@ def words_of(path: Path) -> set[str]:
     return {word.removesuffix("s") for word in re.split(r"[/_]", path.as_posix())} - _GENERAL_WORDS
 
 
+def has_real_nodes(test: str, source: str) -> bool:
+    """Return whether a whole test file has the mark `e2e` or `netns`, by its folder or its `pytestmark`."""
+    marked = re.search(r"^pytestmark = [^=]*mark\.(e2e|netns)\b", source, re.MULTILINE)
+    return test.startswith(("tests/e2e/", "tests/netns/")) or marked is not None
+
+
 def closeness(test: str, source: str, changed: str) -> int:
     """Return the rank of a test file, given its source, for one changed file."""
     path = Path(changed).with_suffix("")
@@ -72,7 +74,7 @@ def closeness(test: str, source: str, changed: str) -> int:
 
 
 def ranked(base: str) -> dict[str, int]:
-    """Return the rank of each test file that the change touches."""
+    """Return the rank of each test file that is deterministic, or that the change touches."""
     listed = git("diff", "-z", "--name-only", "--no-renames", base)
     changed = (listed + git("ls-files", "-z", "--others", "--exclude-standard")).split("\0")[:-1]
     sources = [path for path in changed if path.startswith(("swarm/", "sims/"))]
@@ -81,8 +83,12 @@ def ranked(base: str) -> dict[str, int]:
     ranks = {}
     for test in [path.as_posix() for path in Path("tests").rglob("test_*.py") if "bench" not in path.parts]:
         source = text_of(test)
-        rank = min([closeness(test, source, path) for path in changed], default=UNRELATED)
-        ranks[test] = ALWAYS if test in SOURCE_RULES or (removed and removed & phrases(source)) else rank
+        if test != TRIALS and not has_real_nodes(test, source):
+            ranks[test] = DETERMINISTIC
+        elif removed and removed & phrases(source):
+            ranks[test] = ALWAYS
+        else:
+            ranks[test] = min([closeness(test, source, path) for path in changed], default=UNRELATED)
     return {test: rank for test, rank in ranks.items() if rank != UNRELATED}
 
 
@@ -96,7 +102,9 @@ def main() -> None:
     omitted = []
     rows = [(rank, durations.get(test, UNKNOWN_DURATION_S), test) for test, rank in ranked(base).items()]
     for rank, seconds, test in sorted(rows):
-        if rank == ALWAYS or seconds <= left_s:
+        if rank == DETERMINISTIC:
+            print(test)
+        elif rank == ALWAYS or seconds <= left_s:
             left_s -= seconds
             print(test)
         else:

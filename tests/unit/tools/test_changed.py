@@ -1,4 +1,4 @@
-"""`make changed` chooses the tests near a change, and lanes get equal work."""
+"""`make changed` runs all deterministic tests and the others near a change, and lanes get equal work."""
 
 import json
 import os
@@ -15,11 +15,14 @@ TOOL = Path(os.environ.get("SWARM_REPOSITORY", Path(__file__).parents[3])) / "to
 FILES = {
     "swarm/oven/timer.py": 'MESSAGE = "the bread is not ready yet"\n',
     "tests/test_tidy.py": "",
-    "tests/unit/test_imports.py": "from swarm.oven.timer import MESSAGE\n",
+    "tests/simulation/test_far.py": "",
+    "tests/release/test_imports.py": "from swarm.oven.timer import MESSAGE\npytestmark = [pytest.mark.e2e]\n",
     "tests/e2e/test_cold_ovens.py": "",
     "tests/e2e/test_quotes.py": 'assert "bread is not ready" in output\n',
     "tests/e2e/test_unrelated.py": "import swarm\n",
-    "tests/durations.json": json.dumps({"all": {"tests/e2e/test_cold_ovens.py": 100}}),
+    "tests/durations.json": json.dumps(
+        {"all": {"tests/e2e/test_cold_ovens.py": 100, "tests/simulation/test_far.py": 5000}}
+    ),
 }
 
 
@@ -42,19 +45,19 @@ def choose(repository, seconds, base="HEAD"):
 
 
 def test_the_closest_tests_come_first_and_omitted_ones_are_named(repository):
-    assert choose(repository, 1000)[0] == {"tidy"}
+    assert choose(repository, 1000)[0] == {"tidy", "far"}
     with (repository / "swarm/oven/timer.py").open("a") as file:
         file.write("MINUTES = 40\n")
-    assert choose(repository, 1000)[0] == {"tidy", "imports", "cold_ovens"}
+    assert choose(repository, 1000)[0] == {"tidy", "far", "imports", "cold_ovens"}
     chosen, done = choose(repository, 50)
-    assert chosen == {"tidy", "imports"}
+    assert chosen == {"tidy", "far", "imports"}
     assert "test_cold_ovens.py" in done.stderr
 
 
 def test_new_tests_and_those_that_quote_removed_text_ignore_the_budget(repository):
     (repository / "swarm/oven/timer.py").write_text('MESSAGE = "wait"\n')
-    (repository / "tests/unit/test_new.py").touch()
-    assert choose(repository, 0)[0] == {"tidy", "quotes", "new"}
+    (repository / "tests/e2e/test_new.py").touch()
+    assert choose(repository, 0)[0] == {"tidy", "far", "quotes", "new"}
 
 
 def test_an_unknown_base_is_refused(repository):
