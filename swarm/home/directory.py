@@ -61,6 +61,7 @@ class Home:
         known_nodes: JSON, the addresses of the members that clients without a node have seen.
         guests: a small home without the secret: for functions, and for scripts on a node that isolates tasks.
         handled: for which tasks the commands of `swarm results --exec` have run.
+        saved: which results were appended to files, or saved as outputs.
         signing: JSON {key}, the file that `swarm key sign-with` has chosen.
         marcopolo_secret: what tokens of MarcoPolo's local port are made with, when that is served.
     """
@@ -87,6 +88,7 @@ class Home:
         self.guests: Final = root / "guests"
         self.recording: Final = root / "recording"
         self.handled: Final = root / "handled"
+        self.saved: Final = root / "saved.db"
         self.signing: Final = root / "signing.json"
         self.marcopolo_secret: Final = root / "marcopolo.secret"
 

@@ -67,8 +67,6 @@ class Selection:
         self._shown: list[str] = []
         self._size = 0
         self._not_wanted: set[str] = set()
-        self._given: set[str] = set()
-        self._written: set[str] = set()
         self._backslashed: list[str] = []
 
     def __repr__(self) -> str:
@@ -103,8 +101,7 @@ class Selection:
 
         A pattern or folder that exceeds the limits is left out whole, so that no result comes from a part.
         """
-        self._not_wanted, self._given = {*without, *mentions.made}, {*without}
-        self._written = mentions.written - mentions.read
+        self._not_wanted = {*without, *mentions.made}
         asked = set(self.files)
         named = list(filter(os.path.isfile, mentions.read))
         companions = filter(os.path.isfile, [name + end for name in named for end in _COMPANIONS])
@@ -142,15 +139,6 @@ class Selection:
     def versions(self) -> dict[Path, Version | None]:
         """Return the present state of the files, so that a later edit is not overwritten."""
         return {path: version_at(path) for path in self.files.values()}
-
-    def may_replace(self, name: str) -> bool:
-        """Return whether the nodes have a file, or the command writes it anew as it would here."""
-        is_other_way = not self._given.isdisjoint([name, *_parents(name)])
-        return (
-            name in self.files
-            or is_other_way
-            or any([fnmatch.fnmatchcase(name, one) for one in self._written])
-        )
 
     def report(self, with_large: bool = True) -> list[str]:
         """Return a line about what is sent unasked, and one for each reason why something is not."""

@@ -14,11 +14,11 @@ from pathlib import Path
 from typing import Final, TypeAlias, final
 
 from swarm.formats.file_names import LocalNames, allowed_name
-from swarm.trees.changes import Version, has_changed_since, version_at
+from swarm.trees.changes import Version, version_at
 
 CONFLICTS_SHOWN_MAX: Final = 10
 EDITED: Final = "has changed since the job was submitted"
-NOT_SENT: Final = "was not sent to the nodes"
+NOT_SENT: Final = "was not sent to the task, so it is kept"
 
 Pieces: TypeAlias = Iterable[bytes | memoryview]
 Guard: TypeAlias = Callable[[Path], str]
@@ -34,11 +34,6 @@ def unless_sent(versions: Mapping[Path, Version | None]) -> Guard:
         return "is a link" if path.is_symlink() else EDITED * (versions[path.absolute()] != version_at(path))
 
     return guard
-
-
-def unless_changed_since(moment: float, why_older_stays: Guard) -> Guard:
-    """Return the guard for when only the `time.time` of sending is known, as for a detached job."""
-    return lambda path: EDITED if has_changed_since(path, moment) else why_older_stays(path)
 
 
 @final
@@ -99,7 +94,9 @@ class TreeWriter:
         with drafted(target, target.stat().st_mode if target.exists() else None, pieces) as path:
             path.replace(target)
 
-    def put(self, path: Path, name: str, label: str = "", source: Hashable = None) -> Path:
+    def put(
+        self, path: Path, name: str, label: str = "", source: Hashable = None, guard: Guard | None = None
+    ) -> Path:
         """Move a file or link to its place, and return where its content is.
 
         Args:
@@ -107,10 +104,12 @@ class TreeWriter:
             name: where it belongs.
             label: names its source, and is added to its name after a conflict.
             source: if given, it replaces a file that the same source has put there.
+            guard: is asked instead of the writer's own.
         """
         target = wanted = self.place(name)
-        reason, count = self._why_kept(target, source), 1
-        while self._why_kept(target, source):
+        guard = guard or self._guard
+        reason, count = self._why_kept(target, source, guard), 1
+        while reason and self._why_kept(target, source, guard):
             if is_equal(path, target):
                 return target
             mark = label.replace("/", "_")[:100] + f"-{count}" * (count > 1)
@@ -132,13 +131,13 @@ class TreeWriter:
             self._say(f"{reason}; the version of {label} is in {target}{more}")
         return target
 
-    def _why_kept(self, target: Path, source: Hashable) -> str:
-        if self._guard is None or not os.path.lexists(target):
+    def _why_kept(self, target: Path, source: Hashable, guard: Guard | None) -> str:
+        if guard is None or not os.path.lexists(target):
             return ""
         if target in self._written:
             is_own = source is not None and self._written[target] == source
             return "" if is_own else f"several {self._sources} wrote {target}"
-        reason = "is a folder" if target.is_dir() and not target.is_symlink() else self._guard(target)
+        reason = "is a folder" if target.is_dir() and not target.is_symlink() else guard(target)
         return reason and f"{target} {reason}"
 
 

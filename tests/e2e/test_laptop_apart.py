@@ -246,11 +246,34 @@ def test_files_that_a_map_appends_to_or_that_change_meanwhile_keep_their_content
     assert tree("in") == {"a": "edited\n", "a.a": "task\n"}
 
 
-def test_a_map_replaces_only_the_files_that_its_command_names(laptop):
-    write({"out/1": "old", "out/1.log": "old\n"})
-    err = laptop.run("map", "--range", "1", "--", "sh", "-c", "echo new | tee $0 $0.log", "out/{}")[1]
+def test_a_map_replaces_its_earlier_outputs_and_no_file_that_tasks_lacked(laptop):
+    write({"out/1.log": "old\n"})
+    for text in ("first", "new"):
+        laptop.run("map", "--range", "1", "--", "sh", "-c", f"echo {text} > $0; echo new > $0.log", "out/{}")
     assert tree("out") == {"1": "new\n", "1.log": "old\n", "1.1.log": "new\n"}
-    assert "--out-dir out" in err
+
+
+def test_results_of_a_detached_map_keep_what_its_tasks_lacked(laptop, monkeypatch):
+    write({"in/a": "a", "in/b": "b", "in/table": "rows"})
+    job = laptop.run("map", "in/a", "in/b", "--detach", "--", "sh", "-c", "printf + | tee -a {} table")[
+        0
+    ].strip()
+    monkeypatch.chdir(laptop.host.folder)
+    for command in ("attach", "results"):
+        laptop.run(command, job, "--save", str(laptop.project / "in"), "--tree")
+        assert tree(laptop.project / "in") == {
+            "a": "a+",
+            "b": "b+",
+            "table": "rows",
+            "table.a": "+",
+            "table.b": "+",
+        }
+
+
+def test_an_input_does_not_hide_its_neighbours(laptop):
+    write({"runs/a": "a", "runs/gain": "10"})
+    words = ("runs/a", "--keep-paths", "--working-dir", ".", "--", "sh", "-c", "cat {//}/*")
+    assert laptop.run("map", *words)[0] == "a10"
 
 
 def test_a_script_is_told_of_an_unsent_file_and_of_one_that_stays_on_the_node(laptop):

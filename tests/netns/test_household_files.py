@@ -61,7 +61,7 @@ def test_files_keep_their_times_and_one_that_stayed_here_is_not_replaced(house):
         os.utime(house.write(name, "old"), ns=(0, 10**18 + 1))
     script = """
         import os
-        open("total", "w").write(str(os.stat("in").st_mtime_ns))
+        open("total", "r+").write(str(os.stat("in").st_mtime_ns))
         open(".history", "a").write("new")
     """
     house.write("job.py", script)

@@ -6,7 +6,7 @@ import contextlib
 import shlex
 import time
 from collections.abc import Callable, Collection, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -35,7 +35,8 @@ class Delivery:
         is_tree: the files of all tasks are merged in `save`, and standard output is not saved.
         default: becomes `save` if that is None and tasks create files.
         folders: relative paths of folders here that get what tasks write into their own of that path.
-        is_replaceable: whether an existing file below the current folder may be replaced, given its path.
+        is_output, was_sent: as for `ResultTree`; by default all files in `folders` are outputs.
+        origins: as for `Result`; a job with ``--id`` does not store them.
         submitted_at: files that have changed since this `time.time` are not replaced in a tree.
         task_names: by index, of the tasks whose folders must not depend on the order in which they end.
         printed: indexes of the tasks whose standard output is printed already.
@@ -51,7 +52,9 @@ class Delivery:
     is_tree: bool = False
     default: Path | None = None
     folders: Collection[str] = ()
-    is_replaceable: Callable[[str], bool] = bool
+    is_output: Callable[[str], bool] | None = None
+    was_sent: Callable[[str, str, Path], bool] = lambda *_: False
+    origins: tuple[str, ...] = ()
     submitted_at: float = field(default_factory=time.time)
     task_names: dict[int, str] = field(default_factory=dict)
     printed: set[int] = field(default_factory=set)
@@ -156,17 +159,17 @@ class Delivery:
         rest = results
         if self.folders and _has_files(results):
             self._named = self._named or ResultTree(
-                Path(), self.folders, self.submitted_at, self.is_replaceable
+                Path(), self.folders, self.submitted_at, self.is_output or bool, self.was_sent
             )
             if any([self._named.save(one) for one in results if one.role == CREATED]):
                 self._use_default()
             elif self.save is not None and self.save.as_posix() in self.folders:  # not twice into one folder
                 rest = [one for one in results if one.role != CREATED]
         if self.save is not None and self.is_tree:
-            is_replaceable = self.is_replaceable if self.save == Path() else bool
-            self._tree = self._tree or ResultTree(self.save, (), self.submitted_at, is_replaceable)
+            is_output = self.is_output or (lambda _path: False)
+            self._tree = self._tree or ResultTree(self.save, (), self.submitted_at, is_output, self.was_sent)
             for result in [one for one in rest if one.role == FILE or (one.role == CREATED and one.size)]:
-                self._tree.save(result)
+                self._tree.save(replace(result, origins=self.origins or result.origins))
             rest = [one for one in rest if one.role == VALUE]
         if self.save is not None and rest:
             if self._folder is None:

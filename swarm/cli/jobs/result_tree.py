@@ -2,28 +2,31 @@
 
 from __future__ import annotations
 
+import functools
 from collections.abc import Callable, Collection
 from pathlib import Path
 from typing import Final, final
 
 from swarm.cli.shared import complain
-from swarm.client.management.result_files import file_name, output_path, unpacked, writing_into
+from swarm.client.management.result_files import file_name, originals_in, output_path, unpacked, writing_into
 from swarm.client.management.results import Result
-from swarm.trees.writer import NOT_SENT, TreeWriter, unless_changed_since
+from swarm.trees.changes import version_at
 
 
 @final
 class ResultTree:
-    """Saves each file under its path in its task's folder, and replaces what was there before in one step.
+    """Saves each file under its path in its task's folder.
 
-    When two tasks return different files of one name, the later one gets its task's name added. So does a
-    file whose place has been changed by somebody else since the job was submitted.
+    Where the user's own files are, the rules of `ResultWriter` apply. Any other directory is one for results,
+    whose files are replaced unless they have changed since the job was submitted.
 
     Args:
         root: the directory that stands for the folders of all tasks.
         only: the folders below it whose files are saved; empty for all files.
         submitted_at: when the job was, as `time.time`.
-        is_replaceable: whether an older file may be replaced.
+        is_output: whether the user has named a path as an output, so that it replaces an earlier result.
+        was_sent: whether a task had, under a name, a file of this computer. Nodes before 0.5.0 do not say.
+        before_change: as for `ResultWriter`.
 
     Attributes:
         filled: those of `only` that have received a file.
@@ -34,11 +37,17 @@ class ResultTree:
         root: Path,
         only: Collection[str],
         submitted_at: float,
-        is_replaceable: Callable[[str], bool] = bool,
+        is_output: Callable[[str], bool] = lambda _path: False,
+        was_sent: Callable[[str, str, Path], bool] = lambda *_: False,
+        before_change: Callable[[Path], object] = lambda _path: None,
     ) -> None:
+        from swarm.home.directory import Home, default_home
+        from swarm.trees.results import ResultWriter
+
         self.filled: Final[set[str]] = set()
-        self._root, self._only, self._is_replaceable = root, only, is_replaceable
-        self._writer = TreeWriter(root, unless_changed_since(submitted_at, self._why_kept), complain)
+        self._root, self._only, self._is_output, self._was_sent = root, only, is_output, was_sent
+        self._writer = ResultWriter(root, complain, Home(default_home()).saved, submitted_at, before_change)
+        self._is_users = functools.cache(functools.partial(_contains_any, root))
 
     def save(self, result: Result) -> bool:
         """Write a fetched file or directory; return whether it has files that are not in `only`.
@@ -47,8 +56,11 @@ class ResultTree:
             StorageError: the directory cannot be written.
         """
         near = self._root / min(self._only, default="")  # on the same disk, and surely writable
-        with writing_into(near, "--save"), unpacked(result, output_path(result), near, complain) as entries:
-            has_others = False
+        with writing_into(near, "--save"), unpacked(result, output_path(result), near, complain) as found:
+            has_others, originals = False, originals_in(result)
+            is_users = self._is_users((".", *result.origins))
+            entries, deletes = list(found), is_users and not self._only
+            self._writer.clear_way(entries, originals if deletes else {})
             for entry in entries:
                 folders = [up.as_posix() for up in Path(entry.name).parents if up.as_posix() in self._only]
                 if self._only and not folders:
@@ -57,11 +69,23 @@ class ResultTree:
                     self._writer.folder(entry.name)
                 else:
                     self.filled.update(folders[-1:])
-                    self._writer.put(entry.path, entry.name, file_name(result.name), result.order)
+                    self._writer.put(
+                        entry.path,
+                        entry.name,
+                        file_name(result.name),
+                        f"{result.job.hex()} {result.task}",
+                        originals.get(entry.name),
+                        is_output=is_users and self._is_output(entry.name),
+                        is_forced=not is_users
+                        or (
+                            not originals and self._was_sent(result.name, entry.name, self._root / entry.name)
+                        ),
+                    )
+            self._writer.delete(originals if deletes else {}, entries)
             return has_others
 
-    def _why_kept(self, target: Path) -> str:
-        if self._is_replaceable(target.as_posix()):
-            return ""
-        flag = f"--out-dir {target.parent}" if self._only else f"--with {target}"
-        return f"{NOT_SENT}, and only {flag} would replace it"
+
+def _contains_any(root: Path, folders: tuple[str, ...]) -> bool:
+    """Return whether a directory is one of some folders or above one, by whatever path."""
+    paths = [Path(folder).resolve() for folder in folders if version_at(folder)]
+    return any([root.samefile(above) for path in paths for above in (path, *path.parents)])

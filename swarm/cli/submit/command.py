@@ -175,7 +175,8 @@ def _with_files(work: Work, selection: Selection | None) -> Work:
 
         return (selection.hint(error) if selection else "") or package_hint(error)
 
-    return replace(work, missed=missed, is_replaceable=selection.may_replace if selection else bool)
+    files = selection.files if selection else {}
+    return replace(work, missed=missed, was_sent=lambda _task, name, path: files.get(name) == absolute(path))
 
 
 def _send(selection: Selection, options: dict[str, Any]) -> None:

@@ -44,7 +44,8 @@ class Work:
         is_map: the standard output of its tasks is printed in their order while it runs.
         hint: a likely cure, said if tasks fail.
         folders: after `fill`, returns `Delivery.folders`.
-        is_replaceable: as for `Delivery`.
+        is_output, was_sent: as for `Delivery`.
+        origins: folders that its files come from, besides the current one.
         missed: returns the cure for the text of a task's error, or "".
         on_stdout: is shown the name and standard output of each task of a map.
     """
@@ -56,7 +57,9 @@ class Work:
     is_map: bool = False
     hint: str = ""
     folders: Callable[[], Collection[str]] = tuple
-    is_replaceable: Callable[[str], bool] = bool
+    is_output: Callable[[str], bool] | None = None
+    was_sent: Callable[[str, str, Path], bool] = lambda *_: False
+    origins: tuple[Path, ...] = ()
     missed: Callable[[str], str] | None = None
     on_stdout: Callable[[str, bytes], None] | None = None
 
@@ -79,6 +82,7 @@ def launch(work: Work, given: dict[str, Any]) -> int:
             priority=given["priority"],
             more={"in_order": True} if work.is_map else None,
         )
+        job.meta["origins"] = list(_origins(work, given))
         if given["keep"] is not None:
             job.meta["keep_s"] = given["keep"]
         if not given["word"]:  # else its id follows from its content, on any mesh
@@ -124,10 +128,18 @@ def _delivery(work: Work, given: dict[str, Any], job: ClientJob, kept: Kept) -> 
     delivery = Delivery(given["save"], given["output"], given["as_json"], is_quiet, names, given["is_tree"])
     delivery.default = default_folder(job.job)
     delivery.task_names = {task: job.task_name(task) for task in names}
-    is_here = given["is_tree"] and given["save"] == Path()
+    is_here = given["is_tree"] and given["save"] is not None and given["save"].resolve() == Path.cwd()
     delivery.folders = () if is_here else work.folders()
-    delivery.is_replaceable = bool if is_here and work.is_map else work.is_replaceable
+    delivery.is_output, delivery.origins = work.is_output, _origins(work, given)
+    delivery.was_sent = work.was_sent
     return delivery
+
+
+def _origins(work: Work, given: dict[str, Any]) -> tuple[str, ...]:
+    from swarm.client.specs.sendable import readable
+
+    folders = [Path(), given["working_dir"] or Path(), *work.origins]
+    return tuple(dict.fromkeys([readable(str(folder.resolve())) for folder in folders]))
 
 
 def _tell_how_to_save(job: ClientJob, delivery: Delivery) -> None:

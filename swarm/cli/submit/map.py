@@ -8,6 +8,7 @@ import math
 import os
 import re
 import sys
+from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
 from typing import IO, TYPE_CHECKING, Any, Final
@@ -169,8 +170,28 @@ def map_command(ctx: click.Context, /, verbatim: bool, fail_fast: bool, **given:
     on_error = "fail" if fail_fast else "continue"
     work = Work(f"map {Path(command[0]).name}", fill, on_error, is_map=True, hint=hint)
     paths = ShortenedPaths(rows, any(["//}" in word for word in command]))
-    work = replace(work, folders=folders.returned, is_replaceable=folders.is_replaceable)
-    return launch(replace(work, on_stdout=paths.check), given)
+    work = replace(work, folders=folders.returned, is_output=folders.is_output, origins=_origins(rows))
+    return launch(replace(work, on_stdout=paths.check, was_sent=_was_sent(rows)), given)
+
+
+def _origins(rows: list[Row]) -> tuple[Path, ...]:
+    """Return the folder that the shortened paths of the inputs start from."""
+    return tuple(
+        [item.file.parents[item.place.count("/")] for item in rows[0] if item.file and item.file.name]
+    )
+
+
+def _was_sent(rows: list[Row]) -> Callable[[str, str, Path], bool]:
+    numbers = functools.cache(lambda: {name: at for at, name in enumerate(task_names(rows))})
+
+    def was_sent(task: str, name: str, path: Path) -> bool:
+        return path.exists() and any(
+            item.file / Path(name).relative_to(item.place) == absolute(path)
+            for item in rows[numbers()[task]]
+            if item.file and Path(name).is_relative_to(item.place)
+        )
+
+    return was_sent
 
 
 def _hint(first: Row, folders: NamedFolders, given: dict[str, Any]) -> str:

@@ -62,7 +62,6 @@ class NamedFolders:
         self._patterns += self._appended
         self._found: set[str] = set()
         self._named: set[str] = set()
-        self._sent: set[str] = set()
         self._of_inputs: set[str] = set()
         self._is_dir = functools.cache(os.path.isdir)
         self._is_small = functools.cache(_is_small)
@@ -71,11 +70,9 @@ class NamedFolders:
         """Return the folders whose files come back. Inputs are replaced only with ``--in-place``."""
         return {*(self._found - self._of_inputs), *self._given}
 
-    def is_replaceable(self, path: str) -> bool:
-        """Return whether tasks get a file, or the user has named it or its ``--out-dir`` as an output."""
-        return (
-            path in self._named or self._is_covered(path, self._given) or self._is_covered(path, self._sent)
-        )
+    def is_output(self, path: str) -> bool:
+        """Return whether the user has named a path or its ``--out-dir`` as an output."""
+        return path in self._named or self._is_covered(path, self._given)
 
     def prepare(self, row: Row, number: int) -> tuple[list[str], list[Item], list[str]]:
         """Return the command of a task, the inputs that it gets besides its items, and its empty folders."""
@@ -101,7 +98,6 @@ class NamedFolders:
         sent = [item for item in dict.fromkeys(sent) if not self._is_covered(item.place, places)]
         self._found.update(folders, [item.place for item in sent if self._is_dir(item.text)])
         places += [item.place for item in sent]
-        self._sent.update(places)
         if not _APPENDS.search(" ".join(named)):
             self._named.update([posixpath.normpath(path) for word in named for path in _paths_in(word)])
         return command, sent, [one for one in dict.fromkeys(folders) if not self._is_covered(one, places)]

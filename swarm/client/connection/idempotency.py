@@ -32,6 +32,6 @@ def name_work(job: ClientJob, word: object, keep: Sequence[Hashable] = ()) -> No
     if "keep_s" in job.meta:
         about += f"{job.meta['keep_s']}s\0"
     job.meta["submitter"] = f"--id {word}"
-    for key in ("parent", "submitted_at", "script"):
+    for key in ("parent", "submitted_at", "script", "origins"):
         job.meta.pop(key, None)
     job.rename(digest_of(_DOMAIN + about.encode() + job.builder.content())[:JOB_ID_SIZE])

@@ -15,6 +15,7 @@ from typing import Final, final
 from swarm.client.management.queries import Say, warn
 from swarm.client.management.results import CREATED, FILE, STDOUT, Result
 from swarm.formats.file_names import LocalNames, allowed_name
+from swarm.trees.originals import Original, read_originals
 from swarm.trees.walk import Entry, walk
 from swarm.trees.writer import TreeWriter
 
@@ -122,6 +123,17 @@ def unpacked(result: Result, name: str, near: Path, say: Say) -> Iterator[Iterat
             place.parent.mkdir(parents=True, exist_ok=True)
             place.write_bytes(result.data or b"")
         yield walk(Path(scratch))
+
+
+def originals_in(result: Result) -> dict[str, Original]:
+    """Return the versions that a task had of the files in its fetched result; ValueError if it is damaged."""
+    from swarm.serialization.folders.directories import read_comment
+
+    return (
+        read_originals(read_comment(io.BytesIO(result.data)))
+        if result.role == CREATED and result.data
+        else {}
+    )
 
 
 def output_path(result: Result) -> str:

@@ -31,6 +31,7 @@ class Result:
         role, path: what it is, and the path of a declared file.
         data: None while it has not been fetched.
         is_from_log: it is what a script printed.
+        origins: the submitter's folders that the job's files came from.
     """
 
     job: bytes
@@ -44,6 +45,7 @@ class Result:
     encoding: int
     data: bytes | None
     is_from_log: bool = False
+    origins: tuple[str, ...] = ()
 
     def key(self) -> str:
         """Return what it is called among the outputs of its task."""
@@ -86,12 +88,15 @@ def list_results(
     state, shift = str(answer["state"]), 0
     found: dict[int, list[Result]] = {}
     seen: list[bytes] = []
+    origins = tuple(map(str, answer.get("origins", ())))
     is_printed = with_printed and answer.get("is_script") and state != "running"
     printed = _printed_by_script(opened, answer["job"], say) if is_printed else None
     while answer["job"] not in seen:
         seen.append(answer["job"])
         for task, rows in groupby(answer["results"], lambda row: row["task"]):
-            found.setdefault(task + shift, [_result(answer["job"], row, task + shift) for row in rows])
+            found.setdefault(
+                task + shift, [_result(answer["job"], row, task + shift, origins) for row in rows]
+            )
         if answer.get("retry_of"):
             shift += answer["shift"]
             try:
@@ -133,7 +138,7 @@ def _all_pages(opened: Session, identity: str | bytes) -> dict[str, Any]:
     return answer
 
 
-def _result(job: bytes, row: dict[str, Any], order: int) -> Result:
+def _result(job: bytes, row: dict[str, Any], order: int, origins: tuple[str, ...]) -> Result:
     role, path = row.get("role", VALUE), row.get("path", "")  # a leader of 0.1.0 tells neither
     return Result(
         job,
@@ -146,6 +151,7 @@ def _result(job: bytes, row: dict[str, Any], order: int) -> Result:
         row["size"],
         row["encoding"],
         row["data"],
+        origins=origins,
     )
 
 

@@ -23,6 +23,7 @@ attempt with the last it said. What it left running is killed.
 
 from __future__ import annotations
 
+import io
 import json
 import os
 import resource
@@ -115,7 +116,11 @@ def run_program(
     # Copying the variables costs a third of what it takes to start a short program.
     environment = {**os.environ, **order.environment} if order.environment else None
     saved = _restored_file(order, folder)
-    created = None if order.created is None else CreatedFiles(folder, with_scripts(folder, argv), *_beside)
+    created = (
+        None
+        if order.created is None
+        else CreatedFiles(folder, with_scripts(folder, argv), files.as_sent, *_beside)
+    )
     try:
         with ExitStack() as stack:
             if any([SLOT_MARK in word for word in argv]):
@@ -173,10 +178,13 @@ def _link_beside(folder: Path, outputs: Iterable[str], returns_files: bool) -> N
         unpack_selection(folder)
         return
     taken = {PurePosixPath(path).parts[0] for path in outputs}
-    for path in _beside[0].iterdir() if _beside else ():
-        place = folder / path.name
-        if path.name not in taken and not place.exists():
+    waiting = [path for path in _beside[0].iterdir() if path.name not in taken] if _beside else []
+    for path in waiting:
+        place = folder / path.relative_to(_beside[0])
+        if not os.path.lexists(place):
             place.symlink_to(path)
+        elif path.is_dir() and place.is_dir() and not place.is_symlink():  # an input is in it
+            waiting.extend(path.iterdir())
 
 
 def run_script(
@@ -193,10 +201,14 @@ def run_script(
     """
     order = map_of(payload)
     name, source = _text(order, "name", "script.py"), _text(order, "source", "")
-    for path, data in _text_map(order, "files").items():
-        _write(inside(folder, path), data if isinstance(data, bytes) else str(data).encode())
-    script = inside(folder, name)
-    _write(script, source.encode())
+    texts = {**_text_map(order, "files"), name: source}
+    sent = {path: data if isinstance(data, bytes) else str(data).encode() for path, data in texts.items()}
+    for path, data in sent.items():
+        _write(inside(folder, path), data)
+
+    def as_sent(_names: object) -> list[tuple[str, IO[bytes]]]:
+        return [(path, io.BytesIO(data)) for path, data in sent.items()]
+
     _link_beside(folder, (), True)
     words = order.get("args") or []
     if not isinstance(words, list):
@@ -208,7 +220,9 @@ def run_script(
     environment.update({"SWARM_JOB": job, "SWARM_SCRIPT_PARENT": str(os.getpid())})
     argv = [sys.executable, "-u", name, *args]
     label = f"script {name!r}"
-    created = None if order.get("created") is None else CreatedFiles(folder, [*args, source], *_beside)
+    created = (
+        None if order.get("created") is None else CreatedFiles(folder, [*args, source], as_sent, *_beside)
+    )
     _Run(label, argv, folder, environment, False, None, None, stream).finish(settle)
     return [writer.keep(0, ENCODING_RAW, b"") if created is None else created.keep(0, label, writer, stream)]
 

@@ -178,6 +178,7 @@ def again(job: Job, records: JobRecords, cursor: Cursor, first: int, may_split: 
         "on_error": "fail" if job.fails_whole else "continue",
         "priority": job.priority,
         "keep_s": job.meta.get("keep_s"),
+        "origins": job.meta.get("origins"),
         "total": job.counts()[0],
         "again": plan.runs,
         "tasks": len(further) + len(job.tasks),

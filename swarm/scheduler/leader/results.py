@@ -50,6 +50,8 @@ def results_of(
     answer: dict[str, object] = {"state": job.state(), "job": job.job, "results": rows}
     if job.retry_of:
         answer["retry_of"], answer["shift"] = job.retry_of, job.shift
+    if isinstance(job.meta.get("origins"), list):
+        answer["origins"] = job.meta["origins"]
     page_bytes = 0
     if isinstance(first, int):
         cursor.first = first

@@ -21,8 +21,8 @@ if TYPE_CHECKING:
     import tarfile
 
 
-def pack_directory(folder: Path, target: Path) -> None:
-    """Write everything in a folder into the new file `target`.
+def pack_directory(folder: Path, target: Path, comment: str = "") -> None:
+    """Write everything in a folder into the new file `target`, with a comment that unpacking ignores.
 
     Raises:
         ValueError: it has something that is no file, folder or link, or that may not be read.
@@ -30,7 +30,12 @@ def pack_directory(folder: Path, target: Path) -> None:
     """
     import tarfile  # half a megabyte that most processes never need
 
-    with tarfile.open(target, "w", format=tarfile.PAX_FORMAT) as archive:
+    headers = {"comment": comment} if comment else None
+    with tarfile.open(target, "w", format=tarfile.PAX_FORMAT, pax_headers=headers) as archive:
+        if comment and not any(folder.iterdir()):  # a header must be followed by a member
+            top = tarfile.TarInfo(".")
+            top.type, top.mode = tarfile.DIRTYPE, 0o755
+            archive.addfile(top)
         for name, path, _ in walk(folder):
             if not (path.is_symlink() or path.is_file() or path.is_dir()):
                 raise ValueError(f"{name!r} is no file, folder or link")
@@ -98,6 +103,16 @@ def unpack_directory(
     for place in () if any_links else links:
         if not Path(os.path.realpath(place)).is_relative_to(root):  # by way of another link
             raise ValueError(f"the link {place.relative_to(folder).as_posix()!r} leads out of the directory")
+
+
+def read_comment(source: IO[bytes]) -> str:
+    """Return the comment of a packed directory; ValueError if it is none."""
+    return next((member.pax_headers.get("comment", "") for member, _ in _members(source)), "")
+
+
+def open_files(source: IO[bytes]) -> Iterator[tuple[str, IO[bytes]]]:
+    """Yield the regular files of a packed directory with their paths; ValueError if it is none."""
+    return ((member.name, file) for member, file in _members(source) if file is not None)
 
 
 def read_directory(source: IO[bytes]) -> dict[str, bytes]:

@@ -12,14 +12,14 @@ import errno
 import os
 import shutil
 import time
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from pathlib import Path, PurePosixPath
-from typing import Final
+from typing import IO, Final
 
 from swarm.core.ids import DIGEST_ATTRIBUTE
 from swarm.exec.runtime.data.task_data import OutputWriter, TaskInput
 from swarm.exec.runtime.failures import AttemptFailed
-from swarm.serialization.folders.directories import unpack_directory, write_mapping
+from swarm.serialization.folders.directories import open_files, unpack_directory, write_mapping
 from swarm.wire.facts import Failure, Output
 from swarm.wire.messages import (
     ENCODING_DIRECTORY,
@@ -75,6 +75,7 @@ class InputFiles:
         self._inputs = inputs
         self._folder = folder
         self._places: dict[int, Path] = {}
+        self._indexes: dict[str, int] = {}
         self._guarded: list[tuple[Path, os.stat_result]] = []
         self._linked: list[tuple[Path, Path, os.stat_result]] = []
         """links, with the object's file and what that was like"""
@@ -95,7 +96,19 @@ class InputFiles:
         place = inside(self._folder, path)
         self._put(index, place, is_writable)
         self._places[index] = place
+        self._indexes[PurePosixPath(path).as_posix()] = index
         return place
+
+    def as_sent(self, names: Collection[str]) -> Iterator[tuple[str, IO[bytes]]]:
+        """Yield the paths and first contents of the input files among `names`, and perhaps of others."""
+        for path, index in self._indexes.items():
+            given = self._inputs[index]
+            if given.encoding == ENCODING_RAW and path in names:
+                with given.open() as file:
+                    yield path, file
+            elif given.encoding == ENCODING_DIRECTORY and any([one.startswith(f"{path}/") for one in names]):
+                with given.open() as archive:
+                    yield from ((f"{path}/{name}", file) for name, file in open_files(archive))
 
     def place(self, index: int) -> Path:
         """Return where an input is, after putting it somewhere if nobody did."""
@@ -197,7 +210,9 @@ def _write_input(index: int, given: TaskInput, place: Path, is_writable: bool) -
         place.chmod(0o755)  # objects carry no mode: a program that was linked or fetched shall run
 
 
-def keep_place(place: Path, index: int, label: str, path: str, writer: OutputWriter) -> Output:
+def keep_place(
+    place: Path, index: int, label: str, path: str, writer: OutputWriter, comment: str = ""
+) -> Output:
     """Return the output that a task made at a place of its folder: a file, or a directory.
 
     Args:
@@ -206,6 +221,7 @@ def keep_place(place: Path, index: int, label: str, path: str, writer: OutputWri
         label: of the task, for messages.
         path: as the task's description has it.
         writer: keeps it.
+        comment: of a directory's archive.
 
     Raises:
         AttemptFailed: there is nothing.
@@ -214,7 +230,7 @@ def keep_place(place: Path, index: int, label: str, path: str, writer: OutputWri
         message = f"{label} ended well and did not make its output {path!r}"
         raise AttemptFailed(Failure(ERROR_RESULT, "", message, "", b""))
     try:
-        return writer.keep_path(index, place)
+        return writer.keep_path(index, place, comment)
     except ValueError as error:
         message = f"the output {path!r} of {label} cannot travel: {error}"
         raise AttemptFailed(Failure(ERROR_RESULT, "", message, "", b"")) from None

@@ -1,0 +1,87 @@
+"""The versions that a task was sent of the files that it changed.
+
+They are stored in the task's result, as the comment of its archive. So whoever saves that result, at any time
+and on any computer, can tell whether it may replace a file, and the job's record does not grow.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+from collections.abc import Mapping
+from pathlib import Path
+from typing import IO, Final, NamedTuple
+
+from swarm.core.ids import DIGEST_SIZE
+
+REPLACED: Final = 0
+APPENDED: Final = 1
+DELETED: Final = 2
+TAIL: Final = 3
+"""The task opened the file only to append, and the returned file has just the new bytes."""
+
+_PIECE_BYTES: Final = 1 << 20
+
+
+class Original(NamedTuple):
+    """A file as a task found it.
+
+    Attributes:
+        digest: of its content; empty if the node never fetched that, and `mtime_ns` identifies the version.
+        size: in bytes; 0 for a folder, a link, and with `TAIL`.
+        change: what the task did to it.
+    """
+
+    digest: bytes
+    size: int
+    change: int = REPLACED
+    mtime_ns: int = 0
+
+    def is_at(self, path: Path) -> bool:
+        """Return whether a file is this version."""
+        if not path.is_file() or path.stat().st_size != self.size:
+            return False
+        return self.begins(path) or (not self.digest and path.stat().st_mtime_ns == self.mtime_ns)
+
+    def begins(self, path: Path) -> bool:
+        """Return whether a file starts with the content of this version."""
+        try:
+            if not path.is_file():
+                return False
+            with path.open("rb") as file:
+                return not self.size or digest_and_size(file, self.size) == (self.digest, self.size)
+        except OSError:
+            return False
+
+
+def digest_and_size(file: IO[bytes], size_max: int = 1 << 62) -> tuple[bytes, int]:
+    """Read up to `size_max` bytes, and return their digest and their number."""
+    digest, size = hashlib.blake2b(digest_size=DIGEST_SIZE), 0
+    while piece := file.read(min(_PIECE_BYTES, size_max - size)):
+        digest.update(piece)
+        size += len(piece)
+    return digest.digest(), size
+
+
+def original_of(path: Path, digest: bytes, size: int) -> Original:
+    """Return the original of a changed file; one that has only grown counts as appended to."""
+    original = Original(digest, size)
+    has_grown = not path.is_symlink() and path.is_file() and path.stat().st_size > size
+    return Original(digest, size, APPENDED) if has_grown and original.begins(path) else original
+
+
+def pack_originals(originals: Mapping[str, Original]) -> str:
+    """Return the comment for an archive; equal originals give equal text, and none give ""."""
+    rows = {name: [one.digest.hex(), *one[1:]] for name, one in sorted(originals.items())}
+    return json.dumps({"originals": rows}, separators=(",", ":")) if rows else ""
+
+
+def read_originals(comment: str) -> dict[str, Original]:
+    """Return the originals in the comment of an archive; any other text has none."""
+    try:
+        return {
+            name: Original(bytes.fromhex(row[0]), max(int(row[1]), 0), int(row[2]), int(row[3]))
+            for name, row in json.loads(comment)["originals"].items()
+        }
+    except (ValueError, TypeError, LookupError, AttributeError, OverflowError, RecursionError):
+        return {}
