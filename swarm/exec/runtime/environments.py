@@ -3,11 +3,7 @@
 An *environment* is described by `TaskOptions.environment`, equal bytes for equal ones, and an executor serves
 one for as long as it lives. What must be there for it comes as the last inputs of each task: an archive of
 the working directory, one of each module, and a lock that names the wheels
-(`swarm.exec.runtime.packages.locked_packages`).
-
-Where the client has made no lock, since it has no package index or the mesh has a release before 0.4, an
-archive of wheels takes its place, and the node runs pip. A hidden task of the job may make it:
-:func:`collect_wheels`.
+(`swarm.exec.runtime.packages.task_packages`).
 
 Packages and modules are in folders that all executors of the node share
 (`swarm.exec.runtime.packages.env_cache`). The working directory is a copy of the executor's own, which its
@@ -16,51 +12,32 @@ tasks may change.
 
 from __future__ import annotations
 
-import contextlib
-import errno
 import importlib
-import json
 import os
-import re
-import site
 import sys
-import sysconfig
-import tempfile
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable
 from functools import partial
 from pathlib import Path
-from typing import IO, Final
+from typing import Final
 
-from swarm.exec.ipc.downloads import why_none
 from swarm.exec.ipc.environment import (
-    COLLECTOR_RETRIES,
     INHERITED_VARIABLE,
-    NOT_COLLECTED,
-    PLATFORMS_VARIABLE,
     Description,
     described,
-    is_locked,
     note_entered,
 )
 from swarm.exec.isolation.sandbox import ENVIRONMENTS
 from swarm.exec.runtime import programs
 from swarm.exec.runtime.data.task_data import TaskInput
-from swarm.exec.runtime.failures import AttemptFailed, node_failure
-from swarm.exec.runtime.packages.env_cache import PACKAGES, EnvironmentFailed, MadeFolders
+from swarm.exec.runtime.packages.env_cache import EnvironmentFailed, MadeFolders
+from swarm.exec.runtime.packages.pip_packages import build_failure, collect_wheels
+from swarm.exec.runtime.packages.task_packages import TaskPackages
 from swarm.exec.runtime.preload import unload_shadowed
-from swarm.exec.runtime.this_task import this_task
-from swarm.packages.pip import PipFailed, run_pip
 from swarm.serialization import serialize
-from swarm.serialization.folders.archives import packed_files, unpack_files
-from swarm.wire.facts import Failure, digest_of
-from swarm.wire.messages import ERROR_TASK
+from swarm.serialization.folders.archives import unpack_files
 
-_NAMED_URL: Final = re.compile(r"([\w.-]+)\s*(\[[^\]]*\])?\s*@\s*\S+(.*)")
-_WHEEL_URL: Final = re.compile(r"https?://\S+/([^/\s#]+\.whl)(?:#\S*)?(.*)")
-_REMOTE_LINKS: Final = re.compile(r"(?:-f|--find-links)[=\s]*https?://")
-
-_folders: Final[list[MadeFolders]] = []
+__all__ = ["ExecutorEnvironment", "collect_wheels"]  # clients of all releases name the latter here
 
 
 class ExecutorEnvironment:
@@ -69,15 +46,15 @@ class ExecutorEnvironment:
     Args:
         home: the executor's scratch folder.
         store: the objects of the node; what its executors share is beside that folder.
-        fetch: has the node copy wheels into it; see `install_locked`.
+        fetch: has the node copy wheels into it; see `NodeWheels`.
 
     Attributes:
         folder: the working directory that was asked for, None for none.
         project: that folder and those of `py_modules`.
+        packages: its virtual environment.
     """
 
     def __init__(self, home: Path, store: Path, fetch: Callable[[list[object]], str]) -> None:
-        self._store, self._fetch = store, fetch
         self.folder: Path | None = None
         self.project: Final[list[Path]] = []
         self._home = home
@@ -85,7 +62,7 @@ class ExecutorEnvironment:
         self._entered = b""
         self._input_count = 0
         self._kept: list[Path | None] | None = None
-        _folders[:] = [self._made]
+        self.packages: Final = TaskPackages(self._made, store, fetch)
 
     def enter(self, packed: bytes, inputs: list[TaskInput]) -> list[TaskInput]:
         """Prepare for a task, and return its inputs without those of its environment.
@@ -100,7 +77,7 @@ class ExecutorEnvironment:
             try:
                 self._enter(description, inputs[len(inputs) - count :])
             except EnvironmentFailed as error:
-                raise _build_failure(error) from None
+                raise build_failure(error) from None
             self._entered, self._input_count = packed, count
         own_count = len(inputs) - self._input_count
         archives = inputs[own_count:]  # of this job: those of an earlier one go with it
@@ -135,12 +112,11 @@ class ExecutorEnvironment:
             with next(remaining).open() as archive:
                 importable.append(self._made.folder(digest.hex(), partial(unpack_files, archive)))
         self.project[:] = importable
-        if description.requirements:
-            wheels = next(remaining)
-            importable.append(self._installed(description.requirements, wheels))
+        self.packages.install(description, next(remaining) if description.requirements else None)
         os.environ.update(description.variables)  # after pip has run, and before the paths get their folders
         if hasattr(time, "tzset"):  # Pythons for Android may lack it
             time.tzset()
+        self.packages.activate()
         if importable:
             _put_first("PYTHONPATH", importable)
             sys.path[:0] = [str(path) for path in importable]
@@ -148,168 +124,11 @@ class ExecutorEnvironment:
             unload_shadowed(importable)
             for path in importable:
                 serialize.take_as_installed(path)
-        if description.requirements:
-            site.addsitedir(str(importable[-1]))  # some packages work by their .pth files only
-            _put_first("PATH", [importable[-1] / "bin"])
         if description.working_dir:
             self.folder = importable[0]
             programs.work_beside(self.folder)
-
-    def _installed(self, requirements: list[str], wheels: TaskInput) -> Path:
-        if is_locked(requirements):
-            from swarm.exec.runtime.packages.locked_packages import install_locked  # few executors need it
-
-            return install_locked(wheels.read(), self._made, self._store, self._fetch)
-        about = [*requirements, sys.version, sysconfig.get_platform(), PACKAGES]
-        name = digest_of("\n".join(about).encode() + wheels.digest).hex()
-
-        def make(folder: Path) -> None:
-            (folder / PACKAGES).mkdir()
-            install(requirements, wheels.open(), folder / PACKAGES)
-
-        return self._made.folder(name, make) / PACKAGES
 
 
 def _put_first(variable: str, folders: list[Path]) -> None:
     known = os.environ.get(variable, "")
     os.environ[variable] = os.pathsep.join([*map(str, folders), *([known] if known else [])])
-
-
-# Packages
-
-
-def install(requirements: Sequence[str], wheels: IO[bytes], folder: Path) -> None:
-    """Install packages into a folder: from wheels, else with the node's own packages, else from the index.
-
-    Args:
-        requirements: lines as in a requirements file of pip.
-        wheels: their archive, perhaps an empty one.
-        folder: an empty one.
-
-    Raises:
-        EnvironmentFailed: pip could not; the message has its last words.
-        AttemptFailed: the owner lets this node download nothing, or its disk is full.
-    """
-    with tempfile.TemporaryDirectory(prefix="swarm-pip-") as scratch:
-        found = Path(scratch, "wheels")
-        unpack_files(wheels, found)
-        words = ["install", "--target", str(folder), "--find-links", str(found)]
-        offline = _without_urls(requirements, found)
-        try:
-            _pip([*words, "--no-index"], offline, found)
-        except EnvironmentFailed:  # wheels for another Python or machine
-            try:
-                if lacking := _wheels_lacking(offline, found):
-                    _pip([*words, "--no-index", "--no-deps"], lacking, found)
-            except EnvironmentFailed:
-                _check_downloads(requirements)
-                _pip([*words, "--upgrade"], requirements, found)
-
-
-def _without_urls(requirements: Sequence[str], wheels: Path) -> list[str]:
-    """Return requirements for which pip asks no server: it follows URLs even with ``--no-index``."""
-    present = {_normalized(path.name.partition("-")[0]) for path in wheels.glob("*.whl")}
-    lines: list[str] = []
-    for line in requirements:
-        named = _NAMED_URL.fullmatch(line)
-        bare = _WHEEL_URL.fullmatch(line)
-        if named and _normalized(named[1]) in present:
-            lines.append(named[1] + (named[2] or "") + named[3])
-        elif bare and (wheels / bare[1]).is_file():
-            lines.append(f"./{bare[1]}{bare[2]}")
-        elif not _REMOTE_LINKS.match(line):
-            lines.append(line)
-    return lines
-
-
-def _normalized(name: str) -> str:
-    return re.sub(r"[-_.]+", "_", name).lower()
-
-
-def _wheels_lacking(requirements: Sequence[str], wheels: Path) -> list[str]:
-    """Return the URLs of the wheels that meet the requirements together with the node's own packages.
-
-    ``pip install --target`` ignores those, so a phone would compile the numpy that Termux has installed.
-
-    Raises:
-        EnvironmentFailed: both together do not meet them.
-    """
-    report = wheels.with_name("report.json")
-    words = ["install", "--dry-run", "--report", str(report), "--no-index", "--find-links", str(wheels)]
-    _pip(words, requirements, wheels)
-    return [item["download_info"]["url"] for item in json.loads(report.read_bytes())["install"]]
-
-
-def collect_wheels(requirements: Sequence[str]) -> bytes:
-    """Return an archive of the wheels of packages and of all that they need: the hidden task of a job.
-
-    Packages of the client are in the working directory. A node that has collected the same before does not
-    ask the package index again. When no node can collect them, the archive has only those of the client:
-    then each node tries for itself, and says itself why it cannot.
-
-    Raises:
-        AttemptFailed: this node has no index, may download nothing, or its disk is full; another one is
-            tried.
-    """
-    from swarm.packages.resolver import download_wheels  # few executors need it
-
-    platforms = os.environ.get(PLATFORMS_VARIABLE, "").split()
-    given = Path.cwd()
-
-    def collect(folder: Path) -> None:
-        _check_downloads(requirements)
-        with _translated(requirements, NOT_COLLECTED):
-            download_wheels(requirements, platforms, given, [], folder)
-
-    name = digest_of("\n".join(["wheels", sys.version, *platforms, *requirements]).encode()).hex()
-    assert _folders, "it runs in executors only"
-    local = {path.name: path for path in given.iterdir() if PLATFORMS_VARIABLE in os.environ}
-    task, tried = this_task(), _folders[0].root / f"{name}.tried"
-    mark = f"{task.job}.{task.number}"
-    try:
-        # The leader comes back to a node only when it has tried all others.
-        if task.attempt == 1 or not tried.exists() or tried.read_text() != mark:
-            wheels = {path.name: path for path in _folders[0].folder(name, collect).iterdir()}
-            named = {key: path for key, path in local.items() if any([key in line for line in requirements])}
-            return packed_files({**wheels, **named}.items())
-    except EnvironmentFailed as error:
-        if PLATFORMS_VARIABLE in os.environ and task.attempt <= COLLECTOR_RETRIES:  # older clients allow one
-            tried.write_text(mark)
-            raise _build_failure(error) from None
-    return packed_files(local.items())
-
-
-def _build_failure(error: EnvironmentFailed) -> AttemptFailed:
-    return AttemptFailed(Failure(ERROR_TASK, "EnvironmentFailed", str(error), "", b""))
-
-
-def _listed(requirements: Sequence[str]) -> str:
-    return ", ".join([line for line in requirements if not line.startswith("#")])
-
-
-def _check_downloads(requirements: Sequence[str]) -> None:
-    """Raise AttemptFailed, for which another node is tried, when this one may download nothing."""
-    reason = why_none(_folders[0].root)
-    if reason:
-        wanted = _listed(requirements)
-        message = f"{wanted} would have to be downloaded, and the owner of this node forbids it now: {reason}"
-        raise AttemptFailed(node_failure(message))
-
-
-def _pip(words: list[str], requirements: Sequence[str], folder: Path) -> None:
-    with _translated(requirements):
-        run_pip(words, requirements, folder)
-
-
-@contextlib.contextmanager
-def _translated(
-    requirements: Sequence[str], prefix: str = "the requirements cannot be installed on this node: "
-) -> Iterator[None]:
-    """Turn a failure of pip into one of the node if its disk is full, else into EnvironmentFailed."""
-    try:
-        yield
-    except PipFailed as error:
-        if os.strerror(errno.ENOSPC) in error.output + str(error):
-            message = f"the disk of this node has no room for {_listed(requirements)}"
-            raise AttemptFailed(node_failure(message)) from None
-        raise EnvironmentFailed(f"{prefix}{error}") from None

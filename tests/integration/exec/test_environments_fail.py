@@ -13,8 +13,9 @@ import pytest
 
 from swarm.exec.ipc.environment import Description
 from swarm.exec.runtime.data.task_data import TaskInput
-from swarm.exec.runtime.environments import ExecutorEnvironment, install
+from swarm.exec.runtime.environments import ExecutorEnvironment
 from swarm.exec.runtime.failures import AttemptFailed
+from swarm.exec.runtime.packages.pip_packages import install
 from swarm.serialization.folders.archives import packed_files
 from swarm.wire.facts import digest_of
 from swarm.wire.messages import ENCODING_RAW, ERROR_TASK

@@ -25,6 +25,7 @@ from swarm.exec.ipc.downloads import tell_executors, why_none
 from swarm.exec.ipc.environment import COLLECT_WHEELS, described
 from swarm.exec.runtime import environments as exec_environments
 from swarm.exec.runtime.failures import AttemptFailed
+from swarm.exec.runtime.packages import pip_packages
 from swarm.exec.runtime.packages.env_cache import MadeFolders
 from swarm.serialization.folders.archives import packed_files, unpack_files
 from swarm.wire.messages import ERROR_NODE, KIND_DATA, KIND_PYTHON
@@ -274,16 +275,16 @@ def test_a_node_that_may_copy_nothing_does_not_ask_the_package_index(
     def pip(words: list[str], _requirements: object, _scratch: Path) -> None:
         asked.append("wheels only" if "--no-index" in words else "index")
         if "--no-index" in words:
-            raise exec_environments.EnvironmentFailed("they do not suit")
+            raise pip_packages.EnvironmentFailed("they do not suit")
 
-    monkeypatch.setattr(exec_environments, "_pip", pip)
+    monkeypatch.setattr(pip_packages, "_pip", pip)
     monkeypatch.setattr("swarm.packages.resolver.download_wheels", lambda *_: asked.append("index"))
     exec_environments.ExecutorEnvironment(tmp_path / "executor", tmp_path / "store", pytest.fail)
     wheels = packed_files([])
     tell_executors(tmp_path, "the network costs money")
     for attempt in (
         lambda: exec_environments.collect_wheels(["x==1"]),
-        lambda: exec_environments.install(["x==1"], io.BytesIO(wheels), tmp_path / "out"),
+        lambda: pip_packages.install(["x==1"], io.BytesIO(wheels), tmp_path / "out"),
     ):
         with pytest.raises(
             AttemptFailed, match=r"x==1 would have to be downloaded.*the network costs"
@@ -312,7 +313,7 @@ def test_packages_for_which_a_disk_has_no_room_are_no_fault_of_the_task(
     said = b"ERROR: Could not install packages due to an OSError: [Errno 28] No space left on device"
     monkeypatch.setattr(subprocess, "run", lambda *_, **__: subprocess.CompletedProcess([], 1, said))
     with pytest.raises(AttemptFailed, match=r"the disk of this node has no room for x==1") as caught:
-        exec_environments.install(["x==1"], io.BytesIO(packed_files([])), tmp_path)
+        pip_packages.install(["x==1"], io.BytesIO(packed_files([])), tmp_path)
     assert caught.value.failure.kind == ERROR_NODE, "another node is tried"
 
 
@@ -321,13 +322,14 @@ import os, sys, time
 from pathlib import Path
 from types import SimpleNamespace
 from swarm.exec.runtime import environments
+from swarm.exec.runtime.packages import pip_packages
 
 def install(_requirements, _wheels, folder):
     (folder / "inner").mkdir()
     (folder / "inner/thing.py").write_text("")
     (folder / "thing.pth").write_text("inner")
 
-environments.install = install
+pip_packages.install = install
 wheels = SimpleNamespace(digest=b"", path=Path("wheels"), open=lambda: None)
 description = environments.Description({variables!r}, b"", [], ["thing"])
 environments.ExecutorEnvironment(Path.cwd(), Path.cwd() / "store", None).enter(description.packed(), [wheels])
