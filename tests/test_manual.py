@@ -4,16 +4,22 @@ from __future__ import annotations
 
 import os
 import re
+import subprocess
 from pathlib import Path
 
 import click
+import pytest
 
 from swarm.cli.main import cli
+from tests.shells import SHELLS
 
 ROOT = Path(os.environ.get("SWARM_REPOSITORY", Path(__file__).resolve().parents[1]))
 DOCS = ROOT / "docs"
 COMMAND = re.compile(r"(?:^|`|\$ |\| )swarm ((?:[a-z]|9p)[^`#|&;\n]*)", re.MULTILINE)
 CODE = re.compile(r"^```(?:sh|console)\n.*?^```|`swarm [^`]+`", re.MULTILINE | re.DOTALL)
+BLOCK = re.compile(r"^ *```(\S*)\n(.*?)^ *```$", re.MULTILINE | re.DOTALL)
+WORD = re.compile(r"""(?:'[^']*'|"[^"]*"|\$\([^)]*\)|\\.|[^\s|&;<>])+""")
+needs_zsh = pytest.mark.skipif("zsh" not in SHELLS, reason="zsh is not installed")
 
 
 def unknown_words(line: str) -> list[str]:
@@ -44,6 +50,50 @@ def test_commands_and_options_exist() -> None:
         for word in unknown_words(line)
     ]
     assert unknown == []
+
+
+def shell_lines(page: str) -> list[str]:
+    """Return the commands in the shell blocks of a page."""
+    lines = []
+    for language, text in BLOCK.findall(page.replace("\\\n", "")):
+        assert language not in ("", "bash", "shell", "zsh"), f"mark it as sh, console or text: {text}"
+        if language == "sh":
+            lines += text.splitlines()
+        elif language == "console":
+            lines += re.findall(r"^\w*\$ (.*)", text, re.MULTILINE)
+    return lines
+
+
+def unpastable(lines: list[str], folder: Path) -> list[str]:
+    """Return the lines that an interactive shell refuses, or that bash and zsh read differently.
+
+    The shells only print the words. A `*` in a local path is taken to match a file.
+    """
+    script = ""
+    for number, line in enumerate(lines):
+        words = [word if re.search("[:=]", word) else word.replace("*", "x") for word in WORD.findall(line)]
+        script += f"echo\nprintf '<%s>' {number} {' '.join(words)}\n"
+    variables = {"PATH": str(folder), "HOME": str(folder), "USER": "user"}
+    options = {"env": variables, "cwd": folder, "capture_output": True, "start_new_session": True}
+    outputs = [
+        subprocess.run(one, input=script, text=True, check=False, **options) for one in SHELLS.values()
+    ]
+    bash, zsh = [dict(re.findall(r"^<(\d+)>(.*)", one.stdout, re.MULTILINE)) for one in outputs]
+    return [line for at, line in enumerate(lines) if bash.get(str(at), "refused") != zsh.get(str(at))]
+
+
+@needs_zsh
+def test_lines_that_cannot_be_pasted_are_found(tmp_path: Path) -> None:
+    bad = ["ls old  # results", "# or", "pip install .[qr]", "swarm cp pi:*.log .", 'echo "a!b"', "a =b"]
+    assert unpastable(["ls *.log | wc", *bad, "pip install '.[qr]'"], tmp_path) == bad
+
+
+@needs_zsh
+def test_commands_can_be_pasted_into_bash_and_zsh(tmp_path: Path) -> None:
+    pages = [*ROOT.glob("*.md"), *DOCS.rglob("*.md"), *ROOT.glob("examples/**/*.md")]
+    lines = [line for page in pages for line in shell_lines(page.read_text(encoding="utf-8"))]
+    assert "swarm leave" in lines
+    assert unpastable(lines, tmp_path) == []
 
 
 def test_the_index_of_examples_has_them_all() -> None:

@@ -13,6 +13,7 @@ from pathlib import Path
 import pytest
 
 from tests.mesh_processes import Host
+from tests.shells import SHELLS
 
 ROOT = Path(os.environ.get("SWARM_REPOSITORY", Path(__file__).resolve().parents[2]))
 BLOCK = re.compile(r"^```(\w+)\n(.*?)^```", re.MULTILINE | re.DOTALL)
@@ -21,12 +22,13 @@ JOB = "3kq7"
 LOOPBACK = {"SWARM_LISTEN": "127.0.0.1", "SWARM_PORT": "0", "SWARM_NO_MULTICAST": "1"}
 
 
-def run(host: Host, machine: str, line: str) -> str:
-    """Run a command line in a shell on one of the page's machines and return what it printed."""
+def run(host: Host, shell: str, machine: str, line: str) -> str:
+    """Paste a command line into a shell on one of the page's machines and return what it printed."""
     python = shlex.quote(host.python)
     script = re.sub(r"^python\b", f"exec {python}", re.sub(r"^swarm\b", "python -m swarm", line))
-    environment = {"SWARM_HOME": str(host.folder / machine), "BROWSER": "true", **LOOPBACK}
-    process = host.spawn("sh", "-c", script, environment=environment)
+    environment = {"SWARM_HOME": str(host.folder / machine), "BROWSER": "true", "HISTFILE": "", **LOOPBACK}
+    process = host.spawn("setsid", *SHELLS[shell], environment=environment, takes_input=True)
+    print(script, file=process.stdin, flush=True)
     url = visit(process) if line == "swarm dashboard" else ""
     output, errors = process.communicate(timeout=120)
     assert process.returncode == 0, f"{machine}$ {line}\n{output}{errors}"
@@ -50,8 +52,10 @@ def assert_shown(expected: str, output: str) -> None:
         assert re.search(rf"^\s*{pattern}\s*$", output, re.MULTILINE), f"{line!r} is not in:\n{output}"
 
 
-@pytest.mark.smoke
-def test_the_quickstart(host: Host) -> None:
+@pytest.mark.parametrize("shell", [pytest.param("bash", marks=pytest.mark.smoke), "zsh"])
+def test_the_quickstart(host: Host, shell: str) -> None:
+    if shell not in SHELLS:
+        pytest.skip(f"{shell} is not installed")
     nodes = {name: host.node(name) for name in ("laptop", "attic")}  # killed in the end, whatever happens
     invitation, job, commands = "", "", []
     for language, text in BLOCK.findall((ROOT / "docs/quickstart.md").read_text(encoding="utf-8")):
@@ -61,7 +65,7 @@ def test_the_quickstart(host: Host) -> None:
         assert COMMAND.match(text), f"a block that this test does not run:\n{text}"
         for machine, line, expected in COMMAND.findall(text):
             typed = line.replace("swarm1:...", invitation).replace(JOB, job)
-            output = run(host, nodes[machine].name, typed)
+            output = run(host, shell, nodes[machine].name, typed)
             invitation = invitation or re.findall(r"swarm1:\w+", output)[0]
             job = output[:8] if "--detach" in line else job
             assert_shown(expected.replace(JOB, job), output)
