@@ -136,6 +136,10 @@ class Selection:
         variables = {**given.get("env_vars", {}), SELECTION_VARIABLE: "1"}
         return {**given, "working_dir": self, "env_vars": variables} if self.files else given
 
+    def may_replace(self, name: str) -> bool:
+        """Return whether the nodes get a file, so that a result may replace it."""
+        return name in self.files
+
     def versions(self) -> dict[Path, Version | None]:
         """Return the present state of the files, so that a later edit is not overwritten."""
         return {path: version_at(path) for path in self.files.values()}
