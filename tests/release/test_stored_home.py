@@ -135,8 +135,10 @@ def test_wheels_sent_files_appended_logs_and_unfinished_maps_open(stored):
     home, saved = node.home.root, node.host.folder / "saved"
     recorder.join(home, "--tag gate=open")
 
+    names = {"sent", "required", "logged", "map"}
+    wait_for(lambda: names <= {job["name"] for job in node.ask("jobs") if job["state"] == "done"}, 120)
+
     def printed(command, name, *words):
-        wait_for(lambda: job_named(node, name)["state"] == "done", 120, f"the end of {name}")
         return recorder.run(home, "-m", "swarm", command, job_named(node, name)["job"], *words)
 
     for name in ("sent", "map"):
