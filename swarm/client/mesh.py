@@ -40,6 +40,7 @@ from swarm.client.jobs.open_job import OpenJob
 from swarm.client.jobs.reruns import caller, script_folder, script_job
 from swarm.client.jobs.shared_futures import Loans, share
 from swarm.client.management.futures import cancel_task, task_row
+from swarm.client.processes.desk import Desk
 from swarm.client.processes.handles import ActorHandle
 from swarm.client.processes.mailbox import Site, open_sites, process_box
 from swarm.client.processes.process import Process, ask
@@ -88,6 +89,7 @@ class Mesh:
         name: what the mesh is called.
         environment: of tasks that name none; see `TaskOptions`.
         following: adds the packages and modules that tasks import to their environments.
+        desk: answers what tasks ask of this program.
         is_embedded: whether all its nodes run on this host for this program, as after `swarm.local`.
         shows_output: whether what tasks print appears on standard error; see `swarm.client.task_output`.
         signing_key: signs what is submitted, None for unsigned work.
@@ -117,6 +119,7 @@ class Mesh:
         self._plain: Final = Submitter(self, {})
         self._loans = Loans(self, self.engine)
         self._site = Site(lambda: (transport.reach, self.engine.addresses()))
+        self.desk: Final = Desk(self._site)
         self._spawner = Spawner(self, self._site)
         self._callbacks = CallbackThread()
         self._loop = SessionLoop(self.engine)
@@ -287,7 +290,7 @@ class Mesh:
             SerializationError: something in it cannot travel.
         """
         job = new_job(self, name, is_session=False, on_error=on_error, priority=priority)
-        keep = list(keep)
+        keep, job.builder.is_detached = list(keep), id is not None
         if id is None and not self._jobs.script:  # else its id follows from its content, on any mesh
             self.allow_groups(job)
         kept = add_graph(job, graph, keep, defaults)

@@ -6,7 +6,6 @@ import errno
 import os
 import secrets
 import threading
-import time
 from queue import SimpleQueue
 from typing import TYPE_CHECKING, Any, Final, final
 
@@ -17,7 +16,7 @@ from swarm.localfiles.access import Access, Reply, os_error
 from swarm.localfiles.messages import MAY_DEFLATE, error_row, packed, unpacked
 from swarm.net.streams.compression import Compression, deflate
 from swarm.net.streams.tls import is_same_host
-from swarm.wire.channel_frames import CALLS, REPLIES
+from swarm.wire.channel_frames import CALLS
 
 if TYPE_CHECKING:
     from swarm.client.processes.mailbox import Site
@@ -87,6 +86,8 @@ class Server:
             self._requests.put(event)
 
     def _run(self) -> None:
+        from swarm.client.processes.requests import send_reply
+
         post = self._post
         while (event := self._requests.get()) is not None:
             try:
@@ -106,11 +107,7 @@ class Server:
                 RecursionError,
             ) as error:  # a zero byte in a path, say
                 reply = packed([["EINVAL", str(error)], None])
-            with post.lock:
-                if post.error is None and post.core.peers.get(event.peer.pid) is event.peer:
-                    post.core.consume(event.peer, CALLS, event.size)
-                    post.core.send(event.peer, REPLIES, 0, event.number, reply, time.monotonic())
-                    post.write()
+            send_reply(post, event, reply)
 
     def _is_worth_compressing(self, node: NodeId, data: bytes) -> bool:
         compression = self._compressions.setdefault(node, Compression())

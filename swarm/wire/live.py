@@ -25,6 +25,8 @@ TEXT_STREAM_MAX: Final = 2
 NO_TASK: Final = -1
 """Stands for the task in a row that no task printed: the mesh says that it does not keep all output."""
 
+WAITS_FOR: Final = "waits for the submitting computer: "
+"""Begins the progress of a task that needs a file or package from there."""
 WARNING: Final = "swarm: warning: "
 """Begins a note that the submitter is shown; once for all that are equal up to their first semicolon."""
 

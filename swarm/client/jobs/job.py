@@ -21,7 +21,7 @@ from swarm.client.left_out import LeftOut
 from swarm.client.specs.parts import NAMED_PART_TASKS_MAX, Part, Upload
 from swarm.client.specs.signing import SigningKey
 from swarm.core.errors import DecodeError, SwarmError, TaskCancelled
-from swarm.core.ids import JobId
+from swarm.core.ids import JobId, short
 from swarm.wire.checkpoint import Checkpoint, Scope
 from swarm.wire.facts import completion_untrusted, outputs_untrusted
 from swarm.wire.job_part import GROUP_TAG
@@ -140,6 +140,7 @@ class ClientJob(FutureSource):
         self.builder.list_nodes = getattr(owner, "nodes", list)  # a dry run has no mesh
         self.builder.sent_modules = getattr(owner, "sent_modules", self.builder.sent_modules)
         self.builder.following = getattr(owner, "following", None)
+        self.builder.ticket = self._ticket
         self.builder.signer = owner.signing_key and owner.signing_key.job_signer()
         self.builder.snapshots.with_log_levels = owner.shows_output
         self.shared: Final[dict[tuple[int, int], Future[Any]]] = {}
@@ -394,6 +395,10 @@ class ClientJob(FutureSource):
         """Call everybody who follows the job."""
         for callback in list(self.on_change):
             callback(self)
+
+    def _ticket(self) -> bytes:
+        desk = None if self.builder.is_detached else getattr(self._owner, "desk", None)
+        return b"" if desk is None else b"%b %b" % (short(self.job).encode(), desk.ticket())
 
     def _ran(self, node: object, duration_s: object) -> tuple[str, float] | None:
         if isinstance(node, bytes) and isinstance(duration_s, (int, float)):

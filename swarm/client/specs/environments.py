@@ -103,9 +103,11 @@ def _held(packed: bytes, holder: object) -> bytes:
     return packed
 
 
-def extended(environment: bytes, modules: list[Data], lock: bytes, holder: object) -> bytes:
+def extended(
+    environment: bytes, modules: list[Data], lock: bytes, holder: object, asks_client: bool = False
+) -> bytes:
     """Return an environment with further modules, and with a lock in place of its requirements."""
-    if not modules and not lock:
+    if not (modules or lock or asks_client):
         return environment
     base = described(environment) if environment else Description({}, b"", [], [])
     modules = [one for one in modules if one.key[:-1] not in base.modules]
@@ -119,6 +121,8 @@ def extended(environment: bytes, modules: list[Data], lock: bytes, holder: objec
         base.working_dir,
         [*base.modules, *[one.key[:-1] for one in modules]],
         [LOCKED + digest_of(lock).hex()] if lock else base.requirements,
+        base.workspace,
+        asks_client or base.asks_client,
     ).packed()
     _archives[_held(packed, holder)] = [*archives[:count], *modules, *last]
     return packed
@@ -132,7 +136,8 @@ def with_inherited_packages(environment: bytes, entered: str, holder: object) ->
     modules = [Data(Path(entered, str(at)).read_bytes(), ENCODING_RAW, "module") for at in range(first, end)]
     lines = described(environment).requirements if environment else []
     takes_lock = is_locked(outer.requirements) and are_installed(lines)
-    return extended(environment, modules, Path(entered, str(end)).read_bytes() if takes_lock else b"", holder)
+    lock = Path(entered, str(end)).read_bytes() if takes_lock else b""
+    return extended(environment, modules, lock, holder, takes_lock and outer.asks_client)
 
 
 def packed_unasked(module: Path) -> Data:
@@ -190,6 +195,8 @@ def _on_top_of(lower: bytes, upper: bytes) -> bytes:
         own.working_dir or base.working_dir,
         own.modules or base.modules,
         own.requirements or base.requirements,
+        own.workspace or base.workspace,
+        own.asks_client or base.asks_client,
     )
     _archives[merged.packed()] = archives
     return merged.packed() if any(merged) else b""
@@ -199,7 +206,7 @@ def _read_entered(folder: str) -> bytes:
     if not folder:
         return b""
     packed = Path(folder, "description").read_bytes()
-    count = described(packed).input_count()
+    count = described(packed).archive_count()
     _archives[_held(packed, sys)] = [
         Data(Path(folder, str(i)).read_bytes(), ENCODING_RAW, "environment") for i in range(count)
     ]
@@ -366,11 +373,17 @@ class JobEnvironments:
         append_data: adds bytes that the client brings, and returns their task.
         append: adds a task and returns its number.
         is_kept: whether the mesh has to be told to keep them for later tasks.
+        ticket: returns the input by which tasks reach this client.
     """
 
     def __init__(
-        self, append_data: Callable[[Data, bool], int], append: Callable[[PendingTask], int], is_kept: bool
+        self,
+        append_data: Callable[[Data, bool], int],
+        append: Callable[[PendingTask], int],
+        is_kept: bool,
+        ticket: Callable[[], bytes],
     ) -> None:
+        self._ticket = ticket
         self._is_kept = is_kept
         self._append_data = append_data
         self._append = append
@@ -388,7 +401,7 @@ class JobEnvironments:
         if environment in self._wheels:
             return
         description = described(environment)
-        if len(_archives[environment]) == description.input_count():
+        if len(_archives[environment]) == description.archive_count():
             self._wheels[environment] = None
             return
         from swarm.client.packages.downloads import downloaded, local_archive, platforms_of  # seldom needed
@@ -423,6 +436,10 @@ class JobEnvironments:
             inputs += (self._append_data(wheels, self._is_kept), 0)
         elif wheels is not None:
             inputs += (self._append(self._collector(described(environment).requirements, *wheels)), 0)
+        if described(environment).asks_client:
+            entered = entered_folder() or os.environ.get(INHERITED_VARIABLE, "")
+            ticket = b" " + Path(entered, "ticket").read_bytes() if entered else self._ticket()
+            inputs += (self._append_data(Data(ticket, ENCODING_RAW, "ticket"), self._is_kept), 0)
         return inputs
 
     def _collector(self, lines: list[str], platforms: list[str], local: Data | None) -> PendingTask:

@@ -48,19 +48,29 @@ class Description(NamedTuple):
         working_dir: digest of its archive, b"" for none.
         modules: digests of the archives of modules.
         requirements: lines as in a requirements file of pip, or one that stands for a lock.
+        workspace: names the project whose tree is the working directory, b"" for none. A pack and the
+            manifest follow the archives, so that an executor keeps its tree from one job to the next.
+        asks_client: the last input is the short id of a job, a space, and the ticket that holds for that
+            job, or for any if there is no id (`swarm.client.processes.desk`).
     """
 
     variables: dict[str, str]
     working_dir: bytes
     modules: list[bytes]
     requirements: list[str]
+    workspace: bytes = b""
+    asks_client: bool = False
 
     def packed(self) -> bytes:
         """Return the bytes for `TaskOptions.environment`."""
-        return pack([self.variables, self.working_dir, self.modules, self.requirements])
+        return pack(list(self if self.asks_client else self[:4]))  # releases before 0.5 take only four
 
     def input_count(self) -> int:
         """Return how many inputs of a task belong to its environment."""
+        return self.archive_count() + 2 * bool(self.workspace) + self.asks_client
+
+    def archive_count(self) -> int:
+        """Return how many of those are the same for all its tasks; they come first."""
         return bool(self.working_dir) + len(self.modules) + bool(self.requirements)
 
 

@@ -29,11 +29,13 @@ from swarm.exec.ipc.environment import (
 )
 from swarm.exec.isolation.sandbox import ENVIRONMENTS
 from swarm.exec.runtime import programs
+from swarm.exec.runtime.client_requests import ticket
 from swarm.exec.runtime.data.task_data import TaskInput
 from swarm.exec.runtime.packages.env_cache import EnvironmentFailed, MadeFolders
 from swarm.exec.runtime.packages.pip_packages import build_failure, collect_wheels
 from swarm.exec.runtime.packages.task_packages import TaskPackages
 from swarm.exec.runtime.preload import unload_shadowed
+from swarm.exec.runtime.this_task import frames
 from swarm.serialization import serialize
 from swarm.serialization.folders.archives import unpack_files
 
@@ -60,9 +62,9 @@ class ExecutorEnvironment:
         self._home = home
         self._made = MadeFolders(store.parent / ENVIRONMENTS)
         self._entered = b""
-        self._input_count = 0
-        self._kept: list[Path | None] | None = None
         self.packages: Final = TaskPackages(self._made, store, fetch)
+        self._input_count, self._asks_client = 0, False
+        self._kept: list[object] | None = None
 
     def enter(self, packed: bytes, inputs: list[TaskInput]) -> list[TaskInput]:
         """Prepare for a task, and return its inputs without those of its environment.
@@ -73,7 +75,8 @@ class ExecutorEnvironment:
         if packed != self._entered:
             assert not self._entered, "an executor serves one environment"
             description = described(packed)
-            count = description.input_count()
+            count, self._asks_client = description.input_count(), description.asks_client
+            self._take_ticket(inputs)
             try:
                 self._enter(description, inputs[len(inputs) - count :])
             except EnvironmentFailed as error:
@@ -81,14 +84,22 @@ class ExecutorEnvironment:
             self._entered, self._input_count = packed, count
         own_count = len(inputs) - self._input_count
         archives = inputs[own_count:]  # of this job: those of an earlier one go with it
-        if [archive.path for archive in archives] != self._kept:
+        self._take_ticket(inputs)
+        if (kept := [ticket[0], *[one.data or one.file for one in archives]]) != self._kept:
             self._keep_for_scripts(packed, archives)
+            self._kept = [*kept]
         return inputs[:own_count]
+
+    def _take_ticket(self, inputs: list[TaskInput]) -> None:
+        if self._asks_client:
+            job, _, given = inputs[-1].read().partition(b" ")
+            ticket[0] = given if frames[0][8].startswith(job.decode()) else b""  # else it is a retry
 
     def _keep_for_scripts(self, packed: bytes, archives: list[TaskInput]) -> None:
         folder = self._home / "environment"
         folder.mkdir(exist_ok=True)
         (folder / "description").write_bytes(packed)
+        (folder / "ticket").write_bytes(ticket[0])
         for number, archive in enumerate(archives):
             place = folder / str(number)
             place.unlink(missing_ok=True)
@@ -98,7 +109,6 @@ class ExecutorEnvironment:
                 place.symlink_to(archive.path)
         programs.tell_scripts(INHERITED_VARIABLE, str(folder))
         note_entered(str(folder))
-        self._kept = [archive.path for archive in archives]
 
     def _enter(self, description: Description, archives: list[TaskInput]) -> None:
         remaining = iter(archives)

@@ -68,7 +68,7 @@ from swarm.serialization.source.python_needs import stricter_python
 from swarm.wire.checkpoint import Scope
 from swarm.wire.facts import Output, digest_of
 from swarm.wire.job_part import LENT, TASKS_MAX, JobPart, Read, TaskOptions, TaskSpec, digest_of_task
-from swarm.wire.levels import LEVEL_0_2, LEVEL_0_3, LEVEL_0_4
+from swarm.wire.levels import LEVEL_0_2, LEVEL_0_3, LEVEL_0_4, LEVEL_0_5
 from swarm.wire.messages import INLINE_SIZE_MAX, KIND_DATA, KIND_GROUP, KIND_PYTHON, KIND_SCRIPT
 from swarm.wire.ranges import MARK
 from swarm.wire.slices import slices_asked, slices_trailer
@@ -109,6 +109,8 @@ class JobBuilder:
         mesh_level: returns the lowest feature level in the mesh; 0 where the job must not depend on that.
         list_nodes: returns the rows of `swarm.Mesh.nodes`; none where the mesh cannot be asked.
         sent_modules: returns the modules that tasks import from an environment.
+        is_detached: whether its tasks have to do without this client, even while it is connected.
+        ticket: returns the input by which they reach this client.
         following: adds packages and modules to environments; None where there is no mesh.
         may_slice: whether numbered outputs of the next calls may become slices, which `swarm results` lacks.
         may_lend: returns whether the uploads of a part are to be lent (`swarm.client.connection.loans`).
@@ -137,6 +139,8 @@ class JobBuilder:
         self.mesh_level: Callable[[], int] = lambda: 0
         self.list_nodes: Callable[[], list[dict[str, Any]]] = list
         self.sent_modules: Callable[[bytes], SentModules | None] = lambda _environment: None
+        self.is_detached = False
+        self.ticket: Callable[[], bytes] = bytes
         self.following: Follower | None = None
         self._needs_nothing: Data | None = None
         self.may_slice = self.is_checkpointed
@@ -632,8 +636,7 @@ class JobBuilder:
             if self.environment and not options.environment:
                 completed = changed(completed, environment=self.environment)
             completed = at_level(completed, LEVEL_0_2) if is_new else completed
-            has_lock = completed.environment and is_locked(described(completed.environment).requirements)
-            completed = at_level(completed, LEVEL_0_4) if has_lock else completed
+            completed = _at_level_of_environment(completed)
             self._last_completed = (options, is_new, completed)
         options = completed
         if is_new and function is not None and (_SHARES in payload or _SHARES in function.data):
@@ -688,7 +691,7 @@ class JobBuilder:
         if self._environments is None:
             from swarm.client.specs.environments import JobEnvironments  # few jobs have any
 
-            made = JobEnvironments(self._append_data, self._append, self.is_checkpointed)
+            made = JobEnvironments(self._append_data, self._append, self.is_checkpointed, self.ticket)
             with self._lock:
                 self._environments = self._environments or made  # type: ignore[redundant-expr]  # other threads
         return self._environments
@@ -780,3 +783,12 @@ class JobBuilder:
                 options, self.following.for_program(options.environment or self.environment)
             )
         return self._add(kind, program.name, None, content, inputs, options, names)
+
+
+def _at_level_of_environment(options: TaskOptions) -> TaskOptions:
+    if not options.environment:
+        return options
+    description = described(options.environment)
+    if description.asks_client:
+        return at_level(options, LEVEL_0_5)
+    return at_level(options, LEVEL_0_4) if is_locked(description.requirements) else options

@@ -27,21 +27,21 @@ _WRITE_SIZE = 1024 * 1024
 class TaskInput:
     """An input or a function as a frame has it: ``[digest, encoding, data | nil, file name | nil]``."""
 
-    __slots__ = ("_file", "_path", "_store", "data", "digest", "encoding")
+    __slots__ = ("_path", "_store", "data", "digest", "encoding", "file")
 
     def __init__(self, fields: Sequence[Any], store: Path) -> None:
         self.digest: bytes = fields[0]
         self.encoding: int = fields[1]
         self.data: bytes | None = fields[2]
         self._store = store
-        self._file: str | None = fields[3]
+        self.file: str | None = fields[3]
         self._path: Path | None = None
 
     @property
     def path(self) -> Path | None:
         """Its file in the store, None if the frame names none."""
-        if self._path is None and self._file is not None:
-            self._path = self._store / self._file
+        if self._path is None and self.file is not None:
+            self._path = self._store / self.file
         return self._path
 
     def mapped_bytes(self) -> int:

@@ -1,0 +1,47 @@
+"""The way from a task to the program that submitted it (`swarm.client.processes.desk`)."""
+
+from __future__ import annotations
+
+import importlib
+from collections.abc import Callable
+from typing import Final
+
+from swarm.exec.runtime.progress_reporting import progress
+from swarm.wire.live import WAITS_FOR
+from swarm.workspace.errors import ClientGone
+
+ticket: Final = [b""]
+"""Of the task in progress; empty if no client waits for it."""
+
+
+def ask_client(
+    topic: str, payload: bytes, label: str, tell: Callable[[str], object] = lambda text: progress(0.0, text)
+) -> bytes:
+    """Return the client's answer, waiting while it sleeps; safe in any thread.
+
+    Args:
+        topic: names the client's handler.
+        payload: its argument.
+        label: what is asked for, as `swarm jobs` shows it during a long wait.
+        tell: takes that line, and "" when the wait is over.
+
+    Raises:
+        ClientGone: the work is detached, or its client has ended.
+        ClientRefused: the client's handler has raised an error.
+    """
+    if not ticket[0]:
+        raise ClientGone("the work runs without the program that submitted it")
+    has_waited = False
+
+    def on_wait() -> None:
+        nonlocal has_waited
+        has_waited = True
+        tell(WAITS_FOR + label)
+
+    # With its first request an executor becomes a client of the mesh, as with a task that connects.
+    desk = importlib.import_module("swarm.client.processes.desk")
+    try:
+        return bytes(desk.ask_desk(ticket[0], topic, payload, on_wait))
+    finally:
+        if has_waited:
+            tell("")

@@ -1,0 +1,1 @@
+"""What work sees of the user's computer: a manifest of the project, whose content travels when it is used."""

@@ -1,0 +1,17 @@
+"""Why a task cannot get something from its client."""
+
+from __future__ import annotations
+
+from swarm.core.errors import SwarmError
+
+
+class ClientGone(SwarmError):
+    """The program that submitted the work has ended, or does not wait for it."""
+
+
+class ClientRefused(SwarmError):
+    """The client has answered a request with an error."""
+
+
+class FileUnavailable(SwarmError):
+    """A task needs a file that cannot reach its node; the message has its name and the fix."""
