@@ -225,8 +225,25 @@ def _print_version(ctx: click.Context, _parameter: click.Parameter, is_asked: bo
     callback=_print_version,
     help="Show the version, the build type and the Python version.",
 )
-def cli() -> None:
+@click.pass_context
+def cli(ctx: click.Context) -> None:
     """See `help`."""
+    # Other commands send no packages, or run the user's code in this process, and so with its packages.
+    if ctx.invoked_subcommand in (
+        "submit",
+        "map",
+        "run",
+        "cron",
+        "service",
+        "hadoop",
+        "mpirun",
+        "mpiexec",
+        "attach",
+        "retry",
+    ):
+        from swarm.packages.active import following_shell
+
+        ctx.with_resource(following_shell())
 
 
 def main(arguments: list[str] | None = None) -> NoReturn:

@@ -4,6 +4,9 @@ from __future__ import annotations
 
 import contextlib
 import sys
+from typing import Final
+
+_told: Final[set[str]] = set()
 
 
 def say(text: str) -> None:
@@ -11,3 +14,10 @@ def say(text: str) -> None:
     if sys.stderr is not None:
         with contextlib.suppress(OSError, ValueError):
             sys.stderr.write(text)
+
+
+def say_once(text: str) -> None:
+    """Write a line on standard error, unless this process has written it."""
+    if text not in _told:
+        _told.add(text)
+        say(f"swarm: {text}\n")

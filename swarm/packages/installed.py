@@ -6,15 +6,18 @@ import contextlib
 import csv
 import functools
 import json
+import os
 import re
 import shutil
 import zipfile
 from pathlib import Path
 from typing import Any, Final, final
 
+from swarm.packages.active import active
 from swarm.packages.platforms import installed_folders, normalized
 
 _OF_THE_INSTALLER: Final = ("INSTALLER", "REQUESTED", "direct_url.json")
+_LIBRARY: Final = re.compile(rb'\.(so[.\d]*|dylib|dll)"')
 
 
 def header(metadata: str, name: str) -> list[str]:
@@ -68,43 +71,73 @@ class Installed:
         is_whole = self.record.strip() and not self.origin[1]
         return tag if is_whole and (tag.endswith("-any") or not self.is_of_system) else ""
 
-    def size(self) -> int:
-        """Return the bytes of its files."""
-        return sum(map(int, re.findall(r",(\d+)$", self.record, re.MULTILINE)))
+    def may_need_conda(self) -> bool:
+        """Return whether conda may keep its machine code in another package, whatever its tag says."""
+        if self.text("INSTALLER").strip() != "conda":
+            return False
+        with contextlib.suppress(OSError, ValueError, KeyError, StopIteration):
+            records = next(filter(Path.is_dir, [one / "conda-meta" for one in self.folder.parents]))
+            texts = map(Path.read_bytes, records.glob(f"*-{self.version}-*.json"))
+            about = json.loads(next(text for text in texts if self.folder.name.encode() in text))
+            names = [line.split()[0] for line in about["depends"]]
+            others = [path.read_bytes() for name in names for path in records.glob(f"{name}-[0-9]*.json")]
+            return any([b"site-packages" not in text and _LIBRARY.search(text) for text in others])
+        return True
 
     def files(self) -> dict[str, str]:
         """Return the paths of its files, by their names in a wheel."""
         found: dict[str, str] = {}
         skipped = [f"{self.folder.name}/{name}" for name in _OF_THE_INSTALLER]
         root = str(self.folder.parent)
-        for name in [row[0] for row in csv.reader(self.record.splitlines()) if row]:
-            if script := re.fullmatch(r"(?:\.\./)+bin/([^/]+)", name):
-                found[f"{self.folder.stem}.data/scripts/{script[1]}"] = f"{root}/{name}"
-            elif not (name.startswith(("..", "/")) or "__pycache__/" in name or name in skipped):
+        for name in _names_in(self.record):
+            if name.startswith("/") or "__pycache__/" in name or name in skipped:
+                continue
+            if outside := re.fullmatch(r"(?:\.\./)+(bin/|Scripts/)?(.+)", name):
+                kind = "scripts" if outside[1] else "data"
+                found[f"{self.folder.stem}.data/{kind}/{outside[2]}"] = f"{root}/{name}"
+            else:
                 found[name] = f"{root}/{name}"
-        return found
+        return found | self.added_files()
 
-    def repack(self, folder: Path) -> None:
-        """Write its wheel into a folder; equal files give an equal wheel. Raises OSError."""
-        wheel = folder / f"{self.name.replace('-', '_')}-{self.version}-{self.tag}.whl"
-        with zipfile.ZipFile(wheel, "w") as archive:
-            for name, path in sorted(self.files().items()):
-                with (
-                    contextlib.suppress(FileNotFoundError, IsADirectoryError),
-                    Path(path).open("rb") as source,
-                ):
-                    member, status = zipfile.ZipInfo(name), Path(path).stat()
-                    member.external_attr = (0o100755 if status.st_mode & 0o100 else 0o100644) << 16
-                    member.compress_type, member.file_size = zipfile.ZIP_DEFLATED, status.st_size
-                    with archive.open(member, "w") as target:
-                        shutil.copyfileobj(source, target)
+    def added_files(self) -> dict[str, str]:
+        """Return those that no installer has put into its packages, such as data that it has downloaded."""
+        listed, root = _names_in(self.record), str(self.folder.parent)
+        packages = {name.removesuffix("/__init__.py") for name in listed if name.endswith("/__init__.py")}
+        found: set[str] = set()
+        for package in [one for one in packages if one.rpartition("/")[0] not in packages and one[0] != "."]:
+            for folder, folders, names in os.walk(f"{root}/{package}"):
+                folders[:] = [one for one in folders if one != "__pycache__" and one[0] != "."]
+                inside = folder[len(root) + 1 :].replace(os.sep, "/")
+                found.update([f"{inside}/{one}" for one in names if one[0] != "."])
+        found -= listed
+        for other in self.folder.parent.glob("*.dist-info") if found else ():
+            found -= _names_in(Installed("", "", other).record)
+        return {name: f"{root}/{name}" for name in sorted(found) if Path(root, name).is_file()}
 
-    def is_from(self, wheel: Path, ending: str = "") -> bool:
-        """Return whether a wheel has the files with an ending as they were installed, and there are some."""
+    def likeness(self, wheel: Path, ending: str = "") -> float:
+        """Return the share of the files with an ending that a wheel has as they were installed, 0 to 1."""
         with zipfile.ZipFile(wheel) as archive:
             lists = [name for name in archive.namelist() if re.fullmatch(r"[^/]+\.dist-info/RECORD", name)]
             theirs = _hashes(archive.read(lists[0]).decode(errors="replace") if lists else "", ending)
-        return bool(theirs) and theirs == _hashes(self.record, ending)
+        ours = _hashes(self.record, ending)
+        return len(theirs & ours) / max(len(theirs), len(ours), 1)
+
+
+def add_to_wheel(wheel: Path, files: dict[str, str]) -> None:
+    """Add the files that a wheel lacks, or create it; equal files give an equal wheel. Raises OSError."""
+    with zipfile.ZipFile(wheel, "a") as archive:
+        for name in sorted(files.keys() - archive.namelist()):
+            path = Path(files[name])
+            with contextlib.suppress(FileNotFoundError, IsADirectoryError), path.open("rb") as source:
+                member, status = zipfile.ZipInfo(name), path.stat()
+                member.external_attr = (0o100755 if status.st_mode & 0o100 else 0o100644) << 16
+                member.compress_type, member.file_size = zipfile.ZIP_DEFLATED, status.st_size
+                with archive.open(member, "w") as target:
+                    shutil.copyfileobj(source, target)
+
+
+def _names_in(record: str) -> set[str]:
+    return {row[0] for row in csv.reader(record.splitlines()) if row}
 
 
 def _hashes(record: str, ending: str) -> set[tuple[str, str]]:
@@ -114,8 +147,8 @@ def _hashes(record: str, ending: str) -> set[tuple[str, str]]:
 
 
 def installed_here() -> dict[str, Installed]:
-    """Return the distributions of this Python, by name."""
-    return {name: Installed(name, *found) for name, found in installed_folders().items()}
+    """Return the distributions of the user's environment, by name."""
+    return {name: Installed(name, *found) for name, found in installed_folders(active().path).items()}
 
 
 def providers_of(module: str, installed: dict[str, Installed]) -> list[str]:

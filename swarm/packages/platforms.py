@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import contextlib
 import functools
+import itertools
 import os
 import platform
 import re
 import struct
 import sys
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -47,17 +49,15 @@ class Platform(NamedTuple):
 
     def tags(self) -> list[str]:
         """Return its platform tags, the best first."""
+        from packaging import tags
+
         kind, *numbers = self.libc.split("_")
         arch, newest = self.arch, int(numbers[0 if kind == "macosx" else -1]) if numbers else 0
         if kind == "android":
-            return [f"android_{level}_{_ANDROID_ABIS.get(arch, arch)}" for level in range(newest, 15, -1)]
+            return list(tags.android_platforms(newest, _ANDROID_ABIS.get(arch, arch)))
         if kind == "macosx":
-            releases = [f"{one}_0" for one in range(newest, 10, -1)] + [
-                f"10_{one}" for one in range(16, 8, -1)
-            ]
-            machines = (self.markers()["platform_machine"], "universal2")
-            return [f"macosx_{release}_{machine}" for release in releases for machine in machines]
-        names: list[str] = []
+            return list(tags.mac_platforms((newest, 16), self.markers()["platform_machine"]))
+        names: list[str] = []  # packaging lists these only for the C library that it runs on
         for minor in range(newest, 0, -1):
             names.append(f"{kind}_{numbers[0]}_{minor}")
             names += [_OLD_MANYLINUX[minor]] if kind == "manylinux" and minor in _OLD_MANYLINUX else []
@@ -65,14 +65,8 @@ class Platform(NamedTuple):
 
     def takes(self, wheel: str) -> bool:
         """Return whether it can use a wheel, given its file name or its tag."""
-        pythons, abis, systems = [set(part.split(".")) for part in wheel.removesuffix(".whl").split("-")[-3:]]
-        older = range(self.minor + 1)
-        is_runnable = (
-            self.abi in abis
-            or ("abi3" in abis and self.abi[-1] != "t" and pythons & {f"cp3{one}" for one in older})
-            or ("none" in abis and pythons & {"py3", f"cp3{self.minor}", *[f"py3{one}" for one in older]})
-        )
-        return bool(is_runnable) and ("any" in systems or not systems.isdisjoint(self.tags()))
+        pythons, abis, systems = [part.split(".") for part in wheel.removesuffix(".whl").split("-")[-3:]]
+        return not _supported(self).isdisjoint(itertools.product(pythons, abis, systems))
 
     def markers(self) -> dict[str, str]:
         """Return the values of environment markers (PEP 508)."""
@@ -86,6 +80,16 @@ class Platform(NamedTuple):
             "platform_release": "0",
             "platform_machine": "arm64" if (self.system, self.arch) == ("darwin", "aarch64") else self.arch,
         }
+
+
+@functools.cache
+def _supported(target: Platform) -> set[tuple[str, str, str]]:
+    from packaging import tags
+
+    version, systems = (3, target.minor), target.tags()
+    compiled = tags.cpython_tags(version, [target.abi], systems)
+    others = tags.compatible_tags(version, f"cp3{target.minor}", systems)
+    return {(tag.interpreter, tag.abi, tag.platform) for tag in (*compiled, *others)}
 
 
 def assumed_platform(facts: str) -> Platform:
@@ -118,10 +122,10 @@ def normalized(name: str) -> str:
     return re.sub(r"[-_.]+", "-", name).lower()
 
 
-def installed_folders() -> dict[str, tuple[str, Path]]:
-    """Return the version and the metadata folder of each distribution on `sys.path`, by name."""
+def installed_folders(search_path: Sequence[str]) -> dict[str, tuple[str, Path]]:
+    """Return the version and the metadata folder of each distribution on a search path, by name."""
     found: dict[str, tuple[str, Path]] = {}
-    for entry in sys.path:
+    for entry in search_path:
         with contextlib.suppress(OSError):
             for path in sorted(Path(entry).glob("*-*.*-info")):
                 name, version, *_ = path.stem.split("-")
@@ -131,4 +135,4 @@ def installed_folders() -> dict[str, tuple[str, Path]]:
 
 def installed_versions() -> dict[str, str]:
     """Return the version of each distribution on `sys.path`, by name."""
-    return {name: version for name, (version, _) in installed_folders().items()}
+    return {name: version for name, (version, _) in installed_folders(sys.path).items()}

@@ -3,18 +3,17 @@
 pip downloads wheels for any platform, but follows the dependencies of the computer that it runs on; uv has no
 32-bit ARM among its targets. So dependencies are followed here, with the node's markers, and pip gets one
 wheel at a time. Versions are those installed here, else those of the nodes before, else the newest. Where
-that leads to a conflict, pip's resolver picks them.
+that leads to a conflict, pip's resolver picks them. Large wheels wait until the sum of all sizes is known.
 """
 
 from __future__ import annotations
 
 import contextlib
 import functools
-import os
 import re
 import shutil
 import tempfile
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, NamedTuple, final
@@ -23,8 +22,9 @@ from swarm.core.errors import ConfigError
 from swarm.packages.installed import Installed, header
 from swarm.packages.pip import CONSTRAINTS, PipFailed, run_pip
 from swarm.packages.platforms import Platform, assumed_platform, normalized, own_platform
-from swarm.packages.sources import SILENT_INDEX, Release, Sources, Unavailable
-from swarm.packages.specifiers import allows, applies, parsed
+from swarm.packages.sources import SILENT_INDEX, Large, Sources, Unavailable
+from swarm.packages.specifiers import allows, applies, parsed, parsed_line
+from swarm.packages.wheel_cache import Release, WheelCache
 
 if TYPE_CHECKING:
     from packaging.requirements import Requirement
@@ -37,50 +37,37 @@ OF_SWARM: Final = frozenset(
 )
 """Executors may have loaded these, so a node keeps its own version where that is allowed."""
 
-_COMPRESSION_MAX: Final = 4
 _DOWNLOADS_MAX: Final = 4
-_VARIABLE: Final = re.compile(r"\$\{([A-Z0-9_]+)\}")
-_LOCATION: Final = re.compile(r"(?:(?:-e|--editable)[=\s]*)?((?:\./|[\w+]+:/)\S+?)(\[[^\]]*\])?\s*(;.*)?")
 _REMOTE_FILE: Final = re.compile(r"(-[rc]|--requirement|--constraint)[=\s]*\w+://")
 
 
-class Line(NamedTuple):
-    """A line that names a package.
+class Index(NamedTuple):
+    """An index that a project prescribes.
 
     Attributes:
-        requirement: parsed; its name means nothing if there is a `location`.
-        location: a URL or ``./FILE``, "" for none.
-        options: what follows, such as hashes.
+        packages: a name, perhaps with a marker; "" for all that the index has.
+        url: "" if no index may supply them.
+        is_last: pip's own settings do not count for the packages that it lacks.
     """
 
-    requirement: Requirement
-    location: str
-    options: str
+    packages: str
+    url: str
+    is_last: bool = True
 
 
-def parsed_line(line: str) -> Line | None:
-    """Return what a line of a requirements file says; None for options and comments.
-
-    Raises:
-        ConfigError: it is malformed.
-    """
-    text = _VARIABLE.sub(lambda found: os.environ.get(found[1], found[0]), line)
-    text, dashes, options = text.replace("\t", " ").partition(" --")
-    place = _LOCATION.fullmatch(text.strip())
-    if place is None and text.startswith(("-", "#")):
-        return None
-    try:
-        requirement = parsed(f"any{place[2] or ''}{place[3] or ''}" if place else text)
-    except ValueError:
-        raise ConfigError(f"the requirement {line[:200]!r} is malformed; write it like numpy==2.1") from None
-    return Line(requirement, place[1] if place else requirement.url or "", dashes + options)
+class _TooLarge(Unavailable):
+    """The wheels for a node exceed `INFERRED_SIZE_MAX`."""
 
 
 class _Node(NamedTuple):
+    """What is known while one node is resolved; `large` names the large wheels that are worth getting."""
+
     platform: Platform
     has: Mapping[str, str]
+    builds: Mapping[str, str]
     specifiers: dict[str, set[str]]
     options: dict[str, str]
+    large: set[str]
 
 
 @final
@@ -88,9 +75,10 @@ class Resolver:
     """Resolves the same requirements for one node after another; begin with the oldest Python.
 
     Args:
-        lines: of a requirements file. Without any, only the versions that are installed here will do.
+        lines: of a requirements file. Unless one names a package, only the installed versions will do.
         installed: the distributions of this computer.
         cache, given, links: see `Sources`.
+        indexes: come before those of the lines and of pip's settings.
 
     Raises:
         ConfigError: a line is malformed.
@@ -103,6 +91,7 @@ class Resolver:
         cache: Path,
         given: Path,
         links: Sequence[Path] = (),
+        indexes: Sequence[Index] = (),
     ) -> None:
         found = {line: parsed_line(line) for line in lines}
         options = [line for line in lines if found[line] is None and line != f"-c {CONSTRAINTS}"]
@@ -111,13 +100,21 @@ class Resolver:
         self._lines = [one for one in found.values() if one is not None]
         self._constraints = [one.requirement for one in map(parsed_line, pins) if one is not None]
         self._installed = installed
-        self._sources = Sources(cache, options, given, links)
+        wheels = WheelCache(cache)
+        self._sources = Sources(wheels, options, given, links)
+        self._usual = Sources(wheels, [], given, []) if options else self._sources
+        self._indexes = {one: Sources(wheels, [], given, [], one.url) for one in indexes}
         self._has_options = any([line.startswith("-") for line in options])
-        self._names_sources = bool(links) or self._has_options
+        self._names_sources = bool(links) or self._has_options or any([one.url for one in indexes])
         self._earlier: dict[str, Release] = {}
         self._hints: dict[str, str] = {}
         if any(map(_REMOTE_FILE.match, options)):
             raise Unavailable("the requirements include a file by its URL", "download that file", False)
+
+    def activity(self) -> str:
+        """Return what takes time at this moment, "" if nothing does; for any thread."""
+        sources = {self._sources, self._usual, *self._indexes.values()}
+        return ", ".join(sorted([text for one in sources for text in one.activities()]))
 
     def resolve(self, platform: Platform, has: Mapping[str, str], more: Sequence[str] = ()) -> list[Release]:
         """Return the releases for a node that has some versions, also for `more` requirements.
@@ -127,34 +124,62 @@ class Resolver:
             ConfigError: pip refuses a line.
             OSError: the cache cannot be written.
         """
+
+        def settled(**builds: str) -> dict[str, Release]:
+            return self._settled(_Node(platform, has, builds, {}, {}, set()), more)
+
         try:
-            chosen = self._settled(_Node(platform, has, {}, {}), more)
-        except Unavailable:
-            hints = self._sources.versions_by_pip(self._texts, platform) if self._lines else {}
+            chosen = settled()
+        except _TooLarge as error:
+            if "torch" not in error.wanted or "torch" not in self._installed:
+                raise
+            try:  # its usual build for Linux needs gigabytes of CUDA
+                chosen = settled(torch="cpu")
+            except _TooLarge:
+                raise
+            except Unavailable:
+                error.cure = (
+                    "for the CPU build of torch, set PIP_EXTRA_INDEX_URL to PyTorch's index that ends in "
+                    "/whl/cpu, or for the CUDA build name torch in --requirements FILE"
+                )
+                raise error from None
+        except Unavailable as error:
+            is_named, is_known = self._lines and not error.root, bool(error.remembered_in)
+            hints = self._sources.versions_by_pip(self._texts, platform, is_known) if is_named else {}
             if hints.items() <= self._hints.items():
                 raise
             self._hints = hints
-            chosen = self._settled(_Node(platform, has, {}, {}), more)
+            chosen = settled()
         self._earlier = {**{name: one for name, one in chosen.items() if one.metadata}, **self._earlier}
         return [chosen[name] for name in sorted(chosen)]
 
     def _settled(self, node: _Node, more: Sequence[str]) -> dict[str, Release]:
-        roots = [(text, parsed(text)) for text in more]
+        lines = [("", line) for line in self._lines]
+        lines += [(text, line) for text in more if (line := parsed_line(text))]
+        roots: list[tuple[str, Requirement]] = []
         fixed: dict[str, Release] = {}
         for pin in self._constraints:
             if applies(pin, node.platform):
                 node.specifiers.setdefault(normalized(pin.name), set()).add(str(pin.specifier))
-        for requirement, location, options in self._lines:
+        for root, (requirement, location, options) in lines:
             if not applies(requirement, node.platform):
                 continue
             if location:
-                release = self._sources.download([location + options], node.platform)
+                try:
+                    release = self._sources.download([location + options], node.platform)
+                except Unavailable as error:
+                    error.root = root
+                    raise
+                if root and release.name in self._installed:
+                    continue
                 fixed[release.name], requirement.name = release, release.name
-            node.options[normalized(requirement.name)] = options
-            roots.append(("", requirement))
-        while (chosen := self._walk(node, roots, fixed)) is None:
-            pass  # each walk has added a specifier
-        return chosen
+            node.options.setdefault(normalized(requirement.name), options)
+            roots.append((root, requirement))
+        while True:  # each walk adds a specifier, or lets large wheels come
+            if (chosen := self._walk(node, roots, fixed)) is not None:
+                if not (large := [name for name, one in chosen.items() if one.expected_size]):
+                    return chosen
+                node.large.update(large)
 
     def _walk(
         self, node: _Node, level: list[tuple[str, Requirement]], fixed: dict[str, Release]
@@ -171,6 +196,7 @@ class Resolver:
                 is_new = specifier not in known
                 known.add(specifier)
                 roots.setdefault(name, root)
+                self._check_conflict(root, name, specifier)
                 if name not in chosen:
                     new.setdefault(name, (root, requirement))
                 elif is_new and not allows(specifier, chosen[name].version):
@@ -179,20 +205,30 @@ class Resolver:
                 chosen.update(
                     zip(new, pool.map(functools.partial(self._choose, node), new.values()), strict=True)
                 )
-            self._check_size({name: one.wheel.size for name, one in chosen.items() if one.wheel}, roots)
+            self._check_size(chosen, roots)
             wanted = {
                 (normalized(one.name), extra): root
-                for root, one in level
+                for root, one in reversed(level)
                 for extra in ("", *sorted(one.extras))
             }
             level = [
                 (root, needed)
-                for (name, extra), root in wanted.items()
+                for (name, extra), root in reversed(wanted.items())
                 if (name, extra) not in followed
                 for needed in self._needs(chosen[name], extra, node.platform)
             ]
             followed.update(wanted)
         return chosen
+
+    def _check_conflict(self, root: str, name: str, specifier: str) -> None:
+        """Refuse a package that is only declared if it would replace an installed one."""
+        own = self._installed.get(name)
+        if own and root and not self._lines and root.partition("[")[0] not in self._installed:
+            if not allows(specifier, own.version):
+                reason = f"it needs {name}{specifier}, and this computer has {own.version}"
+                error = Unavailable(reason, "install it here, or name all packages with --requirements FILE")
+                error.root = root
+                raise error
 
     def _needs(self, release: Release, extra: str, platform: Platform) -> list[Requirement]:
         found: list[Requirement] = []
@@ -210,14 +246,16 @@ class Resolver:
             or (one.marker and not one.marker.evaluate({"extra": extra}))
         ]
 
-    def _check_size(self, sizes: dict[str, int], roots: Mapping[str, str]) -> None:
+    def _check_size(self, chosen: dict[str, Release], roots: Mapping[str, str]) -> None:
+        sizes = {name: one.wheel.size if one.wheel else one.expected_size for name, one in chosen.items()}
         if not self._lines and sum(sizes.values()) > INFERRED_SIZE_MAX:
             largest = max(sizes, key=sizes.__getitem__)
-            error = Unavailable(
+            error = _TooLarge(
                 f"the imported packages have more than {INFERRED_SIZE_MAX // 10**6} MB, above all {largest}",
                 "name those to send with --requirements FILE or environment={'requirements': [...]}",
             )
             error.root = roots.get(largest, "")
+            error.wanted = {name: "" for name, size in sizes.items() if size}
             raise error
 
     def _choose(self, node: _Node, wanted: tuple[str, Requirement]) -> Release:
@@ -230,7 +268,11 @@ class Resolver:
         try:
             if requirement.url and name not in self._installed:
                 return self._sources.download([requirement.url], node.platform)
-            return self._preferred(node, name, specifier)
+            return self._preferred(node, name, specifier, bool(root))
+        except Large as large:
+            own = self._installed.get(name)
+            is_same = own and own.version == large.release.version and not large.release.metadata
+            return large.release._replace(metadata=own.metadata) if own and is_same else large.release
         except Unavailable as error:
             if has_own:  # such as the numpy that Termux has built
                 return Release(name, node.has[name], "")
@@ -240,14 +282,15 @@ class Resolver:
                 error.cure = "check that the requirements do not conflict, and that the package index answers"
             raise
 
-    def _preferred(self, node: _Node, name: str, specifier: str) -> Release:
+    def _preferred(self, node: _Node, name: str, specifier: str, is_inferred: bool) -> Release:
         own, earlier = self._installed.get(name), self._earlier.get(name)
         if own is not None and not self._lines:
             return self._installed_release(node, own)
         versions = [self._hints.get(name), earlier and earlier.version, own and own.version]
         version = next((one for one in versions if one and allows(specifier, one)), "")
         options = node.options.get(name, "")
-        is_meant = own is not None and allows(specifier, own.version) and not (options or self._names_sources)
+        is_redirected = (options or self._names_sources) and not is_inferred
+        is_meant = own is not None and allows(specifier, own.version) and not is_redirected
         if own is not None and is_meant and (version == own.version or own.origin[0]):
             try:
                 return self._installed_release(node, own)
@@ -262,16 +305,48 @@ class Resolver:
         ):
             return earlier
         lines = [f"{name}=={version}{options}"] if version else []
-        found = self._sources.download([*dict.fromkeys([*lines, name + specifier + options])], node.platform)
-        if own is not None and is_meant:
-            self._sources.check_origin(own, found)
-        return found
+        lines = [*dict.fromkeys([*lines, name + specifier + options])]
+
+        def download(sources: Sources) -> Release:
+            found = sources.download(lines, node.platform, self._may_defer(node, name))
+            if own is not None and is_meant:
+                sources.check_origin(own, found)
+            return found
+
+        return self._from_its_index(name, node.platform, download)
+
+    def _may_defer(self, node: _Node, name: str) -> bool:
+        return not self._lines and name not in node.large
+
+    def _from_its_index(self, name: str, platform: Platform, get: Callable[[Sources], Release]) -> Release:
+        """Get a package from the first index that has any file of it, so that no namesake takes its place."""
+        for index, sources in self._indexes.items():
+            scope = parsed(index.packages or name)
+            if normalized(scope.name) != name or not applies(scope, platform):
+                continue
+            if not index.url:
+                raise Unavailable(f"the project gives {name} a source of its own", "install it here")
+            try:
+                return get(sources)
+            except Unavailable:
+                if index.is_last or not sources.lacks(name):
+                    raise
+        return get(self._sources)
 
     def _installed_release(self, node: _Node, own: Installed) -> Release:
         if node.has.get(own.name) == own.version and not own.origin[0]:
             return Release(own.name, own.version, own.metadata)
-        self._check_size({own.name: own.size() // _COMPRESSION_MAX}, {})  # before minutes of packing
-        return self._sources.like(own, node.platform)
+
+        def like(sources: Sources) -> Release:
+            may_defer = self._may_defer(node, own.name)
+            return sources.like(own, node.platform, may_defer, node.builds.get(own.name, ""))
+
+        try:
+            return self._from_its_index(own.name, node.platform, like)
+        except Unavailable:
+            if self._usual is self._sources and not self._indexes:
+                raise
+            return like(self._usual)  # what the project declares may be out of date
 
 
 def download_wheels(

@@ -38,6 +38,25 @@ def with_readable_annotations(function: FunctionType) -> FunctionType:
     return function
 
 
+def reduce_annotate(function: FunctionType) -> Any:
+    """Return how to make a table in place of an ``__annotate__`` function; None for any other function.
+
+    `functools.update_wrapper` copies it to any object. The compiler has made it, so it has no source.
+    """
+    if sys.version_info >= (3, 14) and function.__name__ == "__annotate__":
+        from annotationlib import Format, annotations_to_string, call_annotate_function
+
+        try:
+            values = call_annotate_function(function, Format.FORWARDREF)
+        except Exception:  # as in `annotations_of`
+            values = {}
+        by_format = {
+            int(one): annotations_to_string(values) if one == Format.STRING else values for one in Format
+        }
+        return getattr, (by_format, "get")
+    return None
+
+
 def with_annotation_values(kind: type, members: dict[str, Any]) -> dict[str, Any]:
     """Return the members of a class with its annotations in place of what computes them."""
     if vars(kind).keys().isdisjoint(_OF_LAZY_ANNOTATIONS):

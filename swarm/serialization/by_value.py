@@ -31,7 +31,7 @@ import cloudpickle
 from cloudpickle import cloudpickle as tracking
 
 from swarm.core.errors import SerializationError
-from swarm.serialization.annotations import with_annotation_values, with_readable_annotations
+from swarm.serialization.annotations import reduce_annotate, with_annotation_values, with_readable_annotations
 from swarm.serialization.bare_classes import is_installed, make_class, make_enum, members_of, outline_of
 from swarm.serialization.buffers import Buffers
 from swarm.serialization.class_fields import (
@@ -150,7 +150,7 @@ class ByValuePickler(cloudpickle.Pickler):
             # Since Python 3.14 cloudpickle calls it `types.UnionType`, which older ones cannot subscript.
             return super().reducer_override(item) if is_builtin and item is not _UNION else NotImplemented
         if isinstance(item, FunctionType):
-            return self._reduce_function(item)
+            return reduce_annotate(item) or self._reduce_function(item)
         if self._own_folder:
             _name_class(item)
         return self._unfinished.ended(item, _reduce_class(item, self._unfinished))

@@ -110,7 +110,7 @@ def test_what_cannot_work_is_one_line_before_any_job(house):
         "swarm submit --requirements faulty.txt job.py": "'newest=1.0'",
         "swarm submit --requirements unknown.txt job.py": "nowhere",
     }.items():
-        (line,) = house.sh(command, code=2)[1].splitlines()
+        (line,) = house.sh(f"SWARM_PROGRESS=0 {command}", code=2)[1].splitlines()
         assert part in line
     assert {row["job"] for row in json.loads(house.sh("swarm jobs --json")[0])} <= jobs
     assert "ModuleNotFoundError" in house.sh("SWARM_SEND_PACKAGES=0 swarm submit job.py", code=1)[1]

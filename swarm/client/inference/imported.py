@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import importlib.util
 import re
 import sys
 from collections.abc import Iterable, Iterator, Mapping
@@ -11,6 +10,7 @@ from pathlib import Path
 from typing import Final, final
 
 from swarm.client.specs.source_needs import needs_of_source
+from swarm.packages.active import active
 from swarm.packages.installed import Installed, header, installed_here, providers_of
 from swarm.packages.platforms import normalized
 from swarm.serialization.modules.needed_modules import DYNAMIC, FEATURE, LAZY, OPTIONAL
@@ -39,7 +39,7 @@ class Imported:
     Attributes:
         requirements: names of distributions, perhaps with an extra, and the prefix of each one's need.
         own: the files and folders of the user's modules that it needs, and that are not among the sources.
-        has_unknown: whether it imports something that this computer lacks, or by computed names.
+        missing: the top-level modules that this computer lacks, each with its prefix; and `DYNAMIC`.
     """
 
     def __init__(
@@ -47,7 +47,7 @@ class Imported:
     ) -> None:
         self.requirements: dict[str, str] = {}
         self.own: set[Path] = set()
-        self.has_unknown = False
+        self.missing: set[str] = set()
         self._sources, self._installed = sources, installed
         self._read: set[tuple[str, str]] = set()
         waiting = sorted(needs)
@@ -56,7 +56,7 @@ class Imported:
             new = sorted({*([] if need.startswith(FEATURE) else self._follow(need))} - seen)
             seen.update(new)
             waiting += new
-        self.has_unknown |= DYNAMIC in seen
+        self.missing |= {DYNAMIC} & seen
         features = {need[1:].replace("hdf", "hdf5") for need in seen if need.startswith(FEATURE)}
         for name in [name for name in self.requirements if name in installed]:
             self._add_extras(name, features, OPTIONAL)
@@ -86,7 +86,8 @@ class Imported:
                     self.own.update(self._metadata_of(parts[0]))  # a package often asks for its own version
         if not files and place is not None:
             self.own.add(place)
-        self.has_unknown |= not files and place is None and prefix != OPTIONAL
+        if not files and place is None and prefix != OPTIONAL:
+            self.missing.add(prefix + parts[0])
 
     def _metadata_of(self, top: str) -> list[Path]:
         """Return the metadata folders of the editable installs that have a module."""
@@ -127,8 +128,7 @@ def package_hint(error: str) -> str:
 def _place_of(top: str) -> Path | None:
     """Return the file or folder of a top-level module that is not in site-packages, without importing it."""
     with contextlib.suppress(ImportError, ValueError, AttributeError):
-        spec = importlib.util.find_spec(top)
-        places = [*(spec.submodule_search_locations or [spec.origin or ""])] if spec else []
+        places = active().places_of(top)
         if places and {"site-packages", "dist-packages"}.isdisjoint((place := Path(places[0])).parts):
             is_code = place.suffix == ".py" or (place.is_dir() and any(place.glob("*.py")))
             return place if is_code and place.stem == top and top not in sys.stdlib_module_names else None

@@ -6,6 +6,7 @@ Both use connections and a thread of their own, since the caller may be the even
 from __future__ import annotations
 
 import contextlib
+import functools
 import math
 import threading
 from collections.abc import Awaitable, Callable, Mapping, Sequence
@@ -15,6 +16,8 @@ from typing import Any, Final, NamedTuple, TypeVar, final
 
 import trio
 
+from swarm.client.packages.status import status
+from swarm.client.progress import is_wanted
 from swarm.core.errors import ConnectionLost, ProtocolError, StorageError, TransportError
 from swarm.core.ids import Address
 from swarm.exec.ipc.wheels import wheel_name
@@ -30,6 +33,9 @@ from swarm.wire.messages import ENCODING_RAW
 T = TypeVar("T")
 
 NO_ROOM: Final = "the disk has no room for the packages; free some space, or raise the setting `disk`"
+PAUSE_MAX_S: Final = 120.0
+"""How long it waits for a lost network, as a session does."""
+_RETRY_S: Final = 1.0
 _ANSWER_SIZE_MAX: Final = 64 * 1024 * 1024
 _ANSWER_WAIT_S: Final = 15.0
 
@@ -61,6 +67,7 @@ class Nodes:
 
     def __init__(self, credentials: Credentials, addresses: Sequence[Address]) -> None:
         self._credentials, self._addresses = credentials, list(addresses)
+        self._doing = ""
 
     def survey(self) -> list[Node]:
         """Return the present nodes, the oldest Python first; ConnectionLost if none answers."""
@@ -73,37 +80,59 @@ class Nodes:
         return any([found is None or any([allows(specifier, one) for one in found]) for found in offers])
 
     def _rows(self, subject: str, wait_s: float) -> list[dict[str, Any]]:
-        async def ask(client: ObjectClient) -> Any:
-            for address in self._addresses:
-                with contextlib.suppress(TransportError, ProtocolError):
-                    rows = await client.get_json(
-                        b"", [address], f"/packages/{subject}", _ANSWER_SIZE_MAX, wait_s
-                    )
-                    self._addresses.insert(0, address)
-                    return rows
-            raise ConnectionLost("no node tells which packages it has; check `swarm nodes`, and submit again")
+        async def ask(client: ObjectClient, address: Address) -> Any:
+            rows = await client.get_json(b"", [address], f"/packages/{subject}", _ANSWER_SIZE_MAX, wait_s)
+            self._addresses.insert(0, address)
+            return rows
 
-        return list(self._run(ask))
+        async def ask_any(client: ObjectClient) -> Any:
+            doing = "asking the nodes for their packages" if is_wanted() else ""
+            return await self._at_any(self._addresses, functools.partial(ask, client), doing)
+
+        return list(self._run(ask_any))
 
     def send(self, node: Node, wheels: Mapping[Wheel, Path]) -> str:
-        """Give wheels to a node, or to one from which it can fetch them; return why not, else ""."""
+        """Give wheels to a node, or to one from which it can fetch them; return why not, else "".
 
-        async def put(client: ObjectClient) -> str:
-            waiting = dict(wheels)
-            for address in dict.fromkeys([*node.addresses, self._addresses[0]]):
-                try:
-                    for wheel, path in list(waiting.items()):
-                        name, span = wheel_name(wheel.digest), Span(str(path), 0, wheel.size)
-                        await client.put_object(address, name, span, ENCODING_RAW, wheel.digest)
-                        del waiting[wheel]
-                except StorageError:
-                    return NO_ROOM
-                except (TransportError, ProtocolError):
-                    continue
-                return ""
-            return "the connection broke while the packages were sent; submit again"
+        Raises:
+            ConnectionLost: no node has been within reach for `PAUSE_MAX_S`.
+        """
+        addresses = [*node.addresses, *self._addresses]
 
-        return self._run(put)
+        async def put(client: ObjectClient, wheel: Wheel, address: Address) -> None:
+            span = Span(str(wheels[wheel]), 0, wheel.size)
+            await client.put_object(address, wheel_name(wheel.digest), span, ENCODING_RAW, wheel.digest)
+            addresses.insert(0, address)
+
+        async def put_all(client: ObjectClient) -> None:
+            sent, total = 0, sum([wheel.size for wheel in wheels])
+            for wheel in wheels:
+                amount = f"{sent / 1e6:.1f} of {total / 1e6:.1f} MB done"
+                doing = f"uploading {wheel.file.split('-')[0]} to {node.name} ({amount})"
+                await self._at_any(addresses, functools.partial(put, client, wheel), doing)
+                sent += wheel.size
+
+        try:
+            self._run(put_all)
+        except StorageError:
+            return NO_ROOM
+        return ""
+
+    async def _at_any(
+        self, addresses: list[Address], request: Callable[[Address], Awaitable[T]], doing: str
+    ) -> T:
+        """Make a request at the first address that answers, and pause while none does."""
+        self._doing, deadline = doing, math.inf
+        while trio.current_time() < deadline:
+            for address in dict.fromkeys(addresses):
+                with contextlib.suppress(TransportError, ProtocolError):
+                    return await request(address)
+            self._doing = f"the connection broke; {doing or 'the submission'} goes on when a node answers"
+            deadline = min(deadline, trio.current_time() + PAUSE_MAX_S)
+            await trio.sleep(_RETRY_S)
+        raise ConnectionLost(
+            f"no node has answered for {PAUSE_MAX_S:g} s; check `swarm nodes`, and submit again"
+        )
 
     def _run(self, function: Callable[[ObjectClient], Awaitable[T]]) -> T:
         outcome: Future[T] = Future()
@@ -118,8 +147,9 @@ class Nodes:
 
         thread = threading.Thread(target=trio.run, args=(main,), name="swarm packages", daemon=True)
         thread.start()
-        while thread.is_alive():
-            thread.join(0.5)  # in steps that Ctrl-C can end also on Windows
+        with status(lambda: self._doing):
+            while thread.is_alive():
+                thread.join(0.5)  # in steps that Ctrl-C can end also on Windows
         return outcome.result(0)
 
 

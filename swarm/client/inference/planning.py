@@ -12,20 +12,21 @@ from swarm.client.inference.nodes import NO_ROOM, Node
 from swarm.client.left_out import say_left_out
 from swarm.client.packages.downloads import cache_folder, written
 from swarm.client.packages.requirements import Requirements
-from swarm.client.stderr import say
+from swarm.client.packages.status import status
+from swarm.client.stderr import say, say_once
 from swarm.core.errors import ConfigError
 from swarm.exec.ipc.wheels import wheel_file
 from swarm.packages.installed import Installed
 from swarm.packages.locks import Lock, Plan, Wheel
+from swarm.packages.pip import masked
 from swarm.packages.resolver import OF_SWARM, Resolver
-from swarm.packages.sources import Release, Unavailable
+from swarm.packages.sources import Unavailable
+from swarm.packages.wheel_cache import Release
 from swarm.serialization.modules.needed_modules import LAZY, OPTIONAL
 
 COPIES: Final = 2
 """The client gives a wheel to so many of the nodes that need it; the others fetch it from those."""
 _NAMES_SHOWN_MAX: Final = 6
-
-_told: Final[set[str]] = set()
 
 
 @final
@@ -63,15 +64,19 @@ class Planning:
                 given = Path(scratch)
                 written(self._named, given)
                 links = list(dict.fromkeys([path.parent for path in self._named.links]))
-                resolver = Resolver(self._named.lines, self._installed, cache_folder(given), given, links)
-                self._resolve(resolver, [OPTIONAL])
-                if not self._chosen and LAZY in self._inferred.values():
-                    self._resolve(resolver, [OPTIONAL, LAZY])
+                lines, indexes = [*self._named.options, *self._named.lines], self._named.indexes
+                resolver = Resolver(lines, self._installed, cache_folder(given), given, links, indexes)
+                with status(resolver.activity):
+                    self._resolve(resolver, [OPTIONAL])
+                    if not self._chosen and LAZY in self._inferred.values():
+                        self._resolve(resolver, [OPTIONAL, LAZY])
+                self._check_nodes()
+                self._tell_left_out()
+                self._tell_differences()
                 self._send(send)
         except OSError as error:
             raise ConfigError(f"cannot keep the wheels for the nodes on this computer: {error}") from None
         left_out = self._tell_left_out()
-        self._tell_differences()
         return Lock(self._plans(), left_out)
 
     def _resolve(self, resolver: Resolver, dispensable: list[str]) -> None:
@@ -82,7 +87,8 @@ class Planning:
             names = {one.partition("[")[0] for one in wanted}
             needed = {one.partition("[")[0] for one, prefix in wanted.items() if prefix != OPTIONAL}
             own = [Release(name, has[name], "") for name in sorted(names) if name in has]
-            if not self._named.lines and has_all(node, self._installed):
+            is_installed = not self._named.lines and names <= self._installed.keys()
+            if is_installed and has_all(node, self._installed):
                 self._chosen[node.name] = own
             while node.name not in self._chosen and node.name not in self._failed:
                 try:
@@ -90,32 +96,40 @@ class Planning:
                     self._chosen[node.name] = resolver.resolve(node.platform, has, order)
                 except Unavailable as error:
                     if wanted.pop(error.root, "") in dispensable:
-                        why = f"{error.root} is not sent to {{nodes}}: {error}"
+                        why = f"{masked(error.root)} is not sent to {{nodes}}: {error.reason}; {error.cure}"
                         self._skipped.setdefault(why, []).append(node.name)
                     elif not self._named.lines and needed <= has.keys():
                         self._chosen[node.name] = own
                     else:
                         self._failed[node.name] = error
 
-    def _send(self, send: Callable[[Node, Mapping[Wheel, Path]], str]) -> None:
-        is_told = False
+    def _check_nodes(self) -> None:
         for node in self._nodes:
             lacking = self._lacking(node)
             why = f"transfers are forbidden now ({node.closed}); submit again later" if node.closed else ""
             if sum([wheel.size + _unpacked_size(path) for wheel, path in lacking.items()]) > node.room:
                 why = NO_ROOM
+            if lacking and why:
+                self._leave_out(node, why)
+
+    def _leave_out(self, node: Node, why: str) -> None:
+        del self._chosen[node.name]
+        reason, _, cure = why.rpartition("; ")
+        self._failed[node.name] = Unavailable(reason, cure)
+
+    def _send(self, send: Callable[[Node, Mapping[Wheel, Path]], str]) -> None:
+        is_told = False
+        for node in self._nodes:
             holders = [one for one in self._nodes if not one.closed]
             rare = {
                 wheel: path
-                for wheel, path in lacking.items()
+                for wheel, path in self._lacking(node).items()
                 if sum([wheel_file(wheel.digest) in one.wheels for one in holders]) < COPIES
             }
-            if rare and not why:
-                is_told = is_told or self._tell_sent()
-                why = send(node, rare)
-            if lacking and why:
-                del self._chosen[node.name]
-                self._failed[node.name] = Unavailable(*why.rpartition("; ")[::2])
+            if rare and not is_told:
+                is_told = self._tell_sent()
+            if rare and (why := send(node, rare)):
+                self._leave_out(node, why)
             else:
                 node.wheels.update([wheel_file(wheel.digest) for wheel in rare])
 
@@ -143,7 +157,9 @@ class Planning:
             alike = [name for name, error in self._failed.items() if error.cure[:20] == cure[:20]]
             is_certain = all([error.is_certain for error in self._failed.values()])
             reason = f"no node can have the packages; for {_listed(names)}, {reason}"
-            failure = Unavailable(reason, cure.replace("{nodes}", ",".join(alike)), is_certain)
+            failure = Unavailable(
+                reason, cure.replace("{nodes}", ",".join(alike)) + self._age(names), is_certain
+            )
             doubts = [error.wanted for error in self._failed.values() if not error.is_certain]
             if all([wanted == doubts[0] for wanted in doubts]):
                 failure.wanted = next(iter(doubts), {})
@@ -151,9 +167,13 @@ class Planning:
         found: dict[str, str] = {}
         for (reason, cure), names in groups.items():
             why = f"{reason}; {cure.replace('{nodes}', ','.join(names))}"
-            say_left_out(names, why)
+            say_left_out(names, why + self._age(names))
             found |= dict.fromkeys(names, why)
         return found
+
+    def _age(self, names: list[str]) -> str:
+        notes = self._failed[names[0]].remembered_in
+        return f" (remembered for a day; delete {notes} to ask the index again)" if notes else ""
 
     def _tell_differences(self) -> None:
         for why, names in self._skipped.items():
@@ -189,13 +209,6 @@ class Planning:
         return [
             one if platforms.count(one.platform) > 1 else one._replace(nodes=[]) for one in plans.values()
         ]
-
-
-def say_once(text: str) -> None:
-    """Write a line on standard error, unless this process has written it."""
-    if text not in _told:
-        _told.add(text)
-        say(f"swarm: {text}\n")
 
 
 def _unpacked_size(wheel: Path) -> int:

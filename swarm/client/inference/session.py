@@ -18,29 +18,22 @@ from typing import Any, Final, final
 from swarm.client.connection.session import Session
 from swarm.client.inference.imported import Imported
 from swarm.client.inference.nodes import Node, Nodes
-from swarm.client.inference.planning import Planning, has_all, say_once
-from swarm.client.packages.declared import (
-    header_lines,
-    is_allowed,
-    project_requirements,
-    required_python,
-    unmet_python,
-)
-from swarm.client.packages.requirements import Requirements, read_requirements
+from swarm.client.inference.planning import Planning, has_all
+from swarm.client.packages.declared import declarations, falls_back, header_lines
+from swarm.client.packages.required_python import warn_of_pythons
+from swarm.client.packages.requirements import Requirements
 from swarm.client.specs import environments
 from swarm.client.specs.parts import Data
 from swarm.client.specs.sent_code import sources_of
 from swarm.client.specs.source_needs import needs_of_source
+from swarm.client.stderr import say_once
 from swarm.core.errors import ConfigError
 from swarm.core.ids import Address
 from swarm.exec.ipc.environment import described
 from swarm.net.security.keys import Credentials
 from swarm.packages.installed import Installed, installed_here
 from swarm.packages.locks import Lock
-from swarm.packages.platforms import normalized
-from swarm.packages.resolver import parsed_line
 from swarm.packages.sources import Unavailable
-from swarm.serialization.modules.needed_modules import OPTIONAL
 
 _FRESH_S: Final = 1.0
 """For so long, nodes and modules are taken to be as they were."""
@@ -100,7 +93,7 @@ class SessionPackages:
             if not needs <= self._needs or environment not in self._complete:
                 script = _main_script()
                 found = self._last[environment] = self._completed(
-                    environment, self._needs | needs, {}, script, []
+                    environment, self._needs | needs, {}, script, ""
                 )
                 self._complete = {**(self._complete if needs <= self._needs else {}), environment: found}
                 self._needs |= needs
@@ -113,9 +106,8 @@ class SessionPackages:
         sent = sources_of(environment)
         sources = [payload["source"], *[sent[word] for word in payload.get("args", ()) if word in sent]]
         needs = needs | {need for source in sources for need in needs_of_source(source)}
-        header = [] if _lines_of(environment) else header_lines(payload["source"], payload["name"])
         with self._lock:
-            return self._completed(environment, needs, payload.get("files", {}), path, header)
+            return self._completed(environment, needs, payload.get("files", {}), path, payload["source"])
 
     def _has_changed(self) -> bool:
         self._fresh_until_s = time.monotonic() + _FRESH_S
@@ -136,20 +128,20 @@ class SessionPackages:
         needs: set[str],
         files: Mapping[str, bytes],
         script: Path | None,
-        header: list[str],
+        source: str,
     ) -> bytes:
         lines = _lines_of(environment)
-        if not (needs or lines or header):
+        if not (needs or lines or header_lines(source, script)):
             return environment
         installed = installed_here()
         imported = self._imported(environment, needs, files, installed)
+        if not lines and falls_back(imported.missing, script, source):
+            installed = installed_here()
+            imported = self._imported(environment, needs, files, installed)
         if lines:
             lock = self._lock_of_named(lines, installed)
         else:
-            named, inferred = read_requirements(header), imported.requirements
-            if not header and (inferred or imported.has_unknown):
-                named, declared = _declared(script, installed, imported.has_unknown)
-                inferred = {**declared, **inferred}
+            named, inferred = declarations(script, source, installed, imported.requirements, imported.missing)
             lock = self._lock_of(named, inferred, installed) if named.lines or inferred else None
             if lock is not None and not lock.left_out and not any([plan.wheels for plan in lock.plans]):
                 lock = None
@@ -193,13 +185,14 @@ class SessionPackages:
     ) -> Lock | None:
         key = repr((named.lines, sorted(inferred.items())))
         versions = {name: one.version for name, one in installed.items()}
-        if key not in self._locks and (named.lines or versions != self._uniform):
+        is_more = named.lines or any([one.partition("[")[0] not in installed for one in inferred])
+        if key not in self._locks and (is_more or versions != self._uniform):
             credentials, addresses, signer = self._access()
             way = Nodes(credentials, addresses)
             nodes = self._usable(way.survey(), signer)
-            _warn_of_pythons(nodes)
+            warn_of_pythons(_main_script(), {one.name: one.platform.minor for one in nodes})
             self._uniform = versions if nodes and all([has_all(one, installed) for one in nodes]) else {}
-            is_needed = nodes and (named.lines or not self._uniform)
+            is_needed = nodes and (is_more or not self._uniform)
             lock = Planning(nodes, installed, named, inferred).lock(way.send) if is_needed else None
             self._locks[key] = lock
             self._leaves_out |= bool(lock and lock.left_out)
@@ -217,47 +210,8 @@ def _main_script() -> Path | None:
     return Path(main) if main and "-packages" not in main else None
 
 
-def _warn_of_pythons(nodes: list[Node]) -> None:
-    """Name the nodes that do not meet the `requires-python` of the running program."""
-    with contextlib.suppress(OSError):
-        if (script := _main_script()) and script.suffix == ".py":
-            specifier, where = required_python(script.read_text("utf-8", "replace"), script)
-            if names := [one.name for one in nodes if not is_allowed(specifier, f"3.{one.platform.minor}")]:
-                say_once(
-                    f"warning: tasks may run on {', '.join(names)}, but {unmet_python(specifier, where)}"
-                )
-
-
 def _lines_of(environment: bytes) -> list[str]:
     return described(environment).requirements if environment else []
-
-
-def _declared(
-    script: Path | None, installed: dict[str, Installed], has_unknown: bool
-) -> tuple[Requirements, dict[str, str]]:
-    """Return a program's declarations: as lines if it needs some that this computer lacks, else as names."""
-    try:
-        header = header_lines(script.read_text("utf-8", "replace"), script.name) if script else []
-        folder = script.absolute().parent if script else Path.cwd()
-        found = read_requirements(header) if header else project_requirements(folder)
-        lines = [line.requirement for line in map(parsed_line, found.lines) if line is not None]
-    except OSError:  # typed into standard input, or its folder is gone
-        return Requirements(), {}
-    except ConfigError as error:
-        if has_unknown:
-            raise
-        say_once(f"the declared dependencies are ignored: {error}")
-        return Requirements(), {}
-    here = [one for one in lines if one.marker is None or one.marker.evaluate({"extra": ""})]
-    if has_unknown and any([normalized(one.name) not in installed for one in here]):
-        return found, {}
-    names = [
-        normalized(one.name) + (f"[{extra}]" if extra else "")
-        for one in here
-        for extra in ("", *sorted(one.extras))
-        if normalized(one.name) in installed and normalized(one.name) not in ("pyspark", "py4j", "ray")
-    ]
-    return Requirements(), dict.fromkeys(names, OPTIONAL)
 
 
 def _stamp_of(module: Path) -> object:

@@ -14,7 +14,8 @@ from swarm.core.errors import ConfigError
 from swarm.home.directory import default_home
 from swarm.packages.pip import PipFailed
 from swarm.packages.resolver import download_wheels
-from swarm.packages.sources import INDEX_VARIABLES, trim_cache
+from swarm.packages.sources import INDEX_VARIABLES
+from swarm.packages.wheel_cache import trim_cache
 from swarm.serialization.folders.archives import packed_files
 from swarm.wire.facts import digest_of
 

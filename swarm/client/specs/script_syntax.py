@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
-from swarm.client.packages.declared import is_allowed, required_python, unmet_python
+from swarm.client.packages.required_python import is_allowed, required_python, unmet_python
 from swarm.client.stderr import say
 from swarm.core.errors import ConfigError
 from swarm.serialization.source.python_needs import (

@@ -131,6 +131,18 @@ def annotated(value: int | None = None) -> typing.Callable[[int], str] | None:
     keys = list(MoreKeys.__annotations__), MoreKeys.__required_keys__, Keys.__annotations__["size"]
     return hints, keys, repr(Inner()), dataclasses.fields(Point)[1].type, typing.Union[int, str]
 
+class Traced:
+    def __init__(self, function): functools.update_wrapper(self, function)
+    def __call__(self, *args): return self.__wrapped__(*args)
+
+@Traced
+def halved(value: int, unit: Unit | None = None) -> float: return value / 2
+
+class Scale:
+    @Traced
+    def double(value: int) -> "Scale": return 2 * value
+    triple = functools.wraps(annotated)(functools.partial(int.__mul__, 3))
+
 def fresh():
     @dataclasses.dataclass(slots=True)
     class Fresh:
@@ -158,6 +170,7 @@ def main():
             "fib": fib(50), "said": (said(1), said("")), "grid": Grid([1, 2]), "size": Grid([1]).size,
             "path": pathlib.Path("a") / "b", "walker": Walker.__name__,
             "annotated": annotated(), "fresh": fresh(), "words": Words(),
+            "wrapped": Scale.double(halved(Scale.__dict__["triple"](4))),
         }
     return everything
 
@@ -172,7 +185,7 @@ assert type(load_value(*plain[0])) is re.error and load_value(*plain[1]) == int 
 (found, count), doubled = load_value(data, encoding)
 assert found["annotated"] == annotated(), found["annotated"]
 assert dataclasses.fields(found["fresh"])[0].type == str | None
-assert (count, doubled) == (2, 14)
+assert (count, doubled, found["wrapped"]) == (2, 14, 12)
 assert found["point"] == Point(7) and type(found["point"]) is Point and found["point"].tags == ["t"]
 assert type(found["circle"]) is Circle and found["circle"].r == 2
 assert found["row"] == (1, "r") and found["both"] == "1x" and found["plain"] == (3, 4)

@@ -15,7 +15,6 @@ import pytest
 from swarm.client.inference.imported import Imported
 from swarm.client.inference.nodes import Node
 from swarm.client.inference.planning import Planning
-from swarm.client.packages.declared import header_lines, project_requirements
 from swarm.client.packages.requirements import read_requirements
 from swarm.client.specs.source_needs import needs_of_source
 from swarm.core.errors import ConfigError
@@ -196,15 +195,6 @@ def test_hashes_are_checked_here(laptop, monkeypatch):
     assert releases(laptop.lock([node()], lines=[place, line + digest])) == [["house-1.0"]]
     with pytest.raises(ConfigError, match="HASHES"):
         laptop.lock([node()], lines=[place, line + digest[::-1]])
-
-
-@pytest.mark.parametrize("text", ["dependencies = [", "dependencies = 'numpy'", "dependencies = ['a b']"])
-def test_malformed_declarations(tmp_path, text):
-    (tmp_path / "pyproject.toml").write_text(f"[project]\n{text}")
-    with pytest.raises(ConfigError):
-        project_requirements(tmp_path)
-    with pytest.raises(ConfigError):
-        read_requirements(header_lines(f"# /// script\r\n# {text}\r\n# ///\r\n", "job.py"))
 
 
 def test_a_node_installs_counts_and_evicts(laptop, monkeypatch):

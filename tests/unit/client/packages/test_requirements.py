@@ -89,3 +89,17 @@ def test_includes_may_be_nested_up_to_a_limit(tmp_path):
     assert read_requirements(tmp_path / "1.txt").lines == ["six"]
     with pytest.raises(ConfigError, match="more than 100 levels"):
         read_requirements(tmp_path / "0.txt")
+
+
+def test_a_file_that_is_included_twice_is_read_once(tmp_path):
+    for level in range(60):
+        (tmp_path / f"{level}.txt").write_text(f"-r {level + 1}.txt\n" * 2)
+    (tmp_path / "60.txt").write_text("six\n")
+    assert read_requirements(tmp_path / "0.txt").lines == ["six"]
+
+
+def test_lines_are_limited_in_length_and_number_but_not_in_hashes():
+    for lines in ([f"six{' ' * 500_000}>1"], [f"--pre{' ' * 500_000}x"], ["--pre"] * 10_001):
+        with pytest.raises(ConfigError, match="more than"):
+            read_requirements(lines)
+    assert len(read_requirements(["six==1" + f" \\\n    --hash=sha256:{'0' * 64}" * 1000]).lines) == 1
