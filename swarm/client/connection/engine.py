@@ -28,10 +28,11 @@ from swarm.client.connection.large_results import LargeResults
 from swarm.client.connection.loans import SPREAD_BYTES, Loans
 from swarm.client.connection.session import Outgoing, Peer, Session, is_welcome
 from swarm.client.connection.transport import NetTransport
-from swarm.client.connection.uploads import Batch, put_upload, send_with_uploads
+from swarm.client.connection.uploads import put_upload, send_with_uploads
 from swarm.client.errors import Refused
 from swarm.client.jobs.job import ClientJob
 from swarm.client.specs.parts import PART_TASKS_MAX, UNBOUNDED, Part, Upload
+from swarm.core.durability import Durability
 from swarm.core.errors import (
     ConfigError,
     ConnectFailed,
@@ -156,6 +157,7 @@ class Engine:
                     self._error = ConnectionLost(f"the connection to the mesh was lost: {error}")
                     return
                 self._successor, self._address = None, opened.address
+                self._loans.is_near = is_same_host(opened.link.stream)
                 for frame in opened.frames:
                     self.session.receive_frame_untrusted(frame)
                 self._forget_why()
@@ -252,15 +254,19 @@ class Engine:
             self._backlogs[job.job] = Backlog()
             job.builder.hurry = self._hurry
             if job.builder.is_checkpointed and "owner" not in job.meta and META_KEY not in job.meta:
-                self.lend_to(job)
+                job.builder.durability_of = functools.partial(self._loans.choose, Durability.SESSION, None)
         return True
 
     def lend_to(self, job: ClientJob, written: Path | None = None) -> None:
-        """Let a job that this client waits for do without replicas of its large arguments.
+        """Lend the large inputs of a job that this client waits for (`Durability.LENT`).
 
-        Files below the absolute path `written` get them all the same, since results may replace those.
+        Files below the absolute path `written` are replicated all the same, since results may replace them.
         """
-        job.builder.may_lend = functools.partial(self._loans.may_lend, written)
+        job.builder.durability_of = functools.partial(self._loans.choose, Durability.LENT, written)
+
+    def local_nodes(self) -> list[NodeId]:
+        """Return the members that run on this host."""
+        return self._loans.local_nodes()
 
     def want_output(self, job: ClientJob) -> None:
         """Have what the tasks of a followed job say sent here too, now and from now on (trio thread)."""
@@ -495,19 +501,13 @@ class Engine:
         self.objects.compression = self._compression if self.session.mesh_level >= LEVEL_0_4 else None
         try:
             put_batch = functools.partial(self._transport.objects.put_batch, self._address)
-            is_lending = any([not isinstance(item, bytes) and item[1].is_lent for item in outgoing])
-            lent_bytes_max = SPREAD_BYTES if is_lending and not is_same_host(link.stream) else BATCH_BYTES_MAX
-            lend = functools.partial(self._lend, link)
+            kinds = {item[1].durability for item in outgoing if not isinstance(item, bytes)}
+            is_spread = Durability.LENT in kinds or not self._loans.is_near
+            lent_bytes_max = SPREAD_BYTES if is_spread else BATCH_BYTES_MAX
+            lend = functools.partial(self._loans.put, self._address)
             await send_with_uploads(link, outgoing, put_batch, self._upload, lend, lent_bytes_max)
         finally:
             self._is_uploading = False
-
-    async def _lend(self, link: WebSocket, batch: Batch) -> bool:
-        is_draft = self._is_session(batch[0][0])
-        return await self._loans.put(batch, self._address, is_same_host(link.stream), is_draft)
-
-    def _is_session(self, job: JobId) -> bool:
-        return job in self._jobs and self._jobs[job].builder.is_checkpointed
 
     async def _upload(self, job: JobId, upload: Upload) -> None:
         try:
@@ -515,8 +515,7 @@ class Engine:
         except (StorageError, ConfigError) as error:  # the node has no room, or a file has changed
             if not self.session.is_awaited(job, upload):
                 return  # the mesh has the part and its arguments; this was one more copy
-            if isinstance(error, ConfigError) and upload.node and upload.file and not self._is_session(job):
-                self._loans.give_up(job, upload, upload.file.path)
+            if upload.node and self._loans.note_unsent(job, upload, error):
                 return
             followed = self._jobs.pop(job, None)
             self.session.unwatch(job)

@@ -1,14 +1,13 @@
-"""Large arguments that this client *lends* to the mesh: each is uploaded once, and again if it is lost.
+"""Large inputs that this client lends to the mesh: each is uploaded once, and again if it is lost.
 
-On a shared radio channel, two replicas triple the time that arguments take. A client that stays until its
-job has ended is a replica itself. Its uploads go straight to the nodes that run tasks, in proportion to their
-cores, and placement puts the tasks there. `swarm.scheduler.replication.loans` is the leader's side.
+`swarm.core.durability` says what may be lent, and to which nodes.
 """
 
 from __future__ import annotations
 
-import math
-from collections.abc import Awaitable, Callable, Sequence
+import contextlib
+import socket
+from collections.abc import Awaitable, Callable
 from pathlib import Path
 from typing import Any, Final, final
 
@@ -18,11 +17,13 @@ from swarm.client.connection.session import Peer, Session
 from swarm.client.connection.uploads import Batch, object_of, put_upload
 from swarm.client.errors import CODE_NO_MESH, Refused
 from swarm.client.specs.parts import Upload
+from swarm.client.specs.source_files import SourceFile
 from swarm.client.stderr import say
+from swarm.core.durability import Durability, Targets, borrowers
 from swarm.core.errors import ConfigError, ConnectionLost, SwarmError
-from swarm.core.ids import Address, JobId, NodeId
+from swarm.core.ids import Address, JobId, NodeId, short
 from swarm.net.transfer.object_client import ObjectClient
-from swarm.wire.levels import LEVEL_0_4
+from swarm.wire.levels import LEVEL_0_4, LEVEL_0_5
 from swarm.wire.messages import LEND
 
 MEMORY_BYTES_MAX: Final = 128 * 1024 * 1024
@@ -32,55 +33,6 @@ SPREAD_BYTES: Final = 1024 * 1024
 ASK_S: Final = 1.0
 REFUSED_S: Final = 12.0
 """Pause after a leader has not known the job: long enough for the engine to find out why."""
-AVOID_S: Final = 60.0
-SLOW_SHARE: Final = 0.2
-SLOW_S_MIN: Final = 2.0
-"""A node is avoided that took so long for an upload, at less than this share of another's rate."""
-FAILURES_MAX: Final = 2
-"""After so many failures in a row, the other nodes are taken to be out of this client's reach."""
-
-
-@final
-class Targets:
-    """Chooses the node for each lent upload."""
-
-    def __init__(self) -> None:
-        self._loads: Final[dict[NodeId, float]] = {}  # bytes for each core
-        self._avoided: Final[dict[NodeId, float]] = {}  # until when
-        self._best_bytes_s = 0.0
-        self._failures, self._apart_until = 0, -math.inf
-
-    def choose(self, peers: Sequence[Peer], attached: NodeId, size: int, now: float) -> Peer | None:
-        """Return the node that is to get so many bytes; None for the attached one."""
-        able = [peer for peer in peers if peer.cores > 0 and self._avoided.get(peer.node, now) <= now]
-        if not able or now < self._apart_until:
-            return None
-        least = min([self._loads[peer.node] for peer in able if peer.node in self._loads], default=0.0)
-        for peer in peers:  # one that is new or was avoided does not get everything from now on
-            if peer in able:
-                self._loads.setdefault(peer.node, least)
-            else:
-                self._loads.pop(peer.node, None)
-        best = min(able, key=lambda peer: (self._loads[peer.node] + size / peer.cores, peer.node != attached))
-        self._loads[best.node] += size / best.cores
-        return None if best.node == attached else best
-
-    def note_sent(self, peer: Peer | None, size: int, seconds: float, now: float) -> None:
-        """Take that a node has taken an upload; None is the attached one."""
-        bytes_s = size / max(seconds, 1e-6)
-        self._best_bytes_s = max(self._best_bytes_s, bytes_s)
-        if peer is not None:
-            self._failures = 0
-            if seconds >= SLOW_S_MIN and bytes_s < SLOW_SHARE * self._best_bytes_s:
-                self._avoided[peer.node] = now + AVOID_S
-                self._best_bytes_s /= 2  # the whole network may have become slower
-
-    def note_failed(self, peer: Peer, now: float) -> None:
-        """Take that a node has not taken an upload."""
-        self._avoided[peer.node] = now + AVOID_S
-        self._failures += 1
-        if self._failures >= FAILURES_MAX:
-            self._apart_until = now + AVOID_S * self._failures
 
 
 @final
@@ -91,63 +43,109 @@ class Loans:
         session: keeps the uploads.
         objects: moves them.
         ask: asks the mesh a question (`Engine.call`).
+
+    Attributes:
+        is_near: whether the connection to the attached node stays on this host.
     """
 
     def __init__(
         self, session: Session, objects: ObjectClient, ask: Callable[[str, dict[str, object]], Awaitable[Any]]
     ) -> None:
+        self.is_near = False
         self._session = session
         self._objects = objects
         self._ask = ask
         self._targets: Final = Targets()
+        self._local: tuple[list[Peer], list[NodeId]] = ([], [])
+        self._lost: Final[dict[JobId, dict[int, str]]] = {}  # inputs of sessions, to be reported -> why
+        self._told: Final[set[tuple[JobId, NodeId]]] = set()
+        self._others: Final[dict[str, SourceFile]] = {}  # what was found in place of lent files
 
-    def may_lend(self, written: Path | None, uploads: list[Upload]) -> bool:
-        """Return whether uploads can be kept for later; files in the folder `written` may be replaced."""
-        if self._session.mesh_level < LEVEL_0_4 or not all([one.may_stay for one in uploads]):
-            return False
-        if written is not None:
-            if any([Path(one.file.path).is_relative_to(written) for one in uploads if one.file is not None]):
-                return False
-        size = sum([len(upload.data) for upload in uploads])
-        lent = self._session.lent().values() if size else ()
-        return size + sum([len(one.data) for some in lent for one in some.values()]) <= MEMORY_BYTES_MAX
+    def local_nodes(self) -> list[NodeId]:
+        """Return the members that run on this host."""
+        peers = self._session.peers
+        if self._local[0] is not peers:
+            self._local = (peers, [peer.node for peer in peers if _is_own(peer.address)])
+        return list(dict.fromkeys([*self._local[1], *([self._session.node] if self.is_near else [])]))
 
-    async def put(self, batch: Batch, attached: Address, is_near: bool, is_draft: bool) -> bool:
+    def _borrowers(self, durability: Durability) -> dict[NodeId, float]:
+        cores = {peer.node: peer.cores for peer in self._session.peers}
+        return borrowers(durability, cores, self.local_nodes(), self._session.node)
+
+    def choose(self, wanted: Durability, written: Path | None, uploads: list[Upload]) -> Durability:
+        """Return `wanted` if the uploads of a part can be lent; files below `written` may be replaced."""
+        session, size = self._session, sum([len(upload.data) for upload in uploads])
+        lent = session.lent().values() if size else ()
+        files = [Path(one.file.path) for one in uploads if one.file is not None]
+        can_lend = (
+            # An older leader would leave a job with one copy when its node drains.
+            session.mesh_level >= (LEVEL_0_5 if wanted is Durability.LENT else LEVEL_0_4)
+            and all([one.durability is not Durability.REPLICATED for one in uploads])
+            and not (written and any([file.is_relative_to(written) for file in files]))
+            and size + sum([len(one.data) for some in lent for one in some.values()]) <= MEMORY_BYTES_MAX
+            and self._targets.usable(self._borrowers(wanted), session.node, trio.current_time())
+        )
+        return wanted if can_lend else Durability.REPLICATED
+
+    async def put(self, attached: Address, batch: Batch) -> bool:
         """Give a node some lent uploads; return False if the attached one is to get them in the usual way.
 
         Args:
-            batch: within the bounds of a request.
             attached: the address of that node.
-            is_near: whether it is on this host, where an upload costs nothing.
-            is_draft: whether they are of no use without this client, and need not be synced.
+            batch: of one job, within the bounds of a request.
         """
-        session, size, began_at = self._session, sum([item[1].size for item in batch]), trio.current_time()
-        if session.mesh_level < LEVEL_0_4:
-            return False
-        peer = None if is_near else self._targets.choose(session.peers, session.node, size, began_at)
-        node, address = (session.node, attached) if peer is None else (peer.node, peer.address)
-        try:
-            if len(batch) == 1:
-                await put_upload(self._objects, address, *batch[0], is_draft)
-            elif not await self._objects.put_batch(address, [object_of(*item) for item in batch], is_draft):
-                raise ConnectionLost("the node has refused the batch")
-        except SwarmError as error:
-            if peer is not None and not isinstance(error, ConfigError):
-                self._targets.note_failed(peer, trio.current_time())
-            return False
-        self._targets.note_sent(peer, size, trio.current_time() - began_at, trio.current_time())
-        for _, upload in batch:
-            upload.node = node
-        return True
+        session, size = self._session, sum([item[1].size for item in batch])
+        durability = batch[0][1].durability
+        assert durability is not None, "the part of an upload has been taken"
+        while session.mesh_level >= LEVEL_0_4:
+            began_at, peers = trio.current_time(), {peer.node: peer for peer in session.peers}
+            node = self._targets.choose(self._borrowers(durability), session.node, size, began_at)
+            if not node:
+                break
+            try:
+                await self._put(attached if node == session.node else peers[node].address, batch)
+            except SwarmError as error:
+                if node == session.node or isinstance(error, ConfigError):
+                    break
+                self._targets.note_failed(node, trio.current_time())
+                continue
+            ended_at, own = trio.current_time(), peers.get(session.node)
+            self._targets.note_sent(node, session.node, size, ended_at - began_at, ended_at)
+            if self.is_near and own is not None and own.cores and own.node != node:
+                with contextlib.suppress(SwarmError):  # it only spares that node a download
+                    await self._put(attached, batch)
+            for _, upload in batch:
+                upload.node = node
+            return True
+        return False
 
-    def give_up(self, job: JobId, upload: Upload, path: str) -> None:
-        """Say that a lent file cannot be sent again. Its tasks wait for the node that has it on its disk."""
-        self._session.lent().get(job, {}).pop(upload.task, None)
+    async def _put(self, address: Address, batch: Batch) -> None:
+        is_draft = batch[0][1].durability is Durability.SESSION
+        if len(batch) == 1:
+            await put_upload(self._objects, address, *batch[0], is_draft)
+        elif not await self._objects.put_batch(address, [object_of(*item) for item in batch], is_draft):
+            raise ConnectionLost("the node has refused the batch")
+
+    def note_unsent(self, job: JobId, upload: Upload, error: SwarmError) -> bool:
+        """Handle an input that the mesh has lost and that cannot be sent again; False if its job must end.
+
+        In a session, the tasks that need it fail. Those of another job wait, since a node has it on its disk.
+        """
         node = self._session.name_of(upload.node)
-        say(
-            f"swarm: {path!r} has changed or is gone, and {node}, which has the only copy, is down; "
-            f"its task waits until {node} is back, or until you cancel the job\n"
-        )
+        why, cure = f"{self._session.node_name} cannot keep an input ({error})", "make room"
+        if isinstance(error, ConfigError) and upload.file is not None:
+            why, cure = f"{upload.file.path!r} has changed or is gone", "put the file back"
+        why += f", and {node}, which has the only copy, is down"
+        if upload.durability is Durability.SESSION:
+            self._lost.setdefault(job, {})[upload.task] = why
+            return not 0 < self._session.leader_level < LEVEL_0_5
+        if (job, upload.node) not in self._told:
+            self._told.add((job, upload.node))
+            say(
+                f"swarm: {why}; tasks with such inputs wait until you {cure}, start {node}, "
+                f"or run `swarm cancel {short(job)}`\n"
+            )
+        return True
 
     async def keep_asking(self, wake: Callable[[], None]) -> None:
         """Show the leader that this client is there, and queue what it lacks; `wake` has that sent.
@@ -159,20 +157,47 @@ class Loans:
             await trio.sleep(ASK_S)
             lacking = {(job, task) for job in self._session.lent() for task in await self._lacking(job)}
             for job, task in sorted(lacking & doubted):
+                upload = self._session.lent().get(job, {}).get(task)
+                if upload is not None and upload.file is not None:
+                    upload.file = await trio.to_thread.run_sync(
+                        self._restored, upload.file, abandon_on_cancel=True
+                    )
                 self._session.upload_again(job, task)
                 wake()
             doubted = lacking - doubted
+
+    def _restored(self, file: SourceFile) -> SourceFile:
+        """Return a file with its new date if only that has changed, as when it was copied back."""
+        with contextlib.suppress(OSError):
+            status, found = Path(file.path).stat(), self._others.get(file.path, file)
+            if status.st_size == file.size and status.st_mtime_ns != file.mtime_ns:
+                if status.st_mtime_ns != found.mtime_ns:
+                    found = self._others[file.path] = SourceFile.at(Path(file.path))
+                return found if found.digest == file.digest else file
+        return file
 
     async def _lacking(self, job: JobId) -> list[int]:
         session = self._session
         if 0 < session.leader_level < LEVEL_0_4:  # it has joined since, and cannot tell
             nodes = {peer.node for peer in session.peers}
             return [task for task, upload in session.lent().get(job, {}).items() if upload.node not in nodes]
+        lost = [list(row) for row in self._lost.pop(job, {}).items()]
         try:
-            answer = await self._ask(LEND, {"job": job})
+            answer = await self._ask(LEND, {"job": job, "lost": lost} if lost else {"job": job})
         except Refused as refusal:
             await trio.sleep(0.0 if refusal.code == CODE_NO_MESH else REFUSED_S)
             return []
         except SwarmError:  # too many questions are open
             return []
         return [task for task in answer if isinstance(task, int)] if isinstance(answer, list) else []
+
+
+def _is_own(address: Address) -> bool:
+    """Return whether an address is one of this host, by the route to it. No packet is sent."""
+    try:
+        found = socket.getaddrinfo(*address, type=socket.SOCK_DGRAM, flags=socket.AI_NUMERICHOST)[0]
+        with socket.socket(found[0], socket.SOCK_DGRAM) as probe:
+            probe.connect(found[4])
+            return probe.getsockname()[0] in (probe.getpeername()[0], "127.0.0.1")
+    except (OSError, ValueError, OverflowError):
+        return False

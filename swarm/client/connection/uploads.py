@@ -93,9 +93,8 @@ async def send_with_uploads(
                 async with alone if batch[0][1].size > batches.MEDIUM_BYTES_MAX else contextlib.nullcontext():
                     is_sent = await lend(batch)
             with contextlib.suppress(ConfigError):  # `put` reports it to the job that it concerns
-                is_sent = is_sent or (
-                    len(batch) > 1 and await put_batch([object_of(*item) for item in batch])
-                )
+                if len(batch) > 1 and not batch[0][1].is_lent:
+                    is_sent = await put_batch([object_of(*item) for item in batch])
             if not is_sent:
                 async with alone:  # else large ones share the network, and the room in the store
                     for job, upload in batch:

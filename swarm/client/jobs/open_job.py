@@ -15,6 +15,7 @@ from swarm.client.jobs.task_errors import fresh
 from swarm.client.progress import Progress
 from swarm.client.specs.shared_future import SharedFuture
 from swarm.client.specs.tasks import Call, Program
+from swarm.core.durability import Durability
 from swarm.core.errors import TaskFailed
 from swarm.core.ids import short
 
@@ -57,7 +58,7 @@ class OpenJob:
 
     def put(self, value: object) -> Future[Any]:
         """Store a value once, for many tasks to use; as :meth:`swarm.Mesh.put`."""
-        return self._job.builder.add_value(value, may_lend=False)  # the caller may unload its future
+        return self._job.builder.add_value(value, durability=Durability.REPLICATED)  # it may be unloaded
 
     def put_piece(self, value: object) -> Future[Any]:
         """Store a value without keeping it in this process; the job must store no other values.
@@ -65,7 +66,9 @@ class OpenJob:
         The job then makes no checkpoints, for which the client would fetch all such values at once.
         """
         self._job.builder.is_checkpointed = False
-        return self._job.builder.add_value(value, keeps_copy=False)
+        future = self.put(value)
+        future.unload()
+        return future
 
     def share(self, future: concurrent.futures.Future[Any]) -> SharedFuture:
         """As :meth:`swarm.Mesh.share`; this job stores the outcome of a future that is no task."""

@@ -7,6 +7,7 @@ from typing import Any, Final, Protocol
 
 from swarm.client.specs.groups import Members
 from swarm.client.specs.source_files import SourceFile
+from swarm.core.durability import Durability
 from swarm.serialization.serialize import Reference
 from swarm.wire.facts import Output, digest_of
 from swarm.wire.job_part import TaskOptions, TaskSpec, data_payload
@@ -28,7 +29,8 @@ UNBOUNDED: Final = 2**62
 class Upload:
     """Bytes too large for a message, to be put into the store of the node that gets the part.
 
-    If they are lent (`swarm.client.connection.loans`), any node will do, and `node` is the one that got them.
+    Without a `durability` of its own, it gets that of its job when its part is taken. If it is lent, other
+    nodes may get it, and `node` is the one that did.
     """
 
     task: int
@@ -37,9 +39,13 @@ class Upload:
     digest: bytes = b""
     output: int = 0
     file: SourceFile | None = None  # has the bytes in place of `data`
-    may_stay: bool = True  # in this client's memory, once the mesh has it
-    is_lent: bool = False
+    durability: Durability | None = None
     node: bytes = b""
+
+    @property
+    def is_lent(self) -> bool:
+        """Whether this client keeps it, to send it again."""
+        return self.durability in (Durability.LENT, Durability.SESSION)
 
     @property
     def size(self) -> int:

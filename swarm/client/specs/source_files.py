@@ -40,10 +40,11 @@ class SourceFile:
         """Raise ConfigError if the file has changed since it was hashed; `by_digest` reads all of it."""
         try:
             status = Path(self.path).stat()
-            is_same = not by_digest or self.at(Path(self.path)).digest == self.digest
+            is_same = (status.st_size, status.st_mtime_ns) == (self.size, self.mtime_ns)
+            is_same = is_same and (not by_digest or self.at(Path(self.path)).digest == self.digest)
         except OSError as error:
             raise self._unreadable(error) from None
-        if not is_same or (status.st_size, status.st_mtime_ns) != (self.size, self.mtime_ns):
+        if not is_same:
             raise ConfigError(
                 f"{self.path!r} changed while it was being sent; submit again when it is complete"
             )

@@ -18,7 +18,7 @@ import math
 from array import array
 from typing import Final, final
 
-from swarm.core.ids import INDEX_MAX, AttemptKey, JobId, NodeId, short
+from swarm.core.ids import INDEX_MAX, AttemptKey, JobId, NodeId
 from swarm.scheduler.jobs.estimates import Estimates
 from swarm.scheduler.jobs.history import History
 from swarm.scheduler.jobs.parentage import NO_LIFE, account_of, caller_of, life_of, parent_of
@@ -102,7 +102,9 @@ class Job:
         classes: the different options of its tasks -> the `klass` of the tasks that have them.
         has_brought: whether some of its data was put into the stores of nodes, and may be out of reach.
         has_pinned: whether some of its tasks are pinned to a node.
-        lent, has_lender: the data that its client can send again; whether that client is there.
+        lent: the data that its client can send again -> whether it is due for replicas.
+        has_lender: whether that client is there.
+        lost_with: the nodes that were lost with the last copy of some data.
         left_at_part: how many parts it had when its last client hung up, -1 if none has or it is a session.
         passed_by: that of its record.
         has_speculative: whether some of its tasks may get a second copy.
@@ -175,6 +177,7 @@ class Job:
         self._rest: JobPart | None = None  # of the part that was added last
         self.is_cancelled, self.has_brought, self.changed = False, False, True
         self.lent: Final[dict[int, bool]] = {}
+        self.lost_with: Final[dict[NodeId, bool]] = {}
         self.has_lender, self.left_at_part = False, -1
         self.passed_by: dict[int, list[NodeId]] = {}
         self.classes: dict[TaskOptions, int] = {}
@@ -248,7 +251,7 @@ class Job:
             return
         self.parts_waiting[number] = part
         for index in part.lent_tasks():
-            self.lent[index] = True
+            self.lent[index] = False
         if part.checkpoint is not None and number > self.next_checkpoint_part:
             self.next_checkpoint, self.next_checkpoint_part = part.checkpoint, number
         self.add_waiting(estimates, most)
@@ -802,6 +805,8 @@ class Job:
         """Take that a node has no objects of this job any more; revive what is needed and lost."""
         for task in self.tasks.unpacked():
             if task.drop_node(node):
+                if task.spec.kind == KIND_DATA and not is_available(task):
+                    self.lost_with[node] = True
                 self.revive_if_lost(task)
 
     def revive_if_lost(self, task: Task) -> None:
@@ -869,8 +874,8 @@ class Job:
     def told_reason(self) -> str:
         """Return what people are told: why it ended as it did, or why it cannot go on at present."""
         if self.left_at_part == self.parts_added and not (self.verdict or self.has_all_parts()):
-            cure = f"run `swarm cancel {short(self.job)}`, and submit it again"
-            return f"waiting: its client left before it had sent all tasks; {cure}"
+            cure = "wake its machine if that sleeps, or submit the job again if the command has ended"
+            return f"waiting: {self.submitter or 'its client'} has not sent all tasks yet; {cure}"
         return self.reason or ("" if self.verdict else SAFEKEEPING if self.is_safekeeping else self.stall)
 
     def has_all_parts(self) -> bool:

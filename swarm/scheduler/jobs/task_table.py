@@ -119,6 +119,11 @@ class TaskTable:
         """Return whether a task of the table is packed."""
         return self._pages[index >> PAGE_BITS].tasks[index & PAGE_MASK] is None
 
+    def is_kept(self, index: int) -> bool:
+        """Return whether the outputs of a task are results of the job, without unpacking it."""
+        page, at = self._pages[index >> PAGE_BITS], index & PAGE_MASK
+        return page.flags[at] & KEPT != 0 if page.is_packed(at) else self[index].is_kept
+
     def block_packed(self, index: int) -> bool:
         """Let a packed task wait for one more input, without unpacking it; return whether it was READY."""
         page, at = self._pages[index >> PAGE_BITS], index & PAGE_MASK

@@ -104,6 +104,7 @@ from swarm.wire.messages import (
     ASK,
     COMPLETIONS,
     ERROR_CANCELLED,
+    ERROR_DEPENDENCY,
     ESTIMATES,
     INVENTORY,
     JOB_FORGET,
@@ -173,6 +174,7 @@ class Scheduler:
         self.custody: Final = Custody(term)
         self.replicator: Final = Replicator(term)
         self.results: Final = Results(term, self.replicator)
+        self.dispatcher.names = term.names
         self.dispatcher.relay = self.results.relay_inputs
         self._loans: Final = Loans(term, self.results)
         self.quarantine: Final = Quarantine(term)
@@ -637,7 +639,6 @@ class Scheduler:
                 self.watches.unwatch(job_id, node)
                 if not self.watches.watchers(job_id):
                     self._loans.note_unwatched(job_id, now)
-                    self.lost_clients.note_hung_up(job_id)
                 self.lost_clients.watch(job_id, now)
             return
         self.watches.watch(job_id, node)
@@ -1166,7 +1167,9 @@ class Scheduler:
 def _is_vote(task: Task, completion: Completion) -> bool:
     """Return whether a completion belongs into the tally of its task."""
     failure = completion.failure
-    return task.spec.options.validation is not None and (failure is None or failure.kind != ERROR_CANCELLED)
+    return task.spec.options.validation is not None and (
+        failure is None or failure.kind not in (ERROR_CANCELLED, ERROR_DEPENDENCY)
+    )
 
 
 def _is_brought(job: Job, row: Found) -> bool:

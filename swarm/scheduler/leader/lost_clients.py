@@ -74,11 +74,12 @@ class LostClients(Part):
             self._timers.set(_TIMER_ORPHAN, job_id, now + wait_s)
             if is_found and self._lost:
                 self._places[job_id] = self._lost.copy()
+            if job.is_loading or not is_found:
+                self._note_client_gone(job)
 
-    def note_hung_up(self, job_id: JobId) -> None:
-        """Take that the last client of a job has gone; a job that lacks parts says so until one comes."""
-        job = self.term.jobs.get(job_id)
-        if job is not None and not job.is_session:
+    def _note_client_gone(self, job: Job) -> None:
+        """Have a job that lacks parts say so until one comes."""
+        if not job.is_session:
             job.left_at_part = job.parts_added
 
     def lose_watcher(self, node: NodeId, has_reported: bool, now: float) -> None:

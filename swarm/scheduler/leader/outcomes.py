@@ -14,7 +14,13 @@ from swarm.scheduler.jobs.task_states import DONE, Task
 from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.placement.left_out import note_unmet_need
 from swarm.wire.facts import Completion, Failure
-from swarm.wire.messages import ERROR_CANCELLED, ERROR_EXECUTOR_DIED, ERROR_FUNCTION, ERROR_NODE
+from swarm.wire.messages import (
+    ERROR_CANCELLED,
+    ERROR_DEPENDENCY,
+    ERROR_EXECUTOR_DIED,
+    ERROR_FUNCTION,
+    ERROR_NODE,
+)
 
 BACKOFF_MAX_S: Final = 10.0
 
@@ -86,7 +92,7 @@ def take_failure(
         return
     note_trouble(job, task, completion.node, failure, dispatcher, now)
     is_unloadable = failure.kind == ERROR_FUNCTION and task.spec.options.is_process
-    if failure.kind == ERROR_CANCELLED or is_unloadable or task.spec.options.pin:
+    if failure.kind in (ERROR_CANCELLED, ERROR_DEPENDENCY) or is_unloadable or task.spec.options.pin:
         is_over = True
     elif failure.is_unmet_need() and _may_move_on(task, completion.node, failure, config):
         task.failed_builds = [*(task.failed_builds or []), completion.node]
@@ -133,7 +139,11 @@ def note_trouble(
 
 def _goes_on_elsewhere(task: Task, failure: Failure) -> bool:
     """Return whether another of a task's simultaneous runs may still succeed."""
-    return task.runs_max() > 1 and len(task.running) > 0 and failure.kind != ERROR_CANCELLED
+    return (
+        task.runs_max() > 1
+        and len(task.running) > 0
+        and failure.kind not in (ERROR_CANCELLED, ERROR_DEPENDENCY)
+    )
 
 
 def _may_move_on(task: Task, node: NodeId, failure: Failure, config: SchedulerConfig) -> bool:

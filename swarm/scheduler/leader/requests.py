@@ -10,6 +10,7 @@ from collections.abc import Callable
 from typing import Final, TypeAlias, final
 
 from swarm.core.effects import Effect, Message
+from swarm.core.errors import DecodeError
 from swarm.core.ids import JobId
 from swarm.core.timers import Timers
 from swarm.scheduler.jobs.checkpoints import propose
@@ -27,7 +28,7 @@ from swarm.scheduler.leader.timeline import running_of
 from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.recovery.loading import Load
 from swarm.scheduler.replication.drain import only_on
-from swarm.scheduler.replication.loans import Loans
+from swarm.scheduler.replication.loans import Loans, failures_untrusted
 from swarm.scheduler.term import Term
 from swarm.scheduler.workers import lowest_level
 from swarm.wire.facts import Completion
@@ -171,6 +172,13 @@ class Requests:
         if not isinstance(job, Job):
             return (False, {"code": CODE_FAILED, "message": job})
         self._loans.renew(job, now)
+        try:
+            failures = failures_untrusted(job, asked.args.get("lost", []))
+        except DecodeError as error:
+            return (False, {"code": CODE_FAILED, "message": f"the list of lost inputs: {error}"})
+        for completion in failures:
+            self._records.add_completion(job.job, completion)
+            self._take_completion(job.job, completion, False, now)
         return (True, self._loans.lacking(job))
 
     def answer_query(self, asked: Request, now: float) -> Answer:

@@ -66,6 +66,7 @@ carry them to others. The rate of the link may be a guess."""
 CONFINED_RETRY_S: Final = 0.1
 CONFINED_MAX: Final = 100
 """So many tasks of a kind, whose only nodes are full, one pass sets aside in favour of those behind them."""
+NAMED_MAX: Final = 8
 
 
 class Dispatcher:
@@ -81,6 +82,7 @@ class Dispatcher:
         self.planner: Final = Planner(config, self.estimates, self.experience.links)
         self.delayed: list[tuple[float, Job, Task]] = []
         self.checkpoints: dict[JobId, dict[int, TaskCheckpoint]] = {}  # those of the scheduler
+        self.names: dict[NodeId, str] = {}  # likewise; of absent members too
         self.now = 0.0
         self._fitting: dict[TaskOptions, list[Worker]] = {}
         self._assign: dict[NodeId, list[object]] = {}
@@ -342,7 +344,7 @@ class Dispatcher:
         elif task.refusals and workers and is_refused_by_all(task, workers):
             why = f"waiting: no node accepts task {task.spec.name!r}: {next(iter(task.refusals.values()))}"
         elif job.has_brought and lacking_data(job, task) >= 0:
-            why = f"waiting: no node has an input of task {task.spec.name!r} that the client uploaded"
+            why = self._why_no_input(job, task)
         elif (now < self._cuts_until or reasons) and self.relay is not None:
             why = self.relay(job, task, without_avoided(task, workers), now)
             pause_s = RETRY_S if why.startswith("waiting:") else RELAYED_RETRY_S
@@ -353,6 +355,16 @@ class Dispatcher:
         if reasons:
             reasons.pop(task.index, None)
         return max(task.not_before, now)
+
+    def _why_no_input(self, job: Job, task: Task) -> str:
+        """Name the nodes to start. A leader that has not seen the input go names all that are away."""
+        away = [node for node in job.lost_with if node not in self.workers]
+        away = away or [node for node in self.names if node not in self.workers]
+        names = ", ".join(sorted({self.names.get(node) or short(node) for node in away})[:NAMED_MAX])
+        return (
+            f"waiting: no running node has an input of task {task.spec.name!r}; unless its client sends it "
+            f"again, start {names or 'the nodes that are off'}, or cancel the job and submit it again"
+        )
 
     def _why_put_off(self, job: Job) -> str:
         reasons = self.put_off.get(job.job, {})

@@ -6,7 +6,7 @@ from swarm.core.ids import JobId, NodeId
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_states import DONE
 from swarm.scheduler.records.job_facts import Holding
-from swarm.scheduler.replication.result_durability import is_left_behind
+from swarm.scheduler.replication.result_durability import is_needed_loan
 from swarm.scheduler.workers import Worker
 from swarm.wire.messages import KIND_DATA
 
@@ -15,7 +15,7 @@ def only_on(leaving: object, jobs: dict[JobId, Job], workers: dict[NodeId, Worke
     """Return how many large results of ended jobs, and whole records of jobs, no node keeps but one.
 
     What a job made there that still has tasks to run is made again elsewhere, and does not count. Lent
-    data counts as a result once its lender is gone.
+    data counts as a result, since its client may be asleep or have lost the file.
     ``is_known`` is False while the node has not reported what it has: a new leader may not have heard of it.
 
     Args:
@@ -30,12 +30,12 @@ def only_on(leaving: object, jobs: dict[JobId, Job], workers: dict[NodeId, Worke
         own = job.records.get(node)
         if own is not None and not any([_has_as_much(job.records.get(other), own) for other in others]):
             records += 1
-        has_results = job.verdict != "" or job.is_safekeeping
-        if not (has_results or job.lent) or job.is_session:
+        has_results = (job.verdict != "" or job.is_safekeeping) and not job.is_session
+        if not (has_results or job.lent):
             continue
         for task in job.tasks.unpacked():
             is_result = task.state == DONE and task.is_kept and task.spec.kind != KIND_DATA
-            if task.is_released or not ((has_results and is_result) or is_left_behind(job, task)):
+            if task.is_released or not ((has_results and is_result) or is_needed_loan(job, task)):
                 continue
             if task.has_data() or node not in task.holders:
                 continue

@@ -1,40 +1,56 @@
-"""Large arguments that a client has *lent*: it can send them again, so they have no replicas.
+"""The leader's care for the inputs that clients have lent (`swarm.core.durability`).
 
-The client asks `LEND` every second. The answer names what has no holder any more, and the client uploads
-that again. A session ends with its client. Any other job must go on without it: when the client hangs up, has
-not been heard for `LEASE_S`, or the job has ended, the replicator copies what may still be needed to as many
-nodes as keep a record (`swarm.scheduler.replication.result_durability`).
+The client asks `LEND` every second. The answer names what has no holder any more, and the client uploads that
+again. An input that may still be needed gets replicas (`swarm.scheduler.replication.result_durability`)
+
+* when a node that has it drains;
+* unless its job is a session: when it has waited for `LOOK_S`, since the client's file may be moved or its
+  machine may sleep. While the network is the bottleneck, inputs are used sooner, and cross it only once.
+
+The client counts as one of the replicas until it hangs up, is silent for `LEASE_S`, or the job ends.
 """
 
 from __future__ import annotations
 
 from typing import Final, final
 
-from swarm.core.ids import JobId
+from swarm.core.ids import NODE_ID_SIZE, JobId
 from swarm.core.timers import Timers
 from swarm.scheduler.jobs.job import Job
-from swarm.scheduler.replication.result_durability import Results
+from swarm.scheduler.jobs.task_states import Task
+from swarm.scheduler.replication.result_durability import Results, is_needed_loan
 from swarm.scheduler.term import Part, Term
+from swarm.wire.codec import Body
+from swarm.wire.facts import Completion, Failure
+from swarm.wire.messages import ERROR_DEPENDENCY
 
 LEASE_S: Final = 30.0
 """The questions of a client wait behind its uploads."""
+LOOK_S: Final = 3.0
 LACKING_MAX: Final = 1000
 
 _TIMER_LEASE: Final = 1
+_TIMER_LOOK: Final = 2
 
 
 @final
 class Loans(Part):
-    """Which jobs have their lenders; see the module's text."""
+    """Which jobs have their lenders, and which inputs are due for replicas; see the module's text."""
 
     def __init__(self, term: Term, results: Results) -> None:
         super().__init__(term)
         self._results: Final = results
         self._timers: Final = Timers()
+        self._seen: Final[dict[JobId, int]] = {}  # how many tasks a job had at the last look
 
     def renew(self, job: Job, now: float) -> None:
         """Take a sign of a job's lender. A new leader takes the job's parts for one."""
-        if job.lent and not job.is_session:
+        if not job.lent:
+            return
+        if not self._timers.is_set(_TIMER_LOOK, job.job):
+            self._seen[job.job] = job.task_count
+            self._timers.set(_TIMER_LOOK, job.job, now + LOOK_S)
+        if not job.is_session:
             job.has_lender = True
             self._timers.set(_TIMER_LEASE, job.job, now + LEASE_S)
 
@@ -46,25 +62,78 @@ class Loans(Part):
     def lacking(self, job: Job) -> list[int]:
         """Return the lent tasks that may be needed and that no node has."""
         found: list[int] = []
-        for index in [index for index in job.lent if index < job.task_count]:
-            task = job.tasks.get(index)
-            if task is None:  # a checkpoint has forgotten it
-                del job.lent[index]
-            elif not task.holders and (task.consumers_left or task.is_kept) and len(found) < LACKING_MAX:
-                found.append(index)
+        for task in _lent_tasks(job):
+            if not task.holders and len(found) < LACKING_MAX:
+                if task.consumers_left or task.is_kept or (not job.is_session and is_needed_loan(job, task)):
+                    found.append(task.index)
         return found
 
     def forget_job(self, job: JobId) -> None:
         """Forget a job."""
         self._timers.cancel(_TIMER_LEASE, job)
+        self._timers.cancel(_TIMER_LOOK, job)
+        self._seen.pop(job, None)
 
     def next_deadline(self) -> float:
         """Return when :meth:`handle_deadline` is wanted next."""
         return self._timers.next_deadline()
 
     def handle_deadline(self, now: float) -> None:
-        """Have the arguments replicated whose lenders are gone."""
+        """Have the inputs replicated that are due, and those whose lenders are gone."""
         while (due := self._timers.pop_due(now)) is not None:
             job = self.term.jobs[due[1]]
-            job.has_lender = False
-            self._results.note_job(job, now)
+            if due[0] == _TIMER_LEASE:
+                job.has_lender = False
+                self._results.note_job(job, now)
+            elif job.lent and not job.verdict:
+                self._look(job, now)
+                self._timers.set(_TIMER_LOOK, job.job, now + LOOK_S)
+
+    def _look(self, job: Job, now: float) -> None:
+        draining = [one.node for one in self.term.workers.values() if one.is_draining]
+        waited = 0 if job.is_session else self._seen[job.job]
+        self._seen[job.job] = job.task_count
+        for task in _lent_tasks(job) if not job.is_loading else []:
+            is_due = task.index < waited or any([node in task.holders for node in draining])
+            is_due = is_due and is_needed_loan(job, task)
+            if is_due != job.lent[task.index]:
+                job.lent[task.index] = is_due
+                self._results.note_task(job, task, now)
+
+
+def failures_untrusted(job: Job, lost: object) -> list[Completion]:
+    """Return the failures of the tasks that wait for inputs which their client cannot send again.
+
+    Args:
+        job: whose inputs.
+        lost: [task, why] for each. One that a node has after all is ignored.
+
+    Raises:
+        DecodeError: it is no such list.
+    """
+    found: dict[int, Completion] = {}
+    rows = Body([lost]).take_body()
+    while rows.has_more():
+        row = rows.take_body()
+        index, failure = row.take_int(), Failure(ERROR_DEPENDENCY, "", row.take_text(), "", b"")
+        source = job.tasks.get(index) if index in job.lent else None
+        waiting = [] if source is None or source.holders else list(source.dependents)
+        while waiting:
+            task = job.tasks[waiting.pop()]
+            if task.index in job.groups:
+                waiting.extend(task.dependents)
+            elif not task.is_final():
+                attempt, nobody = max(task.attempts, 1), bytes(NODE_ID_SIZE)
+                found[task.index] = Completion(task.index, attempt, nobody, b"", 0.0, None, failure)
+    return list(found.values())
+
+
+def _lent_tasks(job: Job) -> list[Task]:
+    found: list[Task] = []
+    for index in [index for index in job.lent if index < job.task_count]:
+        task = job.tasks.get(index)
+        if task is None:  # a checkpoint has forgotten it
+            del job.lent[index]
+        else:
+            found.append(task)
+    return found

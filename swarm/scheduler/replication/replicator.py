@@ -411,7 +411,7 @@ class Replicator(Part):
     def _repair(self, entry: Entry, now: float) -> float:
         """Order what an entry lacks; return when to look at it again."""
         holders = self.holders(entry)
-        staying = [one for one in holders if not one.is_draining]
+        staying = _across_hosts([one for one in holders if not one.is_draining])
         entry.last_target = b""
         for worker in staying[: entry.wanted]:
             replica = entry.replicas[worker.node]
@@ -432,9 +432,18 @@ class Replicator(Part):
         self._end_transfer(entry)
         if holders and takers:
             return self._transfer(entry, holders, takers[entry.failures % len(takers)], now)
-        if holders and len(staying) < entry.wanted:
+        if holders and (len(staying) < entry.wanted or self._other_hosts(entry, staying)):
             return entry.not_before if now < entry.not_before else self._transfer(entry, holders, None, now)
         return self._trim(entry, holders, now) if 0 < entry.most < len(holders) else math.inf
+
+    def _other_hosts(self, entry: Entry, staying: list[Worker]) -> list[Worker]:
+        """Return the nodes of other hosts that could keep an entry, if all its replicas share one host."""
+        if not 1 < entry.wanted <= len(staying) or any([one.host != staying[0].host for one in staying]):
+            return []
+        return [one for one in self._able(entry) if one.host != staying[0].host]
+
+    def _able(self, entry: Entry) -> list[Worker]:
+        return [one for one in self._workers.values() if one.takes_replicas() and one.level >= entry.level]
 
     def _transfer(self, entry: Entry, holders: list[Worker], taker: Worker | None, now: float) -> float:
         """Order one more replica, for a taker or not; return when to look again."""
@@ -442,7 +451,8 @@ class Replicator(Part):
             self._waiting[entry.key] = entry
             return math.inf
         entry.refusals = {node: end for node, end in entry.refusals.items() if end > now}
-        able = [one for one in self._workers.values() if one.takes_replicas() and one.level >= entry.level]
+        staying = [one for one in holders if not one.is_draining]
+        able = (self._other_hosts(entry, staying) if taker is None else []) or self._able(entry)
         targets = [one for one in able if one not in holders and one.node not in entry.refusals]
         seed = entry.key[0] + entry.key[1].to_bytes(8, "big")
         route = choose_route(seed, holders, targets, taker, now)
@@ -545,3 +555,10 @@ class Replicator(Part):
         """Return the rows of an order that the loop sends at the end of its next step, and `flag` if set."""
         self.wake_at(0.0)
         return self._orders.setdefault((node, kind, flag), [])
+
+
+def _across_hosts(workers: list[Worker]) -> list[Worker]:
+    """Return nodes in their order, but the first of each host before all others."""
+    firsts: dict[bytes, Worker] = {}
+    others = [one for one in workers if firsts.setdefault(one.host, one) is not one]
+    return [*firsts.values(), *others]

@@ -156,7 +156,7 @@ class Results(Owner):
     def _wanted(self, job: Job, task: Task) -> int:
         replicas = task.spec.options.replicas
         if task.spec.kind == KIND_DATA:
-            return self._config.replicas if is_left_behind(job, task) else 0  # else it goes with the record
+            return self._wanted_of_loan(job, task) if is_needed_loan(job, task) else 0
         if not job.verdict and not job.is_safekeeping:
             return replicas if replicas > 1 else 0
         if job.is_session or not task.is_kept:
@@ -165,6 +165,15 @@ class Results(Owner):
         if replicas == 1 and size > self._config.result_copy_bytes_max:
             return 1
         return max(replicas, self._config.result_copies)
+
+    def _wanted_of_loan(self, job: Job, task: Task) -> int:
+        """Return how many nodes are to have a lent input; see `swarm.scheduler.replication.loans`."""
+        replicas, is_due = self._config.replicas, job.lent[task.index]
+        if job.is_session:
+            return 1 if is_due else 0
+        if job.verdict or not job.has_lender or (job.is_safekeeping and _is_for_retry(job, task)):
+            return replicas
+        return max(replicas - 1, min(replicas, 2)) if is_due else 0
 
     def _most(self, task: Task) -> int:
         replicas = task.spec.options.replicas
@@ -265,6 +274,7 @@ class Results(Owner):
         barrier = self._barriers.get(job.job)
         if barrier is None:
             tasks = [one for one in job.tasks.unpacked() if one.is_kept and one.spec.kind != KIND_DATA]
+            tasks += [one for one in job.tasks.unpacked() if job.failed and _is_for_retry(job, one)]
             job.is_safekeeping = any([_is_stored(task) for task in tasks])
             entries = [entry for entry in [self.track(job, task, now) for task in tasks] if entry is not None]
             if not entries:
@@ -322,18 +332,24 @@ class Results(Owner):
             self.term.touched[due[1]] = True
 
 
-def is_left_behind(job: Job, task: Task) -> bool:
-    """Return whether a task is lent data that may be needed when its lender can no longer send it again."""
-    if task.index not in job.lent or job.is_session or (job.has_lender and not job.verdict):
+def is_needed_loan(job: Job, task: Task) -> bool:
+    """Return whether a task is lent data that a task may still need, or `swarm retry`."""
+    if task.index not in job.lent or (job.is_session and job.verdict):
         return False
-    if task.consumers_left or task.is_kept:
+    if task.consumers_left or task.is_kept or _is_for_retry(job, task):
         return True
+    # A task runs again if a stored result is lost before the end: its own, or one that was made of it.
     for index in task.dependents:
-        # One whose result is in a store runs again if that is lost before the end.
-        is_done = job.tasks.state_of(index) == DONE
-        if not is_done or (not job.verdict and not job.tasks[index].has_data()):
-            return True
+        if not job.tasks.is_kept(index) or (not job.tasks.is_packed(index) and _is_stored(job.tasks[index])):
+            return not job.verdict
     return False
+
+
+def _is_for_retry(job: Job, task: Task) -> bool:
+    """Return whether a task is lent data of a task that has not succeeded."""
+    if task.index not in job.lent or job.is_session:
+        return False
+    return any([job.tasks.state_of(index) != DONE for index in task.dependents])
 
 
 def _is_stored(task: Task) -> bool:

@@ -58,6 +58,7 @@ from swarm.client.specs.tasks import (
     numbered,
     position_of,
 )
+from swarm.core.durability import Durability
 from swarm.core.errors import GraphError, SwarmError
 from swarm.core.ids import INDEX_MAX
 from swarm.exec.ipc.environment import described, is_locked
@@ -113,7 +114,7 @@ class JobBuilder:
         ticket: returns the input by which they reach this client.
         following: adds packages and modules to environments; None where there is no mesh.
         may_slice: whether numbered outputs of the next calls may become slices, which `swarm results` lacks.
-        may_lend: returns whether the uploads of a part are to be lent (`swarm.client.connection.loans`).
+        durability_of: chooses the durability of a part, given its uploads.
         hurry: has parts taken at once; returns whether the calling thread may wait for that.
     """
 
@@ -134,7 +135,7 @@ class JobBuilder:
         self.is_checkpointed = meta.get("session") is True
         self.weight, self.released_count = 0, 0
         self.hurry: Callable[[], bool] = lambda: False
-        self.may_lend: Callable[[list[Upload]], bool] = lambda _uploads: False
+        self.durability_of: Callable[[list[Upload]], Durability] = lambda _uploads: Durability.REPLICATED
         self.groups: Final = JobGroups(self._append)
         self.mesh_level: Callable[[], int] = lambda: 0
         self.list_nodes: Callable[[], list[dict[str, Any]]] = list
@@ -331,12 +332,11 @@ class JobBuilder:
         )
 
     def add_value(
-        self, value: object, name: str = "data", keeps_copy: bool = True, may_lend: bool = True
+        self, value: object, name: str = "data", durability: Durability | None = None
     ) -> Future[Any]:
         """Add a value for many tasks to use and return its future, which is done.
 
-        Without `keeps_copy`, the future of a large value fetches it from the mesh when it is read.
-        Without that or `may_lend`, the mesh replicates it, so that this process need not keep it.
+        A large value has the `durability` of its job, unless this process is not to keep it (`REPLICATED`).
 
         Raises:
             SerializationError: it cannot be pickled.
@@ -349,11 +349,10 @@ class JobBuilder:
         with self._lock:
             index = self._append_data(data, None)
             if self._uploads and self._uploads[-1].task == index:
-                self._uploads[-1].may_stay = keeps_copy and may_lend
+                self._uploads[-1].durability = durability
             future: Future[Any] = Future(self._owner, index)
             self._table.register(future)
-        is_here = keeps_copy or data.size <= INLINE_SIZE_MAX
-        future.settle(Output(data.key[:-1], data.size, data.encoding, data.data if is_here else None))
+        future.settle(Output(data.key[:-1], data.size, data.encoding, data.data))
         self._wake()
         self._wait_for_room()
         return future
@@ -562,10 +561,11 @@ class JobBuilder:
             # Under the lock: no task that is added later can use a future that is gone by now.
             specs = [task.spec(self._is_kept(task, index, end)) for index, task in enumerate(taken, first)]
         meta = self._meta if number == 0 else {}
-        if uploads and self.may_lend(uploads):
+        durability = self.durability_of(uploads) if uploads else Durability.REPLICATED
+        for upload in uploads:
+            upload.durability = durability
+        if durability is not Durability.REPLICATED:
             meta = {**meta, LENT: True}
-            for upload in uploads:
-                upload.is_lent = True
         blob = JobPart(first, meta, specs).to_wire()
         weight, run_count = size + TASK_WEIGHT * count, sum([spec.kind not in _UNRUN for spec in specs])
         self.weight += weight

@@ -3,25 +3,28 @@
 from __future__ import annotations
 
 import collections
+import os
 from pathlib import Path
 
+import pytest
 import trio
 import trio.testing
 
-from swarm.client.connection.loans import AVOID_S, MEMORY_BYTES_MAX, Loans, Targets
+from swarm.client.connection.loans import MEMORY_BYTES_MAX, Loans
 from swarm.client.connection.session import Peer, Session
 from swarm.client.specs.parts import Part, Upload
 from swarm.client.specs.source_files import SourceFile
-from swarm.wire.levels import LEVEL_0_3, LEVEL_0_4
+from swarm.core.durability import AVOID_S, Durability, Targets
+from swarm.core.errors import ConfigError, ConnectionLost
+from swarm.wire.levels import LEVEL_0_3, LEVEL_0_4, LEVEL_0_5
 
 JOB = b"j" * 10
-CORES = {"a": 1, "b": 2, "c": 1, "paused": 0}
-PEERS = [Peer(name.encode(), name, (name, 1), cores) for name, cores in CORES.items()]
+REPLICATED, LENT, SESSION = Durability
+CORES = {b"a": 1.0, b"b": 2.0, b"c": 1.0}
 
 
 def chosen(targets, count, now=0.0):
-    peers = [targets.choose(PEERS, b"a", 1000, now) for _ in range(count)]
-    return collections.Counter(peer.name if peer else "a" for peer in peers)
+    return collections.Counter(targets.choose(CORES, b"a", 1000, now).decode() for _ in range(count))
 
 
 def test_uploads_are_spread_by_cores():
@@ -30,35 +33,95 @@ def test_uploads_are_spread_by_cores():
 
 def test_a_node_that_fails_or_is_slow_is_left_out_for_a_while():
     targets = Targets()
-    targets.note_failed(PEERS[1], 0.0)
+    targets.note_failed(b"b", 0.0)
     assert chosen(targets, 40) == {"a": 20, "c": 20}
-    targets.note_sent(None, 4_000_000, 1.0, 0.0)
-    targets.note_sent(PEERS[2], 4_000_000, 10.0, 0.0)
+    targets.note_sent(b"a", b"a", 4_000_000, 1.0, 0.0)
+    targets.note_sent(b"c", b"a", 4_000_000, 10.0, 0.0)
     assert chosen(targets, 40) == {"a": 40}
     assert chosen(targets, 40, AVOID_S) == {"a": 10, "b": 20, "c": 10}
 
 
 def lending(upload):
     session = Session()
-    session.mesh_level = session.leader_level = LEVEL_0_4
+    session.mesh_level = session.leader_level = LEVEL_0_5
+    session.node = b"a"
+    session.peers = [Peer(node, node.decode(), (node.decode(), 1), cores) for node, cores in CORES.items()]
+    session.peers.append(Peer(b"paused", "paused", ("paused", 1)))
     session.on_connected()
     session.submit(JOB, Part(0, b"", [upload], 0))
     session.take_outgoing()
     return session
 
 
+def choice(loans, wanted, upload, written=None):
+    async def choose():
+        return loans.choose(wanted, written, [upload])
+
+    return trio.run(choose)
+
+
 def test_what_cannot_be_kept_is_not_lent():
-    session = lending(Upload(0, bytes(MEMORY_BYTES_MAX), 0, is_lent=True))
+    session = lending(Upload(0, bytes(MEMORY_BYTES_MAX), 0, durability=LENT))
     loans, file = Loans(session, None, None), Upload(1, b"", 0, file=SourceFile("/photos/cat", 10**9, 0, b""))
-    assert not loans.may_lend(None, [Upload(1, b"x", 0)])
-    assert loans.may_lend(Path("/small"), [file])
-    assert not loans.may_lend(Path("/photos"), [file])
+    assert choice(loans, LENT, Upload(1, b"x", 0)) is REPLICATED
+    assert choice(loans, SESSION, Upload(1, b"", 0, durability=REPLICATED)) is REPLICATED
+    assert choice(loans, LENT, file, Path("/small")) is LENT
+    assert choice(loans, LENT, file, Path("/photos")) is REPLICATED
+    session.mesh_level = LEVEL_0_4
+    assert [choice(loans, LENT, file), choice(loans, SESSION, file)] == [REPLICATED, SESSION]
     session.mesh_level = LEVEL_0_3
-    assert not loans.may_lend(None, [file])
+    assert choice(loans, SESSION, file) is REPLICATED
+
+
+def test_a_client_and_the_nodes_of_its_host_are_one_copy():
+    session = lending(upload := Upload(0, b"x", 0))
+    session.peers = [Peer(b"a", "a", ("127.0.0.1", 1), 1.0), Peer(b"b", "b", ("127.0.0.1", 2), 1.0)]
+    loans = Loans(session, None, None)
+    assert [choice(loans, LENT, upload), choice(loans, SESSION, upload)] == [REPLICATED, SESSION]
+
+
+@pytest.mark.parametrize(
+    ("durability", "down", "expected"), [(LENT, "", "ba"), (LENT, "b", "ca"), (SESSION, "", "a")]
+)
+def test_where_a_laptop_that_is_a_node_uploads(durability, down, expected):
+    upload, taken = Upload(0, b"x", 0, durability=durability), []
+
+    class Objects:
+        async def put_object(self, address, *_rest):
+            if address[0] == down:
+                raise ConnectionLost("down")
+            taken.append(address[0])
+
+    loans = Loans(lending(upload), Objects(), None)
+    loans.is_near = True
+    assert trio.run(loans.put, ("a", 1), [(JOB, upload)])
+    assert ("".join(taken), upload.node.decode()) == (expected, expected[0])
+
+
+@pytest.mark.parametrize("content", [b"same", b"else"])
+def test_a_file_that_is_copied_back_is_sent_again(tmp_path, content, capsys):
+    (path := tmp_path / "scan").write_bytes(b"same")
+    upload = Upload(0, b"", 0, file=SourceFile.at(path), durability=LENT, node=b"b")
+
+    async def ask(_op, _args):
+        return [0]
+
+    async def main():
+        with trio.CancelScope() as scope:
+            await loans.keep_asking(scope.cancel)
+
+    loans = Loans(session := lending(upload), None, ask)
+    assert all([loans.note_unsent(JOB, upload, ConfigError("gone")) for _ in range(2)])
+    assert capsys.readouterr().err.count(str(path)) == 1
+    path.write_bytes(content)
+    os.utime(path, ns=(5, 5))
+    trio.run(main, clock=trio.testing.MockClock(autojump_threshold=0))
+    assert session.take_outgoing() == [(JOB, upload)]
+    assert (upload.file.mtime_ns == 5) == (content == b"same")
 
 
 def test_an_upload_is_repeated_when_the_leader_lacks_it_twice_in_a_row():
-    upload = Upload(0, b"x", 0, is_lent=True)
+    upload = Upload(0, b"x", 0, durability=LENT)
     session, answers, woken = lending(upload), [[0], [], [0], [0], [0]], []
 
     async def ask(_op, _args):

@@ -11,6 +11,7 @@ import trio.testing
 from swarm.client.connection.uploads import object_of, put_upload, send_with_uploads
 from swarm.client.specs.parts import Upload
 from swarm.client.specs.source_files import SourceFile
+from swarm.core.durability import Durability
 from swarm.core.errors import ConfigError, ConnectionLost
 
 JOB = b"j" * 10
@@ -59,7 +60,7 @@ def test_no_frame_follows_a_lost_upload():
 def test_a_file_is_not_sent_again_if_only_its_content_has_changed(tmp_path):
     path = tmp_path / "photo"
     path.write_bytes(b"one")
-    upload = Upload(0, b"", 0, file=(file := SourceFile.at(path)), is_lent=True, node=b"n")
+    upload = Upload(0, b"", 0, file=(file := SourceFile.at(path)), durability=Durability.LENT, node=b"n")
     assert object_of(JOB, upload).data == b"one"
     path.write_bytes(b"two")
     os.utime(path, ns=(file.mtime_ns, file.mtime_ns))
@@ -76,6 +77,6 @@ def test_lent_uploads_travel_in_smaller_batches():
         sizes.append(len(batch))
         return True
 
-    outgoing = [(JOB, Upload(task, bytes(400_000), 0, is_lent=True)) for task in range(5)]
+    outgoing = [(JOB, Upload(task, bytes(400_000), 0, durability=Durability.LENT)) for task in range(5)]
     trio.run(send_with_uploads, Node(), outgoing, None, None, lend, 1_000_000)
     assert sizes == [2, 2, 1]

@@ -15,7 +15,7 @@ def test_data_that_no_node_has_is_waited_for() -> None:
     env = SchedulerEnv(2)
     env.submit(part(data("bytes", is_brought=True), task(0, kept=True)))
     env.take_given(0)
-    assert env.job().stall == "waiting: no node has an input of task 't' that the client uploaded"
+    assert env.job().stall.startswith("waiting: no running node has an input of task 't'")
     outputs = env.task(0).outputs
     assert outputs is not None
     digest = outputs[0].digest
