@@ -7,6 +7,7 @@ from typing import Final, final
 
 from sims.checkpointing import Checkpointing
 from sims.cluster import Cluster
+from sims.lending import ASK_S, Lender
 from swarm.core.ids import JOB_ID_SIZE, NO_BALLOT, JobId
 from swarm.wire.codec import Body, Stamp, pack, pack_frame, unpack_frame_untrusted
 from swarm.wire.facts import Completion, completion_untrusted
@@ -21,11 +22,13 @@ from swarm.wire.messages import (
     CLIENT_UPDATE,
     CLIENT_WATCH,
     KIND_PROGRAM,
+    LEND,
 )
 
 CANCEL_REQUEST: Final = 3
 OTHER_REQUEST: Final = 4
 CHECKPOINT_REQUEST: Final = 5
+LEND_REQUEST: Final = 6
 CONTINUE_AGAIN_S: Final = 5.0
 """How often a client says that its job is to go on, until it has ended: a leader may die with the word."""
 OPTIONS: Final = TaskOptions(cpus=1.0)
@@ -74,6 +77,7 @@ class Rest:
         brought: task -> (digest, size) of bytes that it puts into the store of the node it is attached to.
         released: tasks whose results it wants no more once all parts are acknowledged.
         checkpointing: of a session that drops its futures as it goes, None for others.
+        lender: has the inputs that it lends, None if it lends none.
     """
 
     def __init__(
@@ -84,8 +88,10 @@ class Rest:
         brought: dict[int, tuple[bytes, int]] | None = None,
         released: list[int] | None = None,
         checkpointing: Checkpointing | None = None,
+        lender: Lender | None = None,
     ) -> None:
         self.parts: Final = parts
+        self.lender: Final = lender
         self.pause_s: Final = pause_s
         self.is_session: Final = is_session
         self.brought: Final[dict[int, tuple[bytes, int]]] = {} if brought is None else brought
@@ -118,6 +124,7 @@ class SimulatedClient:
         self._blobs: Final = [part.to_wire() for part in [part, *self._rest.parts]]
         self._ends: Final = [one.first_task + len(one.tasks) for one in [part, *self._rest.parts]]
         self.checkpointing: Final = self._rest.checkpointing
+        self.lender: Final = self._rest.lender
         self._checkpoint_count = 0
         self._uploads = {(self.job, task, 0): (0, *row) for task, row in self._rest.brought.items()}
         if self.checkpointing is not None:
@@ -165,6 +172,8 @@ class SimulatedClient:
 
     def poll(self) -> None:
         """Read what came; attach to the next running node when the own one is down."""
+        if self.lender is not None and self.lender.is_away(self._cluster):
+            return
         if self._session < 0 or not self._is_attached():
             running = [host.index for host in self._cluster.hosts if host.node is not None]
             if not running:
@@ -212,6 +221,10 @@ class SimulatedClient:
             self._cluster.detach(self.attached, self._session)
         self._session = -1
 
+    def is_acknowledged(self) -> bool:
+        """Return whether all parts are."""
+        return len(self.kept) == len(self._blobs)
+
     def is_idle(self) -> bool:
         """Return whether a session that stays open has submitted all its tasks, and has seen them end."""
         is_open = self.checkpointing is not None and not self.checkpointing.may_close
@@ -223,7 +236,10 @@ class SimulatedClient:
 
     def _go_on(self) -> None:
         """Submit the parts that are due, and say so when all are acknowledged."""
-        count = len(self._blobs)
+        count, now = len(self._blobs), self._cluster.engine.now
+        if self.lender is not None and now >= self.lender.ask_at and not self.is_final():
+            self.lender.ask_at = now + ASK_S
+            self._send(CLIENT_CALL, [LEND_REQUEST, LEND, {"job": self.job}])
         while self._said < count:
             due_s = self._begun_at + (self._said - self._checkpoint_count) * self._rest.pause_s
             if self._cluster.engine.now < due_s:
@@ -267,6 +283,8 @@ class SimulatedClient:
                 self._cluster.put(self.attached, name, digest, size)
 
     def _submit(self, number: int) -> None:
+        if self.lender is not None:
+            self.lender.send_part(self._cluster, self.job, number, self.attached)
         is_last = number == len(self._blobs) - 1 and not self._rest.is_session
         total = len(self._blobs) if is_last else 0
         self._send(CLIENT_SUBMIT, [1, self.job, number, self._blobs[number], total, self._rest.is_session])
@@ -277,7 +295,8 @@ class SimulatedClient:
 
     def _send(self, kind: int, body: list[object]) -> None:
         payload = pack_frame(kind, Stamp(b"", NO_BALLOT, 0), body)
-        self._cluster.send_from_client(self.attached, self._session, payload)
+        if self._cluster.hosts[self.attached].node is not None:  # it may have left during an upload
+            self._cluster.send_from_client(self.attached, self._session, payload)
 
     def _take_accepted(self, body: Body) -> None:
         body.take_int(), body.take_bytes()
@@ -290,6 +309,18 @@ class SimulatedClient:
             for name in [name for name, row in self._uploads.items() if row[0] == number]:
                 del self._uploads[name]
 
+    def _take_reply(self, body: Body) -> None:
+        request, is_ok = body.take_int(), body.take_bool()
+        if request == CHECKPOINT_REQUEST and self.checkpointing is not None:
+            self.checkpointing.take_answer(body.take_any(), self._cluster.engine.now)
+        if request == LEND_REQUEST and is_ok and self.lender is not None:
+            lacking = [Body([task]).take_int() for task in body.take_list()]
+            self.lender.take_answer(self._cluster, self.job, lacking, self.attached)
+        is_cancelled = request == CANCEL_REQUEST and is_ok
+        was_done = 0 < self.counts[0] == self.counts[1]
+        if is_cancelled and not was_done and self.cancelled_at < 0:
+            self.cancelled_at = self._cluster.engine.now
+
     def _take(self, payload: bytes) -> None:
         frame = unpack_frame_untrusted(payload)
         body = Body(frame.body)
@@ -299,13 +330,7 @@ class SimulatedClient:
             body.take_int(), body.take_int()
             self.refused = body.take_text()
         elif frame.kind == CLIENT_REPLY:
-            request, is_ok = body.take_int(), body.take_bool()
-            if request == CHECKPOINT_REQUEST and self.checkpointing is not None:
-                self.checkpointing.take_answer(body.take_any(), self._cluster.engine.now)
-            is_cancelled = request == CANCEL_REQUEST and is_ok
-            was_done = 0 < self.counts[0] == self.counts[1]
-            if is_cancelled and not was_done and self.cancelled_at < 0:
-                self.cancelled_at = self._cluster.engine.now
+            self._take_reply(body)
         elif frame.kind == CLIENT_UPDATE:
             body.take_bytes()
             self.state = body.take_text()

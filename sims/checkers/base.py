@@ -39,6 +39,7 @@ class Truth(Observer):
             in `troubled_at` of those.
         forgot: identities whose disk lost something that it had acknowledged: nothing they promised counts.
         forgot_at: when the last one did, -1 for never.
+        drained: hosts whose nodes are saying goodbye after the leader said that nothing is there alone.
         downs: nodes that went down so far.
         starving: hosts whose inputs or syncs take long, or whose stores are full.
         starved_at: when a host last began or ceased to starve, or its disk to be stuck, -1 for never.
@@ -59,6 +60,7 @@ class Truth(Observer):
         self.wide_troubled_at = 0.0
         self.forgot: Final[dict[bytes, bool]] = {}
         self.forgot_at = -1.0
+        self.drained: Final[dict[int, bool]] = {}
         self.downs = 0
         self.starving: Final[dict[int, bool]] = {}
         self.starved_at = -1.0

@@ -148,6 +148,10 @@ class Host:
         """Take the next port of this host's translator: others hear it from there."""
         self.outside = (f"11{self.address[0][2:]}", self.outside[1] + 1)
 
+    def machine(self) -> str:
+        """Return the name of its machine, which other hosts may share."""
+        return self.spec.machine or self.spec.name
+
     def boot(self) -> Node:
         """Make a new node from what is on disk, as the daemon does at a start."""
         self.epoch += 1
@@ -166,7 +170,7 @@ class Host:
             "speed": spec.speed,
             "fitness": spec.fitness,
             "tags": list(spec.tags),
-            "host": (spec.machine or spec.name).encode(),
+            "host": self.machine().encode(),
             "instance": identity(self.seed, spec.name, self.epoch)[:8],
         }
         if self.is_moved:

@@ -9,8 +9,11 @@ from typing import Final
 from sims.checkers.base import Truth
 from sims.checkers.records import RecordChecker
 from sims.cluster import Cluster
+from sims.lending import Lender
 from sims.mesh.disk import DESTROYED, KEEP, TORN
 from sims.trials.case import Event
+from swarm.exec.worker.pause import DRAINING, GOES_ON
+from swarm.scheduler.replication.drain import only_on
 from swarm.wire.files import is_block
 
 SYNC_MIN_S: Final = 0.05
@@ -25,6 +28,24 @@ class Stage:
         self.cluster: Final = cluster
         self.truth: Final = truth
         self.records: Final = records
+        self.lenders: Final[list[Lender]] = []
+        self.draining: Final[list[int]] = []
+
+    def finish_drains(self) -> None:
+        """Let the draining nodes leave that are idle and have nothing alone, as `swarm leave` does."""
+        for index in list(self.draining):
+            host, leaders = self.cluster.hosts[index], self.cluster.leaders()
+            leader = self.cluster.hosts[leaders[0]].node if leaders else None
+            if host.node is None:
+                self.draining.remove(index)
+            elif leader is not None and not any([one.queue for one in host.executors.values()]):
+                term = leader.scheduler.term
+                is_read = not (term.is_collecting or any([job.is_loading for job in term.jobs.values()]))
+                alone = only_on(host.node_id, term.jobs, term.workers)
+                if is_read and alone["is_known"] and not (alone["results"] or alone["records"]):
+                    self.draining.remove(index)
+                    self.truth.drained[index] = True
+                    self.act(Event(at_s=self.cluster.engine.now, kind="leave", targets=(index,), value=1.0))
 
     def act(self, event: Event) -> None:
         """Do what an event says; what changes the network troubles everybody."""
@@ -313,6 +334,25 @@ def _leave(stage: Stage, event: Event) -> None:
             stage.cluster.leave(index, event.value > 0)
 
 
+def _drain(stage: Stage, event: Event) -> None:
+    for index in event.targets:
+        if stage.cluster.hosts[index].node is not None and index not in stage.draining:
+            stage.cluster.hold_back(index, DRAINING, GOES_ON)
+            stage.draining.append(index)
+
+
+def _sleep_clients(stage: Stage, event: Event) -> None:
+    """Let the clients that lend fall asleep without hanging up, or wake them with the value 0."""
+    for lender in stage.lenders:
+        lender.is_asleep = event.value > 0
+
+
+def _move_files(stage: Stage, _event: Event) -> None:
+    """Take away the files that clients have lent."""
+    for lender in stage.lenders:
+        lender.has_files = False
+
+
 def _hold(stage: Stage, event: Event) -> None:
     """Let owners take their machines back: what runs there is frozen for `value` seconds, or ends (-1)."""
     for index in event.targets:
@@ -358,6 +398,9 @@ ACTS: Final[dict[str, Callable[[Stage, Event], None]]] = {
     "latency": _latency,
     "move": _move,
     "leave": _leave,
+    "drain": _drain,
+    "sleep-clients": _sleep_clients,
+    "move-files": _move_files,
     "clone": _clone,
     "unclone": _unclone,
     "describe": _describe,

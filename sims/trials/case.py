@@ -56,7 +56,9 @@ class JobPlan:
         pause_s: between two parts.
         is_session: only its client knows when no part follows any more.
         brought_bytes: size of an object that the client brings, and every task without another input needs;
-            0 for none.
+            0 for none. In the shape "map", each task has such an object of its own.
+        lends: whether the client lends those objects (`swarm.core.durability`).
+        is_on_host: whether such a client runs on the machine of `host`, and sleeps or is lost with it.
         pins: names of hosts; task n runs only on the n-th of them, and all others where they like.
         prints: whether tasks have a second output, a small one that nobody needs.
         checkpoints: whether its client, a session, drops most futures as it goes and submits checkpoints.
@@ -87,6 +89,8 @@ class JobPlan:
     pause_s: float = 0.0
     is_session: bool = False
     brought_bytes: int = 0
+    lends: bool = False
+    is_on_host: bool = False
     pins: tuple[str, ...] = ()
     prints: bool = False
     checkpoints: bool = False

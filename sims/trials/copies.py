@@ -46,9 +46,9 @@ def judge_copies(trial: Trial, core: list[Host], since_s: float) -> None:
         if replacing and not [host for host in replacing if host in sound]:
             continue  # the checkpoint stands for the part, and it is elsewhere
         wanted = COPIES - trial.records.misled_count(key)
-        machines = {_machine_of(host) for host in having}
+        machines = {host.machine() for host in having}
         if len(having) < min(wanted, len(sound)) or len(machines) < min(
-            wanted, len({_machine_of(host) for host in sound})
+            wanted, len({host.machine() for host in sound})
         ):
             names = ", ".join([host.spec.name for host in having])
             raise Violation(
@@ -110,7 +110,3 @@ def _judge_results(trial: Trial, core: list[Host]) -> None:
                 now, short = trial.cluster.engine.now, client.job.hex()[:6]
                 text = f"the result of task {task} of job {short} is on {having[0].spec.name} alone"
                 raise Violation("L8", f"{now:.3f} s: {text}")
-
-
-def _machine_of(host: Host) -> str:
-    return host.spec.machine or host.spec.name

@@ -26,7 +26,7 @@ def draw(seed: int, profile: str) -> Case:
     """
     if profile not in PROFILES:
         raise ConfigError(f"no profile is called {profile!r}; there are {', '.join(PROFILES)}")
-    if profile in ("boards", "cards"):  # their jobs are too large or too long for what follows
+    if profile in ("boards", "cards", "laptops"):  # what follows does not suit their jobs
         return PROFILES[profile](seed, Rng(f"{profile}:{seed}"))
     case = _hungry(PROFILES[profile](seed, Rng(f"{profile}:{seed}")), Rng(f"{profile}:{seed}:hungry"))
     case = _equipped(case, Rng(f"{profile}:{seed}:equipped"))
@@ -526,6 +526,45 @@ def _boards(seed: int, rng: Rng) -> Case:
     )
 
 
+def _laptops(seed: int, rng: Rng) -> Case:
+    """A client that lends its inputs, with one loss that P1 covers, or with every fault and its return."""
+    count, story = 3 + rng.below(3), rng.choose(["laptop", "drain", "board", "board later", "all"])
+    case = _mixed(seed, "laptops", rng, count, 40.0)
+    shape = rng.choose(["map", "map", "map", "chain", "layers"])
+    plan = JobPlan(
+        at_s=BEGIN_S,
+        host=rng.below(count),
+        shape=shape,
+        width=2 + rng.below(7),
+        task_s=rng.choose([0.3, 1.0, 4.0]),
+        size_bytes=rng.choose([10, 10, LARGE_BYTES]),
+        fails=rng.unit() < 0.15,
+        parts=rng.choose([1, 2, 4]),
+        pause_s=0.25,
+        brought_bytes=LARGE_BYTES,
+        lends=True,
+        is_on_host=story == "laptop" or rng.unit() < 0.3,
+    )
+    if story == "all":
+        is_session = shape == "map" and not plan.fails and rng.unit() < 0.4
+        plan = replace(plan, is_session=is_session, is_on_host=plan.is_on_host and not is_session)
+        return replace(case, jobs=(plan,), core=tuple(range(count)))
+    drawn, victim = Draw(rng, count, 60.0, False), plan.host if story == "laptop" else rng.below(count)
+    machines = [host.machine or host.name for host in case.hosts]
+    lost = [index for index in range(count) if machines[index] == machines[victim]]
+    at_s = BEGIN_S + rng.uniform(1.2, rng.choose([2.0, 8.0])) + (10.0 if story == "board later" else 0.0)
+    if story in ("drain", "board later"):
+        drawn.add(at_s, rng.choose(["move-files", "sleep-clients"]), value=1.0)
+    elif story == "board" and rng.unit() < 0.5:
+        drawn.add(at_s, "sleep-clients", value=1.0)
+        drawn.add(at_s + rng.uniform(1.0, 40.0), "sleep-clients")
+    kind = "drain" if story == "drain" else rng.choose(["power", "destroy", "suspend"])
+    drawn.add(at_s, kind, lost, value=rng.uniform(5.0, 35.0))
+    core = tuple([index for index in range(count) if index not in lost or kind == "suspend"])
+    events = tuple(sorted(drawn.events, key=_time_of))
+    return replace(case, network=NetworkConfig(), events=events, jobs=(plan,), faults_s=60.0, core=core)
+
+
 PROFILES: Final[dict[str, Callable[[int, Rng], Case]]] = {
     "soak": _soak,
     "small": _small,
@@ -548,6 +587,7 @@ PROFILES: Final[dict[str, Callable[[int, Rng], Case]]] = {
     "boards": _boards,
     "files": _files,
     "cards": _cards,
+    "laptops": _laptops,
 }
 """soak: 5 to 8 nodes, a minute of every fault; small: 1 to 4 nodes; pair: 2 or 3 without loss; calm: only
 single crashes; handover: only crashes of leaders; lossy: no fault but loss; large: 12 to 24 nodes; apart:
@@ -556,7 +596,8 @@ same twice; crowd: many rumours and loss; star: in the end everybody is reached 
 strict: a mesh of voters, with drift and sleep; lapse: one whose leaders outlive their leases; owners: nodes
 that are held back; sessions: clients that drop futures and submit checkpoints; stragglers: slow nodes, second
 copies and crashes of leaders; boards: slow nodes with a large job; files: clients that write files;
-cards: the same on slow, full and damaged disks, with cold starts and long absences."""
+cards: the same on slow, full and damaged disks, with cold starts and long absences; laptops: clients
+that lend their inputs, sleep, and share a machine with a node."""
 RELAYED: Final = ("soak", "large")
 """Profiles of which some cases end like those of star."""
 SUSPENDING: Final = ("small", "large", "owners", "star")

@@ -175,6 +175,10 @@ def _wait_for_jobs(trial: Trial, core: list[Host]) -> None:
     limit_s = trial.cluster.engine.now + (3 if trial.case.is_core_relayed else 1) * JOBS_LIMIT_S
     limit_s += _work_s(trial, core)
     for _, client in trial.clients:
+        if client.lender is not None and client.lender.is_away(trial.cluster):
+            # Somebody else follows the job, without its files. Only a client that has more to say returns.
+            client.lender.has_files = client.lender.has_files and not client.is_acknowledged()
+            client.lender.is_asleep, client.lender.home = False, -1
         if client.attached not in trial.case.core:
             client.attach(trial.case.core[0])
     while True:
@@ -392,7 +396,7 @@ def _judge_leftovers(trial: Trial, core: list[Host]) -> None:
 def _judge_stores(trial: Trial, core: list[Host]) -> None:
     """E3: of a job that has ended well, only results stay in the stores."""
     for plan, client in trial.clients:
-        if client.state != "done" or plan.is_random or plan.shape == "bag":
+        if client.state != "done" or plan.is_random or plan.shape in ("bag", "map"):
             continue
         # What a client brought stays as long as the job is known: nobody can make it again.
         kept = [len(answers(plan, client.job)) - 1, *([0] if plan.brought_bytes else [])]

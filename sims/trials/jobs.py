@@ -8,10 +8,12 @@ from typing import Final
 
 from sims.checkpointing import Checkpointing
 from sims.client import Rest, simulated_task
+from sims.lending import Lender
 from sims.trials.case import JobPlan
+from swarm.core.durability import Durability
 from swarm.core.resources import resources_of
 from swarm.wire.facts import Output
-from swarm.wire.job_part import GROUP_TAG, JobPart, TaskOptions, TaskSpec, data_payload
+from swarm.wire.job_part import GROUP_TAG, LENT, JobPart, TaskOptions, TaskSpec, data_payload
 from swarm.wire.messages import ENCODING_RAW, INLINE_SIZE_MAX, KIND_DATA, KIND_GROUP
 from swarm.wire.validation import RUNS_MAX, Validation
 
@@ -36,9 +38,9 @@ def parts_of(plan: JobPlan) -> list[JobPart]:
     later = needed_later(plan) if plan.is_session else []
     later += held_tasks(plan) if plan.checkpoints else []
     for number, producers in enumerate(needs):
-        if number == 0 and plan.brought_bytes:
+        if number in brought_tasks(plan):
             payload = data_payload(_brought(plan.brought_bytes))
-            tasks.append(TaskSpec(KIND_DATA, "data", -1, payload, [], 1, TaskOptions(), 0 in later))
+            tasks.append(TaskSpec(KIND_DATA, "data", -1, payload, [], 1, TaskOptions(), number in later))
             continue
         inputs = [value for producer in producers for value in (producer, 0)]
         if number in groups:
@@ -50,7 +52,9 @@ def parts_of(plan: JobPlan) -> list[JobPart]:
             inputs[1] = number % SLICES
         fails = plan.fails and number == middle_task(plan)
         # Results of inner tasks are kept only where their digests are to be compared.
-        is_kept = plan.is_random or number == len(needs) - 1 or plan.shape == "bag" or number in later
+        is_kept = (
+            plan.is_random or number == len(needs) - 1 or plan.shape in ("bag", "map") or number in later
+        )
         name = f"{plan.shape}{number % 3}"
         tasks.append(
             simulated_task(
@@ -72,7 +76,8 @@ def parts_of(plan: JobPlan) -> list[JobPart]:
         meta["session"] = True
     parts: list[JobPart] = []
     for first, end in _bounds(plan):
-        parts.append(JobPart(first, {} if first else meta, tasks[first:end]))
+        own = {} if first else meta
+        parts.append(JobPart(first, {**own, LENT: True} if plan.lends else own, tasks[first:end]))
     return parts
 
 
@@ -89,7 +94,12 @@ def rest_of(plan: JobPlan, parts: list[JobPart]) -> Rest:
     brought: dict[int, tuple[bytes, int]] = {}
     if plan.brought_bytes > INLINE_SIZE_MAX:
         output = _brought(plan.brought_bytes)
-        brought[0] = (output.digest, output.size)
+        brought = dict.fromkeys(brought_tasks(plan), (output.digest, output.size))
+    if plan.lends:
+        inputs = {task: (at, *brought[task]) for at, part in enumerate(parts) for task in part.lent_tasks()}
+        durability = Durability.SESSION if plan.is_session else Durability.LENT
+        lender = Lender(durability, inputs, plan.host if plan.is_on_host else -1)
+        return Rest(parts[1:], plan.pause_s, plan.is_session, lender=lender)
     if plan.checkpoints:
         return Rest(parts[1:], plan.pause_s, True, brought, [], Checkpointing(_last_uses(plan)))
     last = task_count(plan) - 1
@@ -99,6 +109,13 @@ def rest_of(plan: JobPlan, parts: list[JobPart]) -> Rest:
     return Rest(
         parts[1:], plan.pause_s, plan.is_session, brought, [task for task in released if task != last]
     )
+
+
+def brought_tasks(plan: JobPlan) -> range:
+    """Return the tasks that are data of the client."""
+    if not plan.brought_bytes:
+        return range(0)
+    return range(0, task_count(plan), 2) if plan.shape == "map" else range(1)
 
 
 def held_tasks(plan: JobPlan) -> list[int]:
@@ -120,7 +137,7 @@ def _last_uses(plan: JobPlan) -> dict[int, int]:
 def needs_of(plan: JobPlan) -> list[list[int]]:
     """Return the producers of each task; the first one is what the client brings, if it brings anything."""
     needs = SHAPES[plan.shape](plan.width)
-    if not plan.brought_bytes:
+    if not plan.brought_bytes or plan.shape == "map":
         return needs
     return [[], *[[producer + 1 for producer in producers] or [0] for producers in needs]]
 
@@ -135,7 +152,7 @@ def groups_of(plan: JobPlan) -> list[int]:
 def middle_task(plan: JobPlan) -> int:
     """Return a task in the middle of a job that is no group."""
     middle = task_count(plan) // 2
-    return middle + 1 if middle in groups_of(plan) else middle
+    return middle + 1 if middle in groups_of(plan) or middle in brought_tasks(plan) else middle
 
 
 def needed_later(plan: JobPlan) -> list[int]:
@@ -167,7 +184,7 @@ def answers(plan: JobPlan, job: bytes) -> list[bytes]:
     digests: list[bytes] = []
     groups = groups_of(plan)
     for number, producers in enumerate(needs_of(plan)):
-        if number == 0 and plan.brought_bytes:
+        if number in brought_tasks(plan):
             digests.append(_brought(plan.brought_bytes).digest)
             continue
         stuff = b"".join([digests[producer] for producer in producers])
@@ -198,6 +215,10 @@ def _bounds(plan: JobPlan) -> list[tuple[int, int]]:
 
 def _bag(width: int) -> list[list[int]]:
     return [[] for _ in range(4 * width)]
+
+
+def _map(width: int) -> list[list[int]]:
+    return [[number - 1] if number % 2 else [] for number in range(8 * width)]
 
 
 def _chain(width: int) -> list[list[int]]:
@@ -242,6 +263,7 @@ def _all_to_all(width: int) -> list[list[int]]:
 
 SHAPES: Final[dict[str, Callable[[int], list[list[int]]]]] = {
     "bag": _bag,
+    "map": _map,
     "chain": _chain,
     "fork-join": _fork_join,
     "tree": _tree,

@@ -18,6 +18,7 @@ from sims.checkers.execution import (
     VersionChecker,
 )
 from sims.checkers.files import FileChecker
+from sims.checkers.inputs import InputChecker
 from sims.checkers.leadership import FenceChecker, LeadershipChecker, OrderChecker, PromiseChecker
 from sims.checkers.membership import MembershipChecker, RefutationChecker
 from sims.checkers.probes import ProbeChecker
@@ -32,6 +33,7 @@ from sims.checkers.wear import WearChecker
 from sims.client import SimulatedClient
 from sims.cluster import Cluster
 from sims.file_client import FileClient
+from sims.lending import Lender
 from sims.mesh.settings import NodeSettings
 from sims.mesh.trace import Trace
 from sims.network import Network
@@ -71,6 +73,7 @@ class Trial:
         self._repeats: Final = RepeatChecker(self.truth)
         self.objects: Final = ObjectChecker(self.truth, self.records)
         self._large: Final = LargeResultChecker(self.truth)
+        self._inputs: Final = InputChecker(self.truth)
         self.cores: Final = CoreChecker(self.truth)
         self.units: Final = UnitChecker(self.truth)
         self._validation: Final = ValidationChecker(self.truth)
@@ -95,6 +98,7 @@ class Trial:
             self.statuses,
             EndChecker(self.truth),
             self._large,
+            self._inputs,
             AttemptChecker(self.truth),
             self.runs,
             self._repeats,
@@ -155,6 +159,7 @@ class Trial:
         cluster.run_until(max(until_s, cluster.engine.now))
         for checker in self.checkers:
             checker.look(cluster.engine.now)
+        self.stage.finish_drains()
         for _, client in self.clients:
             client.poll()
         for writer in self.files.clients:
@@ -207,9 +212,17 @@ class Trial:
             self.statuses.random_jobs[client.job] = True
         if plan.cancel_s and plan.only >= 0:
             self.statuses.with_cancelled_task[client.job] = True
+        if client.lender is not None:
+            self._watch_lender(client.job, plan, client.lender)
         self.clients.append((plan, client))
         client.poll()
         return client
+
+    def _watch_lender(self, job: bytes, plan: JobPlan, lender: Lender) -> None:
+        self.stage.lenders.append(lender)
+        machine = self.cluster.hosts[plan.host].machine() if plan.is_on_host else ""
+        for task, (part, _, _) in [] if plan.is_session else lender.inputs.items():
+            self._inputs.on_lent(job, machine, part, task, self.consumers[(job, task)])
 
     def _watch_quorum(self, job: bytes, plan: JobPlan) -> None:
         self.runs.redundant[job] = True
