@@ -52,6 +52,8 @@ GROUP_OUTPUTS_MAX: Final = 10_000
 HINT_MAX_S: Final = 1e9
 READS_MAX: Final = 32
 LENT: Final = "lent"
+AVOID: Final = "avoid"
+"""In the meta of part 0: the ids of the nodes on the submitter's machine, if others are preferred."""
 TASKS_MAX: Final = 2_000_000
 """Of a job at a time; a session goes on beyond that as its checkpoints forget tasks."""
 

@@ -10,6 +10,7 @@ import click
 from swarm.cli.jobs.delivery import Delivery, default_folder
 from swarm.cli.jobs.ending import show_end
 from swarm.cli.jobs.follow import follow_job
+from swarm.cli.jobs.restarts import Restarts
 from swarm.cli.jobs.save_options import keep_newer_option, out_dir_option, save_options
 from swarm.cli.jobs.task_names import TaskNames
 from swarm.cli.jobs.terminal import Terminal
@@ -53,8 +54,12 @@ def attach_command(
         labelled = (2,) if details["tasks"]["total"] > 1 else ()
         terminal = Terminal(TaskNames(asker(opened), details).label, labelled, as_json)
         delivery.default = default_folder(parse_short(details["job"], JOB_ID_SIZE))
+        restarts = Restarts(asker(opened), terminal.write)
+        restarts.show(details)
 
         def step(job: ClientJob) -> None:
+            if "script" in details:
+                restarts.look(job)
             terminal.show_progress(job)
             delivery.keep_up(opened, job)
 

@@ -12,6 +12,7 @@ from typing import Any, Final
 import click
 
 from swarm.cli.jobs.plots import plot_options, write_plots
+from swarm.cli.jobs.restarts import restart_lines
 from swarm.cli.jobs.task_names import TaskNames
 from swarm.cli.shared import ask, complain, json_option, mesh_options, print_json
 from swarm.cli.tables import print_table, wide_option
@@ -186,6 +187,7 @@ def _head_lines(job: dict[str, Any]) -> list[str]:
         if job.get(f"{word}_at")
     ]
     lines += [", ".join(dates)] if dates else []
+    lines += restart_lines(job)
     if job.get("parent"):
         lines.append(f"started by job {job['parent']}")
     if "sessions" in job and "work" in job and not job["work"]["jobs"]:

@@ -64,6 +64,8 @@ def retry_command(
                 "it uses the files as they were first sent; if you have changed one, submit the job anew"
             )
         if not is_attached:
+            if script:
+                opened.engine.avoid_this_host(job)
             opened.start_job(job)
             opened.wait_accepted(job)
             show_detached(opened, job, as_json)

@@ -13,10 +13,12 @@ from typing import TYPE_CHECKING, Any, Final, TypeAlias, final
 from swarm.cli.jobs.delivery import Delivery, default_folder
 from swarm.cli.jobs.ending import show_detached, show_end
 from swarm.cli.jobs.follow import Follower
+from swarm.cli.jobs.restarts import Restarts
 from swarm.cli.jobs.terminal import Terminal
 from swarm.cli.shared import ask, complain, connect
 from swarm.cli.submit.dry_run import dry_run
 from swarm.cli.text import printable
+from swarm.client.management.queries import asker
 
 if TYPE_CHECKING:
     from swarm.client.jobs.futures import Future
@@ -96,6 +98,8 @@ def launch(work: Work, given: dict[str, Any]) -> int:
         delivery = _delivery(work, given, job, kept)
         delivery.submitted_at = submitted_at
         if not given["is_attached"]:
+            if work.is_script and not given["word"]:
+                opened.engine.avoid_this_host(job)
             opened.start_job(job)
             with _cancelled_if_incomplete(opened, job):
                 opened.wait_accepted(job)
@@ -158,6 +162,8 @@ def _run(
     """Start a job and wait for its end."""
 
     def step(_job: ClientJob) -> None:
+        if work.is_script:
+            restarts.look(job)
         in_order.step(follower.drain)
         terminal.show_progress(job)
         delivery.keep_up(opened, job)
@@ -165,6 +171,7 @@ def _run(
     labelled = (2,) if job.builder.run_count > 1 else ()
     terminal = Terminal(lambda task: printable(job.task_name(task)), labelled, delivery.as_json)
     in_order = _InOrder(work, ordered, terminal, delivery.printed, shows_output)
+    restarts = Restarts(asker(opened), terminal.write)
     follower = Follower(job, in_order.take if ordered else terminal.take, step)
     opened.start_job(job, with_output=shows_output)
     try:

@@ -47,6 +47,7 @@ from swarm.net.streams.compression import Compression
 from swarm.net.streams.tls import is_same_host
 from swarm.net.streams.websocket import WebSocket
 from swarm.net.transfer.batches import BATCH_BYTES_MAX
+from swarm.wire.job_part import AVOID
 from swarm.wire.levels import LEVEL_0_4
 from swarm.wire.processes import META_KEY
 
@@ -264,9 +265,10 @@ class Engine:
         """
         job.builder.durability_of = functools.partial(self._loans.choose, Durability.LENT, written)
 
-    def local_nodes(self) -> list[NodeId]:
-        """Return the members that run on this host."""
-        return self._loans.local_nodes()
+    def avoid_this_host(self, job: ClientJob) -> None:
+        """Let a job that has not been started prefer the nodes of other hosts: this one may go to sleep."""
+        if nodes := self._loans.local_nodes():
+            job.meta[AVOID] = nodes
 
     def want_output(self, job: ClientJob) -> None:
         """Have what the tasks of a followed job say sent here too, now and from now on (trio thread)."""

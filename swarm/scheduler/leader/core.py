@@ -86,6 +86,7 @@ from swarm.scheduler.recovery.loading import (
     split_plain,
     verdict_of,
 )
+from swarm.scheduler.recovery.script_starts import record_starts, started_attempt
 from swarm.scheduler.replication.loans import Loans
 from swarm.scheduler.replication.record_replicas import Custody
 from swarm.scheduler.replication.replicator import Replicator
@@ -458,10 +459,8 @@ class Scheduler:
             self.pending.hold(job_id, completion)
             return
         task = job.tasks.get(completion.task)
-        if task is not None and completion.node == CHOOSER and completion.attempt > COUNT_BASE:
-            self._deaths.take_fact(job, task, completion, now)
-        elif task is not None and completion.node == CHOOSER and task.spec.options.validation is not None:
-            self._validator.take(job, task, completion, False, now)
+        if task is not None and completion.node == CHOOSER:
+            self._take_note(job, task, completion, now)
         if task is None or completion.node == CHOOSER:
             return  # a faulty checkpoint calls it open, and has dropped its part; or it tells of no run
         self._touched[job_id] = True
@@ -488,6 +487,15 @@ class Scheduler:
                 self.quarantine.on_failure(job_id, task, completion.node, kind, self.dispatcher, now)
             take_failure(job, task, completion, completion.failure, self.dispatcher, self._config, now)
             self._directory.note_failure(job, completion.failure)
+
+    def _take_note(self, job: Job, task: Task, fact: Completion, now: float) -> None:
+        """Take a fact that a leader has recorded about a task."""
+        if fact.attempt > COUNT_BASE:
+            self._deaths.take_fact(job, task, fact, now)
+        elif started_attempt(fact):
+            job.note_attempt(task, started_attempt(fact))
+        elif task.spec.options.validation is not None:
+            self._validator.take(job, task, fact, False, now)
 
     def _take_vote(self, job: Job, task: Task, completion: Completion, is_live: bool, now: float) -> None:
         """Take the end of an attempt of a task with a quorum; `_judge` draws the conclusions."""
@@ -905,7 +913,8 @@ class Scheduler:
         self.dispatcher.place(jobs, now)
         self._stragglers.look(now)
         self._deaths.clear_healthy(now)
-        if self._deaths.record_suspects(now):
+        has_starts = record_starts(self.term, self.dispatcher.scripts_given, now)
+        if self._deaths.record_suspects(now) or has_starts:
             self.custody.spread(now)
         self.dispatcher.experience.look(now)
         for job in jobs:

@@ -25,6 +25,7 @@ from swarm.wire.job_part import TaskOptions
 _PLACED: Final = {
     decisions.WHY_ONLY_FIT: "the only node that could run it",
     decisions.WHY_EARLIEST: "the free node that would finish it first",
+    decisions.WHY_AWAY: "away from the machine that submitted it",
     decisions.WHY_FOLLOWS: "its input was made there",
     decisions.WHY_SECOND_COPY: "its second copy finished first",
 }

@@ -16,10 +16,11 @@ from swarm.scheduler.jobs.task_states import FAILED
 from swarm.scheduler.leader.subscriptions import summary_of
 from swarm.scheduler.records.core import JobRecords
 from swarm.scheduler.recovery.loading import verdict_of
+from swarm.scheduler.recovery.script_starts import restarts_of
 from swarm.wire.messages import KIND_SCRIPT
 from swarm.wire.processes import META_KEY
 
-LASTING: Final = ("wall_s", "submitted_at", "ended_at", "sessions")
+LASTING: Final = ("wall_s", "submitted_at", "ended_at", "sessions", "restarts")
 """The fields that only the leader that ended a job knows. They travel with its end and into its tombstone."""
 UPLOAD_S_MAX: Final = 3600.0
 """A job that seems to have taken longer to reach the leader has met a wrong clock."""
@@ -36,6 +37,7 @@ def row_of(job: Job, records: JobRecords, now: float) -> dict[str, object]:
         row["parent"], row["is_session"] = short(parent), job.is_session
     if is_script(job):
         row["script"] = path[:1000] if isinstance(path, str) else ""
+        row["restarts"] = restarts_of(records.facts_of(job.job).of_task(job.task_count - 1))
     if record is not None and record.ended and job.is_loading:
         return {**row, **record.summary, "state": verdict_of(record)}
     if record is not None and job.verdict:

@@ -19,6 +19,8 @@ WHY_PLANNED: Final = 5
 """Given: the job was expected to end soonest with it there; `why_s` is its expected run time."""
 WHY_INPUTS_THERE: Final = 6
 """The same, and `why_bytes` of its inputs were made there."""
+WHY_AWAY: Final = 7
+"""Given: its job avoids the machine that submitted it."""
 
 WHY_AWAITS_NODE: Final = 10
 """Held for the busy `why_node`, where it is expected to start at the leader's time `why_s`."""

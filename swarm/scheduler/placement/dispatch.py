@@ -20,10 +20,16 @@ from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.tally import Vote
 from swarm.scheduler.jobs.task_graph import give_up_outputs
 from swarm.scheduler.jobs.task_states import ASSIGNED, READY, Task
-from swarm.scheduler.placement.decisions import WHY_EARLIEST, WHY_FOLLOWS, WHY_INPUTS_THERE, WHY_ONLY_FIT
+from swarm.scheduler.placement.decisions import (
+    WHY_AWAY,
+    WHY_EARLIEST,
+    WHY_FOLLOWS,
+    WHY_INPUTS_THERE,
+    WHY_ONLY_FIT,
+)
 from swarm.scheduler.placement.group_orders import describe_groups
 from swarm.scheduler.placement.left_out import note_unfit
-from swarm.scheduler.placement.locality import PASSED_MAX, WAIT_MAX_S, Locality
+from swarm.scheduler.placement.locality import PASSED_MAX, WAIT_MAX_S, Locality, away_from_sender
 from swarm.scheduler.placement.nesting import Nesting
 from swarm.scheduler.placement.node_choice import (
     choose_ahead,
@@ -42,9 +48,17 @@ from swarm.scheduler.placement.shares import Shares
 from swarm.scheduler.workers import CUT_S, Worker, nearest_miss
 from swarm.wire.batches import BYTES_MAX, cut_rows, weight_of
 from swarm.wire.facts import Completion
-from swarm.wire.job_part import TaskOptions
+from swarm.wire.job_part import AVOID, TaskOptions
 from swarm.wire.levels import LEVEL_0_4
-from swarm.wire.messages import ASSIGN, CANCEL_ATTEMPTS, OBJECT_GIVE, OBJECT_WANTED, RELEASE_OBJECTS, RETRACT
+from swarm.wire.messages import (
+    ASSIGN,
+    CANCEL_ATTEMPTS,
+    KIND_SCRIPT,
+    OBJECT_GIVE,
+    OBJECT_WANTED,
+    RELEASE_OBJECTS,
+    RETRACT,
+)
 from swarm.wire.orders import REFERRED_BYTES_MIN, Assignment, brought_rows, refer_to_payload
 from swarm.wire.task_checkpoints import TaskCheckpoint
 
@@ -83,6 +97,7 @@ class Dispatcher:
         self.delayed: list[tuple[float, Job, Task]] = []
         self.checkpoints: dict[JobId, dict[int, TaskCheckpoint]] = {}  # those of the scheduler
         self.names: dict[NodeId, str] = {}  # likewise; of absent members too
+        self.scripts_given: Final[list[tuple[JobId, int, int, Worker]]] = []  # for `record_starts`
         self.now = 0.0
         self._fitting: dict[TaskOptions, list[Worker]] = {}
         self._assign: dict[NodeId, list[object]] = {}
@@ -261,11 +276,13 @@ class Dispatcher:
             if job.has_validation:
                 able = self.redundancy.for_first_run(job, task, able, now)
             near = self.locality.nearest(task, able, now)
+            why_near = WHY_INPUTS_THERE if near or AVOID not in job.meta else WHY_AWAY
+            near = near or away_from_sender(job, task, able, now)
             if not near and len(task.spec.payload) >= REFERRED_BYTES_MIN:
                 near = self._with_payload(job, task, able, now)
             worker = self.choose(job, task, near or able, now)
             if worker is not None:
-                task.why = WHY_INPUTS_THERE if near else WHY_EARLIEST if len(workers) > 1 else WHY_ONLY_FIT
+                task.why = why_near if near else WHY_EARLIEST if len(workers) > 1 else WHY_ONLY_FIT
                 self._start(job, task, worker, len(near) > 0)
                 placed += 1
             elif near and self._has_room(task, able):
@@ -420,6 +437,8 @@ class Dispatcher:
         """Order a node to run a new attempt of a task, beside any others; see also `Worker.give`."""
         attempt = job.start(task, worker.node, is_ahead)
         spec = task.spec
+        if spec.kind == KIND_SCRIPT and job.work_count == 1 and not job.has_validation:
+            self.scripts_given.append((job.job, task.index, attempt, worker))
         is_fixed = is_fixed or is_ahead or task.retractions >= RETRACTIONS_MAX
         estimate_s = self.estimates.task_s(task)
         if job.begins_chain(task):

@@ -12,9 +12,10 @@ from typing import Final, final
 
 from swarm.core.ids import NodeId
 from swarm.core.rounding import to_ms
+from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_states import Task
 from swarm.scheduler.workers import Worker
-from swarm.wire.job_part import Read
+from swarm.wire.job_part import AVOID, Read
 
 PASSED_MAX: Final = 64
 """So many tasks of a kind are passed over in one pass."""
@@ -28,6 +29,16 @@ def is_preferred(task: Task, worker: Worker) -> bool:
     """Return whether a node has the tag that a task prefers; any has if it prefers none."""
     hints = task.spec.hints
     return hints is None or not hints.prefer or hints.prefer in worker.tags + worker.machine_tags
+
+
+def away_from_sender(job: Job, task: Task, workers: list[Worker], now: float) -> list[Worker]:
+    """Return the nodes that a detached script prefers; [] once it has failed, perhaps for their size."""
+    avoided = job.meta.get(AVOID)
+    if not isinstance(avoided, list) or task.failures or task.deaths or task.node_faults:
+        return []
+    task.local_until = task.local_until or now + PREFERRED_WAIT_S
+    others = [one for one in workers if one.node not in avoided and one.node not in (task.failed_on or [])]
+    return [one for one in others if one.could_run(task.spec.options) and not one.quarantine]
 
 
 @final

@@ -9,7 +9,7 @@ from swarm.scheduler.jobs.estimates import Estimates, Mean
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_states import Task
 from swarm.scheduler.workers import Worker
-from swarm.wire.job_part import TaskOptions
+from swarm.wire.job_part import AVOID, TaskOptions
 
 LARGE_BYTES: Final = 256 * 1024
 """A smaller object travels in about the time of an order, so it does not count."""
@@ -118,7 +118,7 @@ def can_be_planned(job: Job, task: Task, now: float) -> bool:
         return False
     if task.not_before > now or task.node_deaths or task.retractions > RETRACTIONS_MAX:
         return False
-    return job.caller is None and task.index not in job.suspended_tasks
+    return job.caller is None and AVOID not in job.meta and task.index not in job.suspended_tasks
 
 
 def width_of(options: TaskOptions, worker: Worker) -> float:

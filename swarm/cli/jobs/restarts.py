@@ -1,0 +1,50 @@
+"""Telling the user that a script was started again."""
+
+from __future__ import annotations
+
+import contextlib
+import time
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any, final
+
+from swarm.cli.text import printable
+
+if TYPE_CHECKING:
+    from swarm.client.jobs.job import ClientJob
+    from swarm.client.management.queries import Ask
+
+
+def restart_lines(job: dict[str, Any]) -> list[str]:
+    """Return a line for each restart in the row of a job."""
+    lines: list[str] = []
+    for row in job.get("restarts", []):
+        when = time.strftime(" at %Y-%m-%d %H:%M:%S", time.localtime(row["at"])) if row["at"] else ""
+        lines.append(f"the script was restarted on {row['node']}{when}, because {row['why']}")
+    return lines
+
+
+@final
+class Restarts:
+    """Reports each restart of a followed script once; `write` takes a stream's number and bytes."""
+
+    def __init__(self, ask: Ask, write: Callable[[int, bytes], None]) -> None:
+        self._ask = ask
+        self._write = write
+        self._attempts = 1
+        self._told: set[str] = set()
+
+    def show(self, details: dict[str, Any]) -> None:
+        """Report the new restarts in the row of a job."""
+        for line in restart_lines(details):
+            if line not in self._told:
+                self._told.add(line)
+                self._write(2, f"swarm: {printable(line)}\n".encode(errors="replace"))
+
+    def look(self, job: ClientJob) -> None:
+        """Ask for the reason when the job has had another attempt; cheap to call often."""
+        from swarm.core.errors import SwarmError
+
+        if (attempts := job.attempts) > self._attempts:
+            with contextlib.suppress(SwarmError, TimeoutError):  # the next look asks again
+                self.show(self._ask("job", {"job": job.job}))
+                self._attempts = attempts
