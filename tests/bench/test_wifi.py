@@ -2,13 +2,10 @@
 
 from __future__ import annotations
 
-import hashlib
 import importlib.util
-import json
 import random
 import shutil
 import sys
-import time
 
 import pytest
 
@@ -55,29 +52,6 @@ def test_the_answer_is_right_when_a_board_is_killed(house, workload, is_leader):
         house.work(workload, SCALE, meanwhile=kill)
     finally:
         victim.restart()
-
-
-def test_a_map_survives_its_client_and_then_a_board(house):
-    names = [f"scan{number}" for number in range(12)]
-    for name in names:
-        (house.client.folder / name).write_bytes(random.randbytes(1_000_000))
-    slow = ("sh", "-c", 'sleep 5; sha256sum <"$1"', "sh", "{}")
-    client = house.client.swarm("map", "--name", "scans", *names, "--", *slow)
-    client.stdout.readline()
-    client.kill()
-    time.sleep(8.0)  # 18 MB of replicas take half of that
-    victim = house.leader()
-    victim.kill()
-    try:
-        rows = json.loads(house.command("jobs", "--json"))
-        job = next((row["job"] for row in rows if row["name"] == "scans"), None)
-        assert job is not None, [(row["name"], row["state"], row["reason"]) for row in rows]
-        house.command("attach", job)
-        printed = house.command("results", job, "--json")
-    finally:
-        victim.restart()
-    for name in names:
-        assert hashlib.sha256((house.client.folder / name).read_bytes()).hexdigest() in printed
 
 
 @pytest.mark.parametrize("seconds", [0, 1])

@@ -6,13 +6,16 @@ import pytest
 
 from swarm.scheduler.leader.job_rows import row_of
 from swarm.wire.job_part import TaskOptions, TaskSpec
+from swarm.wire.levels import LEVEL, LEVEL_FACT
 from swarm.wire.messages import KIND_SCRIPT
 from tests.unit.scheduler.scheduler_builder import ME, ONE, TWO, part
 from tests.unit.scheduler.scheduler_env import SchedulerEnv
 
 
 def started(avoid, cpus=0.0):
-    env = SchedulerEnv(3)
+    env = SchedulerEnv(0)
+    for node in (ME, ONE, TWO):
+        env.join(node, **{LEVEL_FACT: LEVEL})
     env.core.names.update({ME: "me", ONE: "one", TWO: "two"})
     options = TaskOptions(cpus=cpus, retries=1)
     env.submit(part(TaskSpec(KIND_SCRIPT, "train.py", -1, b"", [], 1, options, True), avoid=avoid))
@@ -40,7 +43,7 @@ def test_a_restart_names_the_lost_node(has_new_leader):
     env, _ = started([ME, TWO])
     if has_new_leader:
         env.lead()
-        env.join(ME)
+        env.join(ME, **{LEVEL_FACT: LEVEL})
     else:
         env.lose(ONE)
     env.wait(5.0)
