@@ -30,7 +30,7 @@ from swarm.home.options import NEXT_NODE, DaemonOptions
 START_TIMEOUT_S: Final = 60.0
 STOP_TIMEOUT_S: Final = 25.0
 EXIT_TIMEOUT_S: Final = 2.0
-_DAEMON: Final = ("-m", "swarm.daemon")
+_DAEMON: Final = ("-P", "-m", "swarm.daemon")
 _POLL_S: Final = 0.02
 _LOG_TAIL_BYTES: Final = 4096
 
@@ -255,13 +255,14 @@ def ready_of(home: Home) -> dict[str, Any] | None:
 
 
 def _environment() -> dict[str, str]:
-    """The own environment, with the place that swarm was imported from: the daemon starts in ``/``."""
+    """The own environment, with the place that swarm was imported from, and no path to the current folder."""
     environment = dict(os.environ)
     root = str(Path(__file__).resolve().parents[2])
-    known = environment.get("PYTHONPATH", "")
-    if root not in known.split(os.pathsep) and "site-packages" not in root:
-        environment["PYTHONPATH"] = root + (os.pathsep + known if known else "")
-    return environment
+    # An empty entry, which `PYTHONPATH=$PYTHONPATH:/more` leaves, is the current folder too.
+    paths = [path for path in environment.pop("PYTHONPATH", "").split(os.pathsep) if Path(path).is_absolute()]
+    if root not in paths and "site-packages" not in root:
+        paths.insert(0, root)
+    return {**environment, "PYTHONPATH": os.pathsep.join(paths)} if paths else environment
 
 
 def _write_invitation(pipe: int, invitation: str) -> None:

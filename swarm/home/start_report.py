@@ -71,7 +71,7 @@ def begin_again(options: DaemonOptions, lifeline: int, report: StartReport) -> N
         StorageError: the interpreter cannot be started.
     """
     again = dataclasses.replace(options, new=False)
-    command = [sys.executable, "-m", "swarm.daemon", *again.to_arguments(), *report.pass_on()]
+    command = [sys.executable, "-P", "-m", "swarm.daemon", *again.to_arguments(), *report.pass_on()]
     if lifeline >= 0:
         os.set_inheritable(lifeline, True)
         command.append(f"--lifeline-fd={lifeline}")
