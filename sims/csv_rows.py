@@ -3,18 +3,24 @@
 from __future__ import annotations
 
 import csv
+import itertools
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 from typing import Final
 
 from swarm.core.errors import ConfigError
 from swarm.formats.documents import excerpt
-from swarm.formats.text import DATA_SIZE_MAX, read_text
+from swarm.formats.text import DATA_SIZE_MAX, MIB, read_text
 
+LINES_MAX: Final = 2_000_000
+ROW_SIZE_MAX: Final = MIB
+
+_GROUPED: Final = re.compile(r"\+?[1-9]\d{0,2}\.\d{3}")
+"""Where the comma is the decimal mark, this may be a number of thousands."""
 _ERROR_CELL: Final = re.compile(r"#(N/A|NV|[A-Z]+(/0)?[!?]|#+(?=[,;\t|].*\w))\s*([,;\t|]|$)")
 """What a spreadsheet writes for a formula that failed or a column that is too narrow; not a comment."""
-_DELIMITER: Final = re.compile(r'(?:"[^"]*"|[^,;\t|]*(?:,\d+)?) *([;\t|])(?!\s*,)')
+_DELIMITER: Final = re.compile(r'(?:"[^"]*"|[^,;\t|]*+(?:,\d+)?) *([;\t|])(?!\s*,)')
 """The first cell, perhaps with a decimal comma, and then a delimiter other than the comma."""
 _ROW: Final = re.compile(
     r'^#[^\n]*|^(?:(?<![^\n,;\t|]) *"(?:[^"]++|"")*+"(?= *(?:[,;\t|]|$))|[^\n",;\t|]++|[^\n])*+', re.MULTILINE
@@ -23,37 +29,56 @@ _ROW: Final = re.compile(
 _NUMBER_START: Final = re.compile(r"\s*[-+]?[.,]?\d|#")
 
 
-def read_rows(path: str | Path, columns: Sequence[Sequence[str]]) -> list[tuple[str, list[str]]]:
-    """Return (``file: line N``, cells) for each row of data, without empty cells at the end.
+def read_rows(
+    path: str | Path, columns: Sequence[Sequence[str]], numbers: int = 1
+) -> Iterator[tuple[str, list[str]]]:
+    """Yield (``file: line N``, cells) for each row of data, without empty cells at the end.
 
     Cells are separated by commas, semicolons, tabs or bars and may be quoted. Empty rows and ``#`` comments
     are skipped. A header is optional; it may order the columns, add others, and have titles above it.
 
     Args:
         path: of the file.
-        columns: for each column that is wanted, its names in lower case. The first one holds numbers.
+        columns: for each column that is wanted, its names in lower case.
+        numbers: how many of those, from the first, hold numbers.
 
     Raises:
-        ConfigError: the file cannot be read, or its header has a column twice.
+        ConfigError: the file cannot be read or is too long, its header has a column twice, or it has a number
+            such as ``1.200`` beside decimal commas.
     """
-    lines = _lines(path)
-    for index, (where, line) in enumerate(lines):
+    text = _text(path)
+    skipped, delimiter, order = _layout(path, text, columns)
+    has_commas, doubt = False, ""
+    for where, line in _lines(path, text, skipped):
+        cells = _picked(_cells(line, delimiter, where), order)
+        for cell in cells[:numbers]:
+            has_commas = has_commas or "," in cell
+            if not doubt and _GROUPED.fullmatch(cell):
+                fix = f"write {cell.replace('.', '')} or {cell.replace('.', ',')}0"
+                doubt = f"{where}: {cell!r} is ambiguous beside decimal commas; {fix}"
+        if has_commas and doubt:
+            raise ConfigError(doubt)
+        yield where, cells
+
+
+def _layout(path: str | Path, text: str, columns: Sequence[Sequence[str]]) -> tuple[int, str, list[int]]:
+    """Return the number of rows above the data, the delimiter, and the positions of the columns."""
+    for count, (where, line) in enumerate(_lines(path, text), 1):
         delimiter = _delimiter([line], len(columns))
         cells = [_column_name(cell) for cell in _cells(line, delimiter, where)]
         if any([cell in columns[0] for cell in cells]) and not _NUMBER_START.match(cells[0]):
             order = _order(cells, columns, where)
             if len(cells) == 1:
-                delimiter = _delimiter([line for _, line in lines[index + 1 :]], len(columns))
-            return [(at, _picked(_cells(row, delimiter, at), order)) for at, row in lines[index + 1 :]]
+                delimiter = _delimiter((line for _, line in _lines(path, text, count)), len(columns))
+            return count, delimiter, order
         if any([_NUMBER_START.match(cell) for cell in cells[:1]]):
             break
-    delimiter = _delimiter([line for _, line in lines], len(columns))
-    return [(where, _cells(line, delimiter, where)) for where, line in lines]
+    return 0, _delimiter((line for _, line in _lines(path, text)), len(columns)), []
 
 
 def has_header(path: str | Path, columns: Sequence[Sequence[str]]) -> bool:
     """Return whether a file has a header with all these columns; see :func:`read_rows`."""
-    for where, line in _lines(path):
+    for where, line in _lines(path, _text(path)):
         cells = [_column_name(cell) for cell in _cells(line, _delimiter([line], len(columns)), where)]
         if _NUMBER_START.match(cells[0]):
             break
@@ -62,12 +87,20 @@ def has_header(path: str | Path, columns: Sequence[Sequence[str]]) -> bool:
     return False
 
 
-def _lines(path: str | Path) -> list[tuple[str, str]]:
-    return [
-        (f"{path}: line {number}", line)
-        for number, line in _numbered_rows(read_text(path, DATA_SIZE_MAX))
+def _text(path: str | Path) -> str:
+    text = read_text(path, DATA_SIZE_MAX)
+    if text.count("\n") > LINES_MAX:
+        raise ConfigError(f"{path}: has more than the limit of {LINES_MAX:,} lines; use a part of the trace")
+    return text
+
+
+def _lines(path: str | Path, text: str, skipped: int = 0) -> Iterator[tuple[str, str]]:
+    filled = (
+        (where, line)
+        for where, line in _numbered_rows(path, text)
         if line.strip(' \t,;|"\xa0') and not _is_comment(line.strip())
-    ]
+    )
+    return itertools.islice(filled, skipped, None)
 
 
 def seconds_in(cell: str, what: str, where: str) -> float:
@@ -86,11 +119,14 @@ def seconds_in(cell: str, what: str, where: str) -> float:
         raise ConfigError(f"{where}: {excerpt(cell)} is not a {what} in seconds") from None
 
 
-def _numbered_rows(text: str) -> Iterator[tuple[int, str]]:
-    """Yield each row with the number of its first line."""
+def _numbered_rows(path: str | Path, text: str) -> Iterator[tuple[str, str]]:
+    """Yield each row with the file and the number of its first line."""
     number = 1
     for row in _ROW.finditer(text):
-        yield number, row[0]
+        where = f"{path}: line {number}"
+        if row.end() - row.start() > ROW_SIZE_MAX:
+            raise ConfigError(f"{where}: is longer than the limit of 1 MiB; give each row a line")
+        yield where, row[0]
         number += 1 + row[0].count("\n")
 
 
@@ -98,7 +134,7 @@ def _is_comment(line: str) -> bool:
     return line.startswith(("#", '"#')) and not _ERROR_CELL.match(line.replace('"', ""))
 
 
-def _delimiter(lines: list[str], width: int) -> str:
+def _delimiter(lines: Iterable[str], width: int) -> str:
     """Return the delimiter of the first line that has one. In a single column, a comma is a decimal mark."""
     for line in lines:
         if found := _DELIMITER.match(line.lstrip() if "," in line else line):

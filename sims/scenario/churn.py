@@ -53,7 +53,7 @@ def read_churn(path: str | Path, hosts: HostNames | None = None) -> list[ChurnEv
 
 def _read_intervals(path: str | Path, hosts: HostNames | None) -> list[ChurnEvent]:
     spans_s: dict[str, list[tuple[float, float]]] = {}
-    for where, cells in read_rows(path, INTERVAL_COLUMNS):
+    for where, cells in read_rows(path, INTERVAL_COLUMNS, numbers=2):
         if len(cells) != 3:
             raise ConfigError(f"{where}: {excerpt(','.join(cells))} is no interval; write `host,start,end`")
         start_s, end_s = _time_in(cells[0], where), _time_in(cells[1], where) if cells[1] else inf

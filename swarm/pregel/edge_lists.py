@@ -34,6 +34,8 @@ _WHOLE: Final = re.compile(r"([+-]?[0-9]+)(\.0+)?|-?[0-9]\.[0-9]{18}e\+(0[0-9]|1
 _PADDED: Final = re.compile(r"0[0-9]+")
 _HAS_PADDED: Final = re.compile(rb"0(?<![0-9.+-]0)[0-9]")
 _THOUSANDS: Final = re.compile(r"[+-]?[1-9][0-9]{0,2},[0-9]{3}")
+_GROUPED: Final = re.compile(rb"[+-]?[1-9][0-9]{0,2}\.[0-9]{3}")
+"""Where the comma is the decimal mark, this may be a number of thousands."""
 _BLANK: Final = re.compile(r"[\s,;|]*$|sep=.$")
 _MARKER: Final = re.compile(r"\s*(?:#+|%+|//)")
 _QUOTED_COMMENT: Final = re.compile(r'\s*"(?:#+|%+|//)(\s?)(?:[^"]|"")*"[\s,;|]*$')
@@ -80,6 +82,7 @@ class Layout:
         is_undirected: whether the file says so.
         direction: the column in which each row says that, as in Gephi's tables, unless the user has decided.
         doubts: warnings.
+        has_commas: whether a weight is known to have a decimal comma.
     """
 
     delimiter: str | None
@@ -97,6 +100,11 @@ class Layout:
     is_undirected: bool
     direction: int | None
     doubts: tuple[str, ...]
+    has_commas: bool = False
+
+
+class _FirstComma(Exception):
+    """A weight has a decimal comma, and none of the first lines had."""
 
 
 Form = tuple[str, Layout | Matrix]
@@ -244,6 +252,7 @@ def _layout(block: Block, sample: Numbered, comments: Numbered, how: Reading) ->
         is_undirected=is_undirected if direction is None else rows[0][direction].lower() == "undirected",
         direction=direction,
         doubts=tuple(doubts),
+        has_commas=weight is not None and any("," in row[weight] for row in rows if weight < len(row)),
     )
 
 
@@ -268,30 +277,50 @@ def read(forms: dict[str, Form], ids: type, block: Block) -> Iterator[Piece]:
     """Yield the edges or vertices of a block; raises PregelError, which names a line that does not fit."""
     if block.path not in forms:
         return
-    (encoding, layout), done = forms[block.path], 0
+    encoding, layout = forms[block.path]
     if isinstance(layout, Matrix):
         if not block.start:  # one task reads it, which can count the entries
             chunks = _chunks(dataclasses.replace(block, end=block.file_size), encoding)
             yield from layout.pieces(block.path, (one for chunk in chunks for one in chunk.splitlines()), ids)
         return
-    skipped = 0 if block.start else layout.skipped
+    done = 0
     for chunk in _chunks(block, encoding):
-        is_plain = ids is int and done >= skipped and len(chunk) <= ROW_SIZE_MAX
-        columns = _plain_columns(chunk, layout) if is_plain else None
-        if columns is None:
-            rows = []
-            for number, line in enumerate(chunk.splitlines(), done):
-                try:
-                    rows.append(_row(line.decode(), layout, ids) if number >= skipped else None)
-                except (ValueError, csv.Error) as error:
-                    raise _malformed(block, number, line, error) from None
-            filled = [row for row in rows if row]
-            columns = [[row[at] for row in filled] for at in range(len(layout.ends) + 1)]
+        try:
+            columns = _columns(block, chunk, done, layout, ids)
+        except _FirstComma:
+            layout = dataclasses.replace(layout, has_commas=True)
+            _refuse_grouped(dataclasses.replace(block, start=0, end=block.file_size), encoding, layout, ids)
+            columns = _columns(block, chunk, done, layout, ids)
         done += chunk.count(b"\n")
         if len(layout.ends) == 2:
             yield Piece(columns[0], columns[1], columns[2], {})
         else:
             yield Piece([], [], [], dict.fromkeys(columns[0]))
+
+
+def _columns(block: Block, chunk: bytes, done: int, layout: Layout, ids: type) -> list[list[Any]]:
+    """Return the vertices and the weights in a chunk, which follows `done` lines of its block."""
+    skipped = 0 if block.start else layout.skipped
+    is_plain = ids is int and done >= skipped and len(chunk) <= ROW_SIZE_MAX
+    if is_plain and not (layout.has_commas and b"." in chunk) and (columns := _plain_columns(chunk, layout)):
+        return columns
+    rows = []
+    for number, line in enumerate(chunk.splitlines(), done):
+        try:
+            rows.append(_row(line.decode(), layout, ids) if number >= skipped else None)
+        except (ValueError, csv.Error) as error:
+            raise _malformed(block, number, line, error) from None
+    filled = [row for row in rows if row]
+    return [[row[at] for row in filled] for at in range(len(layout.ends) + 1)]
+
+
+def _refuse_grouped(whole: Block, encoding: str, layout: Layout, ids: type) -> None:
+    """Raise PregelError for a weight such as 1.200 anywhere in a file: other tasks may see no comma."""
+    done = 0
+    for chunk in _chunks(whole, encoding):
+        if b"." in chunk and _GROUPED.search(chunk):
+            _columns(whole, chunk, done, layout, ids)
+        done += chunk.count(b"\n")
 
 
 def _plain_columns(chunk: bytes, layout: Layout) -> list[list[Any]] | None:
@@ -336,6 +365,7 @@ def _row(line: str, layout: Layout, ids: type) -> list[Any] | None:
         if (fields[layout.direction].lower() == "undirected") != layout.is_undirected:
             raise ValueError("it has another type than the first edge; pass directed=True or directed=False")
     if layout.weight is not None:
+        _check_decimal_mark(fields[layout.weight], layout.has_commas)
         return [*row, _weight(fields[layout.weight], layout.delimiter)]
     if layout.attribute is not None and "{" in line and (attributes := _ATTRIBUTES.search(line)):
         return [*row, _weight(_attribute(attributes[1], layout.attribute), None)]
@@ -409,6 +439,14 @@ def _vertex(field: str, ids: type, may_pad: bool) -> Any:
     if field[0] == "0" and not may_pad and _PADDED.fullmatch(field):
         raise ValueError(f"the vertex {field!r:.60} has leading zeros; pass ids=str to keep them, or ids=int")
     return int(whole[1] or float(field))
+
+
+def _check_decimal_mark(field: str, has_commas: bool) -> None:
+    if not has_commas and "," in field:
+        raise _FirstComma
+    if has_commas and _GROUPED.fullmatch(field.encode()):
+        fix = f"write {field.replace('.', '')} or {field.replace('.', ',')}0"
+        raise ValueError(f"the weight {field!r} is ambiguous beside decimal commas; {fix}")
 
 
 def _weight(field: str, delimiter: str | None) -> float:

@@ -13,6 +13,8 @@ from swarm.pregel.columns import Reading
 from swarm.pregel.errors import PregelError
 from swarm.pregel.partition import Piece
 
+ISOLATED_MAX: Final = 10_000_000
+"""Rows beyond two for each entry. Each becomes a vertex, although it takes no room in the file."""
 BANNER: Final = re.compile(r"\s*%%?MatrixMarket\b", re.IGNORECASE)
 _FORM: Final = re.compile(
     r"\S+ matrix (coordinate|array) (real|double|integer|unsigned-integer|complex|pattern) "
@@ -56,7 +58,7 @@ class Matrix:
             usual = "%%MatrixMarket matrix coordinate real general"
             raise PregelError(f"{path}: cannot read the banner {banner!r:.100}; write one such as {usual!r}")
         words, is_dense = sizes[1].split(), form[1] == "array"
-        if len(words) != 3 - is_dense or not all(map(str.isdecimal, words)):
+        if len(words) != 3 - is_dense or not all(word.isdecimal() and len(word) < 40 for word in words):
             raise PregelError(
                 f"{path}: {sizes[1]!r:.80} is not its line of sizes; add one below the comments"
             )
@@ -69,6 +71,11 @@ class Matrix:
             raise PregelError(f"{path} is a matrix and has no columns to name; leave out these options")
         triangle = size * (size + (-1 if form[3] == "skew-symmetric" else 1)) // 2
         count = entries[0] if entries else size * size if form[3] == "general" else triangle
+        if size > 2 * count + ISOLATED_MAX:
+            raise PregelError(
+                f"{path} declares {size} rows for {count} entries, which exceeds the limit of "
+                f"{ISOLATED_MAX:,} vertices without edges; correct its sizes, or save it as an edge list"
+            )
         is_undirected = form[3] in ("symmetric", "hermitian") and not how.directed
         values = _VALUE_COUNTS.get(form[2], 1)
         return cls(
@@ -77,11 +84,11 @@ class Matrix:
 
     def pieces(self, path: str, lines: Iterator[bytes], ids: type) -> Iterator[Piece]:
         """Yield the graph of all lines of the file; raises PregelError."""
-        for vertices in batches(map(ids, range(1, self.size + 1))):
-            yield Piece([], [], [], dict.fromkeys(vertices))
         for edges in batches(self._edges(path, lines)):
             sources, targets, weights = zip(*edges, strict=True)
             yield Piece(list(map(ids, sources)), list(map(ids, targets)), list(weights), {})
+        for vertices in batches(map(ids, range(1, self.size + 1))):  # last: only now are the sizes verified
+            yield Piece([], [], [], dict.fromkeys(vertices))
 
     def _edges(self, path: str, lines: Iterator[bytes]) -> Iterator[tuple[int, int, float]]:
         places, count = self._places(), 0

@@ -270,3 +270,21 @@ def test_matrix_market_as_scipy_reads_it(symmetry, form, read):
     theirs = scipy.sparse.coo_array(scipy.io.mmread(io.BytesIO(file.getvalue()))).toarray()
     edges = {at: {to: one for to, one in enumerate(row, 1) if one} for at, row in enumerate(theirs, 1)}
     assert read(file.getvalue()) == read(file.getvalue(), directed=True) == edges
+
+
+@pytest.mark.parametrize("between", [0, 150, 50_000])
+@pytest.mark.parametrize("weights", [("0,5", "1.200"), ("1.200", "0,5")])
+def test_a_point_that_may_group_thousands_is_refused_beside_decimal_commas(read, weights, between):
+    with pytest.raises(PregelError, match=r"'1\.200' is ambiguous .* 1200 or 1,2000"):
+        read(f"1;2;{weights[0]}\n" + "2;3;4\n" * between + f"3;4;{weights[1]}\n")
+
+
+@pytest.mark.parametrize("weight", ["1.200", "1,2000"])
+def test_one_decimal_mark_may_first_appear_late(read, weight):
+    assert read("2;3;4\n" * 150 + f"3;4;{weight}\n") == {2: {3: 4}, 3: {4: 1.2}, 4: {}}
+
+
+@pytest.mark.parametrize(("entries", "said"), [(1, "exceeds the limit"), (2 * 10**9, "has 1 entries")])
+def test_a_matrix_cannot_declare_billions_of_vertices_in_a_line(read, entries, said):
+    with pytest.raises(PregelError, match=said):
+        read(f"{BANNER}2000000000 2000000000 {entries}\n1 2 3\n")

@@ -58,3 +58,19 @@ def test_arrivals_and_latencies(tmp_path):
     written(tmp_path, "latency_s\n0,02\n0,5\n")
     scenario = parse_scenario("[network]\nlatency_file = 't.csv'", folder=tmp_path)
     assert scenario.network.latencies_s == (0.02, 0.5)
+
+
+@pytest.mark.parametrize(
+    "text", ["0,5;n1;crash\n1.200;n1;up", "1.200;n1;crash\n1300,5;n1;up", "host;start;end\nn1;0,5;1.200"]
+)
+def test_a_point_that_may_group_thousands_is_refused_beside_decimal_commas(tmp_path, text):
+    with pytest.raises(ConfigError, match=r"'1\.200' is ambiguous .* 1200 or 1,2000"):
+        read_churn(written(tmp_path, text))
+    for clear in (text.replace("1.200", "1,2000"), text.replace(",", ".")):
+        assert 1.2 in [event[0] for event in read_churn(written(tmp_path, clear))]
+
+
+@pytest.mark.parametrize(("unit", "limit"), [("1\n", "2,000,000 lines"), ("1", "1 MiB")])
+def test_a_trace_beyond_a_limit_is_refused(tmp_path, unit, limit):
+    with pytest.raises(ConfigError, match=limit):
+        read_arrivals(written(tmp_path, unit * 2_000_001))
