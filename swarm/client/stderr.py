@@ -8,8 +8,15 @@ from typing import Final
 
 _told: Final[set[str]] = set()
 
+from swarm.formats.terminal import printable_lines
+
 
 def say(text: str) -> None:
+    """Write a message of swarm, with control characters escaped: it may quote names and errors of tasks."""
+    relay(printable_lines(text))
+
+
+def relay(text: str) -> None:
     """Write to standard error, if there is one and somebody reads it; the session goes on in any case."""
     if sys.stderr is not None:
         with contextlib.suppress(OSError, ValueError):

@@ -13,7 +13,7 @@ import weakref
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Final, final
 
-from swarm.client.stderr import say
+from swarm.client.stderr import relay
 
 if TYPE_CHECKING:
     from swarm.client.jobs.job import ClientJob
@@ -70,7 +70,7 @@ def show_output(job: ClientJob) -> None:
     """Show what the tasks of a job print from now on."""
 
     def on_line(task: int, _stream: int, line: bytes) -> None:
-        say(f"{job.task_name(task)} | {line.decode('utf-8', 'replace')}\n")
+        relay(f"{job.task_name(task)} | {line.decode('utf-8', 'replace')}\n")
 
     def on_change(changed: ClientJob) -> None:
         if changed.is_finished():

@@ -20,6 +20,7 @@ from pathlib import Path
 from typing import Final, final
 
 from swarm.exec.ipc.variables import NODE_VARIABLE
+from swarm.formats.terminal import printable
 from swarm.trees.changes import version_at, version_of
 
 PARENT: Final = "_parent"
@@ -124,7 +125,7 @@ class OutsideWrites:
                     (self._folder / PARENT).mkdir(exist_ok=True)
                     (self._folder.parent / name).rename(self._folder / PARENT / name)
                     where = f"is outside the task's folder on {node}"
-                    warnings.append(f"'../{name}' {where}; it is returned as '{PARENT}/{name}'")
+                    warnings.append(f"{'../' + name!r} {where}; it is returned as {PARENT + '/' + name!r}")
         job = self._folder.name.partition(".")[0]
         if job not in _told:
             _told.clear()
@@ -136,7 +137,7 @@ class OutsideWrites:
             f"`swarm cp -r {shlex.quote(f'{node}:{place}')} .`"
             for place in places
         ]
-        return warnings
+        return list(map(printable, warnings))
 
     def _list_beside(self) -> dict[str, object]:
         own = self._folder.name
