@@ -7,18 +7,19 @@ import functools
 import math
 import socket
 import ssl
+import sys
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Final, TypeAlias, TypeVar
 
 import trio
 
-from swarm.core.errors import ConnectFailed, RemoteProtocolError, TransportError
+from swarm.core.errors import ConnectFailed, RemoteProtocolError, SwarmError, TransportError
 from swarm.core.hosts import is_link_local
 from swarm.core.ids import Address, NodeId, short
 from swarm.net import interfaces
 from swarm.net.security.keys import ROLE_NODE, KeyContext, peer_identity
 from swarm.net.streams.tls import TlsStream
-from swarm.net.streams.websocket import WebSocket, request_upgrade
+from swarm.net.streams.websocket import UpgradeRefused, WebSocket, request_upgrade
 
 T = TypeVar("T")
 
@@ -34,6 +35,12 @@ ADDRESS_COUNT_MAX: Final = 16
 
 IDLE_S: Final = 15
 """After which the system asks whether the other end of an idle connection is there."""
+
+_LOCAL_NETWORK: Final = (
+    " (if that host is up, allow this terminal or editor under"
+    " System Settings > Privacy & Security > Local Network)"
+)
+"""macOS reports a missing permission as a missing route, also while it is still asking the user."""
 
 _ASKING: Final = (("TCP_KEEPINTVL", 5), ("TCP_KEEPCNT", 3), ("TCP_USER_TIMEOUT", 15_000))
 
@@ -54,6 +61,10 @@ class DialError(ConnectFailed):
         super().__init__(message)
         self.was_refused = was_refused
         self.is_other_key = is_other_key
+
+
+class KeyRetired(DialError):
+    """A node of the mesh says that the key that was tried has been replaced."""
 
 
 def keep_alive(sock: socket.socket, idle_s: int = IDLE_S) -> None:
@@ -105,6 +116,8 @@ async def _open_tls(
     except (OSError, UnicodeError) as error:
         refused = isinstance(error, OSError) and error.errno == errno.ECONNREFUSED
         reason = getattr(error, "strerror", None) or str(error)
+        if sys.platform == "darwin" and isinstance(error, OSError) and error.errno == errno.EHOSTUNREACH:
+            reason += _LOCAL_NETWORK
         raise DialError(f"{where}: {reason}", was_refused=refused) from None
     try:
         await stream.do_handshake()
@@ -222,9 +235,30 @@ async def upgrade_stream(stream: TlsStream, path: str, boot: bytes = b"") -> tup
         return await request_upgrade(stream, path, boot)
     except BaseException as error:
         await trio.aclose_forcefully(stream)
+        # Only the paths between nodes are also forbidden for another reason: the caller's role.
+        if isinstance(error, UpgradeRefused) and error.status == 403 and path not in ("/peer", "/keys"):
+            raise KeyRetired(str(error)) from None
         if isinstance(error, (trio.BrokenResourceError, RemoteProtocolError)):
             raise DialError(_tls_reason(error)) from None
         raise
+
+
+async def has_retired(address: Address, context: KeyContext, connect_s: float) -> bool:
+    """Return whether a node says that a key has been replaced; its host has `connect_s` to accept."""
+    try:
+        with trio.fail_after(connect_s):
+            stream = TlsStream(await _connect(address), context, context.server_name)
+        try:
+            await stream.do_handshake()
+            if peer_identity(stream.tls)[0] == ROLE_NODE:
+                await upgrade_stream(stream, "/")  # the key is checked before the path, and no session begins
+        finally:
+            await trio.aclose_forcefully(stream)
+    except KeyRetired:
+        return True
+    except (OSError, UnicodeError, trio.TooSlowError, trio.BrokenResourceError, SwarmError):
+        pass
+    return False
 
 
 async def _connect(address: Address) -> socket.socket:

@@ -15,6 +15,9 @@ from swarm.cli.tables import print_table
 
 WAIT_S: Final = 900.0
 _POLL_S: Final = 0.5
+_LEADER_WAIT_S: Final = 5.0
+_ENDED: Final = ("done", "failed", "cancelled")
+_TITLES: Final = ("job", "kind", "name", "submitter")
 
 
 @click.group("key")
@@ -70,7 +73,10 @@ def rotate_command(without: tuple[str, ...], detach: bool, home: Path | None, as
     The new key is distributed to all nodes, they switch to it, and the old key is retired. Earlier node and
     client invitations stop working. Offline nodes catch up automatically within 30 days and at most two
     rotations.
+
+    Jobs, services and schedules of former clients keep running, so all that still run are listed.
     """
+    running = _running(home, None)  # in case the leader is expelled, and there is none to ask afterwards
     started = _call(home, "key_rotate", {"without": list(without)})
     said = _call(home, "key_list", {})
     give_up = time.monotonic() + WAIT_S
@@ -78,17 +84,49 @@ def rotate_command(without: tuple[str, ...], detach: bool, home: Path | None, as
         time.sleep(_POLL_S)  # a daemon answers questions and tells nothing by itself
         said = _call(home, "key_list", {})
     newest = said["keys"][0]
+    running = running if detach else _running(home, running)
     if as_json:
-        print_json({**started, "rotating": said["rotating"], "keys": said["keys"]})
-    elif said["rotating"]:
+        print_json({**started, "rotating": said["rotating"], "keys": said["keys"], "running": running})
+        return
+    if said["rotating"]:
         click.echo(f"the mesh is switching to key {started['fingerprint']}; see `swarm key list`")
     else:
         click.echo(f"the mesh has switched to key {newest['fingerprint']}")
         click.echo("Earlier invitations no longer work; `swarm invite` prints a new one.")
+    click.echo("Each client must run `swarm login` again, with an invitation from `swarm invite --client`.")
+    if running is None:
+        click.echo("No leader answered; see `swarm jobs` and `swarm actors` for what clients left running.")
+    elif running:
+        click.echo("\nThese keep running, and can still use the mesh:")
+        print_table(_TITLES, [[row[title] for title in _TITLES] for row in running])
+        click.echo(
+            "Stop those of a client that you no longer trust with `swarm cancel JOB`, and rotate again."
+        )
 
 
-def _call(home: Path | None, op: str, args: dict[str, Any]) -> Any:
+def _running(home: Path | None, default: list[dict[str, str]] | None) -> list[dict[str, str]] | None:
+    """Return the jobs, services, schedules and actors that have not ended; `default` without a leader."""
+    from swarm.client.views.scripts import folded
+    from swarm.core.errors import SwarmError
+    from swarm.wire.processes import LIST, LIVING, LOST
+
+    try:
+        jobs, processes = [_call(home, op, {}, _LEADER_WAIT_S) for op in ("jobs", LIST)]
+    except SwarmError:
+        return default
+    submitters = {row["job"]: row["submitter"] for row in jobs}
+    found = {row["job"]: ("job", row["name"]) for row in folded(jobs) if row["state"] not in _ENDED}
+    for row in processes:
+        if row["state"] in (*LIVING, LOST):
+            found[row["pid"]] = (row["namespace"] or row["kind"], row["name"] or row["class"])
+    return [
+        {"job": job, "kind": kind, "name": name, "submitter": submitters.get(job, "")}
+        for job, (kind, name) in found.items()
+    ]
+
+
+def _call(home: Path | None, op: str, args: dict[str, Any], timeout_s: float = 30.0) -> Any:
     from swarm.home.api_client import call_local
     from swarm.home.directory import Home, default_home
 
-    return call_local(Home(home or default_home()), op, args)
+    return call_local(Home(home or default_home()), op, args, timeout_s)

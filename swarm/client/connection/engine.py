@@ -29,6 +29,7 @@ from swarm.client.connection.loans import SPREAD_BYTES, Loans
 from swarm.client.connection.session import Outgoing, Peer, Session, is_welcome
 from swarm.client.connection.transport import NetTransport
 from swarm.client.connection.uploads import put_upload, send_with_uploads
+from swarm.client.connection.wake_lock import WakeLock
 from swarm.client.errors import Refused
 from swarm.client.jobs.job import ClientJob
 from swarm.client.specs.parts import PART_TASKS_MAX, UNBOUNDED, Part, Upload
@@ -41,7 +42,7 @@ from swarm.core.errors import (
     SwarmError,
 )
 from swarm.core.ids import Address, JobId, NodeId
-from swarm.net.dial import race
+from swarm.net.dial import KeyRetired, race
 from swarm.net.streams.activity import Activity
 from swarm.net.streams.compression import Compression
 from swarm.net.streams.tls import is_same_host
@@ -58,6 +59,7 @@ RETRY_MAX_S: Final = 2.0
 RELEASE_PAUSE_S: Final = 0.025
 """Between releases: else each awaited task costs a message for the one before it."""
 TICK_S: Final = 1.0
+KEY_CHECK_S: Final = 5.0
 WATCH_S: Final = 0.5
 PING_AFTER_S: Final = 1.0
 PATIENCE_S: Final = 3.5
@@ -139,6 +141,7 @@ class Engine:
         self._error: SwarmError | None = None
         self._successor: _Opened | None = None
         self._left: list[tuple[NodeId, float]] = []
+        self._wake_lock: Final = WakeLock()
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
         """Connect, say so, and stay connected until cancelled or no node is found any more.
@@ -152,15 +155,13 @@ class Engine:
             while True:
                 try:
                     opened = self._successor or await self._connect(0.0 if is_first else self._give_up_s)
+                    await self._attach(opened)
                 except ConnectFailed as error:
                     if is_first:
                         raise
                     self._error = ConnectionLost(f"the connection to the mesh was lost: {error}")
                     return
-                self._successor, self._address = None, opened.address
                 self._loans.is_near = is_same_host(opened.link.stream)
-                for frame in opened.frames:
-                    self.session.receive_frame_untrusted(frame)
                 self._forget_why()
                 self.session.on_connected()
                 self._notify()
@@ -181,6 +182,7 @@ class Engine:
             for job in self._jobs.values():
                 job.fail(self._error)
             self.session.fail(self._error)
+            self._wake_lock.release()
             self._notify()
             with trio.CancelScope(shield=True):
                 if self._successor is not None:
@@ -370,13 +372,37 @@ class Engine:
                 opened = await self._race(await self._discover(failures), failures)
             if opened is not None:
                 return opened
-            if trio.current_time() >= give_up_at:
+            is_late = trio.current_time() >= give_up_at
+            if is_late or self._transport.reach.known_nodes is not None:  # a node's home may yet get the key
+                self._transport.refuse_retired_key()
+            if is_late:
                 raise ConnectFailed(
                     f"no node of mesh {self._mesh!r} can be reached ({'; '.join(dict.fromkeys(failures))}):"
                     " start one with `swarm join`, or get an invitation with its present address"
                 )
             await trio.sleep(wait_s * random.uniform(0.7, 1.3))  # noqa: S311 - only spreads retries
             wait_s = min(2 * wait_s, RETRY_MAX_S)
+
+    async def _attach(self, opened: _Opened) -> None:
+        """Take a node's welcome; raise KeyRetired before anything is sent to one that was expelled."""
+        self._successor, self._address = opened, opened.address  # `run` closes it if this fails
+        for frame in opened.frames:
+            self.session.receive_frame_untrusted(frame)
+        await self._transport.check_key(opened.address, [peer.address for peer in self.session.peers])
+        self._successor = None
+
+    async def _watch_key(self, scope: trio.CancelScope) -> None:
+        """Leave a node that is expelled during the session, to which the others only seem to have died."""
+        seen: dict[NodeId, Address] = {}
+        while True:
+            present = {peer.node: peer.address for peer in self.session.peers}
+            seen.update(present)
+            if lost := [address for node, address in seen.items() if node not in present]:
+                try:
+                    await self._transport.ask_about_key(random.sample(lost, len(lost)))
+                except KeyRetired:
+                    scope.cancel()
+            await trio.sleep(KEY_CHECK_S)
 
     async def _say_why(self, failures: list[str]) -> None:
         """Tell the jobs that wait why they do; adds to `failures` what the own node says about itself."""
@@ -453,6 +479,7 @@ class Engine:
                 nursery.start_soon(self._write, link, nursery.cancel_scope)
                 nursery.start_soon(self._tick, nursery.cancel_scope)
                 nursery.start_soon(self._watch, link, nursery.cancel_scope)
+                nursery.start_soon(self._watch_key, nursery.cancel_scope)
                 nursery.start_soon(self._make_checkpoints)
                 nursery.start_soon(self._loans.keep_asking, self._on_wake)
                 if (known := self._transport.reach.known_nodes) is not None:
@@ -548,11 +575,18 @@ class Engine:
             if self._is_mute():
                 scope.cancel()
                 return
+            self._wake_lock.update(any(map(self._needs_client, self._jobs.values())), trio.current_time())
             self.session.retry_watches()
             for cancels in self._cancels.values():
                 cancels.retry()
             self._tell_standstills()
             self._work.set()
+
+    def _needs_client(self, job: ClientJob) -> bool:
+        """Return whether a job that was submitted here has tasks left, which may need this client's data."""
+        total, done, failed, _ = job.counts
+        is_own = job.builder.parts_taken > 0 and not job.is_finished()
+        return is_own and (done + failed < total or not self._is_accepted(job))
 
     async def _watch(self, link: WebSocket, scope: trio.CancelScope) -> None:
         """Go over to another node when this one is silent. Silence is counted in this task's own turns."""

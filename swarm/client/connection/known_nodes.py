@@ -17,6 +17,8 @@ from swarm.home.directory import MODE_DIRECTORY, Home, read_json_file, write_pri
 
 ADDRESS_COUNT_MAX: Final = 128
 MESH_COUNT_MAX: Final = 16
+_RETIRED: Final = "retired"
+"""In place of the addresses under a key that the mesh has replaced."""
 
 
 @final
@@ -40,11 +42,21 @@ class KnownNodes:
     def add(self, addresses: Sequence[Address]) -> None:
         """Remember addresses; the file is written only when one of them is new."""
         known, seen = self.read(), sorted(set(addresses))[:ADDRESS_COUNT_MAX]
-        if set(seen) <= set(known):
-            return
+        if not set(seen) <= set(known) and not self.is_retired():
+            self._write(list(dict.fromkeys([*seen, *known]))[:ADDRESS_COUNT_MAX])
+
+    def is_retired(self) -> bool:
+        """Return whether a node has ever said that the mesh has replaced this key."""
+        return (read_json_file(self._home.known_nodes) or {}).get(self._mesh) == _RETIRED
+
+    def retire(self) -> None:
+        """Remember that, for the times when only an expelled node answers."""
+        self._write(_RETIRED)
+
+    def _write(self, entry: list[Address] | str) -> None:
         meshes = read_json_file(self._home.known_nodes) or {}
         meshes.pop(self._mesh, None)
-        meshes[self._mesh] = list(dict.fromkeys([*seen, *known]))[:ADDRESS_COUNT_MAX]
+        meshes[self._mesh] = entry
         with contextlib.suppress(OSError, StorageError):
             self._home.root.mkdir(MODE_DIRECTORY, parents=True, exist_ok=True)
             write_private(self._home.known_nodes, json.dumps(dict(list(meshes.items())[-MESH_COUNT_MAX:])))

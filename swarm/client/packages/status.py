@@ -12,7 +12,8 @@ from collections.abc import Callable, Iterator
 from typing import Final
 
 from swarm.client.progress import APPEAR_S, REFRESH_S, is_notebook, is_wanted
-from swarm.client.stderr import say
+from swarm.client.stderr import relay, say
+from swarm.formats.terminal import printable
 
 REPEAT_S: Final = 10.0
 """Between the lines in a log or a notebook, where none can be rewritten."""
@@ -32,12 +33,12 @@ def status(describe: Callable[[], str]) -> Iterator[None]:
             line = f"swarm: [{time.monotonic() - began:.0f} s] {text}"
             if text and rewrites:
                 width = shutil.get_terminal_size().columns - 1
-                say(f"{line[:width]:{width}}\r")
+                relay(f"{printable(line)[:width]:{width}}\r")
             elif text:
                 say(f"{line}\n")
                 pause_s = REPEAT_S
         if width:
-            say(" " * width + "\r")
+            relay(" " * width + "\r")
 
     if os.environ.get("SWARM_PROGRESS") == "0":
         ended.set()

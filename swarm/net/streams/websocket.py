@@ -64,6 +64,14 @@ _REFUSAL: Final = re.compile(rb"HTTP/\S+ (?!101)")
 _RECEIVING: Final = (ConnectionState.OPEN, ConnectionState.LOCAL_CLOSING)
 
 
+class UpgradeRefused(RemoteProtocolError):
+    """A server has answered the request for a WebSocket with the HTTP status `status`."""
+
+    def __init__(self, status: int, reason: str) -> None:
+        super().__init__(f"refused ({status}): {reason}")
+        self.status = status
+
+
 class LinkLost(ConnectionLost):
     """A WebSocket ended.
 
@@ -297,7 +305,7 @@ class _Handshake:
         except* Exception as group:  # noqa: BLE001 - whatever a peer provokes ends its connection only
             if isinstance(error := group.exceptions[0], ConnectionRejected):
                 reason = message_in_untrusted(error.body or b"")
-                self._failure = RemoteProtocolError(f"refused ({error.status_code}): {reason}")
+                self._failure = UpgradeRefused(error.status_code, reason)
         if not done:
             raise self._failure
         return done[0]

@@ -232,6 +232,14 @@ class FakeTransport:
         self.mesh.links.append(link)
         return link, self.mesh.node(name)
 
+    async def check_key(self, *_addresses) -> None:
+        """This mesh never changes its key."""
+
+    ask_about_key = check_key
+
+    def refuse_retired_key(self) -> None:
+        pass
+
     async def put_object(self, address: Address, name, *_item) -> None:
         await trio.lowlevel.checkpoint()
         if self.mesh.store_is_full:
