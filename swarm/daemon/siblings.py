@@ -10,6 +10,7 @@ import contextlib
 import itertools
 import os
 import signal
+import sys
 from collections.abc import Sequence
 
 from swarm.daemon.sensors.core_speeds import measure_cores
@@ -35,6 +36,8 @@ def fork_nodes(arguments: Sequence[str]) -> list[str]:
             os.dup2(log, 1)
             os.dup2(log, 2)
             os.close(log)
+            if sys.platform == "darwin":  # Apple's frameworks may crash in a fork that executes nothing
+                os.execv(sys.executable, [sys.executable, "-P", "-m", "swarm.daemon", *nodes[number]])  # noqa: S606 - no shell is wanted
             return nodes[number]
         _close_pipes(parsed[number][1])
     for ending in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):

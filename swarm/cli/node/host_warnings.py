@@ -33,6 +33,11 @@ def host_warnings(home: Home) -> list[str]:
             "macOS 15 and later may cut this node off from the local network when this SSH session ends. "
             "If so, start it from Terminal on the Mac and allow Local Network access"
         )
+    elif sys.platform == "darwin" and ("TMUX" in os.environ or "STY" in os.environ):
+        warnings.append(
+            "macOS 15 and later may deny the local network to programs in tmux or screen. "
+            "If this node finds no others, start it directly in Terminal"
+        )
     return warnings
 
 

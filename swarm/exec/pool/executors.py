@@ -111,6 +111,8 @@ class ExecutorPool:
         )
         self._generation = 0
         self._orders: deque[tuple[bytes, list[int]]] = deque()
+        self._in_flight: deque[list[int]] = deque()
+        """Sent descriptors stay open until their receipt: macOS flushes sockets that only a message holds."""
         self._order_given = trio.Event()
         self._nursery: trio.Nursery | None = None
         self._cancel = trio.CancelScope()
@@ -383,6 +385,9 @@ class ExecutorPool:
             for frame in reader.feed(data):
                 if frame[0] == ENDED:
                     self._on_ended(frame)
+                elif frame[0] == SPAWN:
+                    for descriptor in self._in_flight.popleft():
+                        os.close(descriptor)
                 elif frame[0] == PREPARE:
                     self.prepared.set()
 
@@ -400,8 +405,8 @@ class ExecutorPool:
                     break
                 except OSError:
                     return  # the server died; its reader tells
-                for descriptor in descriptors:
-                    os.close(descriptor)
+                if descriptors:
+                    self._in_flight.append(descriptors)
                 if sent < len(data):
                     self._orders[0] = (data[sent:], [])
                     break
@@ -539,9 +544,10 @@ class ExecutorPool:
         self._order_given.set()
 
     def _drop_orders(self) -> None:
-        for _, descriptors in self._orders:
+        for descriptors in [*self._in_flight, *[order[1] for order in self._orders]]:
             for descriptor in descriptors:
                 os.close(descriptor)
+        self._in_flight.clear()
         self._orders.clear()
 
     def _remove_scratch(self) -> None:

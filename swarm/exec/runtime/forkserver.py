@@ -10,6 +10,9 @@ When the socket closes, the node has ended, in whatever way: every executor and 
 killed, and the server ends. One that has had no executor for a while begins anew, as the small program that
 waits for an order (`swarm.exec.pool.server_process`): what it had loaded would stay in memory for nothing.
 
+On macOS a fork executes a new interpreter before it becomes an executor. Apple's frameworks, which tasks
+reach through name lookups, proxy settings, Accelerate and Metal, may crash in a fork that has not done so.
+
 Frames as in `swarm.exec.ipc.server_frames`.
 """
 
@@ -59,6 +62,7 @@ REST_S: Final = 60.0
 
 _DESCRIPTORS_MAX: Final = 64
 _FAREWELL_S: Final = 5.0
+_EXECUTOR: Final = "from swarm.exec.runtime.forkserver import executor_main; executor_main(*{!a})"
 
 
 class ForkServer:
@@ -160,6 +164,7 @@ class ForkServer:
 
     def _spawn(self, executor: int, generation: int, store: str, home: str, group: str) -> None:
         descriptors = [self._descriptors.popleft() for _ in range(DESCRIPTOR_COUNT)]
+        self._tell([SPAWN])
         self._prepare()
         preload_if_wanted()
         server = os.getpid()
@@ -211,6 +216,8 @@ class ForkServer:
                 if group:
                     with contextlib.suppress(OSError):  # then the watchdog does alone
                         Path(group, "cgroup.procs").write_text("0", encoding="ascii")
+                if sys.platform == "darwin":
+                    self._execute(descriptors, executor, store, home)
                 gc.enable()
                 run_executor(descriptors, executor, store, home, self._fence)
             code = 0
@@ -218,6 +225,12 @@ class ForkServer:
             sys.excepthook(*sys.exc_info())
         finally:
             os._exit(code)
+
+    def _execute(self, descriptors: list[int], executor: int, store: str, home: str) -> NoReturn:
+        for descriptor in descriptors:
+            os.set_inheritable(descriptor, True)
+        program = _EXECUTOR.format((descriptors, executor, store, home))
+        os.execve(sys.executable, [sys.executable, "-P", "-c", program], self._environment)  # noqa: S606 - no shell is wanted
 
     def _reap(self) -> None:
         """Tell the node of the executors that ended; kill what they left."""
@@ -289,11 +302,24 @@ def main(descriptor: int) -> None:
     gc.disable()
     environment = dict(os.environ)
     priority.set_process_name("swarm-fork")
-    keep_node_home()
-    keep_guest_home()
-    keep_commands()
     if os.environ.get(PRIORITY_VARIABLE) != "normal":
         priority.lower_session_priority()
     priority.adopt_orphans()
-    fence = Fence(Limits.from_text(os.environ.pop(VARIABLE, "")))
-    ForkServer(socket.socket(fileno=descriptor), wakeup, alarm, fence, environment).serve()
+    ForkServer(socket.socket(fileno=descriptor), wakeup, alarm, _take_settings(), environment).serve()
+
+
+def executor_main(descriptors: list[int], executor: int, store: str, home: str) -> NoReturn:
+    """Be an executor in a new interpreter; the arguments are those of `run_executor`."""
+    for descriptor in descriptors:
+        os.set_inheritable(descriptor, False)
+    serialize.prepare()
+    run_executor(descriptors, executor, store, home, _take_settings())
+    os._exit(0)  # without waiting for threads that tasks have left
+
+
+def _take_settings() -> Fence:
+    """Take what the node tells its executors out of the environment, which tasks inherit."""
+    keep_node_home()
+    keep_guest_home()
+    keep_commands()
+    return Fence(Limits.from_text(os.environ.pop(VARIABLE, "")))
