@@ -18,6 +18,9 @@ TRANSFERS_TAG: Final = "transfers=yes"
 TRUSTS: Final = "trusts"
 """Fact: ids of the keys of which one must have signed what the node runs; missing if it runs anything."""
 
+ISOLATES: Final = "isolated"
+"""Fact: true if its tasks cannot read the secret of the mesh; missing otherwise."""
+
 CPU: Final = "cpu"
 """Fact: bit i says that all its cores have `CPU_FEATURES[i]`. Names would not fit into a rumour."""
 CPU_FEATURES: Final = (

@@ -19,7 +19,7 @@ from typing import Final, cast, final
 from swarm.core.effects import Persist
 from swarm.core.errors import DecodeError
 from swarm.core.ids import Address, ObjectName
-from swarm.core.machines import TRUSTS, key_id, machine_tags
+from swarm.core.machines import ISOLATES, TRUSTS, key_id, machine_tags
 from swarm.core.quorums import STRICT
 from swarm.core.resources import plain_counts
 from swarm.core.rng import Rng
@@ -50,6 +50,7 @@ from swarm.election.config import ElectionConfig
 from swarm.election.voters.ledger import LEDGER_KEY, LEDGER_TABLE, founding_row
 from swarm.exec.ipc.variables import FREE_MIN_VARIABLE, NODE_VARIABLE, STORE_MAX_VARIABLE, TRAITS_VARIABLE
 from swarm.exec.isolation.android import EXECUTOR_IDLE_S, SCRIPT_COUNT_MAX, is_android
+from swarm.exec.isolation.limits import ISOLATED
 from swarm.exec.pool.executors import ExecutorPool
 from swarm.exec.worker.config import ExecConfig
 from swarm.gossip.config import GossipConfig
@@ -187,6 +188,8 @@ class Assembly:
         machine.update(identity_facts(self.home))
         if self.settings.trusted_keys:
             machine[TRUSTS] = [key_id(key) for key in self.settings.trusted_keys]
+        if self.settings.limits.sandbox == ISOLATED:
+            machine[ISOLATES] = True
         sensors, capacity = (
             SystemSensors(self._interface_names, self.home.store),
             Capacity(host.memory_bytes(), host.fitness(self.settings.memory_bytes)),

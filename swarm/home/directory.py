@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+import stat
 from pathlib import Path
 from typing import Any, Final, final
 
@@ -93,7 +94,7 @@ class Home:
         self.marcopolo_secret: Final = root / "marcopolo.secret"
 
     def create(self) -> None:
-        """Make the directories that are missing, readable by their owner only.
+        """Make the directories that are missing, and close the home to other users even if it existed.
 
         Raises:
             StorageError: the file system says no.
@@ -105,6 +106,11 @@ class Home:
             raise StorageError(
                 f"cannot make the home directory {self.root}: {error.strerror}; choose another with --home"
             ) from None
+        with contextlib.suppress(OSError):  # FAT has no modes, and a container's volume may be another user's
+            mode, root = self.root.stat().st_mode, self.root.resolve()
+            is_for_everybody = mode & stat.S_ISVTX or root == root.parent  # closing /tmp breaks the system
+            if mode & 0o077 and not is_for_everybody:
+                root.chmod(mode & MODE_DIRECTORY)
 
 
 def signing_key_path(home: Home) -> Path | None:

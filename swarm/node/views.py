@@ -6,7 +6,7 @@ from typing import Final
 
 from swarm.core.hosts import address_for_others, address_text
 from swarm.core.ids import Ballot, NodeId, short
-from swarm.core.machines import TRUSTS, cpu_features, trusted_ids
+from swarm.core.machines import ISOLATES, TRUSTS, cpu_features, trusted_ids
 from swarm.core.quorums import STRICT
 from swarm.core.resources import RESOURCES, RESOURCES_FREE, counts_in, fact_words, plain_counts
 from swarm.election.base import ElectionBase
@@ -166,6 +166,7 @@ def node_row(
         "tags": facts.get("tags"),
         RESOURCES: plain_counts(counts_in(facts.get(RESOURCES))),
         TRUSTS: trusted_ids(facts),
+        ISOLATES: facts.get(ISOLATES) is True,
         "services": facts.get("services", []),
         "services_more": facts.get("services_more", 0),
         **capacity_row(facts, is_there),

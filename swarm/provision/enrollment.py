@@ -41,7 +41,7 @@ from swarm.version import is_compiled
 ACCOUNT: Final = "swarm"
 ACCOUNT_HOME: Final = Path("/var/lib/swarm")
 SETTINGS: Final = "enrollment.json"
-"""On a card: {invitation or code, name, is_shared, config, and perhaps allow_upgrades}."""
+"""On a card: {invitation or code, name, is_shared, config, and perhaps allow_upgrades and sandbox}."""
 
 _KEPT_ORDER: Final = Path("/etc/swarm/enrollment.json")
 _STEP: Final = "swarm-enrollment"
@@ -179,6 +179,7 @@ def enroll_system(release: Path, order: dict[str, Any]) -> None:
             ["--pair", "--wait", "1h", "--code", order["code"]] if "code" in order else [order["invitation"]]
         )
         way_in += ["--allow-upgrades"] if order.get("allow_upgrades") else []
+        way_in += ["--sandbox", order["sandbox"]] if "sandbox" in order else []
         if subprocess.run(
             [*as_account, swarm, "join", *way_in, *place, f"--name={name}"], check=False
         ).returncode:

@@ -52,6 +52,7 @@ def test_failed_steps_are_repeated_and_the_account_is_ready_for_use(tmp_path):
         "--pair",
         "--offline",
         "--allow-upgrades",
+        "--sandbox=limits",
         "--package=unknown,flaky,openmpi-bin",
         f"--home={tmp_path}",
     ]
@@ -81,4 +82,5 @@ def test_failed_steps_are_repeated_and_the_account_is_ready_for_use(tmp_path):
     assert on_board("id -Gn swarm >/groups") == 0
     assert (root / "groups").read_text().split() == ["swarm", "gpio", "spi"]
     assert (root / "etc/passwd").read_text().endswith("sh\n")
+    assert '"sandbox": "limits"' in (root / "etc/swarm/enrollment.json").read_text()
     assert '"allow_upgrades": true' in (root / "etc/swarm/enrollment.json").read_text()

@@ -18,6 +18,7 @@ from swarm.cli.node.provisioning import (
     builds_text,
     consent_option,
     explained,
+    sandbox_option,
     wheel_options,
     wheels_for,
 )
@@ -29,7 +30,7 @@ if TYPE_CHECKING:
 _Report = tuple[dict[str, Any], list[str]]
 """What was done: as JSON, and in lines for people."""
 
-_FOR_CARDS = ("pair", "platforms", "packages", "allow_upgrades")
+_FOR_CARDS = ("pair", "platforms", "packages", "allow_upgrades", "sandbox")
 _FOR_MINIMAL = ("arch", "suite", "mirror", "module")
 _MACHINES = ("aarch64", "armv7l", "armv6l", "x86_64", "i686", "riscv64")
 
@@ -58,6 +59,7 @@ _MACHINES = ("aarch64", "armv7l", "armv6l", "x86_64", "i686", "riscv64")
     help="A system package that the board installs with apt, e.g. openmpi-bin; needs internet. Repeatable.",
 )
 @consent_option
+@sandbox_option
 @wheel_options
 @click.option("--minimal", is_flag=True, help="Build a kernel and an initramfs in the folder PATH.")
 @click.option(
@@ -168,6 +170,8 @@ def _prepare_card(path: Path, options: dict[str, Any]) -> _Report:
     settings = {**way_in, "name": options["name"], "is_shared": is_shared, "config": options["config"]}
     if options["allow_upgrades"]:
         settings["allow_upgrades"] = True
+    if options["sandbox"]:
+        settings["sandbox"] = options["sandbox"]
     size = card.write(wheels, settings, packages)
     builds = builds_of(wheels, platforms)
     lines = [
@@ -176,6 +180,8 @@ def _prepare_card(path: Path, options: dict[str, Any]) -> _Report:
     ]
     if not options["allow_upgrades"] and "upgrade" not in options["config"]:
         lines.append("Run this again with --allow-upgrades, or `swarm upgrade` will skip the board.")
+    if not options["sandbox"] and "sandbox" not in options["config"]:
+        lines.append("With --sandbox isolated, the board's tasks could not read the mesh's secret.")
     if code:
         lines.append(f"When the board has booted, run this on any member:\n\n  swarm admit {code['code']}")
     else:

@@ -12,9 +12,16 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from swarm.cli.node.provisioning import consent_option, print_install_line, python_option, wheel_options
+from swarm.cli.node.provisioning import (
+    consent_option,
+    print_install_line,
+    python_option,
+    sandbox_option,
+    wheel_options,
+)
 from swarm.cli.shared import (
     Duration,
+    complain,
     home_option,
     json_option,
     print_json,
@@ -354,6 +361,7 @@ def _only_there(home: Home, pid: int) -> dict[str, Any]:
 @wheel_options
 @python_option
 @consent_option
+@sandbox_option
 @home_option
 @json_option
 def invite_command(
@@ -378,16 +386,34 @@ def invite_command(
     if install:
         print_install_line(text, home or default_home(), as_json, **serving)
         return
+    exposed = _unisolated_nodes(home or default_home()) if client else []
     if as_json:
-        print_json({"invitation": text, "client": client})
+        print_json({"invitation": text, "client": client, **({"not_isolated": exposed} if client else {})})
         return
     click.echo(text)
+    if exposed:
+        complain(
+            f"this client's tasks could read the mesh's secret and act as the owner on {', '.join(exposed)}; "
+            "to prevent that, run `swarm stop; swarm join --sandbox isolated` there, "
+            "or `--cores 0` on a Mac or phone"
+        )
     if qr:
         try:
             import segno
         except ImportError:
             raise click.UsageError("--qr needs the package segno; install it, or copy the text") from None
         segno.make(text.upper()).terminal(compact=True)
+
+
+def _unisolated_nodes(root: Path) -> list[str]:
+    """Return the nodes that run tasks without isolation, also those that are away and may return."""
+    from swarm.client.node_rows import named_apart
+    from swarm.core.machines import ISOLATES
+    from swarm.home.api_client import call_local
+    from swarm.home.directory import Home
+
+    nodes = named_apart(call_local(Home(root), "nodes"))
+    return sorted([node["name"] for node in nodes if node["slots"] != 0 and not node.get(ISOLATES)])
 
 
 def _invitation(root: Path, client: bool) -> str:

@@ -24,6 +24,11 @@ consent_option = click.option(
     is_flag=True,
     help="Let members upgrade the node's swarm and Python with `swarm upgrade`.",
 )
+sandbox_option = click.option(
+    "--sandbox",
+    type=click.Choice(["none", "limits", "isolated"]),
+    help="Task sandbox of the new node (default: limits). isolated hides the mesh's secret from tasks.",
+)
 python_option = click.option(
     "--python",
     metavar="VERSION|ARCHIVE",
@@ -147,6 +152,7 @@ def print_install_line(
     port: int,
     python: str | None,
     allow_upgrades: bool,
+    sandbox: str | None,
 ) -> None:
     """Start the server of `swarm invite --install`, and print the line to paste."""
     from swarm.net.security.invitation import Invitation
@@ -170,6 +176,8 @@ def print_install_line(
         undo.pop_all()
     if allow_upgrades:  # at the end, where the owner who pastes it can see and remove it
         made = made._replace(command=f"{made.command} --allow-upgrades")
+    if sandbox:
+        made = made._replace(command=f"{made.command} --sandbox {sandbox}")
     builds = builds_of(found, platforms) | ({"needs_cryptography": []} if pythons else {})
     if as_json:
         print_json({**made._asdict(), **builds})
@@ -180,6 +188,7 @@ def print_install_line(
         f"\nPaste this on each new machine; options of `swarm join` can follow it. It works until {until} "
         f"or `kill {made.pid}`.\nUntil then, anyone with the line can join: treat it like a password.\n"
         + ("" if allow_upgrades else "Add --allow-upgrades to it, or `swarm upgrade` will skip that node.\n")
+        + ("" if sandbox else "Add --sandbox isolated to keep tasks from reading the mesh's secret there.\n")
         + builds_text(builds, platforms),
         err=True,
     )

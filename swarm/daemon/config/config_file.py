@@ -7,7 +7,6 @@ Every message names the value, where it came from, and what would be right.
 
 from __future__ import annotations
 
-import os
 import re
 import shutil
 from collections.abc import Callable, Mapping
@@ -514,12 +513,11 @@ def _existing(place: Path) -> Path:
 
 
 def daemon_environment(home: Home, limits: Limits, executors: Mapping[str, list[str]]) -> dict[str, str]:
-    """Return the environment for executors: the daemon's own, without secrets, with the homes for clients.
+    """Return the variables that executors get besides those that they inherit: the homes for clients.
 
     The commands of own executors are in it for the fork server, which takes them out again.
     """
-    environment = {key: value for key, value in os.environ.items() if key != "SWARM_MESH"}
-    environment["SWARM_HOME"] = str(home.guests if limits.sandbox == ISOLATED else home.root)
+    environment = {"SWARM_HOME": str(home.guests if limits.sandbox == ISOLATED else home.root)}
     environment[GUESTS_VARIABLE] = str(home.guests)
     environment[FOLDERS_VARIABLE] = str(home.root.absolute() / FOLDERS)
     environment[COMMANDS_VARIABLE] = to_json(dict(executors))

@@ -53,12 +53,15 @@ def limits_of(
     bubblewrap = values.pop("bubblewrap", False)
     if not isinstance(bubblewrap, bool):
         raise ConfigError(f"bubblewrap of {where} is {bubblewrap!r}; write true or false")
+    variables = _variables(values.pop("variables", []), where)
     refusal = sandbox.refusal(bubblewrap) if chosen == ISOLATED else ""
     if refusal:
         raise ConfigError(f"{said_at} is {chosen!r}, but {refusal}")
     for key in values:
         if key not in _COUNTS and key not in _SIZES:
-            known = ", ".join([name.replace("_", "-") for name in (*_COUNTS, *_SIZES, "bubblewrap")])
+            known = ", ".join(
+                [name.replace("_", "-") for name in (*_COUNTS, *_SIZES, "bubblewrap", "variables")]
+            )
             raise ConfigError(f"{where} sets {key!r}, which is unknown; known are {known}")
     counts = {key: _count(key, values, where) for key in _COUNTS}
     sizes = {"file_size": 0, "disk": disk_bytes, "disk_free": 0, "output": OUTPUT_DEFAULT}
@@ -75,7 +78,16 @@ def limits_of(
         bubblewrap=bubblewrap and chosen == ISOLATED,
         free_bytes_min=sizes["disk_free"],
         output_bytes=sizes["output"],
+        variables=variables,
     )
+
+
+def _variables(names: object, where: str) -> str:
+    if not isinstance(names, list) or not all(
+        isinstance(name, str) and name.replace("*", "_").isidentifier() for name in names
+    ):
+        raise ConfigError(f'variables of {where} is {names!r}; write names, such as ["https_proxy", "PIP_*"]')
+    return " ".join(names)
 
 
 def _count(key: str, values: dict[str, object], where: str) -> int:

@@ -55,6 +55,7 @@ class Limits(NamedTuple):
         bubblewrap: isolated tasks have shared memory of their own, too.
         free_bytes_min: what tasks and objects have to leave free on the disk.
         output_bytes: what a task may print at once, and a sixteenth of it more each minute; 0 for no bound.
+        variables: further names of the node's variables that isolated tasks get, between spaces.
     """
 
     sandbox: str = LIMITED
@@ -68,6 +69,7 @@ class Limits(NamedTuple):
     bubblewrap: bool = False
     free_bytes_min: int = 0
     output_bytes: int = OUTPUT_DEFAULT
+    variables: str = ""
 
     def held_output_bytes(self) -> int:
         """Return `output_bytes` where the sandbox holds limits, else 0."""

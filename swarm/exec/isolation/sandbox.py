@@ -2,11 +2,12 @@
 
 Not the home of the user, not that of the node with its keys, no files of others, and no programs that serve
 the user by Unix sockets; see docs/operations/limits.md for what is left open. An executor locks itself in
-before its first task.
+before its first task, with Landlock or, where the kernel lacks that, with namespaces.
 """
 
 from __future__ import annotations
 
+import fnmatch
 import os
 import site
 import subprocess
@@ -16,7 +17,8 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Final
 
-from swarm.exec.isolation import landlock, seccomp
+from swarm.exec.isolation import landlock, namespaces, seccomp
+from swarm.exec.isolation.android import is_android
 
 SYSTEM: Final = (
     "/usr",
@@ -65,19 +67,13 @@ _TEMPORARY_LENGTH_MAX: Final = 70
 RUNTIME: Final = Path("/run/user")
 """Sockets of the programs that serve the users, a folder for each."""
 
-WAYS_TO_OTHERS: Final = (
-    "DBUS_SESSION_BUS_ADDRESS",
-    "DISPLAY",
-    "GPG_AGENT_INFO",
-    "NOTIFY_SOCKET",
-    "SSH_AGENT_PID",
-    "SSH_AUTH_SOCK",
-    "TMUX",
-    "WAYLAND_DISPLAY",
-    "XAUTHORITY",
-    "XDG_RUNTIME_DIR",
+INHERITED: Final = (
+    *("PATH", "HOME", "USER", "LOGNAME", "SHELL", "LANG", "LANGUAGE", "LC_*", "TZ"),
+    *("PYTHONPATH", "PYTHONHOME", "PYTHONUSERBASE", "PYTHONNOUSERSITE", "PYTHONHASHSEED", "PYTHONUTF8"),
+    *("LD_LIBRARY_PATH", "JAVA_HOME", "SSL_CERT_FILE", "SSL_CERT_DIR"),
+    *("*_VISIBLE_DEVICES", "*_NUM_THREADS", "SWARM_EXECUTOR_PRIORITY"),
 )
-"""Variables that tell where such programs are. Without them nobody tries what would fail."""
+"""The variables of the node that isolated tasks get. Any other may hold a secret of its owner."""
 
 
 def bubblewrap() -> list[str]:
@@ -90,19 +86,18 @@ def bubblewrap() -> list[str]:
     return ["bwrap", "--dev-bind", "/", "/", *covers, "--unshare-ipc", "--"]
 
 
-def environment_of(environment: Mapping[str, str]) -> dict[str, str]:
-    """Return what isolated tasks see of the variables of their node."""
-    return {name: value for name, value in environment.items() if name not in WAYS_TO_OTHERS}
+def environment_of(environment: Mapping[str, str], listed: str) -> dict[str, str]:
+    """Return what isolated tasks see of their node's variables; `listed` has more names, between spaces."""
+    names = [name for one in (*INHERITED, *listed.split()) for name in fnmatch.filter(environment, one)]
+    return {name: environment[name] for name in names}
 
 
 def refusal(with_bubblewrap: bool = False) -> str:
     """Return why tasks cannot be isolated on this machine, "" when they can."""
-    if landlock.version() == 0:
-        return (
-            "this kernel cannot isolate tasks: it has no Landlock (Linux 5.13 or newer, and named in"
-            " /sys/kernel/security/lsm; the kernels of Raspberry Pi OS lack it); choose limits or none"
-        )
-    reason = seccomp.refusal()
+    is_linux = sys.platform == "linux" and not is_android()
+    reason = seccomp.refusal() if is_linux else "that needs Linux, and not Android"
+    if not reason and landlock.version() == 0 and (reason := namespaces.refusal()):
+        reason = f"that needs Landlock, or Linux 5.12 with user namespaces allowed ({reason})"
     if reason:
         return f"tasks cannot be isolated here: {reason}; choose limits or none"
     if with_bubblewrap:
@@ -134,7 +129,10 @@ def isolate(store: Path, home: Path, private: str, shown: str) -> None:
     os.environ[SANDBOX_VARIABLE] = "isolated"
     os.environ.setdefault("PYTHONUSERBASE", site.getuserbase())
     _do_without_unix_sockets()
-    landlock.restrict(grants(store, home, private, shown))
+    if landlock.version():
+        landlock.restrict(grants(store, home, private, shown))
+    else:
+        namespaces.restrict(home / TEMPORARY, _system_places(), private, _own_places(store, home, shown))
     seccomp.forbid_unix_sockets()
 
 
@@ -163,19 +161,23 @@ def _enter_temporary(folder: Path) -> None:
 
 def grants(store: Path, home: Path, private: str, shown: str) -> list[tuple[Path, int]]:
     """Return what an isolated executor may see and write; see :func:`isolate`."""
-    readable = [Path(place) for place in (*SYSTEM, *_python_places())]
+    readable = _system_places()
     if private:
         readable = [piece for place in readable for piece in landlock.around(place, Path(private))]
+    places = [(place, False) for place in readable] + _own_places(store, home, shown)
+    return [(place, landlock.WRITE if is_writable else landlock.READ) for place, is_writable in places]
+
+
+def _own_places(store: Path, home: Path, shown: str) -> list[tuple[Path, bool]]:
+    """Return the devices and the parts of the node's home that tasks use, and whether they write to each."""
     devices = [Path("/dev") / name for name in DEVICES] + sorted(Path("/dev").glob("nvidia*"))
-    found = [(place, landlock.READ) for place in readable]
     beside = [store.parent / name for name in (ENVIRONMENTS, FOLDERS)]
-    found += [(place, landlock.WRITE) for place in (*devices, store, *beside, home)]
-    if shown:
-        found.append((Path(shown), landlock.READ))
-    return found
+    found = [(place, True) for place in (*devices, store, *beside, home)]
+    return [*found, (Path(shown), False)] if shown else found
 
 
-def _python_places() -> list[str]:
-    """Return where this Python and its packages are, which may be below the user's home."""
-    named = [sys.prefix, sys.base_prefix, sys.exec_prefix, os.path.realpath(sys.executable), *sys.path]
-    return [place for place in dict.fromkeys(named) if place and Path(place).is_absolute()]
+def _system_places() -> list[Path]:
+    """Return `SYSTEM`, and where this Python and its packages are, which may be below the user's home."""
+    named = [*SYSTEM, sys.prefix, sys.base_prefix, sys.exec_prefix, sys.executable, *sys.path]
+    # An empty entry of PYTHONPATH becomes the root, where services start.
+    return [place for place in map(Path, dict.fromkeys(named)) if place.is_absolute() and place.name]

@@ -55,7 +55,7 @@ def start_server(
         environment: variables that it sees besides those of this process.
     """
     wrapper = bubblewrap() if limits.bubblewrap else []
-    inherited = environment_of(os.environ) if limits.sandbox == ISOLATED else os.environ
+    inherited = environment_of(os.environ, limits.variables) if limits.sandbox == ISOLATED else os.environ
     ours, theirs = socket.socketpair()
     ours.setblocking(False)
     with theirs, contextlib.ExitStack() as opened:

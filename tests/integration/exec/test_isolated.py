@@ -12,13 +12,22 @@ from pathlib import Path
 
 import pytest
 
-from swarm.exec.isolation import landlock
+from swarm.exec.isolation import landlock, namespaces
 from swarm.exec.isolation.limits import ISOLATED, Limits
 from swarm.exec.isolation.sandbox import refusal
 from tests.integration.exec.executor_harness import Harness, run_with_pool
 
 pytestmark = pytest.mark.skipif(bool(refusal()), reason=refusal() or "it can")
 BUBBLEWRAP = refusal(with_bubblewrap=True)
+
+
+@pytest.fixture(autouse=True, params=["landlock", "namespaces"])
+def means(request, monkeypatch):
+    if request.param == "namespaces":
+        if reason := namespaces.refusal():
+            pytest.skip(reason)
+        monkeypatch.setenv("PYTHONPATH", str(Path(__file__).parents[2] / "no_landlock"), prepend=":")
+    return request.param
 
 
 def look(places: list[str]) -> list[str]:
@@ -37,7 +46,7 @@ def look(places: list[str]) -> list[str]:
     return found
 
 
-def test_what_is_private_is_hidden(tmp_path: Path) -> None:
+def test_what_is_private_is_hidden(tmp_path: Path, means: str) -> None:
     secret = tmp_path / "secret"
     secret.write_text("key")
 
@@ -60,12 +69,16 @@ def test_what_is_private_is_hidden(tmp_path: Path) -> None:
             os.ttyname(terminal[1]),
         ]
         places += [f"{node}/mem", f"{node}/root{secret}", f"{node}/cwd"]
-        if os.geteuid() != 0:  # root may read what others were started with, whatever it gave up
+        if (
+            os.geteuid() != 0 or means == "namespaces"
+        ):  # Landlock lets root read what others were started with
             places.append(f"{node}/environ")
         places += ["/etc/passwd", "/usr"]
         assert await h.value(h.call(look, places)) == ["/etc/passwd", "/usr"]
         assert await h.value(h.program(["sh", "-c", f"cat {secret} 2>&1 || true"])) != b"key"
-        assert await h.value(h.call(reach_out)) == ("no" if landlock.version() >= 6 else "yes")
+        assert await h.value(h.call(reach_out)) == (
+            "no" if means == "landlock" and landlock.version() >= 6 else "yes"
+        )
 
     run_with_pool(tmp_path, test, limits=Limits(sandbox=ISOLATED, private=str(tmp_path / "home")))
     for descriptor in terminal:
@@ -128,3 +141,33 @@ def test_ordinary_work_goes_on(tmp_path: Path, bubblewrap: bool) -> None:
         assert output == bytes(200_000), "a large result becomes a file of the store"
 
     run_with_pool(tmp_path, test, limits=Limits(sandbox=ISOLATED, bubblewrap=bubblewrap))
+
+
+def test_a_home_inside_a_readable_folder_and_behind_a_link_is_hidden(tmp_path, monkeypatch):
+    (tmp_path / "opt/home").mkdir(parents=True)
+    (tmp_path / "link").symlink_to("opt/../opt/home")
+    home, tool = tmp_path / "link", tmp_path / "opt/tool"
+    tool.write_text("tool")
+    monkeypatch.setenv("PYTHONPATH", f"{tool.parent}:/", prepend=":")
+
+    async def test(h):
+        hidden = [home / "mesh", tmp_path / "opt/home/mesh", tmp_path / "beside"]
+        for path in hidden:
+            path.write_text("written after the executor has started")
+        assert await h.value(h.call(look, [*map(str, [*hidden, home, tool])])) == [str(tool)]
+        line = (
+            f"for f in {tool} {home}/new own; do (echo x >$f) 2>/dev/null && echo $f; done | cat /dev/stdin"
+        )
+        assert await h.value(h.program(["sh", "-c", line])) == b"own\n"
+        assert await h.value(h.program(["head", "-c", "300000", "/dev/zero"])) == bytes(300_000)
+
+    run_with_pool(home, test, limits=Limits(sandbox=ISOLATED, private=str(home)))
+
+
+@pytest.mark.parametrize("means", ["namespaces"], indirect=True)
+def test_no_capability_is_left_to_undo_the_mounts(tmp_path):
+    async def test(h):
+        line = "grep -h CapPrm /proc/self/status /proc/$PPID/status"
+        assert (await h.value(h.program(["sh", "-c", line]))).split() == [b"CapPrm:", b"0" * 16] * 2
+
+    run_with_pool(tmp_path, test, limits=Limits(sandbox=ISOLATED))

@@ -304,7 +304,8 @@ def test_wrong_limits_are_named(tmp_path: Path, toml: str, said: str) -> None:
 
 def test_a_kernel_that_cannot_isolate_is_said(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("swarm.exec.isolation.landlock.version", lambda: 0)
-    with pytest.raises(ConfigError, match=r"--sandbox is 'isolated', but this kernel .* has no Landlock"):
+    monkeypatch.setattr("swarm.exec.isolation.namespaces.refusal", lambda: "unshare: not permitted")
+    with pytest.raises(ConfigError, match=r"--sandbox is 'isolated', but .* Landlock, or .* namespaces"):
         load(tmp_path, DaemonOptions(sandbox="isolated"))
     assert load(tmp_path).limits.sandbox == "limits"
 

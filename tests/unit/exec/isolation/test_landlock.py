@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from swarm.exec.isolation import landlock
-from swarm.exec.isolation.sandbox import grants, refusal
+from swarm.exec.isolation.sandbox import grants
 
 
 def test_a_folder_with_something_private_is_granted_piece_by_piece(tmp_path: Path) -> None:
@@ -61,7 +61,7 @@ def in_a_child(action: Callable[[], object]) -> str:
     return told
 
 
-@pytest.mark.skipif(bool(refusal()), reason=refusal() or "it can")
+@pytest.mark.skipif(landlock.version() == 0, reason="this kernel has no Landlock")
 def test_the_kernel_holds_a_process_to_its_grants(tmp_path: Path) -> None:
     for name in ("read", "write", "hidden"):
         (tmp_path / name).mkdir()
