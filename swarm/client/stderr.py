@@ -6,9 +6,9 @@ import contextlib
 import sys
 from typing import Final
 
-_told: Final[set[str]] = set()
-
 from swarm.formats.terminal import printable_lines
+
+_told: Final[set[str]] = set()
 
 
 def say(text: str) -> None:
