@@ -7,12 +7,10 @@ import re
 from collections.abc import Collection
 from typing import Final
 
+from swarm.client.inference.settings import OF_THIS_COMPUTER
+from swarm.exec.ipc.time_zones import zone_variables
 from swarm.exec.ipc.variables import LIBRARIES_VARIABLE
 
-_OF_THIS_COMPUTER: Final = re.compile(
-    r"(PYTHON|PYSPARK_|SPARK_LOCAL_|SWARM_|LD_|DYLD_|XDG_|CONDA_).*|(JAVA_|SPARK_|HADOOP_)?HOME"
-    r"|PATH|PWD|TMP|TMPDIR|TEMP|SHELL|VIRTUAL_ENV|HOSTNAME|_"
-)
 _OF_THE_SESSION: Final = re.compile(
     r"(_|SSH_|GPG_|DBUS_|SUDO_|SYSTEMD_|G[DT]K_|GNOME_|GIO_|KDE_|QT_|XPC_|I?TERM|VTE_|TMUX|VSCODE_|WSL|WT_"
     r"|HOMEBREW_|NVM_|PYENV_|VIRTUAL_ENV_|PIP_|UV_|GIT_|LESS|HIST|PROCESSOR_|SESSION|DESKTOP_|USER|MOTD_).*"
@@ -32,13 +30,12 @@ def sent_libraries(*names: str) -> dict[str, str]:
 
 def portable_variables() -> dict[str, str]:
     """Return the variables of this process, except those that describe this computer."""
-    return {name: text for name, text in os.environ.items() if not _OF_THIS_COMPUTER.fullmatch(name)}
+    return {name: text for name, text in os.environ.items() if not re.fullmatch(OF_THIS_COMPUTER, name)}
 
 
 def time_zone() -> dict[str, str]:
-    """Return the variable that gives tasks the local time of this process; none if the zone has no name."""
-    zone = os.environ.get("TZ") or os.path.realpath("/etc/localtime").partition("/zoneinfo/")[2]
-    return {"TZ": zone} if zone else {}
+    """Return the variable that gives tasks the local time of this process."""
+    return {"TZ": zone_variables()["TZ"]}
 
 
 def settings_besides(passed: Collection[str]) -> list[str]:

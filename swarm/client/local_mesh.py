@@ -28,6 +28,7 @@ class LocalMesh(Mesh):
         super().__init__(NetTransport(reach), reach.addresses, reach.mesh, Path(sys.argv[0]).name or "local")
         self.is_embedded = True
         self.following.infers = False  # its nodes have this Python
+        self.shell_settings = None  # and these variables
         self.use_environment(environment)
         self.shows_output = is_shown(output)
         self.nodes_started: Final = nodes

@@ -30,6 +30,7 @@ from swarm.client.connection.transport import NetTransport
 from swarm.client.executor import Executor
 from swarm.client.graph_job import GraphJob
 from swarm.client.inference.following import Following
+from swarm.client.inference.settings import Settings
 from swarm.client.jobs import futures
 from swarm.client.jobs.building.builder import JobBuilder
 from swarm.client.jobs.future_source import FutureSource
@@ -105,6 +106,8 @@ class Mesh:
         self.shows_output = self.is_private = self.is_embedded = False
         self.signing_key: SigningKey | None = None
         self.engine: Final = Engine(Session(), transport, addresses, name)
+        session = self.engine.session
+        self.shell_settings: Settings | None = Settings(lambda: session.is_mesh_utc)
         self.following: Final = Following(
             self.engine.session,
             lambda: (

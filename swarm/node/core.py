@@ -762,7 +762,7 @@ class Node:
         view = view_of(self.gossip.members(), self._me, self.foreigners.ids)
         self.records.acceptances.on_keepers(view.mine, view.keepers, self._now)
         self.records.acceptances.on_suspects(view.suspects, self._now)
-        self.gateway.set_peers(view.peers, view.names, view.free, view.levels)
+        self.gateway.set_peers(view.peers, view.names, view.free, view.levels, view.has_zones)
 
     def _is_free_to_leave(self) -> bool:
         """Return whether the goodbye is due: the wait is over, or its reason is."""

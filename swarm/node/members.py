@@ -37,6 +37,7 @@ class MembersView:
         peers: [node, name, host, port, cores] of the present ones, for clients.
         free: bytes of memory that the present ones have free, as far as they tell.
         levels: the feature levels of the present ones.
+        has_zones: whether the local time of any is not UTC.
     """
 
     def __init__(self, me: NodeId) -> None:
@@ -47,6 +48,7 @@ class MembersView:
         self.peers: list[list[object]] = []
         self.free: dict[NodeId, int] = {}
         self.levels: dict[NodeId, int] = {}
+        self.has_zones = False
 
 
 def view_of(members: list[Member], me: NodeId, foreign: dict[NodeId, bool] | None = None) -> MembersView:
@@ -69,6 +71,7 @@ def view_of(members: list[Member], me: NodeId, foreign: dict[NodeId, bool] | Non
             view.suspects.append(member.node_id)
         if is_present:
             view.levels[member.node_id] = level_of(member.facts)
+        view.has_zones = view.has_zones or "tz" in member.facts
         free = member.facts.get(MEMORY_FREE)
         if is_present and isinstance(free, int):
             view.free[member.node_id] = free

@@ -19,6 +19,8 @@ from typing import Final, final
 
 _UNKNOWN: Final = "\0"
 _VALUES_MAX: Final = 256
+_STEPS_MAX: Final = 200_000
+"""Values that a scan computes. Beyond them, only literal texts count."""
 _LENGTH_MAX: Final = 4096
 _TOKEN: Final = re.compile(r"""(>*)\s*(?:"([^"\n]*)"|'([^'\n]*)'|([^\s<>|;&()=,'"`]+))""")
 _SHELL_VARIABLE: Final = re.compile(r"\$(?:\{[^}]*\}|\w+)")
@@ -80,6 +82,8 @@ class Mentions:
         self._values: dict[str, list[str]] = {}
         self._trees: list[ast.Module] = []
         self._used: set[str] = set()
+        self._noted: set[str] = set()
+        self._steps = 0
 
     def add_words(self, words: Iterable[str]) -> None:
         """Add the words of a command line, after the scripts that say what they are for."""
@@ -125,6 +129,7 @@ class Mentions:
     def evaluate(self) -> None:
         """Find the paths in the modules that were added."""
         self._values.clear()
+        self._noted.clear()
         while self._trees:
             for statement in self._trees.pop().body:
                 with contextlib.suppress(RecursionError):
@@ -207,7 +212,10 @@ class Mentions:
                 children = [value]
             case ast.Call() if (rest := self._visit_call(node, is_guarded)) is not None:
                 children = rest
+            case ast.Name(name) if name in self._noted:
+                return
             case ast.expr() if (values := self._evaluate(node)) != [_UNKNOWN]:
+                self._noted.add(_name_of(node))
                 tokens = ["".join(one[1:]) for text in values if " " in text for one in _TOKEN.findall(text)]
                 self._read(values)
                 self.read.update(_patterns(filter(_LIKE_PATH.search, tokens)))
@@ -279,6 +287,15 @@ class Mentions:
 
     def _evaluate(self, node: ast.expr) -> list[str]:
         """Return the texts that an expression may have."""
+        if self._steps > _STEPS_MAX and not isinstance(node, ast.Constant):
+            return [_UNKNOWN]
+        values = self._texts(node)
+        self._steps += len(values) + sum(map(len, values)) // 64
+        return list(
+            dict.fromkeys([_UNKNOWN if _UNKNOWN in one and not one.strip("\0/") else one for one in values])
+        )
+
+    def _texts(self, node: ast.expr) -> list[str]:
         match node:
             case ast.Constant(str(text)) if len(text) < _LENGTH_MAX:
                 values = [text]
@@ -306,9 +323,7 @@ class Mentions:
                 values = self._result(node)
             case _:
                 values = [_UNKNOWN]
-        return list(
-            dict.fromkeys([_UNKNOWN if _UNKNOWN in one and not one.strip("\0/") else one for one in values])
-        )
+        return values
 
     def _variable(self, name: str) -> list[str]:
         if name not in self._values:

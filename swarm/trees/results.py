@@ -145,7 +145,7 @@ class ResultWriter:
             return False
         size = target.stat().st_size
         is_first = size == original.size
-        is_checked = original.change == TAIL or self._extended.get(subject) == version_at(target)
+        is_checked = not original.size or self._extended.get(subject) == version_at(target)
         if not is_checked and not ((is_first or self._log.has(subject)) and original.begins(target)):
             return False
         if is_first or not self._log.has(subject, key):

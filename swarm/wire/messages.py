@@ -298,9 +298,10 @@ CLIENT_RELEASE: Final = 89
 """[job, list of task, parts: int]: the client no longer wants these results, nor do parts after so many"""
 CLIENT_WELCOME: Final = 90
 """[node: NodeId, name, leader: NodeId, peers: list of [NodeId, name, host, port, cores?], memory_free: int,
-leader_level, mesh_level] first frame of a session, and again when members change; memory_free is the least
-that this node and the leader have, rounded down to a power of two; mesh_level is the lowest of all members;
-each of the three is 0 when unknown; cores is 0 for a node that is not to get lent data"""
+leader_level, mesh_level, has_zones?] first frame of a session, and again when members change; memory_free is
+the least that this node and the leader have, rounded down to a power of two; mesh_level is the lowest of all
+members; each of the three is 0 when unknown; has_zones is 1 if some member's local time is not UTC; cores is
+0 for a node that is not to get lent data"""
 
 # Job intents (JOB_INTENT.what)
 

@@ -280,3 +280,24 @@ def test_a_script_is_told_of_an_unsent_file_and_of_one_that_stays_on_the_node(la
     write({"job.py": f"open('{laptop.project}/made.txt', 'w').close()", "read.py": "open(chr(116))", "t": ""})
     assert "add --with t" in laptop.run("submit", "read.py", code=1)[1]
     assert f"'{laptop.project}/made.txt' was written on o" in laptop.run("submit", "job.py")[1]
+
+
+SETTINGS = """
+import datetime, os, sys, swarm
+def seen():
+    return os.getenv("LIMIT"), os.getenv("API_KEY"), datetime.datetime.fromtimestamp(1767322800).hour
+with swarm.connect() as mesh:
+    print(*mesh.submit(seen).result(), len(sys.stdin.read()))
+"""
+
+
+def test_variables_the_time_zone_and_piped_input_follow(laptop, monkeypatch):
+    write({"job.py": SETTINGS, "run.sh": "echo $((LIMIT * $1)) $API_KEY; env | grep -c OTHE[R]; date +%z"})
+    for name, value in {"LIMIT": "7", "API_KEY": "made-up", "OTHER": "1", "TZ": "JST-9"}.items():
+        monkeypatch.setenv(name, value)
+    out, err = laptop.run("submit", "job.py", stdin="x" * 100_000)
+    assert (out, err.count("--env API_KEY")) == ("7 None 12 100000\n", 1)
+    out, err = laptop.run("map", "--range", "2", "--env", "API_KEY", "--with", "run.sh", "--", "sh", "run.sh")
+    assert (out.split(), "API_KEY" in err) == (["14", "made-up", "0", "+0900"], False)
+    variables = clean_environment(SWARM_MESH=laptop.invitation, SWARM_HOME=str(laptop.host.folder / "laptop"))
+    assert subprocess.check_output([sys.executable, "job.py"], env=variables, input=b"") == b"7 None 12 0\n"

@@ -21,6 +21,7 @@ from swarm.cli.shared import (
     print_json,
     size_option,
 )
+from swarm.cli.submit.options import follow_settings, variables_in
 from swarm.cli.tables import print_table, wide_option
 from swarm.cli.text import printable
 
@@ -48,7 +49,7 @@ def command_options(command: C) -> C:
         click.option("--cpus", type=click.FloatRange(min=0), help="CPU cores to reserve (default: none)."),
         size_option("--memory", "Memory to reserve and not to exceed, e.g. 500M."),
         click.option(
-            "--env", multiple=True, metavar="KEY=VALUE", help="Set an environment variable. Repeatable."
+            "--env", multiple=True, metavar="KEY[=VALUE]", help="Set a variable, or send yours. Repeatable."
         ),
         click.option(
             "--with",
@@ -86,9 +87,7 @@ def _read_command(name: str, given: dict[str, Any]) -> tuple[Command, dict[str, 
     if len(given["command"]) == 1 and " " in program and not shutil.which(program):
         raise click.UsageError(f"no shell splits the command, so write: -- sh -c {shlex.quote(program)}")
     _check_operators(given["command"])
-    for word in [word for word in given["env"] if word.find("=") < 1]:
-        raise click.UsageError(f"--env {word!r} is not of the form KEY=VALUE")
-    variables = dict([word.partition("=")[::2] for word in given["env"]])
+    variables = variables_in(given["env"])
     options = {"tags": list(given["tag"]), "cpus": given["cpus"], "memory": given["memory"]}
     command = Command(list(given["command"]), variables, LastingFolder())
     return command, {key: value for key, value in options.items() if value}
@@ -118,6 +117,7 @@ def _add_files(
     from swarm.fleet.sent_files import digest_at
     from swarm.trees.selection import Selection, mentions_of
 
+    follow_settings(opened, command.argv, given)
     selection = Selection()
     for path in given["shared"]:
         selection.add(path)

@@ -17,6 +17,7 @@ from swarm.cli.windows_words import local_path, with_slashes
 
 if TYPE_CHECKING:
     from swarm.client.jobs.job import ClientJob
+    from swarm.client.specs.parts import Data
     from swarm.trees.selection import Selection
 
 SCRIPT_ENDINGS: Final = (".py", ".pyw")
@@ -50,7 +51,7 @@ class _SubmitCommand(click.Command):
 @click.option(
     "--stdin/--no-stdin",
     default=None,
-    help="With --command: wait for standard input, or ignore it (default: send piped input).",
+    help="Wait for standard input, or ignore it (default: send piped input).",
 )
 @job_options
 def submit_command(words: tuple[str, ...], is_command: bool, stdin: bool | None, **given: Any) -> int:
@@ -73,8 +74,8 @@ def submit_command(words: tuple[str, ...], is_command: bool, stdin: bool | None,
     if is_command:
         return launch(_command(words, options, given, stdin), given)
     is_script = words[0].lower().endswith(SCRIPT_ENDINGS)
-    if stdin:
-        raise click.UsageError("--stdin needs --command")
+    if stdin and not is_script:
+        raise click.UsageError("--stdin needs a script or --command")
     if given["shared"] and (given["working_dir"] or not is_script):
         raise click.UsageError(
             "leave out --with: a workflow, or a script with --working-dir, gets that folder"
@@ -82,7 +83,7 @@ def submit_command(words: tuple[str, ...], is_command: bool, stdin: bool | None,
     if given["checkpoint"] is not None:
         raise click.UsageError("--checkpoint needs --command; in a workflow, give the task a 'checkpoint'")
     if is_script:
-        return launch(_script(words, options, given), given)
+        return launch(_script(words, options, given, stdin), given)
     return launch(_workflow(words, options), given)
 
 
@@ -113,11 +114,13 @@ def _command(
         **options,
     )
     name = Path(words[0]).name
-    work = Work(name, lambda job: {name: job.builder.add_task(built)})
+    work = Work(name, lambda job: {name: job.builder.add_task(built)}, words=words)
     return _with_files(work, None if given["working_dir"] else selection)
 
 
-def _script(words: tuple[str, ...], options: dict[str, Any], given: dict[str, Any]) -> Work:
+def _script(
+    words: tuple[str, ...], options: dict[str, Any], given: dict[str, Any], stdin: bool | None
+) -> Work:
     from swarm.client.specs.options import make_options
     from swarm.client.specs.scripts import script_payload
     from swarm.client.specs.sendable import readable
@@ -139,15 +142,35 @@ def _script(words: tuple[str, ...], options: dict[str, Any], given: dict[str, An
         _send(selection, options)
     if given["shows_output"]:
         payload["env"] = {OUTPUT_VARIABLE: "1"}
+    # Most scripts read none, and should not wait long for a pipe that they merely inherit.
+    is_expected = "-" in words or re.search(r"stdin|input\(", f"{payload['source']}{payload['files']}")
+    piped = piped_input(stdin, is_expected=bool(is_expected))
+    if piped and not (stdin or is_expected):
+        complain("sending standard input to the script; --no-stdin leaves it unread")
 
     def fill(job: ClientJob) -> Kept:
         job.meta["script"] = readable(str(Path(words[0]).absolute()))  # for `swarm retry` to compare
-        return {name: job.builder.add_script(name, payload, make_options(**{"cpus": 0, **options}))}
+        asked = make_options(**{"cpus": 0, **options})
+        return {name: job.builder.add_script(name, payload, asked, _as_input(piped, job))}
 
     hint = ""
     if re.search(r"^(from|import) pyspark\b", str(payload["source"]), re.MULTILINE):
         hint = "nodes get pyspark from `swarm spark-submit`, which also has --detach"
-    return _with_files(Work(name, fill, is_script=True, hint=hint), selection)
+    return _with_files(Work(name, fill, is_script=True, words=words, hint=hint), selection)
+
+
+def _as_input(piped: bytes | None, job: ClientJob) -> Data | None:
+    from swarm.client.specs.parts import Data
+    from swarm.wire.levels import LEVEL_0_5
+    from swarm.wire.messages import ENCODING_RAW
+
+    if (
+        piped
+        and max([node.get("level", 0) for node in job.builder.list_nodes()], default=LEVEL_0_5) < LEVEL_0_5
+    ):
+        complain("the script gets no standard input on nodes before 0.5.0; upgrade them, or use --command")
+        return None
+    return Data(piped, ENCODING_RAW, "stdin") if piped else None
 
 
 def _files_of_script(words: tuple[str, ...], payload: dict[str, Any], given: dict[str, Any]) -> Selection:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import re
 import time
-from collections.abc import Callable, Collection, Hashable, Iterator
+from collections.abc import Callable, Collection, Hashable, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, TypeAlias, final
@@ -17,6 +17,7 @@ from swarm.cli.jobs.restarts import Restarts
 from swarm.cli.jobs.terminal import Terminal
 from swarm.cli.shared import ask, complain, connect
 from swarm.cli.submit.dry_run import dry_run
+from swarm.cli.submit.options import follow_settings
 from swarm.cli.text import printable
 from swarm.client.management.queries import asker
 
@@ -47,6 +48,7 @@ class Work:
         hint: a likely cure, said if tasks fail.
         folders: after `fill`, returns `Delivery.folders`.
         is_output, was_sent: as for `Delivery`.
+        words: its command line, for the variables that it names.
         origins: folders that its files come from, besides the current one.
         missed: returns the cure for the text of a task's error, or "".
         on_stdout: is shown the name and standard output of each task of a map.
@@ -61,6 +63,7 @@ class Work:
     folders: Callable[[], Collection[str]] = tuple
     is_output: Callable[[str], bool] | None = None
     was_sent: Callable[[str, str, Path], bool] = lambda *_: False
+    words: Sequence[str] = ()
     origins: tuple[Path, ...] = ()
     missed: Callable[[str], str] | None = None
     on_stdout: Callable[[str, bytes], None] | None = None
@@ -76,6 +79,7 @@ def launch(work: Work, given: dict[str, Any]) -> int:
         return dry_run(work.fill, given["home"], given["mesh"], as_json)
     started, submitted_at = time.monotonic(), time.time()
     with connect(given["home"], given["mesh"], "swarm submit") as opened:
+        follow_settings(opened, work.words, given)
         job = new_job(
             opened,
             given["name"] or work.name,

@@ -168,7 +168,7 @@ def map_command(ctx: click.Context, /, verbatim: bool, fail_fast: bool, **given:
 
     hint = _hint(rows[0], folders, given)
     on_error = "fail" if fail_fast else "continue"
-    work = Work(f"map {Path(command[0]).name}", fill, on_error, is_map=True, hint=hint)
+    work = Work(f"map {Path(command[0]).name}", fill, on_error, is_map=True, words=command, hint=hint)
     paths = ShortenedPaths(rows, any(["//}" in word for word in command]))
     work = replace(work, folders=folders.returned, is_output=folders.is_output, origins=_origins(rows))
     return launch(replace(work, on_stdout=paths.check, was_sent=_was_sent(rows)), given)

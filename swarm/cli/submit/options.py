@@ -2,13 +2,18 @@
 
 from __future__ import annotations
 
+import os
+from collections.abc import Iterable, Sequence
 from pathlib import Path
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 import click
 
 from swarm.cli.jobs.save_options import save_options
 from swarm.cli.shared import C, Duration, json_option, mesh_options, size_option, wait_option
+
+if TYPE_CHECKING:
+    from swarm.client.mesh import Mesh
 
 KEEP_MAX_S: Final = 3650 * 86400.0
 
@@ -97,7 +102,7 @@ def environment_options(command: C) -> C:
         ),
         click.option("--working-dir", type=path, help="Upload this folder as the working directory."),
         click.option(
-            "--env", multiple=True, metavar="KEY=VALUE", help="Set an environment variable. Repeatable."
+            "--env", multiple=True, metavar="KEY[=VALUE]", help="Set a variable, or send yours. Repeatable."
         ),
     ]
     for option in reversed(options):
@@ -188,12 +193,29 @@ def task_options(given: dict[str, Any]) -> dict[str, Any]:
     return options
 
 
+def variables_in(words: Iterable[str]) -> dict[str, str]:
+    """Return the variables of ``--env``; a name alone has the value that it has here."""
+    variables = {}
+    for word in words:
+        name, sign, value = word.partition("=")
+        if not name or not (sign or name in os.environ):
+            raise click.UsageError(f"--env {word!r} is not set here, and not of the form KEY=VALUE")
+        variables[name] = value if sign else os.environ[name]
+    return variables
+
+
+def follow_settings(opened: Mesh, words: Sequence[str], given: dict[str, Any]) -> None:
+    """Send the variables that a command line names, or the scripts that it starts."""
+    from swarm.trees.scripts import script_texts
+
+    if (settings := opened.shell_settings) is not None:
+        settings.cure, settings.given = "add --env {0}", set(variables_in(given["env"]))
+        settings.note(b"", script_texts(words))
+
+
 def environment_in(given: dict[str, Any]) -> dict[str, Any] | None:
     """Return the environment that the options of `environment_options` describe."""
-    variables = dict([word.partition("=")[::2] for word in given["env"]])
-    wrong = [word for word in given["env"] if word.find("=") < 1]
-    if wrong:
-        raise click.UsageError(f"--env {wrong[0]!r} is not of the form KEY=VALUE")
+    variables = variables_in(given["env"])
     named = {
         "requirements": given["requirements"],
         "py_modules": list(given["py_modules"]),

@@ -139,6 +139,7 @@ class Session:
         memory_free: bytes, the least that it and the leader have; 0 when it does not say.
         leader_level, mesh_level: the feature level (`swarm.wire.levels`) of the leader, and the lowest of all
             members; 0 when unknown: nobody leads, or the attached node is older than 0.3.
+        is_mesh_utc: whether no member says that it has another time zone.
         counts: of frames received, refused and undecodable.
     """
 
@@ -147,6 +148,7 @@ class Session:
         self.node_name = ""
         self.peers: list[Peer] = []
         self.memory_free = self.leader_level = self.mesh_level = 0
+        self.is_mesh_utc = True
         self.counts = {"frames": 0, "bad_frames": 0, "late_answers": 0, "connections": 0}
         self._last_node: NodeId = b""
         self._is_connected = False
@@ -487,6 +489,7 @@ class Session:
         self.memory_free = body.take_int() if body.has_more() else 0
         self.leader_level = body.take_int() if body.has_more() else 0
         self.mesh_level = body.take_int() if body.has_more() else 0
+        self.is_mesh_utc = not (body.has_more() and body.take_int())
         self._names.update(names)
 
     # Sending

@@ -141,6 +141,7 @@ class ClientJob(FutureSource):
         self.builder.sent_modules = getattr(owner, "sent_modules", self.builder.sent_modules)
         self.builder.following = getattr(owner, "following", None)
         self.builder.ticket = self._ticket
+        self.builder.settings = getattr(owner, "shell_settings", None)
         self.builder.signer = owner.signing_key and owner.signing_key.job_signer()
         self.builder.snapshots.with_log_levels = owner.shows_output
         self.shared: Final[dict[tuple[int, int], Future[Any]]] = {}

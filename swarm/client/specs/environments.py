@@ -128,6 +128,14 @@ def extended(
     return packed
 
 
+def with_variables(environment: bytes, variables: dict[str, str], holder: object) -> bytes:
+    """Return an environment with further variables."""
+    base = described(environment) if environment else Description({}, b"", [], [])
+    packed = base._replace(variables={**base.variables, **variables}).packed()
+    _archives[_held(packed, holder)] = _archives[environment] if environment else []
+    return packed
+
+
 def with_inherited_packages(environment: bytes, entered: str, holder: object) -> bytes:
     """Return an environment with the lock and the found modules of the running task, given its folder."""
     outer = described(Path(entered, "description").read_bytes())

@@ -28,6 +28,14 @@ class Follower(Protocol):
     def last(self, environment: bytes) -> bytes: ...
 
 
+class SettingsFollower(Protocol):
+    """Adds the time zone and named variables to environments; see `swarm.client.inference.settings`."""
+
+    def current(self) -> dict[str, str]: ...
+    def note(self, environment: bytes, texts: Iterable[bytes], values: Iterable[object] = ()) -> None: ...
+    def applied(self, environment: bytes) -> bytes: ...
+
+
 @functools.lru_cache(maxsize=64)
 def modules_of(environment: bytes) -> SentModules | None:
     """Return the modules of an environment that this process has packed, None if it has no folders."""

@@ -18,6 +18,7 @@ from typing import Final
 
 from swarm.core.machines import CPU, cpu_bits
 from swarm.core.resources import waiting_places
+from swarm.exec.ipc.time_zones import is_utc
 from swarm.exec.isolation.android import CORES_DEFAULT, SCRIPT_COUNT_MAX, is_android
 from swarm.exec.runtime.start_errors import own_architecture
 from swarm.version import __version__
@@ -122,6 +123,7 @@ def facts(tags: list[str]) -> dict[str, object]:
         "tags": tags,
         "host": host_digest(),
         "started": int(time.time()),
+        **({} if is_utc() else {"tz": True}),
     }
 
 

@@ -15,7 +15,6 @@ from __future__ import annotations
 import importlib
 import os
 import sys
-import time
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
@@ -27,6 +26,7 @@ from swarm.exec.ipc.environment import (
     described,
     note_entered,
 )
+from swarm.exec.ipc.time_zones import enter_zone
 from swarm.exec.isolation.sandbox import ENVIRONMENTS
 from swarm.exec.runtime import programs
 from swarm.exec.runtime.client_requests import ticket
@@ -124,8 +124,7 @@ class ExecutorEnvironment:
         self.project[:] = importable
         self.packages.install(description, next(remaining) if description.requirements else None)
         os.environ.update(description.variables)  # after pip has run, and before the paths get their folders
-        if hasattr(time, "tzset"):  # Pythons for Android may lack it
-            time.tzset()
+        enter_zone()
         self.packages.activate()
         if importable:
             _put_first("PYTHONPATH", importable)

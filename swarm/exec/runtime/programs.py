@@ -14,8 +14,8 @@ A program's payload is a msgpack map; all keys but argv may be left out:
   ``python``: argv[0] is replaced by the Python of this node;
 * ``variants``: maps with a ``condition`` (`swarm.core.variants`), and keys that replace those above.
 
-A script's payload is a map with ``name``, ``source``, ``args``, ``env``, ``files`` (path to bytes) and
-``created``.
+A script's payload is a map with ``name``, ``source``, ``args``, ``env``, ``files`` (path to bytes),
+``stdin`` and ``created``.
 
 What a program prints and nobody takes as an output is streamed; a program that ends badly fails the
 attempt with the last it said. What it left running is killed.
@@ -31,7 +31,8 @@ import selectors
 import signal
 import subprocess
 import sys
-from collections.abc import Callable, Iterable
+import tempfile
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import ExitStack, suppress
 from pathlib import Path, PurePosixPath
 from typing import IO, Any, Final
@@ -188,7 +189,13 @@ def _link_beside(folder: Path, outputs: Iterable[str], returns_files: bool) -> N
 
 
 def run_script(
-    payload: bytes, job: str, folder: Path, writer: OutputWriter, stream: Stream, settle: Settle | None = None
+    payload: bytes,
+    job: str,
+    folder: Path,
+    writer: OutputWriter,
+    stream: Stream,
+    settle: Settle | None = None,
+    inputs: Sequence[TaskInput] = (),
 ) -> list[Output]:
     """Run the Python script in `payload` in `folder`; its one output has the files it created, or is empty.
 
@@ -223,7 +230,12 @@ def run_script(
     created = (
         None if order.get("created") is None else CreatedFiles(folder, [*args, source], as_sent, *_beside)
     )
-    _Run(label, argv, folder, environment, False, None, None, stream).finish(settle)
+    with ExitStack() as stack:
+        stdin = None
+        if order.get("stdin") is not None:  # outside its folder, where the script would list it
+            apart = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=folder.parent)))
+            stdin = InputFiles(list(inputs), apart).place(_index(order["stdin"], "stdin"))
+        _Run(label, argv, folder, environment, False, stdin, None, stream).finish(settle)
     return [writer.keep(0, ENCODING_RAW, b"") if created is None else created.keep(0, label, writer, stream)]
 
 

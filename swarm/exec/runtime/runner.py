@@ -388,7 +388,9 @@ class Runner:
                 outputs = self._own.run(payload, inputs, output_count, folder, writer, self._say)
             else:
                 assert kind == KIND_SCRIPT, f"an executor runs no task of kind {kind}"
-                outputs = run_script(payload, stem.partition(".")[0], folder, writer, self._say, settle)
+                outputs = run_script(
+                    payload, stem.partition(".")[0], folder, writer, self._say, settle, inputs
+                )
         finally:
             remove_folder(folder)
         return [output.to_wire() for output in outputs]

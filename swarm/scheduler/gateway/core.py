@@ -109,7 +109,7 @@ class Gateway:
         self.why_no_leader = ""
         self._peers: list[list[object]] = []
         self._memory_free = 0
-        self._levels = (0, 0)
+        self._levels = [0, 0]
         self._sessions: dict[int, dict[JobId, bool]] = {}
         self._latest: Final = LatestNews()
         self._released: dict[JobId, Released] = {}  # results that clients here want no more
@@ -152,6 +152,7 @@ class Gateway:
         names: dict[NodeId, str],
         free: dict[NodeId, int] | None = None,
         levels: dict[NodeId, int] | None = None,
+        has_zones: bool = False,
     ) -> None:
         """Take where clients can go when this node dies, and how much they may submit at a time.
 
@@ -160,11 +161,14 @@ class Gateway:
             names: of all members.
             free: bytes of memory that members have free, as far as they tell.
             levels: the feature levels of the present members.
+            has_zones: whether some member's local time is not UTC.
         """
         self.names = names
         known = [size for node, size in (free or {}).items() if node in (self._me, self._leader)]
         memory_free = 1 << (max(min(known), 1).bit_length() - 1) if known else 0
-        told = (levels.get(self._leader, 0), min(levels.values())) if levels else (0, 0)
+        told = [levels.get(self._leader, 0), min(levels.values())] if levels else [0, 0]
+        if has_zones:
+            told.append(1)
         if peers != self._peers or memory_free != self._memory_free or told != self._levels:
             self._peers, self._memory_free, self._levels = peers, memory_free, told
             for session in self._sessions:

@@ -233,3 +233,12 @@ def test_listed_files_beyond_the_limit_stay_together(monkeypatch):
     Path("list").write_text(SALES.replace(" ", "\n"))
     selection = select("open('list')")
     assert (files(selection), list(selection.withheld)) == ("list", ["sales"])
+
+
+def test_the_cost_of_a_scan_is_bounded(tmp_path, monkeypatch):
+    function = 'def f{0}(table):\n    name = "c{0}"\n    return table[name], len(name), name + ".x"\n'
+    (tmp_path / "big.py").write_text("".join(map(function.format, range(1500))) + 'open("last.csv")')
+    monkeypatch.chdir(tmp_path)
+    mentions = mentions_of(["big.py"])
+    assert "last.csv" in mentions.read
+    assert mentions._steps < 300_000

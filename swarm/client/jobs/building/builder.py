@@ -77,7 +77,7 @@ from swarm.wire.slices import slices_asked, slices_trailer
 if TYPE_CHECKING:
     from swarm.client.jobs.future_table import FutureTable
     from swarm.client.specs.environments import JobEnvironments
-    from swarm.client.specs.sent_code import Follower
+    from swarm.client.specs.sent_code import Follower, SettingsFollower
     from swarm.client.specs.signing import JobSigner
 
 PENDING_BYTES_MAX: Final = 32 * 1024 * 1024
@@ -113,6 +113,7 @@ class JobBuilder:
         is_detached: whether its tasks have to do without this client, even while it is connected.
         ticket: returns the input by which they reach this client.
         following: adds packages and modules to environments; None where there is no mesh.
+        settings: likewise for the time zone and variables.
         may_slice: whether numbered outputs of the next calls may become slices, which `swarm results` lacks.
         durability_of: chooses the durability of a part, given its uploads.
         hurry: has parts taken at once; returns whether the calling thread may wait for that.
@@ -143,6 +144,9 @@ class JobBuilder:
         self.is_detached = False
         self.ticket: Callable[[], bytes] = bytes
         self.following: Follower | None = None
+        self.settings: SettingsFollower | None = None
+        self._searched: Data | None = None
+        self._variables: dict[str, str] = {}
         self._needs_nothing: Data | None = None
         self.may_slice = self.is_checkpointed
         self._owner = owner
@@ -316,7 +320,9 @@ class JobBuilder:
             _ = self._add_built(inner, (), batch)
         return self._add_built(task, needs, batch)
 
-    def add_script(self, name: str, payload: Mapping[str, object], options: TaskOptions) -> Future[Any]:
+    def add_script(
+        self, name: str, payload: Mapping[str, object], options: TaskOptions, stdin: Data | None = None
+    ) -> Future[Any]:
         """Add a script that runs inside the mesh and return its future."""
         from swarm.client.specs.script_syntax import python_for_script  # few programs submit scripts
 
@@ -326,10 +332,11 @@ class JobBuilder:
         if self.following is not None:
             named = options.environment or self.environment
             options = self._inside(options, self.following.for_script(named, payload, path))
+        inputs = Inputs(self)
+        if stdin is not None:
+            payload, options = {**payload, "stdin": inputs.add(stdin)}, at_level(options, LEVEL_0_5)
         content = packed(dict(payload), f"the script {name!r}")
-        return self._add(
-            KIND_SCRIPT, checked_text(name, "the name"), None, content, Inputs(self), options, ()
-        )
+        return self._add(KIND_SCRIPT, checked_text(name, "the name"), None, content, inputs, options, ())
 
     def add_value(
         self, value: object, name: str = "data", durability: Durability | None = None
@@ -630,11 +637,13 @@ class JobBuilder:
         is_new = function is not None and (
             has_release_check(function.data) or has_release_check(payload) or payload.startswith(MARK)
         )
+        self._note_settings(options, function, payload, inputs)
         given, was_new, completed = self._last_completed
         if options is not given or is_new is not was_new:  # the caches below hash all options
             completed = options
             if self.environment and not options.environment:
                 completed = changed(completed, environment=self.environment)
+            completed = self._with_settings(completed)
             completed = at_level(completed, LEVEL_0_2) if is_new else completed
             completed = _at_level_of_environment(completed)
             self._last_completed = (options, is_new, completed)
@@ -756,6 +765,26 @@ class JobBuilder:
             index = self._append_data(data, True)
             self._function_data.put(data.key, index, len(data.data))
         return index
+
+    def _note_settings(
+        self, options: TaskOptions, function: Data | None, payload: bytes, inputs: Inputs | None
+    ) -> None:
+        if self.settings is None or options.pin:
+            return
+        if function is not self._searched or inputs is not None or _GLOBAL in payload:
+            values = [function, *(inputs.sources if inputs else ())]
+            is_code = function is None or function is not self._searched or _GLOBAL in payload
+            self.settings.note(options.environment or self.environment, [payload] * is_code, values)
+            self._searched = function
+        if (variables := self.settings.current()) is not self._variables:
+            self._variables, self._last_completed = variables, (None, False, options)
+
+    def _with_settings(self, options: TaskOptions) -> TaskOptions:
+        if (
+            self.settings is None or options.pin or not self._variables
+        ):  # a call on one node is about that node
+            return options
+        return changed(options, environment=self.settings.applied(options.environment))
 
     def _add_built(
         self, task: Call | Program, needs: tuple[tuple[int, int], ...], batch: Batch | None

@@ -1,0 +1,135 @@
+"""The settings of the user's shell that follow work: the time zone, and the variables that it names."""
+
+from __future__ import annotations
+
+import functools
+import os
+import re
+from collections.abc import Callable, Iterable
+from typing import Final, final
+
+from swarm.client.specs.parts import Data
+from swarm.client.specs.sent_code import sources_of
+from swarm.client.stderr import say
+from swarm.exec.ipc.environment import described
+from swarm.exec.ipc.time_zones import is_utc, zone_variables
+from swarm.wire.messages import ENCODING_BUFFERS, ENCODING_PICKLE
+
+OF_THIS_COMPUTER: Final = (
+    r"(PYTHON|PYSPARK_|SPARK_LOCAL_|SWARM_|LD_|DYLD_|XDG_|CONDA_).*|(JAVA_|SPARK_|HADOOP_)?HOME"
+    r"|PATH|PWD|TMP|TMPDIR|TEMP|SHELL|VIRTUAL_ENV|HOSTNAME|_"
+)
+_OF_LOGIN_OR_HARDWARE: Final = (
+    r"(SSH_|DBUS_|SUDO_|PIP_|UV_|SSL_CERT_|PROCESSOR_).*|.*(_NUM_THREADS|_VISIBLE_DEVICES|_PROXY|_proxy|_CA_BUNDLE)"
+    r"|USER|USERNAME|USERPROFILE|LOGNAME|OLDPWD|SHLVL|TERM|(WAYLAND_)?DISPLAY|LANG|LC_CTYPE|OS|TZ|TZDIR"
+    r"|(LOCAL)?APPDATA|NUMBER_OF_PROCESSORS"
+)
+_PRIVATE_NAME: Final = (
+    r"(?i)SECRET|PASSW|PASSPHRASE|CREDENTIAL|(KEY|TOKEN)(_|\d*$)|(^|_)(PASS|PWD?|PAT|AUTH|COOKIE)(_|$)"
+)
+_PRIVATE_VALUE: Final = r"(?i)://[^/\s:]*:[^/\s]*@|PRIVATE KEY|password="
+_END_BYTES: Final = 256 * 1024
+"""So much of each end of a large pickle is searched."""
+_SEEN_MAX: Final = 1024
+
+
+@final
+class Settings:
+    """Collects the variables that the work of a session names. Later tasks get them too.
+
+    Args:
+        is_mesh_utc: whether all nodes use UTC. If this computer does too, no zone is sent.
+
+    Attributes:
+        given: names that the user sends in another way.
+        cure: how the user sends a secret, with ``{0}`` for its name.
+    """
+
+    def __init__(self, is_mesh_utc: Callable[[], bool]) -> None:
+        self._variables: dict[str, str] = {}
+        self.cure = 'connect with environment={{"env_vars": {{"{0}": os.environ["{0}"]}}}}'
+        self.given: set[str] = set()
+        self._is_mesh_utc = is_mesh_utc
+        self._zone: dict[str, str] = {}
+        self._names: list[str] = []
+        self._unnamed: dict[bytes, str] = {}
+        self._named: set[str] = set()
+        self._withheld: set[str] = set()
+        self._seen: set[bytes] = set()
+
+    def note(self, environment: bytes, texts: Iterable[bytes], values: Iterable[object] = ()) -> None:
+        """Search what a task is made of.
+
+        Args:
+            environment: the task's; its modules are searched, and its own variables take precedence.
+            texts: source code, command lines or pickles.
+            values: its function and inputs.
+        """
+        if len(os.environ) != len(self._names) or len(self._seen) > _SEEN_MAX:
+            self._names, self._seen = list(os.environ), set()
+            self._unnamed = {os.fsencode(name): name for name in self._names if _is_portable(name)}
+        texts = list(texts)
+        for value in values:
+            if isinstance(value, Data) and value.key not in self._seen and _is_code(value):
+                self._seen.add(value.key)
+                texts.append(value.data)
+        if environment and environment not in self._seen:
+            self._seen.add(environment)
+            texts += sources_of(environment).values()
+        text = b"\0".join([one[:_END_BYTES] + one[_END_BYTES:][-_END_BYTES:] for one in texts])
+        for word, name in [pair for pair in self._unnamed.items() if pair[0] in text] if text else ():
+            if _is_named(word, text):
+                self._take(name, environment, text)
+        if not self._zone and not (is_utc() and self._is_mesh_utc()):
+            self._zone = self._variables = zone_variables()
+
+    def current(self) -> dict[str, str]:
+        """Return the variables that are sent: the same object for as long as they stay the same."""
+        if self._named:
+            now = {name: os.environ[name] for name in sorted(self._named) if name in os.environ} | self._zone
+            self._variables = self._variables if now == self._variables else now
+        return self._variables
+
+    def applied(self, environment: bytes) -> bytes:
+        """Return an environment with the settings added."""
+        if not self._variables:
+            return environment
+        from swarm.client.specs.environments import with_variables  # most programs need no environment
+
+        own = described(environment).variables if environment else {}
+        kept = self._zone if "TZ" in own else {}
+        more = {name: text for name, text in self._variables.items() if name not in own and name not in kept}
+        return with_variables(environment, more, self) if more else environment
+
+    def _take(self, name: str, environment: bytes, text: bytes) -> None:
+        value = os.environ.get(name, "")
+        is_text = not re.search("[\ud800-\udfff]", name + value)
+        if is_text and not (value and (re.search(_PRIVATE_NAME, name) or re.search(_PRIVATE_VALUE, value))):
+            self._named = self._named | {name}
+            return
+        is_given = name in self.given or (environment and name in described(environment).variables)
+        is_in_task = len(value) >= 8 and os.fsencode(value) in text
+        if not (is_given or is_in_task or name in self._withheld):
+            self._withheld.add(name)
+            why = (
+                f"it looks like a secret); to send it, {self.cure.format(name)}"
+                if is_text
+                else "it is not UTF-8)"
+            )
+            say(f"swarm: not sending the variable {name} ({why}\n")
+
+
+@functools.lru_cache(1024)
+def _is_portable(name: str) -> bool:
+    return name.isidentifier() and not re.fullmatch(f"{OF_THIS_COMPUTER}|{_OF_LOGIN_OR_HARDWARE}", name)
+
+
+def _is_code(value: Data) -> bool:
+    return value.encoding in (ENCODING_PICKLE, ENCODING_BUFFERS) or value.data.startswith(b"#!")
+
+
+def _is_named(word: bytes, text: bytes) -> bool:
+    """Pickles and bytecode put a length before a text, and any byte after it."""
+    if bytes([len(word) % 256]) + word in text:
+        return True
+    return bool(re.search(rb"%b(?<!\w%b)(?!\w)" % (word, word), text))
