@@ -11,7 +11,7 @@ from typing import Any
 
 import click
 
-from swarm.cli.fleet.lasting import ps_command, run_command, stop_command
+from swarm.cli.fleet.lasting import ps_command, refresh_command, run_command, stop_command
 from swarm.cli.node.autostart import install_command, remove_command
 from swarm.cli.shared import complain, home_option, json_option, print_json
 from swarm.cli.tables import print_table, wide_option
@@ -32,7 +32,7 @@ def service_command() -> None:
     """
 
 
-for _command in (install_command, remove_command, run_command, ps_command, stop_command):
+for _command in (install_command, remove_command, run_command, ps_command, refresh_command, stop_command):
     service_command.add_command(_command)
 
 

@@ -31,6 +31,7 @@ from swarm.fleet.sent_files import install
 from swarm.folders import LastingFolder
 from swarm.home.directory import Home
 from swarm.trees.changes import SELECTION_VARIABLE
+from swarm.trees.walk import listed
 from swarm.wire.levels import LEVEL_0_3, LEVEL_0_4, LEVEL_TAG
 from swarm.wire.processes import LIVING
 
@@ -45,6 +46,7 @@ _PASSING: Final = (errno.ENOSPC, errno.EDQUOT, errno.ENOMEM, errno.EAGAIN)
 STARTED: Final = "started"
 FAILED: Final = "failed"
 UNSTARTABLE: Final = "unstartable"
+KEPT: Final = "kept"
 STOPPED: Final = "stopped"
 """The events of :func:`report`."""
 
@@ -98,7 +100,9 @@ class Command(NamedTuple):
         """Put the files that were sent into its folder, and return that; raises OSError."""
         folder = os.fspath(self.folder)
         if os.environ.get(SELECTION_VARIABLE):
-            install(Path.cwd(), Path(folder), say)
+            if kept := install(Path.cwd(), Path(folder), say):
+                text = f"your lasting folder keeps its own version of {listed(kept)}; the log says why"
+                report(KEPT, text)
             os.environ[SELECTION_VARIABLE] = ""  # once for each start of this process
         return folder
 

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import contextlib
 import functools
+import hashlib
 import json
+import os
 import stat
 from collections.abc import Callable
 from pathlib import Path
@@ -14,6 +16,11 @@ from swarm.deploy.receiving import digest_of_file
 from swarm.trees.changes import Snapshot
 from swarm.trees.writer import TreeWriter
 
+OWNER_VARIABLE: Final = "SWARM_SNAPSHOT_OWNER"
+PROJECT_VARIABLE: Final = "SWARM_SNAPSHOT_FOLDER"
+"""Which service or schedule the files belong to, and the user's folder that they came from."""
+_LISTS: Final = ".swarm-snapshots"
+"""Has a file for each owner, with its project and the names of its files; it is locked while that runs."""
 _RECORD: Final = ".swarm-sent"
 """Has the digest of each file as it was last sent, so that one which was changed on the node is kept."""
 
@@ -23,8 +30,15 @@ def digest_at(path: Path) -> str:
     return digest_of_file(path, path.stat().st_size)[:16] if path.is_file() else ""
 
 
-def install(source: Path, folder: Path, say: Callable[[str], object]) -> None:
-    """On a node: copy the files that are missing or have a new version; raises OSError."""
+def install(source: Path, folder: Path, say: Callable[[str], object]) -> list[str]:
+    """On a node: copy new versions of files, and remove those that the owner's snapshot no longer has.
+
+    Returns:
+        The files that were not replaced, because the node has changed them or another project uses them.
+
+    Raises:
+        OSError: the folder cannot be written.
+    """
     import fcntl  # the client may be on Windows
 
     with (folder / _RECORD).open("a+") as record:
@@ -34,22 +48,63 @@ def install(source: Path, folder: Path, say: Callable[[str], object]) -> None:
         with contextlib.suppress(ValueError):  # it is new
             sent = json.load(record)
 
+        entries, kept = Snapshot(source).entries, list[str]()
+        dropped, taken = _claim(folder, list(entries))
+
         def guard(path: Path) -> str:
-            is_as_sent = digest_at(path) == sent.get(path.relative_to(folder).as_posix())
-            return "" if is_as_sent else "was written on this node and is kept"
+            name = path.relative_to(folder).as_posix()
+            if name in taken:
+                return f"belongs to a command from {taken[name]}, and is kept while that runs"
+            return "" if digest_at(path) == sent.get(name) else "was written on this node and is kept"
 
         writer, before = TreeWriter(folder, guard, say), dict(sent)
-        for name, entry in Snapshot(source).entries.items():
+        for name in sorted(dropped, reverse=True):
+            with contextlib.suppress(OSError):  # a folder with other files stays
+                if (path := writer.place(name)).is_dir():
+                    path.rmdir()
+                elif not guard(path):
+                    path.unlink()
+                    del sent[name]
+        for name, entry in entries.items():
             if entry.is_folder:
                 writer.folder(name)
             elif sent.get(name) != (digest := digest_at(entry.path)) or not (folder / name).exists():
                 with entry.path.open("rb") as file:
                     pieces = iter(functools.partial(file.read, 1 << 20), b"")
-                    writer.write(name, entry.status.st_mode, pieces, "submitter")
-                sent[name] = digest
+                    saved = writer.write(name, entry.status.st_mode, pieces, "submitter")
+                os.utime(saved, ns=(entry.status.st_mtime_ns, entry.status.st_mtime_ns))
+                kept += [name] * (saved != folder / name)
+                if name not in taken:
+                    sent[name] = digest
             if stat.S_ISREG(entry.status.st_mode) and entry.status.st_mode & stat.S_IXUSR:
                 with contextlib.suppress(OSError):  # FAT has no modes
                     (folder / name).chmod((folder / name).stat().st_mode | stat.S_IXUSR)
         if sent != before:
             record.truncate(0)
             json.dump(sent, record)
+    return kept
+
+
+def _claim(folder: Path, names: list[str]) -> tuple[set[str], dict[str, str]]:
+    """Record this owner's files; return its former ones, and the projects that use others now."""
+    import fcntl
+
+    if OWNER_VARIABLE not in os.environ:  # started by an earlier release
+        return set(), {}
+    project = os.environ[PROJECT_VARIABLE]
+    own = (
+        folder / _LISTS / hashlib.blake2b(os.fsencode(os.environ[OWNER_VARIABLE]), digest_size=8).hexdigest()
+    )
+    own.parent.mkdir(exist_ok=True)
+    former, taken = set[str](), dict[str, str]()
+    for path in own.parent.iterdir():
+        with path.open() as file, contextlib.suppress(ValueError):  # cut short by a power cut
+            other, files = json.load(file)
+            former.update(files if path == own else ())
+            try:
+                fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            except BlockingIOError:
+                taken |= dict.fromkeys(files if other != project and path != own else (), other)
+    own.write_text(json.dumps([project, names]))
+    fcntl.flock(os.open(own, os.O_RDONLY), fcntl.LOCK_SH)  # until this process ends
+    return former - {*names, *taken}, taken

@@ -167,6 +167,8 @@ def list_copies(mesh: Mesh) -> list[dict[str, Any]]:
         status, _, port = status_of(mesh, row, nodes).partition(_PORT)
         node = nodes.get(short(mesh.call(FIND, {"pid": row["pid"]})["node_id"])) if port else None
         address = f"{node['address'].rpartition(':')[0]}:{port}" if node else ""
-        about = {key: row[key] for key in ("name", "pid", "node")}
+        about = {key: row[key] for key in ("name", "pid", "node")} | {
+            "snapshot": row["meta"].get("snapshot", "")
+        }
         rows.append({**about, "address": address, "command": row["meta"]["command"], "status": status})
     return rows

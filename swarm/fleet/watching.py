@@ -33,7 +33,10 @@ def runners(mesh: Mesh, namespace: str, pid: str = "") -> list[Row]:
     rows = [row for row in owners.values() if not row["meta"].get("each")]
     for row in living(mesh, namespace + SUFFIX):
         if owner := owners.get(row["meta"]["owner"]):
-            rows.append({**row, "name": owner["name"], "node": row["node"] or row["meta"]["node"]})
+            meta = row["meta"] | {key: text for key, text in owner["meta"].items() if key == "snapshot"}
+            rows.append(
+                {**row, "meta": meta, "name": owner["name"], "node": row["node"] or row["meta"]["node"]}
+            )
     return sorted(rows, key=lambda row: (row["name"], row["node"] or ""))
 
 

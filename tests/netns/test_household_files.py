@@ -150,6 +150,10 @@ def test_services_and_schedules_run_the_laptops_script(house):
     try:
         house.sh("swarm service run app --each -- python3 app.py by-service")
         wait_for(lambda: copies("by-service") + copies("by-cron") == ["hello"] * 3, 60.0, "three runs")
+        house.write("greeting", "later")
+        house.sh("cd /; swarm service refresh app")
+        house.sh("PYTHONPATH=$PYTHONPATH:$PWD/lib swarm cron refresh timed")
+        wait_for(lambda: copies("by-service") + copies("by-cron") == ["later"] * 3, 60.0, "new snapshots")
         house.write("app.py", "")
         assert "'app.py'" in house.sh("swarm service run other -- python3 app.py", code=2)[1]
     finally:

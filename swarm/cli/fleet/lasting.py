@@ -1,11 +1,14 @@
-"""Scheduled and lasting commands: cron add, list, remove; service run, ps, stop."""
+"""Scheduled and lasting commands: cron add, list, refresh, remove; service run, ps, refresh, stop."""
 
 from __future__ import annotations
 
+import functools
+import os
 import re
 import shlex
 import shutil
 import time
+from collections.abc import Callable
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -109,12 +112,13 @@ def _check_operators(words: tuple[str, ...]) -> None:
 
 
 def _add_files(
-    opened: Mesh, name: str, command: Command, options: dict[str, Any], given: dict[str, Any]
+    opened: Mesh, namespace: str, name: str, command: Command, options: dict[str, Any], given: dict[str, Any]
 ) -> None:
     """Add the files of a command to its options, unless they would replace those of another that runs."""
+    from swarm.client.specs.sendable import readable
     from swarm.fleet import schedules, services
     from swarm.fleet.commands import TAKES_FILES, living
-    from swarm.fleet.sent_files import digest_at
+    from swarm.fleet.sent_files import OWNER_VARIABLE, PROJECT_VARIABLE, digest_at
     from swarm.trees.selection import Selection, mentions_of
 
     follow_settings(opened, command.argv, given)
@@ -123,35 +127,96 @@ def _add_files(
         selection.add(path)
     selection.add_mentioned(mentions_of(command.argv, given["env"]))
     if selection.files:
+        here = readable(str(Path.cwd()))
         names = sorted(selection.files, key=lambda one: one.count("/"))[:COMPARED_MAX]
         digests = {f"{command.folder.name}/{one}": digest_at(selection.files[one]) for one in names}
         for row in [*living(opened, services.NAMESPACE), *living(opened, schedules.NAMESPACE)]:
             for path, digest in row["meta"].get("files", {}).items():
-                if digests.get(path, digest) != digest and row["name"] != name:
+                is_own = row["name"] == name or (
+                    given.get("is_refresh") and row["meta"].get("folder") == here
+                )
+                if digests.get(path, digest) != digest and not is_own:
                     raise click.UsageError(
                         f"{row['name']!r} uses another {path.partition('/')[2]!r} in your lasting folder; "
                         f"rename the file, or end {row['name']!r} first"
                     )
         tags = [*options.get("tags", ()), TAKES_FILES]
-        options.update(environment=selection.environment(), meta={"files": digests}, tags=tags)
+        meta = {"files": digests, "folder": here, "snapshot": time.strftime("%Y-%m-%d %H:%M")}
+        variables = {OWNER_VARIABLE: f"{namespace}/{name}", PROJECT_VARIABLE: here}
+        options.update(environment=selection.environment({"env_vars": variables}), meta=meta, tags=tags)
     for line in selection.report():
         complain(line)
+
+
+def _start(
+    opened: Mesh,
+    namespace: str,
+    name: str,
+    options: dict[str, Any],
+    given: dict[str, Any],
+    start: Callable[[], str],
+) -> str:
+    """Start a service or schedule, in place of the one that is refreshed, and return its pid."""
+    from swarm.client.specs.environments import packed_environment
+    from swarm.fleet.requests import SavedRequest
+    from swarm.fleet.watching import runners, stop
+
+    parameters = click.get_current_context().params
+    if given.get("is_refresh") and (
+        rows := [one for one in runners(opened, namespace) if one["name"] == name]
+    ):
+        # What cannot be sent must show while the old one still runs.
+        opened.following.for_program(packed_environment(options.get("environment")))
+        if rows[0]["node"] and not parameters["each"]:  # its state is in the lasting folder there
+            options["prefer"] = f"node={rows[0]['node']}"
+        stop(opened, namespace, (name,), f"swarm {namespace} --help")
+    pid = start()
+    kept = {key: value for key, value in parameters.items() if key not in ("home", "mesh", "as_json")}
+    kept["env"] = [f"{key}={value}" for key, value in variables_in(given["env"]).items()]
+    try:
+        request = SavedRequest(given["home"], opened.name, namespace, name)
+        request.save(pid, kept, opened.shell_settings.current() if opened.shell_settings else {})
+        cure = f"`swarm {namespace} refresh {shlex.quote(name)}` sends them again"
+    except OSError as error:
+        cure = f"to renew it, end it and start it again ({error.filename}: {error.strerror})"
+    if "environment" in options:
+        complain(f"{name} holds a snapshot of your files and does not see later changes; {cure}")
+    return pid
+
+
+def _refresh(starter: click.Command, namespace: str, name: str, given: dict[str, Any]) -> int:
+    from swarm.fleet.commands import living
+    from swarm.fleet.requests import SavedRequest
+    from swarm.home.directory import default_home
+
+    os.environ["SWARM_HOME"] = str(default_home().absolute())  # the current folder changes
+    given["home"] = given["home"] and given["home"].absolute()
+    with connect(given["home"], given["mesh"], f"swarm {namespace}") as opened:
+        pid = next((row["pid"] for row in living(opened, namespace) if row["name"] == name), None)
+        saved = SavedRequest(given["home"], opened.name, namespace, name).restore(pid)
+    saved |= {"shared": list(map(Path, saved["shared"])), "is_refresh": True}
+    return int(click.get_current_context().invoke(starter, **saved, **given) or 0)
 
 
 def _print_rows(rows: list[dict[str, Any]], columns: tuple[str, ...], wide: bool, as_json: bool) -> None:
     if as_json:
         print_json(rows)
     else:
-        cells = [[row[column] for column in columns] for row in rows]
-        print_table(columns, cells, drop=("command",), prose="status", wide=wide)
+        if any([row.get("snapshot") for row in rows]):
+            columns = (*columns[:-1], "snapshot", columns[-1])
+        cells = [[row.get(column, "") for column in columns] for row in rows]
+        print_table(columns, cells, drop=("command", "snapshot"), prose="status", wide=wide)
 
 
 def _stop(namespace: str, names: tuple[str, ...], listing: str, verb: str, given: dict[str, Any]) -> None:
+    from swarm.fleet.requests import SavedRequest
     from swarm.fleet.stopping import IGNORED
     from swarm.fleet.watching import stop
 
     with connect(given["home"], given["mesh"], listing) as opened:
         endings = stop(opened, namespace, names, listing)
+    for name in names:
+        SavedRequest(given["home"], opened.name, namespace, name).forget()
     troubles: dict[tuple[str, str], list[str]] = {}
     for row, ending in endings:
         if ending in (IGNORED, None):
@@ -193,16 +258,19 @@ def add_command(
     Runs do not overlap, and start in your lasting folder on the node. The schedule moves to another node if
     its own is lost.
     """
-    from swarm.fleet.commands import STARTED, UNSTARTABLE
+    from swarm.fleet.commands import KEPT, STARTED, UNSTARTABLE
     from swarm.fleet.schedules import NAMESPACE, add, schedule_of
     from swarm.fleet.watching import first_reports, runners
 
     schedule = schedule_of(expression, time_zone, late)
     command, options = _read_command(name, given)
     with connect(given["home"], given["mesh"], "swarm cron") as opened:
-        _add_files(opened, name, command, options, given)
+        _add_files(opened, NAMESPACE, name, command, options, given)
         now = time.time()
-        pid = add(opened, name, schedule, time_zone, command, timeout or None, options, each)
+        start = functools.partial(
+            add, opened, name, schedule, time_zone, command, timeout or None, options, each
+        )
+        pid = _start(opened, NAMESPACE, name, options, given, start)
         dues = []
         for row in runners(opened, NAMESPACE, pid):
             node, told = first_reports(opened, row, (STARTED,))
@@ -210,6 +278,8 @@ def add_command(
                 complain(
                     f"{node} {told[UNSTARTABLE]}, so runs of {name} will fail there until that is put right"
                 )
+            if KEPT in told:
+                complain(f"on {node}, {told[KEPT]}")
             if STARTED in told:
                 due, clock = map(float, told[STARTED].split())
                 dues.append(due)
@@ -244,6 +314,20 @@ def list_command(wide: bool, home: Path | None, mesh: str, as_json: bool) -> Non
     _print_rows(rows, ("name", "pid", "schedule", "node", "command", "status"), wide, as_json)
 
 
+@cron_command.command("refresh")
+@click.argument("name")
+@mesh_options
+@json_option
+def cron_refresh_command(name: str, **given: Any) -> int:
+    """Send the files of a schedule again, from the folder in which it was added.
+
+    A run in progress is stopped.
+    """
+    from swarm.fleet.schedules import NAMESPACE
+
+    return _refresh(add_command, NAMESPACE, name, given)
+
+
 @cron_command.command("remove")
 @click.argument("names", metavar="NAME...", nargs=-1, required=True)
 @mesh_options
@@ -273,21 +357,24 @@ def run_command(name: str, each: bool, port: int | None, delay: float, **given: 
     It runs in your lasting folder on the node, restarts whenever it ends, and moves to another node if its
     own is lost. The exit code is 1 if COMMAND cannot start, or fails within two seconds.
     """
-    from swarm.fleet.commands import FAILED, STARTED, UNSTARTABLE
+    from swarm.fleet.commands import FAILED, KEPT, STARTED, UNSTARTABLE
     from swarm.fleet.services import NAMESPACE, Service, run
     from swarm.fleet.watching import first_reports, runners, stop
 
     command, options = _read_command(name, given)
     with connect(given["home"], given["mesh"], "swarm service") as opened:
-        _add_files(opened, name, command, options, given)
+        _add_files(opened, NAMESPACE, name, command, options, given)
         sent = options.get("meta", {}).get("files", {})
-        pid = run(opened, Service(name, command, port, max(delay, 0.1), options), each)
+        service = Service(name, command, port, max(delay, 0.1), options)
+        pid = _start(opened, NAMESPACE, name, options, given, lambda: run(opened, service, each))
         events: list[tuple[str, str]] = []
         failures: dict[str, list[str]] = {}
         for row in runners(opened, NAMESPACE, pid):
             node, reports = first_reports(opened, row, (STARTED, FAILED, UNSTARTABLE))
             event = next((one for one in (STARTED, FAILED, UNSTARTABLE) if one in reports), "")
             events.append((node, event))
+            if KEPT in reports:
+                complain(f"on {node}, {reports[KEPT]}")
             if event in (FAILED, UNSTARTABLE):
                 failures.setdefault(reports[event] + _last_words(opened, row["pid"]), []).append(node)
         told = "; ".join([f"on {', '.join(nodes)} it {text}" for text, nodes in failures.items()])
@@ -329,6 +416,17 @@ def ps_command(wide: bool, home: Path | None, mesh: str, as_json: bool) -> None:
     with connect(home, mesh, "swarm service") as opened:
         rows = list_copies(opened)
     _print_rows(rows, ("name", "pid", "node", "address", "command", "status"), wide, as_json)
+
+
+@click.command("refresh")
+@click.argument("name")
+@mesh_options
+@json_option
+def refresh_command(name: str, **given: Any) -> int:
+    """Send the files of a service again, from the folder in which it was started, and restart it."""
+    from swarm.fleet.services import NAMESPACE
+
+    return _refresh(run_command, NAMESPACE, name, given)
 
 
 @click.command("stop")

@@ -11,7 +11,7 @@ import pytest
 
 from swarm.exec.runtime.calls.named_paths import paths_in
 from swarm.exec.runtime.calls.outside_writes import WatchedPaths
-from swarm.fleet.sent_files import install
+from swarm.fleet.sent_files import OWNER_VARIABLE, PROJECT_VARIABLE, install
 from swarm.trees.changes import Snapshot, version_at
 from swarm.trees.returned import save_files, written_files
 
@@ -57,6 +57,21 @@ def test_a_service_gets_new_code_and_keeps_its_state(tmp_path):
     install(fill(source, app="2"), lasting, pytest.fail)
     install(fill(source, state="1"), lasting, len)
     assert texts(lasting) == {"app": "2", "state": "7", "state.submitter": "1"}
+
+
+def test_a_new_snapshot_drops_old_files_and_spares_those_of_another_project(tmp_path, monkeypatch):
+    lasting = fill(tmp_path / "lasting")
+
+    def start(owner, **files):
+        monkeypatch.setenv(OWNER_VARIABLE, owner)
+        monkeypatch.setenv(PROJECT_VARIABLE, owner)
+        shutil.rmtree(tmp_path / owner, ignore_errors=True)
+        return install(fill(tmp_path / owner, **files), lasting, len)
+
+    start("a", page="a", old="1", state="1")
+    fill(lasting, state="2")
+    assert (start("b", page="b"), start("a", page="a")) == (["page"], [])
+    assert texts(lasting) == {"page": "a", "page.submitter": "b", "state": "2"}
 
 
 @pytest.mark.parametrize(
