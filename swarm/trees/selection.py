@@ -144,6 +144,10 @@ class Selection:
         """Return the present state of the files, so that a later edit is not overwritten."""
         return {path: version_at(path) for path in self.files.values()}
 
+    def may_send(self, name: str, is_named: bool = False) -> bool:
+        """Return whether a path may leave this computer unasked; if not, the report names it."""
+        return not any(self._is_left_out(step, name) for step in [*reversed(_parents(name)), name])
+
     def report(self, with_large: bool = True) -> list[str]:
         """Return a line about what is sent unasked, and one for each reason why something is not."""
         size = f"{self._size / 1e6:.1f} MB" if self._size >= 10**6 else f"{max(self._size / 1e3, 0.1):.1f} kB"
@@ -306,6 +310,7 @@ def mentions_of(words: Sequence[str], variables: Iterable[str] = ()) -> Mentions
                 folders.add(posixpath.dirname(name) or ".")
                 mentions.scripts.add(name)
         folders.update(filter(os.path.isdir, filter(_is_below, new)))  # it may be added to sys.path
+    mentions.code.update(modules, mentions.scripts)
     is_started = not mentions.scripts.isdisjoint(map(posixpath.normpath, words[:1]))
     if not is_started and not any([_PYTHON.fullmatch(posixpath.basename(word)) for word in seen]):
         mentions.scripts.clear()  # they are data, as for wc or a linter

@@ -301,3 +301,18 @@ def test_variables_the_time_zone_and_piped_input_follow(laptop, monkeypatch):
     assert (out.split(), "API_KEY" in err) == (["14", "made-up", "0", "+0900"], False)
     variables = clean_environment(SWARM_MESH=laptop.invitation, SWARM_HOME=str(laptop.host.folder / "laptop"))
     assert subprocess.check_output([sys.executable, "job.py"], env=variables, input=b"") == b"7 None 12 0\n"
+
+
+def test_a_plain_map_gets_the_files_and_modules_that_its_command_names(laptop):
+    write({"in/a b.txt": "1", "in/a b.json": "2", "reads/a b_R1": "3", ".key": "4", "a b.json": "no"})
+    write({"out/a b": "edited", "out/.env": "5", "util.py": "N = 6", "run.py": "import util; print(util.N)"})
+    script = 'cat {} {.}.json "reads/{.}_R1" .key out/.e*; python3 run.py; [ -e out/{.} ] || cp {} out/{.}'
+    out, err = laptop.run("map", "in/a b.txt", "--", "sh", "-c", f"{script}; cp {{}} out/")
+    assert (out, tree("out")) == ("1236\n", {"a b": "edited", ".env": "5", "a b.txt": "1"})
+    assert all(name in err.partition("not sending")[2].splitlines()[0] for name in (".key", "out/.env"))
+
+
+def test_the_outputs_of_a_map_do_not_change_its_id(laptop):
+    write({"a": "A", "out/keep": ""})
+    runs = [laptop.run("map", "a", "--id", "once", "--", "cp", "{}", "out/{}")[1] for _ in range(2)]
+    assert (job_in(runs[0]), tree("out")) == (job_in(runs[1]), {"a": "A", "keep": ""})

@@ -6,7 +6,7 @@ import contextlib
 import os
 import sys
 import threading
-from collections.abc import Container, Iterable, Sequence
+from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
@@ -47,16 +47,6 @@ def shared_inputs(paths: Iterable[Path], command: Sequence[str]) -> dict[str, Da
 def absolute(path: Path) -> Path:
     """Return a path from the root, without ``..``; a symbolic link keeps its own name."""
     return Path(os.path.abspath(path))  # noqa: PTH100 - resolve() follows links
-
-
-def unsent_hint(command: Sequence[str], sent: Container[str]) -> str:
-    """Return a hint if a word of a command names a file here that was not sent along, else ""."""
-    for word in command[1:]:
-        path = Path(word)
-        is_sent = any([place.as_posix() in sent for place in (path, *path.parents)])
-        if not is_sent and not path.is_absolute() and os.path.isfile(word):  # noqa: PTH113 - a Path may raise
-            return f"{word!r} is a file on this computer; if the command reads it, add --with {word}"
-    return ""
 
 
 def piped_input(is_wanted: bool | None, is_expected: bool = True) -> bytes | None:

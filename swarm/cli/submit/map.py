@@ -2,41 +2,33 @@
 
 from __future__ import annotations
 
-import functools
 import itertools
 import math
 import os
 import re
 import sys
-from collections.abc import Callable
-from dataclasses import replace
 from pathlib import Path
-from typing import IO, TYPE_CHECKING, Any, Final
+from typing import IO, Any, Final
 
 import click
 
 from swarm.cli.jobs.save_options import out_dir_option
 from swarm.cli.shared import complain
-from swarm.cli.submit.input_files import absolute, has_piped_input, shared_inputs
-from swarm.cli.submit.launch import Kept, Work, launch
-from swarm.cli.submit.map_folders import NamedFolders
+from swarm.cli.submit.input_files import absolute, has_piped_input
+from swarm.cli.submit.launch import launch
 from swarm.cli.submit.map_items import (
     Item,
     Row,
-    ShortenedPaths,
     cell_item,
     common_folder,
     file_items,
     range_items,
-    task_names,
 )
 from swarm.cli.submit.map_tables import check_count, read_lines, read_table
+from swarm.cli.submit.map_tasks import MapTasks
 from swarm.cli.submit.map_template import Template, check_syntax, split_sources
 from swarm.cli.submit.options import job_options, task_options
 from swarm.cli.windows_words import local_paths, with_slashes
-
-if TYPE_CHECKING:
-    from swarm.client.jobs.job import ClientJob
 
 _COMMAND: Final = "swarm.map.command"
 _INSTEAD: Final = {
@@ -75,7 +67,7 @@ class _MapCommand(click.Command):
     cls=_MapCommand,
     epilog="""\b
 swarm map photos/*.jpg --save small --tree -- convert {} -resize 25% {.}.png
-swarm map --with sim.py -- python sim.py --rate {1} --seed {2} ::: 0.1 0.5 ::: 1 2 3
+swarm map -- python sim.py --rate {1} --seed {2} ::: 0.1 0.5 ::: 1 2 3
 swarm map --lines runs.csv --csv --header -- ./fit.sh {input} out/{name}.json
 find logs -name '*.gz' | swarm map --files -- zgrep -c ERROR {}
 """,
@@ -102,7 +94,7 @@ find logs -name '*.gz' | swarm map --files -- zgrep -c ERROR {}
 @click.option("--fail-fast", is_flag=True, help="Cancel the remaining tasks when one fails.")
 @job_options
 @click.pass_context
-def map_command(ctx: click.Context, /, verbatim: bool, fail_fast: bool, **given: Any) -> int:
+def map_command(ctx: click.Context, /, **given: Any) -> int:
     """Run COMMAND once for each INPUT file, number of --range, or line of --lines or standard input.
 
     Values may also follow the command after :::; with several lists, every combination is run.
@@ -117,8 +109,7 @@ def map_command(ctx: click.Context, /, verbatim: bool, fail_fast: bool, **given:
     folder that the command names, such as out/, are saved there. Failed tasks do not stop the others; they
     are listed at the end and the exit code is 1.
     """
-    from swarm.client.specs.local_inputs import read_input
-
+    verbatim = given["verbatim"]
     command, lists = (ctx.meta[_COMMAND], []) if verbatim else split_sources(ctx.meta[_COMMAND])
     command = with_slashes(command[:1]) + command[1:] if verbatim else with_slashes(command)
     lists = [local_paths(values) for values in lists]
@@ -135,71 +126,7 @@ def map_command(ctx: click.Context, /, verbatim: bool, fail_fast: bool, **given:
         complain(doubt)
     _warn_of_cells(rows, template.columns, given["colsep"] is not None and not given["is_csv"])
     _choose_layout(given, rows, has_columns)
-    shared = shared_inputs(given["shared"], command)
-    results = [folder for folder in (given["save"], given["output"]) if folder is not None]
-    is_guessed = not verbatim and not given["working_dir"]  # which has its folders already
-    are_paths = has_columns and given["are_files"] is not False
-    folders = NamedFolders(template, shared, given["out_dir"], results, is_guessed, are_paths)
-    read = functools.lru_cache(4096)(read_input)  # combinations repeat their files
-
-    def fill(job: ClientJob) -> Kept:
-        from swarm.client.specs.program_orders import CREATED
-        from swarm.client.specs.tasks import program
-
-        kept: Kept = {}
-        for number, (name, row) in enumerate(zip(task_names(rows), rows, strict=True), 1):
-            argv, more, empty = folders.prepare(row, number)
-            own = {item.place: read(item.file) for item in (*row, *more) if item.file}
-            for place in [place for place in own if place in shared and shared[place].key != own[place].key]:
-                raise click.UsageError(f"an input and a --with file are both called {place!r}")
-            built = program(
-                argv,
-                inputs={**{folder: {} for folder in empty}, **shared, **own},  # later, they would lock files
-                outputs={"files": CREATED},
-                write=list(own),
-                checkpoint=given["checkpoint"],
-                name=name,
-                **options,
-            )
-            if not given["word"]:  # else touching a file would make it another job
-                built.times = {item.place: item.file.stat().st_mtime_ns for item in row if item.file}
-            kept[name] = job.builder.add_task(built)
-        return kept
-
-    hint = _hint(rows[0], folders, given)
-    on_error = "fail" if fail_fast else "continue"
-    work = Work(f"map {Path(command[0]).name}", fill, on_error, is_map=True, words=command, hint=hint)
-    paths = ShortenedPaths(rows, any(["//}" in word for word in command]))
-    work = replace(work, folders=folders.returned, is_output=folders.is_output, origins=_origins(rows))
-    return launch(replace(work, on_stdout=paths.check, was_sent=_was_sent(rows)), given)
-
-
-def _origins(rows: list[Row]) -> tuple[Path, ...]:
-    """Return the folder that the shortened paths of the inputs start from."""
-    return tuple(
-        [item.file.parents[item.place.count("/")] for item in rows[0] if item.file and item.file.name]
-    )
-
-
-def _was_sent(rows: list[Row]) -> Callable[[str, str, Path], bool]:
-    numbers = functools.cache(lambda: {name: at for at, name in enumerate(task_names(rows))})
-
-    def was_sent(task: str, name: str, path: Path) -> bool:
-        return path.exists() and any(
-            item.file / Path(name).relative_to(item.place) == absolute(path)
-            for item in rows[numbers()[task]]
-            if item.file and Path(name).is_relative_to(item.place)
-        )
-
-    return was_sent
-
-
-def _hint(first: Row, folders: NamedFolders, given: dict[str, Any]) -> str:
-    """Return the likely cure if tasks fail, judged by the first row."""
-    for item in reversed(first) if given["numbers"] is None else ():
-        if item.file is None and os.path.isfile(item.text):  # noqa: PTH113 - a Path may raise
-            return f"{item.text!r} is a file on this computer; add --files to send the files along"
-    return "" if given["working_dir"] else folders.hint(first)
+    return launch(MapTasks(template, rows, options, given, has_columns).work(), given)
 
 
 def _check_command(command: list[str]) -> None:

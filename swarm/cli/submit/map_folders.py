@@ -1,8 +1,7 @@
 """The folders of this computer that the command of `swarm map` names: tasks get them, and their files return.
 
 A path into a folder, as in ``out/{/.}.png``, gives the task that folder empty. A folder that is named alone
-may be read as well as written, so it is sent with its content, and only if that is small. So is a file
-that the command may update: else a task would begin it afresh, and replace it.
+may be read as well as written, so it is sent with its content, and only if that is small.
 """
 
 from __future__ import annotations
@@ -11,11 +10,11 @@ import functools
 import os
 import posixpath
 import re
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from pathlib import Path
 from typing import Final, final
 
-from swarm.cli.submit.input_files import absolute, unsent_hint
+from swarm.cli.submit.input_files import absolute
 from swarm.cli.submit.map_items import Item, Row, is_below
 from swarm.cli.submit.map_template import Template
 from swarm.trees.walk import walk
@@ -24,7 +23,6 @@ SMALL_BYTES_MAX: Final = 4 * 1024 * 1024
 SMALL_COUNT_MAX: Final = 200
 
 _IN_SCRIPT: Final = re.compile(r"""[^\s<>|;&()=]*/[^\s<>|;&()]*""")
-_APPENDS: Final = re.compile(r"""\btee\s+-a|--append|>>\s*["']?\$""")
 _MAKES_FOLDER: Final = re.compile(r"\bmkdir\b(?!\s+(?:-\w*p|--parents))")
 """A command that would fail if its folder were there already."""
 
@@ -40,6 +38,7 @@ class NamedFolders:
         results: the folders of ``--save`` and ``-o``; a command may well write a file of the same name.
         is_guessed: whether paths in the command count, besides `given`.
         has_columns: items may be paths of outputs.
+        may_send: whether something in a folder may leave this computer.
     """
 
     def __init__(
@@ -50,6 +49,7 @@ class NamedFolders:
         results: Sequence[Path],
         is_guessed: bool,
         has_columns: bool,
+        may_send: Callable[[str], bool] = bool,
     ) -> None:
         self._template, self._shared, self._has_columns = template, shared, has_columns
         self._here = Path.cwd()
@@ -58,70 +58,38 @@ class NamedFolders:
         self._is_guessed = is_guessed and not _MAKES_FOLDER.search(" ".join(template.words))
         self._is_rewritten = is_guessed and self._here != self._here.parent
         self._patterns = [path for word in template.words[1:] for path in _paths_in(word)]
-        self._appended = [path for word in template.words[1:] for path in _appended_in(word)]
-        self._patterns += self._appended
         self._found: set[str] = set()
-        self._named: set[str] = set()
         self._of_inputs: set[str] = set()
         self._is_dir = functools.cache(os.path.isdir)
         self._is_small = functools.cache(_is_small)
+        self._content = functools.cache(functools.partial(_content, may_send=may_send))
 
     def returned(self) -> set[str]:
         """Return the folders whose files come back. Inputs are replaced only with ``--in-place``."""
         return {*(self._found - self._of_inputs), *self._given}
-
-    def is_output(self, path: str) -> bool:
-        """Return whether the user has named a path or its ``--out-dir`` as an output."""
-        return path in self._named or self._is_covered(path, self._given)
 
     def prepare(self, row: Row, number: int) -> tuple[list[str], list[Item], list[str]]:
         """Return the command of a task, the inputs that it gets besides its items, and its empty folders."""
         sent: list[Item] = []
         folders = list(self._given)
         command = self._template.expand(self._template.words[0], row, number)
-        named = [*command]  # with the values of scripts in place, where their paths can be seen
         for at, pattern in enumerate(self._template.words[1:], 1):
             is_script = at in self._template.scripts
             words = self._template.expand(pattern, row, number)
             words = [
                 word if is_script else self._made_relative(word, pattern, sent, folders) for word in words
             ]
-            named += words
             command += self._template.word_at(at, row, number) if is_script else words
         for pattern in self._patterns if self._is_guessed else ():
             if self._has_columns or not pattern.startswith("{"):
                 for path in self._template.expand(pattern, row, number):
-                    if self._may_replace(pattern, path, sent):
-                        self._add(path, not pattern.startswith("{"), sent, folders)
+                    self._add(path, not pattern.startswith("{"), sent, folders)
         places = [item.place for item in row if item.file]
         self._of_inputs.update([folder for place in places for folder in _with_parents(place)])
         sent = [item for item in dict.fromkeys(sent) if not self._is_covered(item.place, places)]
         self._found.update(folders, [item.place for item in sent if self._is_dir(item.text)])
         places += [item.place for item in sent]
-        if not _APPENDS.search(" ".join(named)):
-            self._named.update([posixpath.normpath(path) for word in named for path in _paths_in(word)])
         return command, sent, [one for one in dict.fromkeys(folders) if not self._is_covered(one, places)]
-
-    def hint(self, row: Row) -> str:
-        """Return the likely cure if tasks fail, judged by the first row; "" if there is none."""
-        command, sent, folders = self.prepare(row, 1)
-        places = [*self._shared, *[item.place for item in (*row, *sent) if item.file]]
-        for path in [path for word in command[1:] for path in _paths_in(word)]:
-            folder = path if self._is_dir(path) else posixpath.dirname(path)
-            if (
-                is_below(path)
-                and folder == path
-                and not self._is_covered(Item(path).place, [*places, *folders])
-            ):
-                return f"{path!r} is a folder here; add --with {path} to read it, or --out-dir {path}"
-            if folder != path and folder in folders and os.path.isfile(path) and path not in places:  # noqa: PTH113
-                return f"tasks get {folder!r} empty; if the command reads {path!r}, add --with {folder}"
-            if path.startswith(f"{self._here}/") and os.path.isfile(path):  # noqa: PTH113
-                near = os.path.relpath(path)
-                return f"{path!r} is a file on this computer; write it as {near} and add --with {near}"
-            if path.startswith("../") and self._is_dir(folder) and not os.path.exists(path):  # noqa: PTH110
-                return f"{folder!r} is outside the task's folder; write to '.' and add --save {folder} --tree"
-        return unsent_hint(command, places)
 
     def _made_relative(self, word: str, pattern: str, sent: list[Item], folders: list[str]) -> str:
         """Return a word without the current directory's absolute path, if the task gets what it names."""
@@ -135,7 +103,7 @@ class NamedFolders:
         if self._is_dir(path):
             if not self._is_small(path):
                 return word
-            sent.append(Item(path, absolute(Path(path))))
+            self._send(posixpath.normpath(path), sent, folders)
         elif os.path.exists(path):  # noqa: PTH110 - a Path may raise
             return word  # an input, which the nodes may share with this computer
         elif self._is_dir(posixpath.dirname(path) or "."):
@@ -144,15 +112,10 @@ class NamedFolders:
             return word
         return f"{option}./{path}"
 
-    def _may_replace(self, pattern: str, path: str, sent: list[Item]) -> bool:
-        """Send an existing file that all tasks name, or that one appends to; False if it is too large."""
-        may_be_updated = (pattern == path and "/" in Item(path).place) or pattern in self._appended
-        if not (may_be_updated and is_below(path) and os.path.isfile(path)):  # noqa: PTH113
-            return True
-        if Path(path).stat().st_size > SMALL_BYTES_MAX or not os.access(path, os.R_OK):
-            return False
-        sent.append(Item(Item(path).place, absolute(Path(path))))
-        return True
+    def _send(self, folder: str, sent: list[Item], folders: list[str]) -> None:
+        items, empty = self._content(folder)
+        sent += items
+        folders += empty
 
     def _add(self, path: str, may_be_folder: bool, sent: list[Item], folders: list[str]) -> None:
         if not is_below(path):
@@ -162,7 +125,7 @@ class NamedFolders:
             if absolute(Path(place)) in self._results:
                 folders += [place] if path.endswith("/") else []
             elif self._is_small(place):
-                sent.append(Item(place, absolute(Path(place))))
+                self._send(place, sent, folders)
             return
         folders += [folder for folder in _with_parents(posixpath.dirname(place)) if self._is_dir(folder)][:1]
 
@@ -179,8 +142,14 @@ def _paths_in(word: str) -> list[str]:
     return paths
 
 
-def _appended_in(word: str) -> list[str]:
-    return [re.sub("['\"]", "", path) for path in re.findall(r">>\s*([^\s<>|;&()]+)", word)]
+def _content(folder: str, may_send: Callable[[str], bool]) -> tuple[list[Item], list[str]]:
+    """Return a folder as one input or, if it has private entries, as its other files and folders."""
+    entries = {f"{folder}/{entry.name}": entry for entry in walk(Path(folder))}
+    names = list(filter(may_send, entries))
+    if len(names) == len(entries):
+        return [Item(folder, absolute(Path(folder)))], []
+    files = [Item(name, absolute(Path(name))) for name in names if entries[name].is_file]
+    return files, [folder, *[name for name in names if entries[name].is_folder]]
 
 
 def _with_parents(place: str) -> Iterator[str]:

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from swarm.cli.submit import input_files
-from swarm.cli.submit.input_files import piped_input, shared_inputs, unsent_hint
+from swarm.cli.submit.input_files import piped_input, shared_inputs
 
 
 def test_where_files_are_placed_and_which_were_forgotten(tmp_path, monkeypatch):
@@ -20,8 +20,6 @@ def test_where_files_are_placed_and_which_were_forgotten(tmp_path, monkeypatch):
     assert list(sent) == ["tools/a.py", "far.txt", "run.sh"]
     folder = shared_inputs([Path("tools/a.py"), Path("tools")], ["cat"])
     assert list(folder) == ["tools"]
-    assert unsent_hint(["cat", "./tools/a.py", "x" * 5000], folder) == ""
-    assert "--with data.csv" in unsent_hint(["cat", "data.csv"], folder)
 
 
 @pytest.mark.parametrize(

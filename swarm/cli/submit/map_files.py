@@ -1,0 +1,112 @@
+"""The files that the command of `swarm map` names, once its placeholders are filled in."""
+
+from __future__ import annotations
+
+import functools
+import os
+import posixpath
+import re
+from collections.abc import Sequence
+from pathlib import Path
+from typing import TYPE_CHECKING, Final, final
+
+from swarm.cli.submit.map_items import Item, Row, is_below
+from swarm.cli.submit.map_template import Template
+
+if TYPE_CHECKING:
+    from swarm.trees.selection import Selection
+
+_WORD: Final = re.compile(r"""(>>\s*)?((?:"[^"$`]*"|'[^']*'|\{[^{}$<>|;]*\}|[^\s<>|;&()=,`])+)""")
+_SCRIPTS_MAX: Final = 500
+
+
+@final
+class NamedFiles:
+    """Finds the files of the current folder that are words of a task's command, or of its shell script.
+
+    Args:
+        template: the command.
+        selection: decides what is private, and gets the scripts with their modules.
+        has_values: whether words with placeholders count too.
+        word: of ``--id``. A file that was missing at the first submission stays so, because the job's own
+            outputs must not make it another job.
+
+    Attributes:
+        constants: the paths among them that all tasks have, and do not append to.
+    """
+
+    def __init__(
+        self, template: Template, selection: Selection, has_values: bool = True, word: str = ""
+    ) -> None:
+        from swarm.home.directory import Home, default_home
+        from swarm.trees.save_log import SaveLog
+
+        self._template, self._selection, self._here = template, selection, Path.cwd()
+        words = template.words["/" not in template.words[0] and "{" not in template.words[0] :]
+        found = [pair for one in words for pair in _words_in(one)]
+        self._patterns = [one for one in dict(found) if has_values or "{" not in one]
+        self._lines = [
+            template.words[at] for at in template.scripts if re.fullmatch(r"\{\w*\}", template.words[at])
+        ]
+        self._appended = {one for one, is_appended in found if is_appended}
+        self.constants: Final = {Item(one).place for one in self._patterns if one not in self._appended}
+        self._outputs: set[str] = set()
+        self._key = word and ascii((word, self._here, template.words))
+        self._log = SaveLog(Home(default_home()).saved)
+        self._is_sent = functools.lru_cache(4096)(self._may_send)
+
+    def of_task(self, row: Row, number: int) -> list[Item]:
+        """Return the files that a task gets besides its items."""
+        expand, found = self._template.expand, dict[str, Item]()
+        texts = [(one, text) for one in self._patterns for text in expand(one, row, number)]
+        for line in [text for one in self._lines for text in expand(one, row, number)]:
+            texts += [(text, text) for text, _ in _words_in(line)]
+        own = {item.place for item in row if item.file}
+        for pattern, text in texts:
+            if (place := posixpath.normpath(text)) in own or not is_below(text):
+                continue
+            is_beside = row[0].given and re.match(r"(\./)?\{1?(\.|//)?\}", pattern)
+            path = (origin_of(row[0]) if is_beside else self._here) / place
+            if self._is_sent(path):
+                found[place] = Item(place, path)
+            elif pattern != text and pattern not in self._appended:
+                self._outputs.add(place)
+        return list(found.values())
+
+    def is_output(self, place: str) -> bool:
+        """Return whether a path is made from an item, and its task did not get such a file."""
+        return place in self._outputs
+
+    def add_scripts(self, rows: Sequence[Row]) -> None:
+        """Select the Python scripts that the command runs, with the modules that they import."""
+        from swarm.trees.selection import mentions_of
+
+        words = [word for word in self._template.words if not re.fullmatch(r"\{\S*\}", word)]
+        mentions = mentions_of(words)
+        if not mentions.scripts:  # the items may be the scripts, or lines that run one
+            lines = [" ".join([item.text for item in row]) for row in rows[:_SCRIPTS_MAX] if not row[0].given]
+            mentions = mentions_of([*words, *[line for line in lines if re.search(r"\.py\b", line)]])
+        if mentions.scripts or "-c" in words:
+            mentions.keep_code()
+            self._selection.add_mentioned(mentions)
+
+    def _may_send(self, path: Path) -> bool:
+        is_there = os.path.isfile(path)  # noqa: PTH113 - a Path may raise
+        if self._key and not is_there:
+            self._log.add(self._key, str(path))
+        if not is_there or (self._key and self._log.has(self._key, str(path))):
+            return False
+        name = path.relative_to(self._here).as_posix() if self._here in path.parents else ""
+        return not name or (name not in self._selection.files and self._selection.may_send(name, True))
+
+
+def origin_of(item: Item) -> Path:
+    """Return the folder of this computer that the path of an item's file starts from."""
+    return item.file.parents[item.place.count("/")] if item.file and item.file.name else Path.cwd()
+
+
+def _words_in(word: str) -> list[tuple[str, bool]]:
+    """Return a word, the value of an option, and the words of a script; each with whether ``>>`` precedes."""
+    whole = [word, word.partition("=")[2], word[2:] * bool(re.match(r"-\w", word))]
+    parts = [(re.sub("['\"]", "", text), bool(arrow)) for arrow, text in _WORD.findall(word)]
+    return [*[(text, False) for text in whole if text], *parts]

@@ -1,0 +1,150 @@
+"""The tasks of `swarm map`: each has its command, its items, and what else the command names."""
+
+from __future__ import annotations
+
+import functools
+from collections.abc import Collection
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Final, final
+
+import click
+
+from swarm.cli.shared import complain
+from swarm.cli.submit.input_files import absolute, shared_inputs
+from swarm.cli.submit.launch import Kept, Work
+from swarm.cli.submit.map_files import NamedFiles, origin_of
+from swarm.cli.submit.map_folders import SMALL_BYTES_MAX, NamedFolders
+from swarm.cli.submit.map_items import Item, Row, ShortenedPaths, task_names
+from swarm.cli.submit.map_template import Template
+
+if TYPE_CHECKING:
+    from swarm.client.jobs.job import ClientJob
+    from swarm.client.specs.tasks import Program
+
+_HINT: Final = "tasks get only the files that the command names; with --workspace they see the whole folder"
+
+
+@final
+class MapTasks:
+    """Builds the job of a map.
+
+    Args:
+        template: the command.
+        rows: the items of each task.
+        options: what each task asks for.
+        given: the options of the command line.
+        has_columns: the rows come from a table or from ``:::``.
+    """
+
+    def __init__(
+        self,
+        template: Template,
+        rows: list[Row],
+        options: dict[str, Any],
+        given: dict[str, Any],
+        has_columns: bool,
+    ) -> None:
+        from swarm.client.specs.local_inputs import read_input
+        from swarm.trees.selection import Selection
+
+        self._template, self._rows, self._options, self._given = template, rows, options, given
+        self._shared = shared_inputs(given["shared"], template.words)
+        self._read = functools.lru_cache(4096)(read_input)  # combinations repeat their files
+        self._selection = Selection()
+        self._is_plain = not given["working_dir"]
+        has_values = given["are_files"] is not False
+        self._files = NamedFiles(template, self._selection, has_values, given["word"])
+        results = [folder for folder in (given["save"], given["output"]) if folder is not None]
+        is_guessed = self._is_plain and not given["verbatim"]
+        self._folders = NamedFolders(
+            template,
+            self._shared,
+            given["out_dir"],
+            results,
+            is_guessed,
+            has_columns and has_values,
+            self._selection.may_send,
+        )
+        self._others: dict[str, list[Item]] = {}
+        if self._is_plain:
+            self._files.add_scripts(rows)
+            if self._selection.files:
+                options["environment"] = self._selection.environment(options.get("environment"))
+
+    def work(self) -> Work:
+        """Return what is submitted."""
+        words = self._template.words
+        return Work(
+            f"map {Path(words[0]).name}",
+            self._fill,
+            "fail" if self._given["fail_fast"] else "continue",
+            is_map=True,
+            hint=_HINT * self._is_plain,
+            folders=self._folders.returned,
+            is_output=lambda name: self._files.is_output(name) or _is_in(name, self._given["out_dir"]),
+            was_sent=self._was_sent,
+            words=words,
+            origins=(origin_of(self._rows[0][0]),),
+            on_stdout=ShortenedPaths(self._rows, any(["//}" in word for word in words])).check,
+        )
+
+    def _fill(self, job: ClientJob) -> Kept:
+        kept: Kept = {}
+        for number, (name, row) in enumerate(zip(task_names(self._rows), self._rows, strict=True), 1):
+            kept[name] = job.builder.add_task(self._program(name, row, number))
+        for name in [name for name in self._selection.withheld if _is_in(name, self._shared)]:
+            del self._selection.withheld[name]
+        for line in self._selection.report():
+            complain(line)
+        return kept
+
+    def _program(self, name: str, row: Row, number: int) -> Program:
+        from swarm.client.specs.program_orders import CREATED
+        from swarm.client.specs.tasks import program
+
+        argv, more, empty = self._folders.prepare(row, number)
+        places = {*self._shared, *[item.place for item in (*row, *more) if item.file]}
+        named = self._files.of_task(row, number) if self._is_plain else []
+        state = Path(self._given["checkpoint"] or "").as_posix()  # each task begins without one
+        more += [item for item in named if not _is_in(item.place, places) and item.place != state]
+        if more:
+            self._others[name] = more
+        files = {item.place: item.file for item in (*row, *more) if item.file}
+        own = {place: self._read(path) for place, path in files.items()}
+        for place in [place for place in own if self._shared.get(place, own[place]).key != own[place].key]:
+            raise click.UsageError(f"an input and a --with file are both called {place!r}")
+        # A model or an index that all tasks name is not copied for each.
+        large = {
+            one for one in own.keys() & self._files.constants if own[one].size > SMALL_BYTES_MAX
+        } - places
+        built = program(
+            argv,
+            inputs={
+                **{folder: {} for folder in empty},
+                **self._shared,
+                **own,
+            },  # later, they would lock files
+            outputs={"files": CREATED},
+            write=[place for place in own if place not in large],
+            checkpoint=self._given["checkpoint"],
+            name=name,
+            **self._options,
+        )
+        if not self._given["word"]:  # else touching a file would make it another job
+            built.times = {place: path.stat().st_mtime_ns for place, path in files.items()}
+        return built
+
+    @functools.cached_property
+    def _rows_by_name(self) -> dict[str, Row]:
+        return dict(zip(task_names(self._rows), self._rows, strict=True))
+
+    def _was_sent(self, task: str, name: str, path: Path) -> bool:
+        return path.exists() and any(
+            item.file / Path(name).relative_to(item.place) == absolute(path)
+            for item in (*self._rows_by_name[task], *self._others.get(task, ()))
+            if item.file and Path(name).is_relative_to(item.place)
+        )
+
+
+def _is_in(name: str, places: Collection[str]) -> bool:
+    return name in places or any([up.as_posix() in places for up in Path(name).parents])
