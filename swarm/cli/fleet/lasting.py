@@ -205,7 +205,7 @@ def _print_rows(rows: list[dict[str, Any]], columns: tuple[str, ...], wide: bool
         if any([row.get("snapshot") for row in rows]):
             columns = (*columns[:-1], "snapshot", columns[-1])
         cells = [[row.get(column, "") for column in columns] for row in rows]
-        print_table(columns, cells, drop=("command", "snapshot"), prose="status", wide=wide)
+        print_table(columns, cells, drop=columns[columns.index("command") : -1], prose="status", wide=wide)
 
 
 def _stop(namespace: str, names: tuple[str, ...], listing: str, verb: str, given: dict[str, Any]) -> None:
