@@ -13,7 +13,7 @@ from tests.leaks import without_leaks
 from tests.mesh_processes import Host, agreed_leader, finished, finished_json, finished_well, wait_for
 
 pytestmark = pytest.mark.slow
-LOCAL = ("--no-multicast", "--listen", "127.0.0.1", "--port", "0", "--cores", "1")
+LOCAL = ("--no-multicast", "--listen", "127.0.0.1", "--cores", "1")
 
 
 @pytest.fixture
