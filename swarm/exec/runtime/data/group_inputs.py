@@ -70,13 +70,13 @@ class _IndexedFile:
 @final
 class _SliceStream(io.RawIOBase):
     def __init__(self, file: _IndexedFile, entry: SliceEntry) -> None:
-        self._file, self._at, self._end = file, entry.offset, entry.offset + entry.size
+        self.file, self._at, self._end = file, entry.offset, entry.offset + entry.size
 
     def readable(self) -> bool:
         return True
 
     def readinto(self, buffer: Any) -> int:
-        data = os.pread(self._file.descriptor, min(len(buffer), self._end - self._at), self._at)
+        data = os.pread(self.file.descriptor, min(len(buffer), self._end - self._at), self._at)
         buffer[: len(data)] = data
         self._at += len(data)
         return len(data)
@@ -87,7 +87,7 @@ class _Slice(TaskInput):
     __slots__ = ("_entry", "_indexed")
 
     def __init__(self, file: _IndexedFile, entry: SliceEntry) -> None:
-        self.digest, self.encoding, self.data, self._file = entry.digest, entry.encoding, None, None
+        self.digest, self.encoding, self.data, self.file = entry.digest, entry.encoding, None, None
         self._indexed, self._entry, self._path = file, entry, None
 
     def load(self) -> object:
