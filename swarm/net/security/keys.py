@@ -25,6 +25,7 @@ from swarm.core.ids import short
 from swarm.core.records import Record
 from swarm.net.security import certificates
 from swarm.net.security.certificates import ROLE_CLIENT, ROLE_NODE
+from swarm.net.security.ciphers import order_ciphers
 from swarm.net.security.identity import NodeKey, public_bytes
 
 __all__ = [
@@ -123,6 +124,7 @@ class Credentials(Record):
         context.server_name = f"{short(context.fingerprint)}.swarm"
         context.is_open = True
         context.minimum_version = ssl.TLSVersion.TLSv1_3
+        order_ciphers(context)
         context.check_hostname = False  # identity is never an address: see peer_identity
         context.verify_mode = ssl.CERT_REQUIRED
         context.load_verify_locations(cadata=self.authority)
