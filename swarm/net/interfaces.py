@@ -52,6 +52,7 @@ a mobile carrier, unless named by the operator."""
 
 _IFF_UP: Final = 0x1
 _IFF_LOOPBACK: Final = 0x8
+_IFF_POINTOPOINT: Final = 0x10
 _SIOCGIFCONF: Final = 0x8912
 _SIOCGIFFLAGS: Final = 0x8913
 _SIOCGIFNETMASK: Final = 0x891B
@@ -109,7 +110,11 @@ class Interface(Record):
 
 
 def list_interfaces() -> list[Interface]:
-    """Return the interfaces that are up and have an address; empty when there is none. Never raises."""
+    """Return the interfaces that are up and have an address; empty when there is none. Never raises.
+
+    Those that neighbours are likeliest to reach come first: networks before tunnels, which have no broadcast
+    address, and among each the one with the default route.
+    """
     found: list[Interface] = []
     if sys.platform in ("linux", "android"):
         with contextlib.suppress(OSError, ValueError, struct.error, ImportError):
@@ -121,8 +126,14 @@ def list_interfaces() -> list[Interface]:
         with contextlib.suppress(ImportError, OSError, RuntimeError):
             found = _list_by_psutil()
     if all(interface.is_loopback for interface in found):
-        found = found + _list_by_probe()
-    return found
+        return found + _list_by_probe()
+    routed = [host for interface in _list_by_probe() for host, _ in interface.ipv4]
+
+    def rank(interface: Interface) -> tuple[bool, bool]:
+        is_network = any(broadcast for _, broadcast in interface.ipv4)
+        return not is_network, not any(host in routed for host, _ in interface.ipv4)
+
+    return sorted(found, key=rank)
 
 
 def choose_usable(interfaces: Sequence[Interface], named: Sequence[str] = ()) -> list[Interface]:
@@ -218,7 +229,7 @@ def _list_by_ioctl() -> list[Interface]:
                 networks: list[ipaddress.IPv4Network] = []
                 for address in addresses.get(name, []):
                     mask = ask(_SIOCGIFNETMASK, name, address)[20:24]
-                    ipv4.append((socket.inet_ntoa(address), _broadcast(address, mask)))
+                    ipv4.append((socket.inet_ntoa(address), _broadcast(address, mask, flags)))
                     networks.append(_network(address, mask))
             except OSError:  # it went away while it was looked at
                 continue
@@ -232,12 +243,11 @@ def _list_by_getifaddrs() -> list[Interface]:
     from swarm.net.ifaddrs import find_addresses
 
     by_name: dict[str, list[tuple[int, str, int]]] = {}
-    loopbacks: list[str] = []
+    flags: dict[str, int] = {}
     for item in find_addresses():
         if item.flags & _IFF_UP:
             by_name.setdefault(item.name, []).append((item.family, item.host, item.prefix_bits))
-            if item.flags & _IFF_LOOPBACK:
-                loopbacks.append(item.name)
+            flags[item.name] = item.flags
     found: list[Interface] = []
     for name, items in sorted(by_name.items()):
         ipv4: list[tuple[str, str]] = []
@@ -246,10 +256,11 @@ def _list_by_getifaddrs() -> list[Interface]:
             if family == socket.AF_INET:
                 address = socket.inet_aton(host)
                 mask = ((0xFFFFFFFF << (32 - bits)) & 0xFFFFFFFF).to_bytes(4, "big")
-                ipv4.append((host, _broadcast(address, mask)))
+                ipv4.append((host, _broadcast(address, mask, flags[name])))
                 networks.append(_network(address, mask))
         ipv6 = sorted([host for family, host, _ in items if family == socket.AF_INET6], key=is_link_local)
-        found.append(Interface(name, _index_of(name), name in loopbacks, ipv4, ipv6, tuple(networks)))
+        is_loopback = bool(flags[name] & _IFF_LOOPBACK)
+        found.append(Interface(name, _index_of(name), is_loopback, ipv4, ipv6, tuple(networks)))
     return found
 
 
@@ -342,10 +353,10 @@ def _index_of(name: str) -> int:
         return 0
 
 
-def _broadcast(address: bytes, mask: bytes) -> str:
+def _broadcast(address: bytes, mask: bytes, flags: int = 0) -> str:
     """Return the broadcast address of a network, "" where there is none (point to point)."""
     host, net = int.from_bytes(address, "big"), int.from_bytes(mask, "big")
-    if net >= 0xFFFFFFFE:
+    if net >= 0xFFFFFFFE or flags & _IFF_POINTOPOINT:
         return ""
     return socket.inet_ntoa((host | (net ^ 0xFFFFFFFF)).to_bytes(4, "big"))
 

@@ -30,10 +30,10 @@ TIMEOUT_S: Final = 60.0
 RETRY_S: Final = 300
 
 
-def main(offer: dict[str, Any]) -> int:
-    """Install from a member, or from the folder of the script, and enroll; return the exit code."""
+def main(offer: dict[str, Any], host: str | None = None) -> int:
+    """Install from the member at `host`, or from the script's folder, and enroll; return the exit code."""
     try:
-        return _from_member(offer) if "host" in offer else _from_card(offer)
+        return _from_member({**offer, "host": host}) if host else _from_card(offer)
     except (InstallError, OSError, subprocess.CalledProcessError) as error:
         print(f"swarm: {error}", file=sys.stderr)
         return 1
@@ -59,7 +59,7 @@ def _from_member(offer: dict[str, Any]) -> int:
     if any(word.partition("=")[0] == "--python" for word in words):
         raise InstallError("the member sends the Python: give --python to `swarm invite --install` there")
     release = _install(offer, partial(_download, offer), default_prefix())
-    invitation = masked(bytes.fromhex(offer["invitation"]), key).decode()
+    invitation = json.loads(masked(bytes.fromhex(offer["invitations"]), key))[offer["host"]]
     return _enroll(release, {"step": "user", "invitation": invitation, "words": words})
 
 

@@ -30,23 +30,26 @@ SCRIPT: Final = "install.py"
 
 # Any Python 3 must be able to read these two, so that an old one says what is wrong.
 _LOADER: Final = '''"""Installs swarm and joins a mesh."""
-import sys, types
-sys.excepthook = sys.__excepthook__
+import os, sys, types
 if sys.version_info < (3, 11):
     sys.exit("swarm: needs Python 3.11 or later, and this is " + sys.version.split()[0])
 for name, source in {sources!a}:
     module = sys.modules[name] = types.ModuleType(name)
     exec(compile(source, name, "exec"), module.__dict__)
-sys.exit(module.main({offer!a}))
+code = module.main({offer!a}, globals().get("host"))
+sys.stdout.flush()
+os._exit(code)  # the line's threads may still wait for addresses that do not answer
 '''
 _LINE: Final = (
-    "import sys,hashlib,http.client as h;"
-    'm="swarm: {host} %s; if this line has expired, run `swarm invite --install` again";'
-    'sys.excepthook=lambda t,e,b:print(m%("does not answer (%s)"%e),file=sys.stderr);'
-    'c=h.HTTPConnection("{host}",{port},timeout=30);c.request("GET","/{token}/{script}");'
-    "d=c.getresponse().read({size});"
-    'exec(d) if hashlib.sha256(d).hexdigest()=="{digest}" else sys.exit(m%"did not send the installer")'
+    "import sys,hashlib,http.client as h,concurrent.futures as f;A={hosts};p=f.ThreadPoolExecutor(len(A));"
+    'g=lambda c:c.request("GET","/{token}/{script}") or (c.host,c.getresponse().read({size}));'
+    "F=[p.submit(g,h.HTTPConnection(a,{port},timeout=30)) for a in A];"
+    "[exec(d,dict(host=a)) for a,d in (x.result() for x in f.as_completed(F) if not x.exception()) "
+    'if hashlib.sha256(d).hexdigest()=="{digest}"];'
+    'sys.exit("swarm: %s did not send the installer (%s); if this line has expired, run `swarm invite '
+    '--install` again"%(", ".join(A),F[0].exception() or "wrong answer"))'
 )
+"""Asks all addresses of the member at once, and runs the first answer that has the right digest."""
 
 
 class Offer(NamedTuple):
@@ -100,7 +103,7 @@ def start_offer(
     listener: socket.socket,
     folder: Path,
     wheels: Wheelhouse,
-    invitation: str,
+    invitations: Mapping[str, str],
     lifetime_s: float,
     home: Path,
     pythons: Mapping[PythonArchive, Path] | None = None,
@@ -111,7 +114,7 @@ def start_offer(
         listener: from :func:`listen`; the caller still closes it.
         folder: a private folder, which the server removes when it ends.
         wheels: are copied into it.
-        invitation: of the mesh.
+        invitations: for each host at which boards may reach the listener, the one that they then get.
         lifetime_s: the server ends after this time.
         home: of the member; the server also ends when it is deleted.
         pythons: archives for the boards to use in place of their own Python; they are copied too.
@@ -126,13 +129,13 @@ def start_offer(
         if path.parent != folder:
             shutil.copyfile(path, folder / wheel.file)
     key = secrets.token_hex(16)
-    host, port = listener.getsockname()[:2]
-    place = {"host": host, "port": port, "token": token_of(key)}
+    port = listener.getsockname()[1]
+    place = {"port": port, "token": token_of(key)}
     script = install_script(
         wheels,
         **place,
         pythons=[list(about) for about in pythons],
-        invitation=masked(invitation.encode(), key).hex(),
+        invitations=masked(json.dumps(dict(invitations)).encode(), key).hex(),
     )
     (folder / SCRIPT).write_bytes(script)
     expires = time.time() + lifetime_s
@@ -150,5 +153,6 @@ def start_offer(
     with server.stdin:
         server.stdin.write(json.dumps(order).encode())
     server.returncode = 0  # it outlives this process, so Popen must not warn that it still runs
-    code = _LINE.format(**place, script=SCRIPT, size=len(script), digest=hashlib.sha256(script).hexdigest())
-    return Offer(shlex.join(["python3", "-c", code, key]), server.pid, port, expires)
+    hosts, digest = json.dumps(list(invitations)), hashlib.sha256(script).hexdigest()
+    code = _LINE.format(**place, hosts=hosts, script=SCRIPT, size=len(script), digest=digest)
+    return Offer(shlex.join(["python3", "-I", "-c", code, key]), server.pid, port, expires)

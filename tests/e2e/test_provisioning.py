@@ -94,7 +94,7 @@ def test_the_server_ends_when_the_offer_expires(tmp_path: Path) -> None:
     folder = tmp_path / "offer"
     folder.mkdir()
     with offer.listen("127.0.0.1", 0) as listener:
-        offer.start_offer(listener, folder, {}, "invitation", 0.1, tmp_path)
+        offer.start_offer(listener, folder, {}, {"127.0.0.1": "invitation"}, 0.1, tmp_path)
     wait_for(lambda: not folder.exists(), what="the end of the server")
 
 

@@ -140,6 +140,31 @@ def builds_text(builds: dict[str, list[str]], platforms: Sequence[Platform], is_
     return "\n".join(lines)
 
 
+def _invitations_by_host(invitation: str, home: Path, listen: str) -> dict[str, str]:
+    """Return the hosts that the install line tries, each with an invitation that names it first.
+
+    Only a board can tell which address it reaches, so these are all that the owner has not ruled out.
+    """
+    from swarm.home.api_client import call_local
+    from swarm.home.directory import Home
+    from swarm.net.interfaces import list_interfaces, own_hosts
+    from swarm.net.security.invitation import Invitation
+
+    wildcards = ("", "0.0.0.0", "::")  # noqa: S104 - no board can connect to these
+    node, whole = call_local(Home(home), "discovery"), Invitation.from_text(invitation)
+    if listen not in wildcards:
+        hosts = [listen]
+    elif node.get("listen") in wildcards and not node["named_interfaces"]:
+        hosts = own_hosts(list_interfaces())
+    else:
+        hosts = [host for host, _ in node["addresses"]]
+    hosts = [host for host in hosts if ":" not in host] or hosts or ["127.0.0.1"]
+    return {
+        host: whole.placed(list(dict.fromkeys([(host, node["port"]), *whole.addresses]))).to_text()
+        for host in hosts
+    }
+
+
 def print_install_line(
     invitation: str,
     home: Path,
@@ -155,13 +180,13 @@ def print_install_line(
     sandbox: str | None,
 ) -> None:
     """Start the server of `swarm invite --install`, and print the line to paste."""
-    from swarm.net.security.invitation import Invitation
     from swarm.provision import offer
     from swarm.provision.wheelhouse import DEBIAN_MACHINES, debian_platform, debian_platforms
 
-    own = Invitation.from_text(invitation).addresses
-    is_wildcard = listen in ("", "0.0.0.0", "::")  # noqa: S104 - no board can connect to these
-    host = (own[0][0] if own else "127.0.0.1") if is_wildcard else listen
+    invitations = _invitations_by_host(invitation, home, listen)
+    host, *others = invitations
+    if others:
+        host = "::" if ":" in host else "0.0.0.0"  # noqa: S104 - as the node does
     platforms = debian_platforms(*DEBIAN_MACHINES.values())
     with explained(), offer.listen(host, port) as listener, contextlib.ExitStack() as undo:
         folder = Path(tempfile.mkdtemp(prefix="swarm-offer-"))
@@ -172,7 +197,7 @@ def print_install_line(
             oldest = [debian_platform("3.11", machine) for machine in source.machines]
             platforms = [platform._replace(python=source.version) for platform in oldest]
         found = wheels_for(platforms, wheels, offline, home, folder, has_system_packages=not pythons)
-        made = offer.start_offer(listener, folder, found, invitation, expires, home, pythons)
+        made = offer.start_offer(listener, folder, found, invitations, expires, home, pythons)
         undo.pop_all()
     if allow_upgrades:  # at the end, where the owner who pastes it can see and remove it
         made = made._replace(command=f"{made.command} --allow-upgrades")
