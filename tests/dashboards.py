@@ -130,6 +130,7 @@ def generated_node(number, now):
         "services": ["ana:web", "distcc"] if kind == "desktop" else [],
         "services_more": 0,
         "resources": {},
+        **dict.fromkeys(("disk_full", "undervoltage", "throttled"), number == 2),
     }
     sample = {"uptime_s": 9000 * (number + 1) ** 2, "host": row["name"], "kernel": "Linux 6.12", "time": now}
     if kind in ("phone", "laptop"):

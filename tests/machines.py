@@ -23,6 +23,15 @@ PI: Mapping[str, str] = {
 }
 """A board on a cable: no battery."""
 
+AILING_PI: Mapping[str, str] = {
+    **PI,
+    "sys/thermal/thermal_zone0/temp": "81300",
+    "sys/hwmon/hwmon0/name": "cpu_thermal",
+    "sys/hwmon/hwmon1/name": "rpi_volt",
+    "sys/hwmon/hwmon1/in0_lcrit_alarm": "1",
+}
+"""In a closed case, on a phone's charger."""
+
 LAPTOP: Mapping[str, str] = {
     "proc/meminfo": "MemTotal:       16268280 kB\nMemFree:          193100 kB\nMemAvailable:   8388608 kB\n",
     "sys/power_supply/AC/type": "Mains",

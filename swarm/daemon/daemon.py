@@ -64,7 +64,7 @@ from swarm.net.session import Sessions
 from swarm.net.transfer.object_client import ObjectClient
 from swarm.net.transfer.object_server import ObjectServer
 from swarm.net.udp import UdpEndpoint
-from swarm.node.views import disk_notices
+from swarm.node.views import hardware_notices
 from swarm.version import __version__, is_compiled
 
 if TYPE_CHECKING:
@@ -552,7 +552,7 @@ class Daemon:
             "id": short(self._assembly.key.node_id),
             "name": self._assembly.settings.name,
             "time": round(time.time(), 3),
-            "disks": disk_notices(self._assembly.node.gossip.members()),
+            "disks": hardware_notices(self._assembly.node.gossip.members()),
         }
 
 

@@ -12,7 +12,7 @@ from swarm.daemon.discovery.peer_scan import Seeker
 from swarm.daemon.storage.identity_renewal import renewal_notice
 from swarm.gossip.table.members import MemberEntry
 from swarm.net.interfaces import Interface, list_interfaces
-from swarm.node.views import as_notices, disk_notices
+from swarm.node.views import as_notices, hardware_notices
 
 
 @final
@@ -61,7 +61,7 @@ class DiscoveryView:
     def notices(self, seeker: Seeker) -> list[dict[str, str]]:
         """Return what people should know about this node's network and all disks: [{code, text}]."""
         parts = self._assembly
-        found = as_notices([*seeker.idle_options, *disk_notices(parts.node.gossip.members())])
+        found = as_notices([*seeker.idle_options, *hardware_notices(parts.node.gossip.members())])
         unheard = parts.hearing.notice(seeker.dead_ways)
         if unheard:
             found.append({"code": "multicast_not_heard", "text": f"{unheard} (`swarm doctor` says more)"})
@@ -95,9 +95,10 @@ class DiscoveryView:
             "scan": parts.settings.use_scan,
             "addresses": [list(address) for address in parts.udp.addresses()],
             "interfaces": [interface.name for interface in interfaces],
+            "listen": parts.settings.listen,
             "named_interfaces": list(parts.settings.interfaces),
             "idle_options": seeker.idle_options,
-            "disks": disk_notices(parts.node.gossip.members()),
+            "disks": hardware_notices(parts.node.gossip.members()),
             "ways": parts.hearing.view(interfaces),
             "dead_ways": list(seeker.dead_ways),
             "other_meshes": parts.hearing.foreign_hosts(),

@@ -52,6 +52,14 @@ SLOW_SYNC: Final = "slow_sync"
 DISK_FULL: Final = "disk_full"
 """Fact: true while its disk has no room for more objects; missing otherwise."""
 
+UNDERVOLTAGE: Final = "undervoltage"
+"""Fact: true if its supply voltage has been too low lately; missing otherwise."""
+
+THROTTLED: Final = "throttled"
+"""Fact: true if heat has slowed its processor lately; missing otherwise."""
+
+ALARMS: Final = (DISK_FULL, UNDERVOLTAGE, THROTTLED)
+
 CHANGING: Final = (CHARGING, REASON, BATTERY, NETWORK, TEMPERATURE, SLOTS_FREE, LOAD, MEMORY_FREE)
 """All of them, those first that matter most when a description has no room for all."""
 
@@ -89,6 +97,8 @@ def capacity_row(facts: dict[str, object], is_there: bool) -> dict[str, object]:
     row[REASON] = row[STRAIN] = ""
     row[RESOURCES_FREE] = None
     row[DISK_FAULTS] = _whole(facts.get(DISK_FAULTS))
+    for alarm in ALARMS:
+        row[alarm] = is_there and facts.get(alarm) is True
     if not is_there:
         return row
     row[SLOTS_FREE] = _whole(facts.get(SLOTS_FREE))

@@ -17,10 +17,10 @@ from swarm.core.errors import ConfigError
 from swarm.core.machines import CPU
 from swarm.core.resources import RESOURCES_CLAIMED, RESOURCES_FREE
 from swarm.node.capacity import (
+    ALARMS,
     CHANGING,
     COPIES_NOTHING,
     DISK_FAULTS,
-    DISK_FULL,
     HELD,
     SHARE,
     SLOW_SYNC,
@@ -48,7 +48,7 @@ _GIVING_WAY: Final = (
     CPU,
     "version",
     DISK_FAULTS,
-    DISK_FULL,
+    *ALARMS,
     SLOW_SYNC,
     RESOURCES_CLAIMED,
     RESOURCES_FREE,

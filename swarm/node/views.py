@@ -19,6 +19,8 @@ from swarm.node.capacity import (
     REASON,
     SLOTS_FREE,
     SLOW_SYNC,
+    THROTTLED,
+    UNDERVOLTAGE,
     capacity_row,
     own_reason,
 )
@@ -49,8 +51,8 @@ def name_of(members: list[Member], node: NodeId) -> str:
     return ""
 
 
-def disk_notices(members: list[Member]) -> list[dict[str, str]]:
-    """Return what `swarm status` and `swarm doctor` say about the disks of members: [{code, text, cure}]."""
+def hardware_notices(members: list[Member]) -> list[dict[str, str]]:
+    """Return what `swarm status` and `swarm doctor` say about members' hardware: [{code, text, cure}]."""
     found: list[dict[str, str]] = []
     for member in members:
         count = member.facts.get(DISK_FAULTS)
@@ -65,11 +67,29 @@ def disk_notices(members: list[Member]) -> list[dict[str, str]]:
             )
             cure = "stop other programs that write to it, or use a faster card or disk"
             found.append({"code": "disk_slow", "text": text, "cure": cure})
-        if member.state == "alive" and member.facts.get(DISK_FULL) is True:
-            text = f"the disk of {member.name} is full, so it takes no more files or results"
-            cure = "free some space on that machine, or remove data with `swarm fs rm` and `swarm rm`"
-            found.append({"code": "disk_full", "text": text, "cure": cure})
+        if member.state == "alive":
+            found += alarm_notices(member.name, member.facts)
     return found[:NOTICES_MAX]
+
+
+def alarm_notices(name: str, facts: dict[str, object]) -> list[dict[str, str]]:
+    """Return [{code, text, cure}] for the alarms among the facts of the machine `name`."""
+    texts = {
+        DISK_FULL: (
+            f"the disk of {name} is full, so it takes no more files or results",
+            "free some space on that machine, or remove data with `swarm fs rm` and `swarm rm`",
+        ),
+        UNDERVOLTAGE: (
+            f"{name} has reported undervoltage, which slows it and can corrupt its card",
+            "use a stronger power supply or a shorter cable, or unplug USB devices",
+        ),
+        THROTTLED: (
+            f"{name} has been so hot that its processor was throttled",
+            "add a heat sink or a fan, or open its case",
+        ),
+    }
+    raised = [code for code in texts if facts.get(code) is True]
+    return [{"code": code, "text": texts[code][0], "cure": texts[code][1]} for code in raised]
 
 
 def as_notices(findings: list[dict[str, str]]) -> list[dict[str, str]]:
@@ -78,7 +98,7 @@ def as_notices(findings: list[dict[str, str]]) -> list[dict[str, str]]:
 
 
 def mesh_status(me: NodeId, name: str, members: list[Member], election: ElectionBase) -> dict[str, object]:
-    """Return who this node is, whom it follows, how many members it knows and whose disks are bad."""
+    """Return who this node is, whom it follows, how many members it knows and whose hardware is faulty."""
     leader = election.leader()
     ballot = election.ballot()
     return {
@@ -88,7 +108,7 @@ def mesh_status(me: NodeId, name: str, members: list[Member], election: Election
         "leader_id": short(leader) if leader else "",
         "ballot": [ballot[0], short(ballot[1]) if ballot[1] else ""],
         "members": count_states(members),
-        "notices": as_notices(disk_notices(members)),
+        "notices": as_notices(hardware_notices(members)),
     }
 
 

@@ -348,6 +348,7 @@ def test_any_mesh_fits_a_phone_and_works_by_keyboard(browser, count):
             expect(page.get_by_role("heading", level=1)).to_have_text(title)
             assert page.evaluate("document.documentElement.scrollWidth") <= PHONE["width"]
         if count == 50:
+            expect(page.locator(".fault")).to_have_text(["full disk", "undervoltage", "throttled"])
             page.keyboard.press("/")
             page.keyboard.type("phone-4")
             expect(page.locator("tbody tr")).to_have_count(3)

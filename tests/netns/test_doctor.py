@@ -11,6 +11,7 @@ from typing import Any
 import pytest
 
 from swarm.net.security.invitation import new_secret
+from tests.machines import AILING_PI, Machine
 from tests.mesh_processes import Node, finished, new_invitation, read_log, wait_for
 from tests.netns.lab import Lab, NamespaceHost, ip, needs_lab, start_together
 
@@ -253,3 +254,16 @@ def test_a_host_without_a_network(clinic: Clinic) -> None:
     assert told == 1
     assert out.startswith("error    no network interface is connected\n")
     assert "fix: " in out
+
+
+def test_undervoltage_and_throttling_of_another_node(lab: Lab) -> None:
+    laptop, pi = lab.host(), lab.host()
+    mount = f'mount --bind {Machine(pi.folder, AILING_PI).system} /sys/class && exec "$@"'
+    pi.prefix += ["unshare", "--mount", "sh", "-c", mount, "sh"]
+    nodes = [laptop.node("laptop"), pi.node("attic")]
+    start_together(nodes, new_invitation())
+    wait_for(lambda: any(row["undervoltage"] and row["throttled"] for row in nodes[0].ask("nodes")))
+    code, out, _ = finished(laptop.swarm("doctor", "--json", "--seconds=1", f"--home={nodes[0].home.root}"))
+    named = {one["code"] for one in json.loads(out)["findings"] if one["text"].startswith("attic ")}
+    assert code == 1
+    assert named >= {"undervoltage", "throttled"}

@@ -11,6 +11,13 @@ from swarm.cli.text import state_text
 from swarm.client.monitor import MeshView
 from swarm.client.views.scripts import folded
 
+_FAULTS = {
+    "disk_faults": "failing disk",
+    "disk_full": "full disk",
+    "undervoltage": "undervoltage",
+    "throttled": "throttled",
+}
+
 
 def lite_page(mesh: str, view: MeshView) -> str:
     """Return an HTML page that reloads itself."""
@@ -23,7 +30,7 @@ def lite_page(mesh: str, view: MeshView) -> str:
             size_text(node["memory_used"]) or UNKNOWN,
             heat_text(node["temperature"]),
             battery_text(node),
-            (node["why_idle"] or "working") + ("; failing disk" if node.get("disk_faults") else ""),
+            "; ".join([node["why_idle"] or "working", *[_FAULTS[key] for key in _FAULTS if node.get(key)]]),
         )
         for node in view.nodes
     ]

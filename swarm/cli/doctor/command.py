@@ -24,10 +24,10 @@ _SIGNS = {"good": "ok", "note": "note", "doubtful": "warning", "wrong": "error"}
 @mesh_options
 @json_option
 def doctor_command(seconds: float, quiet: bool, home: Path | None, mesh: str, as_json: bool) -> int:
-    """Diagnose network problems and suggest fixes.
+    """Diagnose network and hardware problems and suggest fixes.
 
-    Checks interfaces, multicast, the ports of other nodes, firewalls, clocks and packet sizes, whether or not
-    a node runs here. Changes nothing. Exits with 1 if it finds a problem.
+    Checks interfaces, multicast, the ports of other nodes, firewalls, clocks, packet sizes, disks, power and
+    heat, whether or not a node runs here. Changes nothing. Exits with 1 if it finds a problem.
     """
     import trio
 

@@ -69,7 +69,7 @@ class Evidence:
         named: names of those that the node here was told to use, empty for no choice.
         idle_options: options of the node here without effect, as `swarm.daemon.config.ineffective_options`
             says it.
-        disks: what nodes say about the disks of the mesh, as (code, text, cure).
+        hardware: faults of disks, power supplies and cooling in the mesh, as (code, text, cure).
         mtu_bytes: by name of the interface, those that are known.
         discovery_error: why nothing can be heard on the discovery port, "" when it can.
         join_error: why a group could not be joined, "" for none.
@@ -94,7 +94,7 @@ class Evidence:
     usable: list[str] = field(default_factory=list)
     named: list[str] = field(default_factory=list)
     idle_options: list[dict[str, str]] = field(default_factory=list)
-    disks: set[tuple[str, str, str]] = field(default_factory=set)
+    hardware: set[tuple[str, str, str]] = field(default_factory=set)
     mtu_bytes: dict[str, int] = field(default_factory=dict)
     discovery_error: str = ""
     join_error: str = ""

@@ -1,4 +1,4 @@
-"""What a host says about its own network, without sending anything."""
+"""What a host says about its own network and hardware, without sending anything."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ import contextlib
 import os
 import socket
 import struct
+import sys
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
@@ -21,6 +22,17 @@ def mtu_bytes(names: Sequence[str]) -> dict[str, int]:
         with contextlib.suppress(OSError, ValueError, struct.error):
             found[name] = _mtu_by_file(name) or _mtu_by_ioctl(name)
     return found
+
+
+def alarms(home: Path) -> set[tuple[str, str, str]]:
+    """Return as (code, text, cure) the alarms that a node in `home` would raise now."""
+    if sys.platform == "win32":  # it runs no node, and cannot import the sensors
+        return set()
+    from swarm.daemon.sensors.capacity import Capacity, SystemSensors
+    from swarm.node.views import alarm_notices
+
+    facts = Capacity(0).facts(SystemSensors(store=home).read(), 0, "", 0.0)
+    return {(one["code"], one["text"], one["cure"]) for one in alarm_notices("this machine", facts)}
 
 
 def is_root() -> bool:

@@ -54,7 +54,7 @@ def judge(evidence: Evidence) -> list[Finding]:
         *_judge_peers(evidence),
         *_judge_clocks(evidence),
         *_judge_sizes(evidence),
-        *[Finding(code, DOUBTFUL, text, cure) for code, text, cure in sorted(evidence.disks)],
+        *[Finding(code, DOUBTFUL, text, cure) for code, text, cure in sorted(evidence.hardware)],
     ]
     order = (WRONG, DOUBTFUL, NOTE, GOOD)
     return sorted(found, key=lambda finding: order.index(finding.level))

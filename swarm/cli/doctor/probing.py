@@ -96,6 +96,8 @@ async def examine(home: Path | None, mesh: str, seconds: float) -> Evidence:
     await Prober(evidence, reach).run(seconds)
     if node:
         _add_what_the_node_heard(evidence, await trio.to_thread.run_sync(ask_node, place) or node)
+    elif not evidence.has_node and not evidence.is_client():
+        evidence.hardware |= host_facts.alarms(place.root)
     return evidence
 
 
@@ -314,7 +316,7 @@ class Prober:
                 return
         peer.round_trip_s = time.monotonic() - began
         name, told_s = health_untrusted(body)
-        self._evidence.disks |= _disks_in(json.loads(body))
+        self._evidence.hardware |= _hardware_in(json.loads(body))
         if told_s is not None:
             peer.skew_s = told_s - (began_at + peer.round_trip_s / 2)
         if name and not peer.state:
@@ -382,8 +384,8 @@ def health_untrusted(body: bytes) -> tuple[str, float | None]:
     return name if isinstance(name, str) else "", told_s
 
 
-def _disks_in(told: dict[str, Any]) -> set[tuple[str, str, str]]:
-    """Return the notices about disks in what a node has told; older releases tell none."""
+def _hardware_in(told: dict[str, Any]) -> set[tuple[str, str, str]]:
+    """Return the notices about hardware in what a node has told; older releases tell none."""
     try:
         return {(str(one["code"]), str(one["text"]), str(one["cure"])) for one in told["disks"]}
     except (KeyError, TypeError):
@@ -414,5 +416,5 @@ def _add_what_the_node_heard(evidence: Evidence, node: dict[str, Any]) -> None:
             known.extend([host for host in told["hosts"] if host not in known])
     evidence.join_error = evidence.join_error or str(node.get("join_error", ""))
     evidence.other_meshes = sorted({*evidence.other_meshes, *node.get("other_meshes", [])})
-    evidence.disks |= _disks_in(node)
+    evidence.hardware |= _hardware_in(node)
     evidence.idle_options = list(node.get("idle_options", []))

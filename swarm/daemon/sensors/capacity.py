@@ -36,6 +36,8 @@ from swarm.node.capacity import (
     REASON,
     SLOTS_FREE,
     TEMPERATURE,
+    THROTTLED,
+    UNDERVOLTAGE,
 )
 
 READ_INTERVAL_S: Final = 5.0
@@ -46,6 +48,8 @@ READ_INTERVAL_WAITING_MAX_S: Final = 15.0
 READ_SHARE_MAX: Final = 0.001
 SMOOTHING_S: Final = 60.0
 """Temperatures follow within about this time: a processor jumps by 20 degrees within a second and back."""
+ALARM_HOLD_S: Final = 600.0
+"""Undervoltage and throttling come and go with the load, and people look for them afterwards."""
 _MIB: Final = 2**20
 
 
@@ -115,6 +119,7 @@ class Capacity:
         self._temperature: float | None = None
         self._read_at = -math.inf
         self._was_idle = True
+        self._alarm_until: Final = {UNDERVOLTAGE: -math.inf, THROTTLED: -math.inf}
 
     def facts(
         self,
@@ -150,8 +155,15 @@ class Capacity:
             NETWORK: readings.network,
             REASON: told,
             DISK_FULL: readings.is_disk_full or None,
+            UNDERVOLTAGE: self._held(UNDERVOLTAGE, readings.has_undervoltage, now),
+            THROTTLED: self._held(THROTTLED, readings.is_throttled, now),
             **self._fitness.facts(readings, processor, now),
         }
+
+    def _held(self, alarm: str, is_raised: bool | None, now: float) -> bool | None:
+        if is_raised:
+            self._alarm_until[alarm] = now + ALARM_HOLD_S
+        return now < self._alarm_until[alarm] or None
 
     def _smoothed(self, reading: float | None, now: float) -> float | None:
         before = self._temperature

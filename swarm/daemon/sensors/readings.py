@@ -25,6 +25,8 @@ HOTTEST_C: Final = 125.0
 """Above this a sensor is broken: processors switch themselves off some 20 degrees below."""
 BATTERY_HOTTEST_C: Final = 100.0
 """The same for a battery, which would burn."""
+PI_THROTTLING_C: Final = 80.0
+"""From here on the firmware of a Raspberry Pi lowers the clock. Not every user may read its own flag."""
 ZONE_COUNT_MAX: Final = 8
 """Sensors of heat that are read; a phone has up to a hundred."""
 SUPPLY_COUNT_MAX: Final = 16
@@ -52,6 +54,8 @@ class Readings:
         battery_temperature: degrees Celsius of the hottest battery that feeds this machine.
         network: "wired", "wifi" or "cellular".
         is_disk_full: whether the disk of the node's store has no room for more objects.
+        has_undervoltage: whether the supply of a Raspberry Pi was too weak within the last two seconds.
+        is_throttled: whether heat slows a Raspberry Pi.
     """
 
     load: float | None = None
@@ -62,6 +66,8 @@ class Readings:
     battery_temperature: float | None = None
     network: str | None = None
     is_disk_full: bool | None = None
+    has_undervoltage: bool | None = None
+    is_throttled: bool | None = None
 
     def or_else(self, other: Readings) -> Readings:
         """Return these readings, and the other's where these are unknown."""
@@ -107,23 +113,29 @@ class FileSensors:
         self._measure_load: Final = measure_load
         self._interface_names: Final = interface_names
         self._zones: list[Path] = []
+        self._pi_monitor: Path | None = None
         self._reads_left = 0
 
     def read(self) -> Readings:
         """Return what there is now. Blocks; never raises for what a file says."""
         if self._reads_left <= 0:
             self._zones = self._find_zones()
+            chips = _entries(self._system / "hwmon")
+            self._pi_monitor = next((one for one in chips if first_line(one / "name") == "rpi_volt"), None)
             self._reads_left = RESCAN_READS
         self._reads_left -= 1
         battery, charging, battery_temperature = self._read_power()
+        temperature, pi = self._read_temperature(), self._pi_monitor
         return Readings(
             load=read_load(self._measure_load),
             memory_free=self._read_memory(),
             battery=battery,
             charging=charging,
-            temperature=self._read_temperature(),
+            temperature=temperature,
             battery_temperature=battery_temperature,
             network=self._read_network(),
+            has_undervoltage=first_line(pi / "in0_lcrit_alarm") == "1" if pi else None,
+            is_throttled=temperature >= PI_THROTTLING_C if pi and temperature else None,
         )
 
     # Memory

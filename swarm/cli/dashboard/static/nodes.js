@@ -91,13 +91,20 @@ function tiles(nodes) {
       [{ curve: received, colour: "teal" }, { curve: sent, colour: "pink" }], { least: 1000 }));
 }
 
+const FAULTS = [
+  ["disk_faults", "failing disk", "Its disk has damaged data. Run swarm fs check."],
+  ["disk_full", "full disk", "It takes no more files or results. Free some space."],
+  ["undervoltage", "undervoltage", "Its power supply was too weak within the last ten minutes."],
+  ["throttled", "throttled", "Heat slowed its processor within the last ten minutes."],
+];
+
 function heading(node) {
   return [
     h("span.dot", { class: `is-${node.state}` }),
     h("a.name", { href: link(node), title: node.name }, node.name),
     node.leader && isPresent(node) && badge("leader"),
     node.state !== "alive" && badge(node.state),
-    node.disk_faults > 0 && h("span.badge.is-failed", { title: "Its disk has damaged data. Run swarm fs check." }, "failing disk"),
+    ...FAULTS.map(([field, label, title]) => node[field] > 0 && h("span.badge.fault.is-failed", { title }, label)),
   ];
 }
 

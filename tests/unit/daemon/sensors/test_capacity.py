@@ -5,9 +5,11 @@ from __future__ import annotations
 import pytest
 import trio
 
+from swarm.cli.doctor import host_facts
 from swarm.core.errors import ConfigError
 from swarm.core.rng import Rng
 from swarm.daemon.sensors.capacity import (
+    ALARM_HOLD_S,
     READ_INTERVAL_MAX_S,
     READ_SHARE_MAX,
     SMOOTHING_S,
@@ -16,7 +18,7 @@ from swarm.daemon.sensors.capacity import (
     SystemSensors,
 )
 from swarm.daemon.sensors.commands import CommandSensors
-from swarm.daemon.sensors.readings import Readings
+from swarm.daemon.sensors.readings import FileSensors, Readings
 from swarm.gossip.config import FACT_BANDS, GossipConfig
 from swarm.gossip.table.members import Member
 from swarm.home.logs import Log
@@ -26,6 +28,7 @@ from swarm.node.config import NodeConfig
 from swarm.node.facts import SERVICES, fitted
 from swarm.node.views import node_row
 from swarm.wire.codec import pack
+from tests.machines import AILING_PI, Machine
 
 LAPTOP = Readings(
     load=0.31, memory_free=5 * 2**30 + 77, battery=81, charging=False, temperature=50.4, network="wifi"
@@ -50,6 +53,8 @@ def test_readings_become_facts() -> None:
         "slots_free": 2,
         "reason": "idle",
         "disk_full": None,
+        "undervoltage": None,
+        "throttled": None,
         "fitness": 100,
         "strain": None,
     }
@@ -62,6 +67,27 @@ def test_a_missing_sensor_is_missing_in_every_fact_and_row() -> None:
     row = capacity_row({name: value for name, value in facts.items() if value is not None}, True)
     assert [row[name] for name in unknown] == [None] * 6
     assert (row["slots_free"], row["reason"]) == (2, "idle")
+
+
+def test_the_alarms_of_a_pi_outlast_their_cause(tmp_path) -> None:
+    pi, capacity = Machine(tmp_path, AILING_PI), Capacity(2**30)
+
+    def alarms(now):
+        facts = capacity.facts(FileSensors(pi.system).read(), 1, "", now)
+        return facts["undervoltage"], facts["throttled"]
+
+    assert alarms(0.0) == (True, True)
+    pi.write("sys/hwmon/hwmon1/in0_lcrit_alarm", "0")
+    assert alarms(ALARM_HOLD_S - 1) == (True, True)
+    assert alarms(ALARM_HOLD_S) == (None, True)
+    pi.remove("sys/hwmon/hwmon1/name")
+    assert alarms(2 * ALARM_HOLD_S) == (None, None), "other processors run at full speed at 81 degrees"
+
+
+def test_the_doctor_reads_the_alarms_where_no_node_runs(tmp_path, monkeypatch) -> None:
+    monkeypatch.setattr("swarm.daemon.sensors.readings.SYSTEM_FOLDER", Machine(tmp_path, AILING_PI).system)
+    monkeypatch.setattr("swarm.exec.ipc.store_quota.GROWTH_BYTES", 2**70)
+    assert {code for code, _, _ in host_facts.alarms(tmp_path)} == {"undervoltage", "throttled", "disk_full"}
 
 
 def test_free_memory_is_never_more_than_programs_can_have() -> None:
