@@ -126,7 +126,7 @@ def run_pip(
         PipFailed: it has failed, or is not installed.
     """
     command = [*_pip_command(), *words]
-    with tempfile.TemporaryDirectory(prefix="swarm-pip-") as scratch:
+    with tempfile.TemporaryDirectory(prefix="swarm-pip-", ignore_cleanup_errors=True) as scratch:
         listed = Path(scratch, "requirements.txt")
         lines = [line for line in requirements if line != f"-c {CONSTRAINTS}"]
         if len(lines) < len(requirements):  # pip would look for it beside the list

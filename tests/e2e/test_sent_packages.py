@@ -2,11 +2,19 @@
 
 from __future__ import annotations
 
+import threading
 import zipfile
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+import swarm
+from swarm.client.inference import nodes
+from swarm.client.packages import status
+from swarm.core.errors import ConnectionLost
 from swarm.exec.ipc.wheels import WHEEL_FILES
+from swarm.packages.locks import Wheel
+from swarm.wire.facts import digest_of
 from tests.e2e.test_files import ALONE
 from tests.leaks import without_leaks
 from tests.mesh_processes import Host, agreed_leader, finished, wait_for
@@ -35,3 +43,28 @@ def test_a_detached_job_gets_its_wheels_after_a_loss_a_restart_and_on_a_new_node
         late.join(second.ask("invite")["invitation"])
         wait_for(lambda: answer.exists() and answer.read_text() == "1.0", 120.0, "the script's answer")
         assert len(list(late.home.store.glob(f"{WHEEL_FILES}*"))) == 1
+
+
+@pytest.mark.slow
+def test_an_upload_pauses_while_no_node_answers(tmp_path, monkeypatch):
+    path = make_wheel(tmp_path, "inches")
+    wheels = {Wheel(path.name, digest_of(path.read_bytes()), path.stat().st_size): path}
+    is_paused = threading.Event()
+    monkeypatch.delenv("SWARM_PROGRESS", raising=False)
+    monkeypatch.setattr(status, "say", lambda _line: is_paused.set())
+    with without_leaks(Host()) as host, ThreadPoolExecutor(1) as pool:
+        board = host.node("a", *ALONE, "--cores", "1")
+        with swarm.connect(mesh=board.join("--new")["invitation"]) as mesh:
+            way = nodes.Nodes(*mesh.following._access()[:2])
+        (node,) = way.survey()
+        board.kill()
+        with monkeypatch.context() as impatient:
+            impatient.setattr(nodes, "PAUSE_MAX_S", 0.0)
+            with pytest.raises(ConnectionLost):
+                way.send(node, wheels)
+        is_paused.clear()
+        sending = pool.submit(way.send, node, wheels)
+        assert is_paused.wait(60)
+        board.join("--port", str(node.addresses[0][1]))
+        assert sending.result() == ""
+        assert len(list(board.home.store.glob(f"{WHEEL_FILES}*"))) == 1

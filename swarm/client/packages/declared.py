@@ -23,7 +23,6 @@ from swarm.client.packages.project_files import (
     subtable,
 )
 from swarm.client.packages.requirements import Reader, Requirements
-from swarm.client.specs.sendable import readable
 from swarm.client.stderr import say_once
 from swarm.core.errors import ConfigError
 from swarm.packages.active import active, ignore_shell
@@ -81,7 +80,7 @@ def declarations(
         if is_binding:
             raise ConfigError(str(error)) from None
         if isinstance(error, ConfigError):
-            say_once(readable(f"the declared dependencies are ignored: {error}"))
+            say_once(f"the declared dependencies are ignored: {error}")
         return Requirements(), dict(inferred)
     if found.fatal:
         raise found.fatal
@@ -148,11 +147,13 @@ class _Declarations:
         """Give the reader the lines that are indispensable; return the others with their prefixes."""
         self.reader.constraints[:] = [one for one in self.reader.constraints if name_in(one) not in installed]
         needs = set(map(normalized, missing))
+        is_broken = any(map(str.isidentifier, missing))
         more: dict[str, str] = {}
         for text in [line for line in self.lines if not _WHERE_FROM.match(line)]:
             name = name_in(text)
             is_needed = self._is_binding or name in needs
-            is_package = name or "://" in text or ".whl" in text  # the project itself travels as files
+            # Building takes time, and the project itself travels as files.
+            is_package = name or "://" in text or ".whl" in text or (is_broken and re.search(r"/\w", text))
             try:
                 if not self._is_binding and (name in _OF_ADAPTERS or not is_package):
                     continue
@@ -176,7 +177,7 @@ class _Declarations:
     def tell_unread(self, missing: Collection[str]) -> None:
         """Say where a module that is neither installed nor declared may have been overlooked."""
         if missing and self._faults:
-            say_once(readable(f"a declared dependency is ignored: {self._faults[0]}"))
+            say_once(f"a declared dependency is ignored: {self._faults[0]}")
         declared = set(map(name_in, self.lines))
         modules = sorted({need.removeprefix(LAZY) for need in missing})
         modules = [one for one in modules if one.isidentifier() and normalized(one) not in declared]
@@ -188,10 +189,8 @@ class _Declarations:
         unread += [str(path) for one in self._places for name in _UNREAD_FILES for path in one.glob(name)]
         if unread:
             say_once(
-                readable(
-                    f"{active().prefix} has no module {', '.join(modules)}, and swarm does not read "
-                    f"{' or '.join(unread)}; install the package here, or name it in --requirements FILE"
-                )
+                f"{active().prefix} has no module {', '.join(modules)}, and swarm does not read "
+                f"{' or '.join(unread)}; install the package here, or name it in --requirements FILE"
             )
 
 

@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
+from swarm.client.packages.newer_syntax import parsed_for_imports, python_for_newer
 from swarm.client.packages.required_python import is_allowed, required_python, unmet_python
 from swarm.client.stderr import say
 from swarm.core.errors import ConfigError
@@ -36,7 +37,7 @@ def python_for_script(
     """
     python = ""
     for name, source, statements in _surely_loaded(payload):
-        what, need = name, python_for_syntax(source)
+        what, need = name, python_for_newer(source) or python_for_syntax(source)
         if sys.version_info >= (3, 14) and (early := undefined_in_annotation(statements)):
             what = f"{name} (line {early.lineno}: {early.id} without quotes, before it is defined)"
             need = "3.14+"
@@ -67,7 +68,7 @@ def _surely_loaded(payload: Mapping[str, Any]) -> Iterator[tuple[str, str, list[
     found = [(payload.get("name", ""), payload.get("source", ""))]
     for name, source in found:
         try:
-            statements = ast.parse(source).body
+            statements = parsed_for_imports(source).body
         except (SyntaxError, ValueError):  # the node reports it, unless its Python is newer
             continue
         yield name, source, statements

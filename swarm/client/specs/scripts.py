@@ -8,6 +8,7 @@ import sys
 from pathlib import Path
 from typing import Final
 
+from swarm.client.packages.newer_syntax import parsed_for_imports
 from swarm.client.specs.sendable import checked_text
 from swarm.core.errors import ConfigError
 from swarm.formats.text import decode_text, read_bytes
@@ -70,7 +71,7 @@ def _siblings(path: Path, source: str) -> dict[str, bytes]:
 def _imported(path: Path, source: str, package: tuple[str, ...]) -> list[tuple[str, ...]]:
     """Return the absolute names, in parts, of what a module of `package` imports anywhere in its source."""
     try:
-        tree = ast.parse(source, str(path))
+        tree = parsed_for_imports(source, str(path))
     except (SyntaxError, ValueError) as error:
         line = getattr(error, "lineno", None)
         raise ConfigError(

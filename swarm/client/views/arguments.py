@@ -12,6 +12,7 @@ import shlex
 from collections.abc import Callable, Sequence
 from typing import Any, Final, cast
 
+from swarm.packages.pip import masked
 from swarm.wire.codec import unpack_untrusted
 from swarm.wire.messages import KIND_PROGRAM, KIND_PYTHON, KIND_SCRIPT
 from swarm.wire.ranges import MARK, RANGE
@@ -19,7 +20,13 @@ from swarm.wire.ranges import MARK, RANGE
 TEXT_SIZE_MAX: Final = 200
 ASKED_MAX: Final = 200
 
-_SHORT: Final = reprlib.Repr()
+
+class _Masking(reprlib.Repr):
+    def repr_str(self, x: str, level: int) -> str:
+        return super().repr_str(masked(x), level)  # before the shortening can hide that it is a URL
+
+
+_SHORT: Final = _Masking()
 _SHORT.maxlevel, _SHORT.maxstring, _SHORT.maxother = 2, 60, 60
 
 
@@ -48,7 +55,7 @@ def arguments_text(kind: int, payload: bytes, size: int, inputs: list[str]) -> s
         else:
             order: Any = unpack_untrusted(payload)
             words = order[{KIND_PROGRAM: "argv", KIND_SCRIPT: "args"}[kind]]
-            text = " ".join([shlex.quote(one) if isinstance(one, str) else "<file>" for one in words])
+            text = " ".join([shlex.quote(masked(one)) if isinstance(one, str) else "<file>" for one in words])
     except Exception:
         return f"<{size:,} bytes>" if kind in (KIND_PYTHON, KIND_PROGRAM) else ""
     return text if len(text) <= TEXT_SIZE_MAX else f"{text[: TEXT_SIZE_MAX - 1]}…"

@@ -24,7 +24,7 @@ from swarm.exec.runtime.data.task_data import TaskInput
 from swarm.exec.runtime.failures import AttemptFailed, node_failure
 from swarm.exec.runtime.packages.env_cache import PACKAGES, EnvironmentFailed, MadeFolders
 from swarm.exec.runtime.this_task import this_task
-from swarm.packages.pip import PipFailed, run_pip
+from swarm.packages.pip import PipFailed, masked, run_pip
 from swarm.serialization.folders.archives import packed_files, unpack_files
 from swarm.wire.facts import Failure, digest_of
 from swarm.wire.messages import ERROR_TASK
@@ -159,7 +159,7 @@ def build_failure(error: EnvironmentFailed) -> AttemptFailed:
 
 
 def _listed(requirements: Sequence[str]) -> str:
-    return ", ".join([line for line in requirements if not line.startswith("#")])
+    return ", ".join([masked(line) for line in requirements if not line.startswith("#")])
 
 
 def _check_downloads(requirements: Sequence[str]) -> None:

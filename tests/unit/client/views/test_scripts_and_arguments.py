@@ -77,3 +77,8 @@ def test_our_own_objects_are_shown_by_their_class_and_an_item_as_itself():
 )
 def test_other_payloads(kind, payload, text):
     assert arguments_text(kind, payload, 5000, []) == text
+
+
+def test_passwords_in_urls_are_masked():
+    payload = pickle.dumps(((["-i http://me:secret" + "s" * 60 + "@example.org"],), {}))
+    assert arguments_text(KIND_PYTHON, payload, len(payload), []) == "['-i http://****@example.org']"
