@@ -554,6 +554,9 @@ def _laptops(seed: int, rng: Rng) -> Case:
     lost = [index for index in range(count) if machines[index] == machines[victim]]
     at_s = BEGIN_S + rng.uniform(1.2, rng.choose([2.0, 8.0])) + (10.0 if story == "board later" else 0.0)
     if story in ("drain", "board later"):
+        # Inputs have to be waiting then; a node that drains first ends the tasks that it runs.
+        case = replace(case, hosts=tuple([replace(host, cores=1.0, speed=1.0) for host in case.hosts]))
+        plan = replace(plan, width=8, task_s=1.0 if story == "drain" else 3.0)
         drawn.add(at_s, rng.choose(["move-files", "sleep-clients"]), value=1.0)
     elif story == "board" and rng.unit() < 0.5:
         drawn.add(at_s, "sleep-clients", value=1.0)
