@@ -38,7 +38,7 @@ from tests.mesh_processes import read_log, wait_for
 ANSWER_S = 2.0
 CLEARING_S = 10.0
 """Orders to release are on their way, and folders are removed by threads."""
-_OF_EXECUTORS = (TEMPORARY, "environment", "working_dir")
+_OF_EXECUTORS = (TEMPORARY, "environment", "working_dir", "workspace")
 
 
 class Place(Protocol):
@@ -114,7 +114,7 @@ def _scratch_leaks(home: Home, folders: list[Path]) -> list[Path]:
     for path in [path for folder in folders for path in _listed(folder)]:
         if path.name == "work":
             found += _listed(path)
-        elif path.name not in _OF_EXECUTORS and not path.name.startswith("own-"):
+        elif path.name.partition("-")[0] not in _OF_EXECUTORS and not path.name.startswith("own-"):
             found.append(path)
     return found
 

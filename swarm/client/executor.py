@@ -46,14 +46,15 @@ class Host(Protocol):
     """
 
     on_close: list[Callable[[bool], object]]
+    environment: bytes
 
     def slots(self) -> int:
         """Return how many tasks the mesh can run at once."""
 
-    def options(self) -> Any:
+    def options(self, **options: Any) -> Any:
         """Return an object whose `submit` reserves no keywords."""
 
-    def in_callers_folder(self) -> contextlib.AbstractContextManager[None]:
+    def in_callers_folder(self, environment: bytes = b"") -> contextlib.AbstractContextManager[None]:
         """Return a block whose calls run in the present current directory, if the nodes have it."""
 
 
@@ -66,6 +67,7 @@ class Executor(concurrent.futures.Executor):
         mesh: where calls run.
         max_workers: how many may run at once; None for as many as the mesh has slots.
         release: called when the executor has ended.
+        workspace: as for `swarm.connect`.
 
     Raises:
         ValueError: `max_workers` is less than 1.
@@ -74,10 +76,24 @@ class Executor(concurrent.futures.Executor):
     is_private = deprecated.forwarded("_dispatcher.mesh.is_private", "that of the mesh")
     shows_output = deprecated.forwarded("_dispatcher.mesh.shows_output", "that of the mesh")
 
-    def __init__(self, mesh: Host, max_workers: int | None, release: Callable[[], object] = tuple) -> None:
+    def __init__(
+        self,
+        mesh: Host,
+        max_workers: int | None,
+        release: Callable[[], object] = tuple,
+        workspace: object = False,
+    ) -> None:
         if max_workers is not None and max_workers <= 0:
             raise ValueError("max_workers must be greater than 0")
-        self._dispatcher: Final = _Dispatcher(mesh, max_workers, release)
+        options, self._environment = {}, b""
+        if workspace is not False:
+            from swarm.client.specs.environments import packed_environment, with_live_workspace
+
+            options["environment"] = with_live_workspace({"inherit": mesh.environment}, workspace)
+            self._environment = packed_environment(options["environment"], self)
+        self._dispatcher: Final = _Dispatcher(mesh, max_workers, release, options)
+        if options:  # which outlives this while calls wait
+            packed_environment(options["environment"], self._dispatcher)
         weakref.finalize(self, self._dispatcher.stop)
 
     @property
@@ -94,7 +110,9 @@ class Executor(concurrent.futures.Executor):
             RuntimeError: the executor is shut down, or its mesh is closed.
         """
         promise: concurrent.futures.Future[T] = concurrent.futures.Future()
-        self._dispatcher.put((promise, fn, args, kwargs, self._dispatcher.mesh.in_callers_folder()))
+        self._dispatcher.put(
+            (promise, fn, args, kwargs, self._dispatcher.mesh.in_callers_folder(self._environment))
+        )
         step_aside()  # a task cannot tell its node when it waits for such a future
         return promise
 
@@ -133,11 +151,13 @@ class Executor(concurrent.futures.Executor):
 class _Dispatcher:
     """The thread of an executor. It holds no reference to the executor, which ends when it is dropped."""
 
-    def __init__(self, mesh: Host, max_workers: int | None, release: Callable[[], object]) -> None:
+    def __init__(
+        self, mesh: Host, max_workers: int | None, release: Callable[[], object], options: dict[str, Any]
+    ) -> None:
         self.limit = max_workers or CALLS_PER_SLOT * max(mesh.slots(), 1)
         self._count_at = float("inf") if max_workers else time.monotonic() + SLOTS_AGE_S
         self.mesh = mesh
-        self._submit = mesh.options().submit
+        self._submit = mesh.options(**options).submit
         self._release = release
         self._lock = threading.RLock()  # a done callback may submit
         self._is_open = True

@@ -12,7 +12,17 @@ import math
 import os
 import sys
 import threading
-from collections.abc import Awaitable, Callable, Collection, Generator, Hashable, Iterable, Iterator, Mapping
+from collections.abc import (
+    Awaitable,
+    Callable,
+    Collection,
+    Generator,
+    Hashable,
+    Iterable,
+    Iterator,
+    Mapping,
+    Sequence,
+)
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, Self, TypeVar, cast, overload
 
@@ -23,7 +33,7 @@ from swarm.client.callback_thread import CallbackThread
 from swarm.client.connection.engine import Engine
 from swarm.client.connection.idempotency import name_work
 from swarm.client.connection.locate import find_reach
-from swarm.client.connection.script_restart import start_again
+from swarm.client.connection.script_restart import is_submitted, start_again
 from swarm.client.connection.session import Session
 from swarm.client.connection.session_loop import SessionLoop
 from swarm.client.connection.transport import NetTransport
@@ -71,9 +81,12 @@ from swarm.wire.levels import LEVEL_0_3
 if TYPE_CHECKING:
     from swarm.client.management.handle import JobHandle
     from swarm.client.management.info import JobInfo
+    from swarm.client.node_caches import NodeCaches
+    from swarm.client.specs.workspaces import SessionFiles
 
 T = TypeVar("T")
 
+_making_files: Final = threading.Lock()
 _opening: Final = threading.Lock()
 open_meshes: Final[list[Mesh]] = []
 """The meshes that are open in this process, the newest last."""
@@ -123,6 +136,8 @@ class Mesh:
         self._loans = Loans(self, self.engine)
         self._site = Site(lambda: (transport.reach, self.engine.addresses()))
         self.desk: Final = Desk(self._site)
+        self._transport = transport
+        self._files: SessionFiles | None = None
         self._spawner = Spawner(self, self._site)
         self._callbacks = CallbackThread()
         self._loop = SessionLoop(self.engine)
@@ -421,12 +436,18 @@ class Mesh:
         """
         self.spawner.kill(which, namespace, restart)
 
-    def in_callers_folder(self) -> contextlib.AbstractContextManager[None]:
+    def in_callers_folder(self, environment: bytes = b"") -> contextlib.AbstractContextManager[None]:
         """Return a block whose calls run in the present current directory, as those of a process pool do.
 
-        It has no effect unless the mesh is embedded and has no `working_dir`.
+        It has no effect unless the mesh is embedded and has no `working_dir`. In a workspace, the calls see
+        the files as they are now. `environment` is theirs, if it is not the mesh's.
         """
-        folder = ""
+        folder, environment = "", environment or self.environment
+        if environment and described(environment).workspace:
+            from swarm.client.specs.environments import seeing, workspace_of
+
+            workspace = workspace_of(environment)
+            return running_in("") if workspace is None else seeing(workspace, workspace.refresh())
         if self.is_embedded and not (self.environment and described(self.environment).working_dir):
             with contextlib.suppress(OSError):  # it was deleted
                 folder = os.getcwd()  # noqa: PTH109 - quicker
@@ -800,6 +821,22 @@ class Mesh:
             modules_of(environment) if environment and self.engine.session.mesh_level >= LEVEL_0_3 else None
         )
 
+    @property
+    def files(self) -> SessionFiles:
+        """Serves the workspaces of this session."""
+        from swarm.client.specs.workspaces import SessionFiles  # most programs have none
+
+        with _making_files:
+            self._files = self._files or SessionFiles(self.desk.handlers, lambda: self.caches().held())
+        return self._files
+
+    def caches(self) -> NodeCaches:
+        """Return the way to what the nodes cache."""
+        from swarm.client.inference.nodes import Nodes
+        from swarm.client.node_caches import NodeCaches
+
+        return NodeCaches(Nodes(self._transport.reach.credentials, self.engine.addresses()))
+
     def allow_groups(self, job: ClientJob) -> None:
         """Let a job use groups and slices unasked, while the whole mesh knows them."""
         job.builder.mesh_level = lambda: self.engine.session.mesh_level
@@ -811,7 +848,11 @@ class Mesh:
         self.allow_groups(job)
         if self.shows_output and not with_output:
             show_output(job)
-        if not self._loop.call_soon(lambda: self.engine.add_job(job, with_output or self.shows_output)):
+        if job.is_named and job.builder.has_workspace() and is_submitted(self, job):
+            while job.builder.take_part() is not None:  # the mesh would refuse a later manifest
+                pass
+            self.in_session(lambda: self.engine.follow_job(job))
+        elif not self._loop.call_soon(lambda: self.engine.add_job(job, with_output or self.shows_output)):
             raise ConnectionLost("this session is closed; open another with swarm.connect()")
 
 
@@ -832,6 +873,7 @@ def connect(
     name: str = "",
     environment: Mapping[str, Any] | None = None,
     output: bool | None = None,
+    workspace: bool | Sequence[str | Path] = False,
 ) -> Mesh:
     """Connect to a mesh: to the node of this host, else to known addresses, else to whoever answers nearby.
 
@@ -845,6 +887,8 @@ def connect(
             `py_modules`, `working_dir`, `env_vars`; see `swarm.client.specs.environments`.
         output: show on standard error what tasks print, each line behind its task's name. By default only
             scripts that `swarm submit` runs do, and programs started with ``SWARM_OUTPUT=1``.
+        workspace: each call sees the current folder as it is when the call is submitted, and what it wrote is
+            there when its result arrives. A list also names hidden, ignored or private paths to send.
 
     Returns:
         An open mesh; use it as a context manager.
@@ -853,6 +897,10 @@ def connect(
         ConfigError: a faulty invitation, address, name or environment.
         ConnectFailed: no mesh is known, or no node of it can be reached.
     """
+    if workspace is not False:
+        from swarm.client.specs.environments import with_live_workspace
+
+        environment = with_live_workspace(environment, workspace)
     return unopened_mesh(address, mesh, home, name, environment, output).open()
 
 

@@ -192,6 +192,8 @@ class Submitter:
         data, python, is_constant, _ = snapshots.take(function, outputs, batch)
         if data is None or outputs or not fits_ranges(options) or not job.builder.is_plain():
             return None
+        if job.writes and options.retries:  # a range succeeds with the files of a call that fails in it
+            return None
         options = pinned_to_python(options, python) if python else options
         array = ArrayTask(job, self.target, data, head[-1].task_name(), options)
 

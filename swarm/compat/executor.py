@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import contextlib
+from collections.abc import Sequence
+from pathlib import Path
 
 from swarm.adapter import Executor, mesh_or_local
 
@@ -16,16 +18,19 @@ class MeshExecutor(Executor):
     Args:
         max_workers: how many calls may run at once; None for as many as the mesh has slots. An embedded node
             has this many slots, by default one for each core.
+        workspace: calls read and write the files of the current folder; see :func:`swarm.connect`.
 
     Raises:
         ValueError: `max_workers` is less than 1.
     """
 
-    def __init__(self, max_workers: int | None = None) -> None:
+    def __init__(
+        self, max_workers: int | None = None, *, workspace: bool | Sequence[str | Path] = False
+    ) -> None:
         if max_workers is not None and max_workers <= 0:  # before a node is started
             raise ValueError("max_workers must be greater than 0")
         with contextlib.ExitStack() as stack:
             mesh = stack.enter_context(mesh_or_local(max_workers))
             release = contextlib.ExitStack()
-            super().__init__(mesh, max_workers, release.close)
+            super().__init__(mesh, max_workers, release.close, workspace)
             release.push(stack.pop_all())

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import os
 import re
 from collections.abc import Callable, Iterator, Sequence
@@ -10,6 +11,7 @@ from typing import TYPE_CHECKING, Any, Final, final
 
 from swarm.core.errors import ConfigError
 from swarm.formats.text import read_text
+from swarm.trees.privacy import composed, is_home
 from swarm.trees.walk import Entry, listed, walk
 
 if TYPE_CHECKING:
@@ -43,6 +45,9 @@ class IgnoreRules:
         excludes: patterns, relative to it.
         names: of the ignore files to read besides `IGNORE_FILE`.
 
+    Attributes:
+        top: the outermost folder whose ignore files count.
+
     Raises:
         ConfigError: a pattern is invalid, or, later, an ignore file cannot be read.
     """
@@ -54,18 +59,47 @@ class IgnoreRules:
                 raise ConfigError(
                     f"excludes and ignore_files are lists of texts that are not empty, not {text!r}"
                 )
-        self._root = root
+        self._root = self.top = root
         self._outermost: dict[str, _Rules] = {name: [] for name in (IGNORE_FILE, *names)}
         self._outermost[""] = [(root, _parse(excludes, "excludes"))] if excludes else []
         self._by_folder: dict[Path, dict[str, _Rules]] = {}
+        self._matchers: dict[Path, Callable[[str, bool], bool] | None] = {}
+
+    @classmethod
+    def of_project(cls, root: Path) -> IgnoreRules:
+        """Return the rules of git's ignore files and swarm's, up to the root of the folder's repository."""
+        rules = cls(root, names=[".gitignore"])
+        tops = [folder for folder in (root, *root.parents) if os.path.lexists(folder / ".git")]
+        rules.top = tops[0] if tops and not is_home(tops[0]) else root
+        return rules
+
+    def covers(self, name: str) -> bool:
+        """Return whether a file, given by its relative path, or a folder around it is ignored."""
+        steps = [Path(name), *Path(name).parents[:-1]]
+        return any([self.is_ignored(self._root / step, at > 0) for at, step in enumerate(steps)])
+
+    def matcher(self, folder: Path) -> Callable[[str, bool], bool] | None:
+        """Return `is_ignored` for the names in one folder, None if no pattern holds there."""
+        if folder not in self._matchers:
+            sources = [
+                [
+                    ("".join([f"{part}/" for part in folder.relative_to(base).parts]), one)
+                    for base, one in rules
+                ]
+                for rules in self._sources(folder).values()
+                if rules
+            ]
+            self._matchers[folder] = functools.partial(_is_ignored, sources) if sources else None
+        return self._matchers[folder]
 
     def is_ignored(self, path: Path, is_folder: bool) -> bool:
         """Return whether a pattern names this very path; the folders above it are not asked."""
-        return any([_is_ignored(path, is_folder, rules) for rules in self._sources(path.parent).values()])
+        matches = self.matcher(path.parent)
+        return matches is not None and matches(path.name, is_folder)
 
     def _sources(self, folder: Path) -> dict[str, _Rules]:
         if folder not in self._by_folder:
-            sources = dict(self._outermost if folder == self._root else self._sources(folder.parent))
+            sources = dict(self._outermost if folder == self.top else self._sources(folder.parent))
             for name, rules in sources.items():
                 if (file := folder / name).is_file():
                     lines = read_text(file, errors="replace").splitlines()
@@ -76,7 +110,7 @@ class IgnoreRules:
 
 def is_cache(folder: Path) -> bool:
     """Return whether a folder is a cache, a repository's history or a virtual environment."""
-    return folder.name in _NEVER or os.path.lexists(folder / "pyvenv.cfg")
+    return folder.name in _NEVER or any(map(os.path.lexists, [folder / "pyvenv.cfg", folder / "conda-meta"]))
 
 
 def files_to_send(
@@ -114,7 +148,7 @@ def _parse(lines: Sequence[str], where: str) -> GitIgnoreSpec:
     patterns: list[Any] = []
     for line in [line for line in lines if line.strip(" /!") and line[0] != "#"]:
         try:
-            patterns += GitIgnoreSpec.from_lines([_exact(line)]).patterns
+            patterns += GitIgnoreSpec.from_lines([_exact(composed(line))]).patterns
         except (ValueError, re.error):
             raise ConfigError(
                 f"{where} has {line!r}, which is no pattern; write it as in .gitignore"
@@ -134,10 +168,12 @@ def _exact(line: str) -> str:
     return f"{'!' * line.startswith('!')}{body}/\0{'d' if line.endswith('/') else '?'}"
 
 
-def _is_ignored(path: Path, is_folder: bool, rules: _Rules) -> bool:
-    for folder, patterns in rules:
-        marked = f"{path.relative_to(folder).as_posix()}/\0{'d' if is_folder else 'f'}"
-        verdict = patterns.check_file(marked).include
-        if verdict is not None:
-            return verdict
+def _is_ignored(sources: list[list[tuple[str, GitIgnoreSpec]]], name: str, is_folder: bool) -> bool:
+    for rules in sources:
+        for prefix, patterns in rules:
+            verdict = patterns.check_file(composed(f"{prefix}{name}/\0{'d' if is_folder else 'f'}")).include
+            if verdict:
+                return True
+            if verdict is not None:
+                break
     return False

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import fnmatch
+import functools
 import glob
 import hashlib
 import itertools
@@ -22,6 +23,7 @@ from swarm.trees.changes import SELECTION_VARIABLE, Version, version_at
 from swarm.trees.ignore_files import IgnoreRules, is_cache
 from swarm.trees.listed_paths import paths_listed
 from swarm.trees.mentions import Mentions
+from swarm.trees.privacy import OTHERS_READ, composed, has_public_entry, is_home, is_key
 from swarm.trees.walk import Entry, listed, walk
 
 UNASKED_BYTES_MAX: Final = 100_000_000
@@ -40,6 +42,7 @@ _PYTHON: Final = re.compile(r"python[\d.]*|gunicorn|uvicorn")
 _COMPANIONS: Final = (".data", "_data", "-wal")
 """Endings of files that are read with the one whose name they extend: ONNX's weights, SQLite's log."""
 _TOO_LARGE: Final = "over the limit of"
+_COMPUTED: Final = "the script computes the name of a folder that it reads"
 _OUTSIDE: Final = "absolute, or outside the current folder"
 
 
@@ -54,6 +57,7 @@ class Selection:
     Attributes:
         files: files and folders by their paths on the node. A folder does not bring its content.
         scripts: the Python files among them that are run.
+        named: the paths that the work names literally, which may be sent although they look private.
         withheld: why something that is mentioned is not sent, by its path.
     """
 
@@ -63,7 +67,9 @@ class Selection:
         self.withheld: Final[dict[str, str]] = {}
         self.scripts: Final[set[Path]] = set()
         self._flag, self._root = flag, Path.cwd()
-        self._rules = IgnoreRules(self._root, names=[".gitignore"])
+        self._rules = IgnoreRules.of_project(self._root)
+        self.named: Final[set[str]] = set()
+        self._has_public_entry = functools.cache(has_public_entry)
         self._shown: list[str] = []
         self._size = 0
         self._not_wanted: set[str] = set()
@@ -102,16 +108,22 @@ class Selection:
         A pattern or folder that exceeds the limits is left out whole, so that no result comes from a part.
         """
         self._not_wanted = {*without, *mentions.made}
-        asked = set(self.files)
+        asked, in_home = set(self.files), is_home(self._root)
+        literal = [one for one in mentions.read if _is_below(one)]
+        self.named.update(map(composed, filter(os.path.isfile, literal)))
+        self.named.update([composed(folder) for one in literal for folder in _parents(one)])
         named = list(filter(os.path.isfile, mentions.read))
         companions = filter(os.path.isfile, [name + end for name in named for end in _COMPANIONS])
         # Single files come first, so that a large folder does not use up their room.
         for pattern in sorted({*mentions.read, *companions}, key=lambda one: (not os.path.isfile(one), one)):  # noqa: PTH113
+            if in_home and (not pattern.partition("/")[0].strip(".*")):
+                continue
             if _is_below(pattern):
                 self._add_pattern(pattern, mentions.makes_unknown)
             elif pattern not in without and self._is_users(pattern):
                 self.withheld[pattern] = _OUTSIDE
-        self._add_adrift(mentions, self.files.keys() - asked)
+        if not in_home:
+            self._add_adrift(mentions, self.files.keys() - asked)
         for name in list(dict.fromkeys([*sorted({*named, *mentions.streamed, *without}), *self.files]))[
             :_LISTS_MAX
         ]:
@@ -146,13 +158,16 @@ class Selection:
 
     def may_send(self, name: str, is_named: bool = False) -> bool:
         """Return whether a path may leave this computer unasked; if not, the report names it."""
+        self.named.update(map(composed, [name, *_parents(name)] * is_named))
         return not any(self._is_left_out(step, name) for step in [*reversed(_parents(name)), name])
 
     def report(self, with_large: bool = True) -> list[str]:
         """Return a line about what is sent unasked, and one for each reason why something is not."""
         size = f"{self._size / 1e6:.1f} MB" if self._size >= 10**6 else f"{max(self._size / 1e3, 0.1):.1f} kB"
         lines = [f"sending {listed(self._shown)} ({size})"] if self._shown else []
-        reasons = [one for one in self.withheld.values() if with_large or not one.startswith(_TOO_LARGE)]
+        reasons = [
+            one for one in self.withheld.values() if with_large or not one.startswith((_TOO_LARGE, _COMPUTED))
+        ]
         for reason in dict.fromkeys(reasons):
             names = [name for name, why in self.withheld.items() if why == reason]
             cure = "nodes use their own; to send it, work in a folder above it and use a relative path"
@@ -208,7 +223,7 @@ class Selection:
                 continue
             for folder in sorted({Path(match).parts[0] for match in _matches(f"*/{rest}")} - {*self.files}):
                 if self._is_wanted(folder) and not self._why_withheld(self._root / folder):
-                    self.withheld.setdefault(folder, "the script computes the name of a folder that it reads")
+                    self.withheld.setdefault(folder, _COMPUTED)
 
     def _add_pattern(self, pattern: str, is_files_only: bool, paths: Sequence[str] = ()) -> None:
         """Add what a pattern matches, or else the `paths` that it describes."""
@@ -275,6 +290,9 @@ class Selection:
                 return "a link out of the folder"
             name = real.relative_to(root).as_posix()
             return max([self._why_withheld(self._root / step) for step in (name, *_parents(name))])
+        is_closed = not path.stat().st_mode & OTHERS_READ and self._has_public_entry(path.parent)
+        if is_closed or is_key(str(path)):
+            return "private" * (composed(path.relative_to(self._root).as_posix()) not in self.named)
         return ""
 
 

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Final
 
 import click
 
+from swarm.cli.jobs.failed_files import save_failed_files
 from swarm.cli.shared import complain, print_json, to_json
 from swarm.cli.text import counted, printable
 from swarm.client.management.queries import asker, job_details
@@ -75,6 +76,7 @@ def show_end(
     delivery.report_fetched(opened, tasks)
     if failed:
         _show_failures(opened, job, shows_output, hint)
+        save_failed_files(opened, name, delivery.save)
     if delivery.as_json:
         counts = {"total": total, "done": done, "failed": failed}
         report = {"job": name, "state": job.state, "tasks": counts, "attempts": job.attempts}

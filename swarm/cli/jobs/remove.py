@@ -9,7 +9,6 @@ import click
 from swarm.cli.shared import complain, connect, json_option, mesh_options, print_json
 from swarm.client.errors import Refused
 from swarm.client.management.control import remove_jobs
-from swarm.client.management.queries import asker
 
 
 @click.command("rm")
@@ -17,13 +16,13 @@ from swarm.client.management.queries import asker
 @mesh_options
 @json_option
 def rm_command(identities: tuple[str, ...], home: Path | None, mesh: str, as_json: bool) -> int:
-    """Delete the results and logs of ended jobs from all nodes, before they expire.
+    """Delete the results, logs and cached files of ended jobs from all nodes, before they expire.
 
     This cannot be undone. A job that was retried holds some of its retry's results, so name the retry
     first. Exits with 1 if a job could not be removed.
     """
     with connect(home, mesh, "swarm rm") as opened:
-        removed = remove_jobs(asker(opened), identities, _show_refusal)
+        removed = remove_jobs(opened, identities, _show_refusal)
     if as_json:
         print_json({"removed": removed})
     else:

@@ -9,6 +9,7 @@ from typing import Final
 import click
 
 from swarm.cli.jobs.delivery import Delivery, default_folder
+from swarm.cli.jobs.failed_files import save_failed_files
 from swarm.cli.jobs.result_text import described
 from swarm.cli.jobs.save_options import keep_newer_option, out_dir_option, save_options
 from swarm.cli.shared import complain, connect, json_option, mesh_options, print_json
@@ -83,6 +84,8 @@ def results_command(
         delivery.default = default_folder(tasks[0][0].job) if out_dir and tasks else None
         delivery.prepare()
         delivery.deliver(opened, tasks)
+        if state == "failed" and save is not None:
+            save_failed_files(opened, identity, save)
         if task is None and state != "running":
             delivery.report_fetched(opened, tasks)
     if as_json:

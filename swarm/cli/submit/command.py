@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from swarm.client.jobs.job import ClientJob
     from swarm.client.specs.parts import Data
     from swarm.trees.selection import Selection
+    from swarm.workspace.project import Workspace
 
 SCRIPT_ENDINGS: Final = (".py", ".pyw")
 WORKFLOW_ENDINGS: Final = (".json", ".toml", ".json.gz")
@@ -136,10 +137,10 @@ def _script(
         )
     name = Path(words[0]).name
     payload = script_payload(Path(words[0]), list(words[1:]))
-    selection = None
     if not given["working_dir"]:
-        selection = _files_of_script(words, payload, given)
-        _send(selection, options)
+        options["environment"] = _workspace_of_script(words, payload, given).environment(
+            options.get("environment")
+        )
     if given["shows_output"]:
         payload["env"] = {OUTPUT_VARIABLE: "1"}
     # Most scripts read none, and should not wait long for a pipe that they merely inherit.
@@ -156,7 +157,7 @@ def _script(
     hint = ""
     if re.search(r"^(from|import) pyspark\b", str(payload["source"]), re.MULTILINE):
         hint = "nodes get pyspark from `swarm spark-submit`, which also has --detach"
-    return _with_files(Work(name, fill, is_script=True, words=words, hint=hint), selection)
+    return _with_files(Work(name, fill, is_script=True, words=words, hint=hint), None)
 
 
 def _as_input(piped: bytes | None, job: ClientJob) -> Data | None:
@@ -173,21 +174,24 @@ def _as_input(piped: bytes | None, job: ClientJob) -> Data | None:
     return Data(piped, ENCODING_RAW, "stdin") if piped else None
 
 
-def _files_of_script(words: tuple[str, ...], payload: dict[str, Any], given: dict[str, Any]) -> Selection:
-    """Return what a script needs besides its payload, and move it to its own subfolder if that matters."""
-    from swarm.trees.selection import Selection, mentions_of
+def _workspace_of_script(words: tuple[str, ...], payload: dict[str, Any], given: dict[str, Any]) -> Workspace:
+    """Return the workspace of a script, and move its payload to the script's place there."""
+    from swarm.workspace.project import Workspace
 
-    selection, script = Selection(), absolute(Path(words[0]))
+    workspace = Workspace(detached=bool(given["word"]) or not given["is_attached"])
+    script = absolute(Path(words[0]))
     script = script.relative_to(Path.cwd()) if script.is_relative_to(Path.cwd()) else script
     modules = {(script.parent / name).as_posix(): data for name, data in payload["files"].items()}
     for path in given["shared"]:
-        selection.add(path)
+        workspace.add(path)
     others = [Path(path).as_posix() for path in given["py_modules"]]
-    mentions = mentions_of([script.as_posix(), *words[1:]], given["env"])
-    selection.add_mentioned(mentions, [script.as_posix(), *modules, *others])
-    if not script.is_absolute() and (selection.files or "__file__" in payload["source"]):
+    workspace.scan([script.as_posix(), *words[1:]], given["env"], [script.as_posix(), *modules, *others])
+    workspace.send_ahead([script.as_posix(), *modules])
+    if not script.is_absolute():
         payload["name"], payload["files"] = script.as_posix(), modules
-    return selection
+    for line in workspace.report():
+        complain(line)
+    return workspace
 
 
 def _with_files(work: Work, selection: Selection | None) -> Work:

@@ -90,6 +90,7 @@ def launch(work: Work, given: dict[str, Any]) -> int:
         )
         job.meta["origins"] = list(_origins(work, given))
         job.builder.is_detached = bool(given["word"]) or not given["is_attached"]
+        job.is_awaited = not job.builder.is_detached
         if given["keep"] is not None:
             job.meta["keep_s"] = given["keep"]
         if not given["word"]:  # else its id follows from its content, on any mesh

@@ -75,6 +75,14 @@ def start_again(mesh: Caller, job: ClientJob, parent: str) -> None:
     mesh.wait_accepted(job)
 
 
+def is_submitted(mesh: Caller, job: ClientJob) -> bool:
+    """Return whether the mesh has all tasks of a job with this one's id."""
+    try:
+        return bool(ask_patiently(mesh, "job", {"job": job.job})["tasks"]["total"] == job.builder.run_count)
+    except Refused:
+        return False
+
+
 def _state_of(mesh: Caller, identity: bytes) -> str:
     """Return how a job stands, "" for one that the mesh does not know."""
     try:

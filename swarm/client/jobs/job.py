@@ -25,12 +25,14 @@ from swarm.core.ids import JobId, short
 from swarm.wire.checkpoint import Checkpoint, Scope
 from swarm.wire.facts import completion_untrusted, outputs_untrusted
 from swarm.wire.job_part import GROUP_TAG
-from swarm.wire.levels import LEVEL_TAG
+from swarm.wire.levels import LEVEL, LEVEL_TAG
 from swarm.wire.live import TEXT_STREAM_MAX
 from swarm.wire.messages import sending_reason
 
 if TYPE_CHECKING:
+    from swarm.client.specs.workspaces import SessionFiles
     from swarm.wire.facts import Completion
+    from swarm.workspace.project import Workspace
 
 FINAL_STATES: Final = ("done", "failed", "cancelled")
 FAILURES_MAX: Final = 100
@@ -125,6 +127,9 @@ class ClientJob(FutureSource):
         news: what tasks told besides text.
         standstill: says on stderr why it stands still.
         left_out: says there which nodes cannot run its tasks.
+        is_awaited: whether this client stays until it has ended, although it is no session.
+        is_named: whether its id follows from its content.
+        writes: what merges the files of its functions, and its short id; None until one may write.
         checkpoint_part: the number of the part with its last checkpoint, -1 for none.
         on_checkpoint: called with the scope of each checkpoint, in the session's thread.
     """
@@ -140,8 +145,10 @@ class ClientJob(FutureSource):
         self.builder.list_nodes = getattr(owner, "nodes", list)  # a dry run has no mesh
         self.builder.sent_modules = getattr(owner, "sent_modules", self.builder.sent_modules)
         self.builder.following = getattr(owner, "following", None)
-        self.builder.ticket = self._ticket
         self.builder.settings = getattr(owner, "shell_settings", None)
+        self.builder.expect_writes = self._expect_writes
+        self.writes: tuple[SessionFiles, str] | None = None
+        self.is_awaited = self.is_named = False
         self.builder.signer = owner.signing_key and owner.signing_key.job_signer()
         self.builder.snapshots.with_log_levels = owner.shows_output
         self.shared: Final[dict[tuple[int, int], Future[Any]]] = {}
@@ -302,6 +309,7 @@ class ClientJob(FutureSource):
         """Give the job another id; nothing of it has been sent."""
         assert not self.builder.parts_taken, "a job that was sent keeps its id"
         self.job, self.builder.part_tasks = job, NAMED_PART_TASKS_MAX
+        self.is_named = True
 
     def needs_whole(self) -> bool:
         """Return whether the job is done and yet the results of some futures did not come."""
@@ -327,18 +335,7 @@ class ClientJob(FutureSource):
         """
         self.left_out.tell(may_wait=not completions and state == "running")  # else the program may end
         for row in completions:
-            if not isinstance(row, list) or len(row) < 7:
-                raise DecodeError("a completion is an array of 7")
-            task, outputs = row[0], row[5]
-            if isinstance(outputs, list) and isinstance(task, int):
-                if self.table.is_wanted(task):
-                    has_others = bool(self.builder.output_names(task))
-                    made = outputs_untrusted(outputs)
-                    if has_others and task in self.builder.groups.sliced:
-                        made = slice_outcomes(made[0], self.builder.groups.sliced[task])
-                    self.table.settle(task, made, has_others, self._ran(row[2], row[4]))
-            else:
-                self._on_failure(completion_untrusted(row))
+            self._on_completion(row)
         numbers = [number for number in counts if isinstance(number, int)]
         if len(numbers) < 4:
             raise DecodeError("the counts of a job are four numbers")
@@ -397,14 +394,51 @@ class ClientJob(FutureSource):
         for callback in list(self.on_change):
             callback(self)
 
-    def _ticket(self) -> bytes:
+    def ticket(self) -> bytes:
+        """Return the input by which its tasks reach this client."""
         desk = None if self.builder.is_detached else getattr(self._owner, "desk", None)
         return b"" if desk is None else b"%b %b" % (short(self.job).encode(), desk.ticket())
+
+    def lowest_level(self) -> int:
+        """Return the lowest feature level in the mesh; that of this build where there is no mesh."""
+        engine = getattr(self._owner, "engine", None)
+        return LEVEL if engine is None else int(engine.session.mesh_level)
+
+    def session_files(self) -> SessionFiles:
+        """Return what serves its workspaces."""
+        from swarm.client.specs.workspaces import SessionFiles  # most programs have none
+
+        return getattr(self._owner, "files", None) or SessionFiles({}, tuple)
+
+    def is_lasting(self) -> bool:
+        """Return whether it may go on after this client has ended, and not just while that sleeps."""
+        return not self.is_awaited and (self.meta.get("session") is not True or "owner" in self.meta)
+
+    def _expect_writes(self, task: int, workspace: Workspace, future: object) -> None:
+        self.writes = self.writes or (self.session_files(), short(self.job))
+        self.writes[0].expect(self.writes[1], task, workspace, future)
 
     def _ran(self, node: object, duration_s: object) -> tuple[str, float] | None:
         if isinstance(node, bytes) and isinstance(duration_s, (int, float)):
             return self._owner.node_name(node), duration_s
         return None
+
+    def _on_completion(self, row: object) -> None:
+        if not isinstance(row, list) or len(row) < 7:
+            raise DecodeError("a completion is an array of 7")
+        task, outputs = row[0], row[5]
+        if self.writes is not None:
+            (files, job), node = self.writes, self._owner.node_name(row[2])
+            files.on_ended(job, task, row[1], node, isinstance(outputs, list), self.task_name(task))
+        if isinstance(outputs, list) and isinstance(task, int):
+            if self.table.is_wanted(task):
+                has_others = bool(self.builder.output_names(task))
+                made = outputs_untrusted(outputs)
+                if has_others and task in self.builder.groups.sliced:
+                    made = slice_outcomes(made[0], self.builder.groups.sliced[task])
+                self.table.settle(task, made, has_others, self._ran(row[2], row[4]))
+        else:
+            self._on_failure(completion_untrusted(row))
 
     def _on_failure(self, completion: Completion) -> None:
         task, failure = completion.task, completion.failure

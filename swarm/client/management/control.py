@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, Any, Final
 
 from swarm.client.errors import Refused
-from swarm.client.management.queries import ASK_TIMEOUT_S, Ask, with_work
+from swarm.client.management.queries import ASK_TIMEOUT_S, Ask, asker, with_work
 from swarm.core.errors import SwarmError
 
 if TYPE_CHECKING:
@@ -44,12 +44,15 @@ def change_job(ask: Ask, op: str, job: str, task: int | None = None, finish: boo
     return with_work(ask, value)
 
 
-def remove_jobs(ask: Ask, identities: Iterable[str], on_refusal: Callable[[Refused], None]) -> list[str]:
-    """Delete the results and logs of ended jobs, a script's with those of its tasks; return their ids.
+def remove_jobs(
+    opened: Session, identities: Iterable[str], on_refusal: Callable[[Refused], None]
+) -> list[str]:
+    """Delete results, logs and cached files of ended jobs, a script's with its tasks'; return their ids.
 
     Raises:
         SwarmError: there is nobody to ask.
     """
+    ask = asker(opened)
     removed: list[str] = []
     for identity in identities:
         try:
@@ -60,6 +63,9 @@ def remove_jobs(ask: Ask, identities: Iterable[str], on_refusal: Callable[[Refus
         if row.get("parent") in removed and row.get("is_session"):
             with contextlib.suppress(Refused):  # it has just expired, or is still being cancelled
                 ask("remove", {"job": row["job"]})
+                opened.caches().remove(row["job"])
+    for job in removed:
+        opened.caches().remove(job)
     return removed
 
 

@@ -155,7 +155,7 @@ class JobHandle:
     def remove(self) -> None:
         """Delete its results and logs; raises Refused if it has not ended, or its retry needs them."""
         refusals: list[Refused] = []
-        remove_jobs(self._ask, [self.id], refusals.append)
+        remove_jobs(self._session, [self.id], refusals.append)
         if refusals:
             raise refusals[0]
 

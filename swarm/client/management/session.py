@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Protocol
+from typing import Any, Protocol
 
 from swarm.client.connection.script_restart import Caller
 from swarm.client.jobs.job import Owner
@@ -10,6 +10,9 @@ from swarm.client.jobs.job import Owner
 
 class Session(Owner, Caller, Protocol):
     """An open mesh."""
+
+    def caches(self) -> Any:
+        """Return a `swarm.client.node_caches.NodeCaches`."""
 
     def fetch_output(self, job: bytes, task: int, output: int) -> tuple[bytes, int]:
         """Return the bytes and the encoding of a result of any job."""

@@ -5,6 +5,7 @@ An environment is a mapping with some of these keys::
     requirements    lines as in pip's requirements files, or the path of such a file
     py_modules      modules, packages and wheels: paths, or modules that are imported here
     working_dir     a folder; functions run in a copy of it, and can import what is in it
+    workspace       in its place: a `swarm.workspace.project.Workspace`
     excludes        patterns in git's syntax for what is left out of both
     ignore_files    names of further files with such patterns, such as .gitignore
     env_vars        variables
@@ -17,14 +18,16 @@ Folders are packed when the environment is first named, at most once for each se
 from __future__ import annotations
 
 import contextlib
+import dataclasses
 import functools
 import json
 import os
 import sys
 from collections.abc import Callable, Iterator, Mapping
+from contextvars import ContextVar
 from pathlib import Path
 from types import ModuleType
-from typing import Any, Final
+from typing import Any, Final, Protocol
 from weakref import WeakSet
 
 from swarm.client.packages.requirements import Requirements, are_installed, read_requirements
@@ -32,8 +35,10 @@ from swarm.client.specs.parts import Data, PendingTask
 from swarm.client.specs.sendable import checked_text
 from swarm.client.specs.source_files import SourceFile
 from swarm.client.specs.source_needs import needs_of_source
+from swarm.client.specs.workspaces import SessionFiles, for_many_tasks
 from swarm.client.stderr import say
 from swarm.core.errors import ConfigError, SwarmError
+from swarm.core.ids import DIGEST_SIZE
 from swarm.core.machines import TRANSFERS_TAG
 from swarm.exec.ipc.environment import (
     COLLECT_WHEELS,
@@ -51,11 +56,15 @@ from swarm.exec.ipc.variables import NODE_VARIABLE
 from swarm.serialization.folders.archives import packed_files
 from swarm.serialization.modules.needed_modules import LAZY, OPTIONAL, needs_in
 from swarm.serialization.serialize import dump_plain_call
+from swarm.trees.changes import SELECTION_VARIABLE
 from swarm.trees.ignore_files import IGNORE_FILE, files_to_send
 from swarm.trees.selection import Selection
 from swarm.wire.facts import digest_of
 from swarm.wire.job_part import TaskOptions
+from swarm.wire.levels import LEVEL_0_5
 from swarm.wire.messages import ENCODING_PICKLE, ENCODING_RAW, KIND_PYTHON
+from swarm.workspace.manifest import Entry, Manifest
+from swarm.workspace.project import Workspace
 
 KEYS: Final = ("requirements", "py_modules", "working_dir", "excludes", "ignore_files", "env_vars", "inherit")
 SIZE_MAX: Final = 256 * 1024 * 1024
@@ -70,6 +79,9 @@ _PICKLES_MAX: Final = 16
 _archives: Final[dict[bytes, list[Data]]] = {}
 _holders: Final[dict[bytes, WeakSet[object]]] = {}
 """The archives of an environment stay while one of these lives."""
+_workspaces: Final[dict[bytes, Workspace | list[Data]]] = {}
+"""By their field in a description: its identity, then a serial number. An inherited one is its inputs."""
+_pinned: Final[ContextVar[tuple[Workspace, dict[str, Entry]] | None]] = ContextVar("version", default=None)
 _known: Final[dict[str, bytes]] = {}
 _requirements_read: Final[dict[tuple[str, ...], Requirements]] = {}
 
@@ -88,13 +100,17 @@ def packed_environment(environment: Mapping[str, Any] | None, holder: object = s
         return b""
     if not isinstance(environment, Mapping):
         raise ConfigError(f"an environment is a mapping with {', '.join(KEYS)}, not {environment!r}")
-    unknown = [key for key in environment if key not in KEYS]
+    unknown = [key for key in environment if key not in (*KEYS, "workspace")]
     if unknown:
         raise ConfigError(f"an environment has no {unknown[0]!r}; it has {', '.join(KEYS)}")
     text = f"{Path.cwd()}\0{json.dumps(dict(environment), sort_keys=True, default=repr)}"
     if text not in _known:
         own = _pack(environment)
-        _known[text] = _on_top_of(_read_entered(entered_folder()), own) if environment.get("inherit") else own
+        if lower := environment.get("inherit"):  # an executor passes the packed one of its mesh
+            own = _on_top_of(lower if isinstance(lower, bytes) else _read_entered(entered_folder()), own)
+        _known[text] = own
+    if holder is sys and "workspace" in environment and _holders.get(_known[text]):
+        return _known[text]  # it watches folders, so it goes with the executor that has made it
     return _held(_known[text], holder)
 
 
@@ -183,6 +199,40 @@ def forget_environments() -> None:
     for packed in [packed for packed, holders in list(_holders.items()) if not holders]:
         _holders.pop(packed, None)
         _archives.pop(packed, None)
+    for key in _workspaces.keys() - {described(packed).workspace for packed in list(_archives)}:
+        _workspaces.pop(key, None)
+
+
+def workspace_of(environment: bytes) -> Workspace | None:
+    """Return the workspace of a packed environment, None if it has none that this process has made."""
+    found = _workspaces.get(described(environment).workspace) if environment else None
+    return found if isinstance(found, Workspace) else None
+
+
+def with_live_workspace(environment: Mapping[str, Any] | None, more: object) -> dict[str, Any]:
+    """Return an environment for ``workspace=True``, or for a list of further paths; raises ConfigError."""
+    paths = [] if more is True else more
+    if not isinstance(paths, list | tuple) or not all([isinstance(one, str | os.PathLike) for one in paths]):
+        raise ConfigError(f"workspace is True, or a list of further paths to send, not {more!r}")
+    forget_environments()
+    workspace = Workspace(in_place=True, live=True, flag="workspace=[{!r}]")
+    for path in paths:
+        workspace.add(path)
+    files = [str(getattr(one, "__dict__", {}).get("__file__")) for one in list(sys.modules.values())]
+    workspace.send_ahead([file for file in files if file.endswith(".py") and "-packages" not in file])
+    for line in workspace.report():
+        say(f"swarm: {line}\n")
+    return workspace.environment(dict(environment or {}))
+
+
+@contextlib.contextmanager
+def seeing(workspace: Workspace, version: dict[str, Entry]) -> Iterator[None]:
+    """Give the tasks that this thread submits inside the block an earlier version of a live workspace."""
+    token = _pinned.set((workspace, version))
+    try:
+        yield
+    finally:
+        _pinned.reset(token)
 
 
 def inherited_environment() -> bytes:
@@ -195,15 +245,15 @@ def _on_top_of(lower: bytes, upper: bytes) -> bytes:
     base, own = described(lower or upper), described(upper)
     archives: list[Data] = []
     for field in range(1, 4):  # working_dir, modules, requirements: in the order of their archives
-        source = upper if own[field] or not lower else lower
+        source = upper if own[field] or not lower or (field == 1 and own.workspace) else lower
         counts = [0, bool(described(source).working_dir), len(described(source).modules), 1]
         archives += _archives[source][sum(counts[:field]) : sum(counts[: field + 1])]
     merged = Description(
         {**base.variables, **own.variables},
-        own.working_dir or base.working_dir,
+        b"" if own.workspace else own.working_dir or base.working_dir,
         own.modules or base.modules,
         own.requirements or base.requirements,
-        own.workspace or base.workspace,
+        b"" if own.working_dir else own.workspace or base.workspace,
         own.asks_client or base.asks_client,
     )
     _archives[merged.packed()] = archives
@@ -218,6 +268,10 @@ def _read_entered(folder: str) -> bytes:
     _archives[_held(packed, sys)] = [
         Data(Path(folder, str(i)).read_bytes(), ENCODING_RAW, "environment") for i in range(count)
     ]
+    if key := described(packed).workspace:
+        files = [Path(folder, str(count + at)) for at in range(2)]
+        contents = [SourceFile.at(file) if file.is_symlink() else file.read_bytes() for file in files]
+        _workspaces[key] = [for_many_tasks(Data(one, ENCODING_RAW, "files")) for one in contents]
     return packed
 
 
@@ -230,7 +284,16 @@ def _pack(environment: Mapping[str, Any]) -> bytes:
         names=_list_of(environment, "ignore_files"),
         say=lambda line: say(f"swarm: {line}\n"),
     )
-    if isinstance(environment.get("working_dir"), Selection):
+    workspace, identity = environment.get("workspace"), b""
+    if workspace is not None:
+        if not isinstance(workspace, Workspace) or environment.get("working_dir"):
+            raise ConfigError("an environment has no 'workspace'; pass workspace=True, without a working_dir")
+        identity, needs = (
+            workspace.identity() + workspace.serial,
+            " ".join(sorted(_needs_of(workspace.selection))),
+        )
+        _workspaces[identity] = workspace
+    elif isinstance(environment.get("working_dir"), Selection):
         archives.append(_packed_selection(environment["working_dir"]))
         working_dir, needs = archives[0].key[:-1], " ".join(sorted(_needs_of(environment["working_dir"])))
     elif environment.get("working_dir"):
@@ -257,7 +320,9 @@ def _pack(environment: Mapping[str, Any]) -> bytes:
         checked_text(str(key), "the variable"): checked_text(str(value), f"the variable {key!r} is")
         for key, value in variables.items()
     } | ({NEEDS_VARIABLE: needs} if needs else {})
-    packed = Description(checked, working_dir, modules, _requirements(environment, wheels)).packed()
+    packed = Description(
+        checked, working_dir, modules, _requirements(environment, wheels), identity, bool(identity)
+    ).packed()
     _archives[packed] = archives
     return packed
 
@@ -374,6 +439,33 @@ def _packed_tree(root: Path, prefix: str, what: str, files_of: Callable[[Path], 
 # Inputs
 
 
+def _for_older_nodes(environment: bytes, workspace: Workspace, holder: object) -> bytes:
+    """Return an environment with an archive in place of its workspace, as releases before 0.5 take it."""
+    description, archives = described(environment)._replace(workspace=b"", asks_client=False), []
+    if workspace.is_live:
+        raise ConfigError("workspace=True needs swarm 0.5.0 on all nodes; run `swarm upgrade`")
+    if workspace.is_whole:
+        whole = Selection()
+        whole.files.update({name: workspace.root / name for name in workspace.entries()})
+        archives = [_packed_selection(whole)]
+    elif workspace.selection.files:
+        archives, description.variables[SELECTION_VARIABLE] = [_packed_selection(workspace.selection)], "1"
+    for line in set(workspace.selection.report()) - set(workspace.selection.report(with_large=False)):
+        say(f"swarm: {line}\n")
+    description = description._replace(working_dir=b"".join([one.key[:-1] for one in archives]))
+    _archives[_held(description.packed(), holder)] = [*archives, *_archives[environment]]
+    return description.packed() if any(description) else b""
+
+
+class JobHost(Protocol):
+    """What the environments of a job need of it and of its session."""
+
+    def ticket(self) -> bytes: ...
+    def lowest_level(self) -> int: ...
+    def session_files(self) -> SessionFiles: ...
+    def is_lasting(self) -> bool: ...
+
+
 class JobEnvironments:
     """What the tasks of one job need for their environments, each brought or made once.
 
@@ -381,7 +473,10 @@ class JobEnvironments:
         append_data: adds bytes that the client brings, and returns their task.
         append: adds a task and returns its number.
         is_kept: whether the mesh has to be told to keep them for later tasks.
-        ticket: returns the input by which tasks reach this client.
+        host: the job.
+
+    Attributes:
+        workspaces: those of this process, by the environments that the mesh gets.
     """
 
     def __init__(
@@ -389,14 +484,56 @@ class JobEnvironments:
         append_data: Callable[[Data, bool], int],
         append: Callable[[PendingTask], int],
         is_kept: bool,
-        ticket: Callable[[], bytes],
+        host: JobHost,
     ) -> None:
-        self._ticket = ticket
+        self._host = host
+        self.workspaces: Final[dict[bytes, Workspace]] = {}
+        self._placed: dict[bytes, bytes] = {}
+        self._packs: dict[Workspace, tuple[Data, dict[bytes, int], Data]] = {}
+        self._latest: dict[Workspace, tuple[dict[str, Entry], Data]] = {}
         self._is_kept = is_kept
         self._append_data = append_data
         self._append = append
         self._inputs: dict[bytes, list[int]] = {}
         self._wheels: dict[bytes, Data | tuple[list[str], Data | None] | None] = {}
+
+    def placed(self, environment: bytes) -> bytes:
+        """Return an environment as the mesh gets it; ConfigError if its nodes are too old for it."""
+        if environment not in self._placed:
+            workspace, found = workspace_of(environment), environment
+            if workspace is not None and self._host.lowest_level() < LEVEL_0_5:
+                found = _for_older_nodes(environment, workspace, self)
+            elif workspace is not None:
+                description = described(environment)
+                found = description._replace(workspace=description.workspace[:DIGEST_SIZE]).packed()
+                found = found if self.workspaces.get(found, workspace) is workspace else environment
+                self.workspaces[found], _archives[_held(found, self)] = workspace, _archives[environment]
+            self._placed[environment] = found
+        return self._placed[environment]
+
+    def manifest_for(self, environment: bytes) -> Data | None:
+        """Return the manifest for a task that is submitted now, None unless it differs from the job's first.
+
+        Like :meth:`prepare`, it comes before :meth:`inputs_of` and may ask the mesh.
+        """
+        if (workspace := self.workspaces.get(environment)) is None:
+            return None
+        pinned, latest = _pinned.get(), self._latest.get(workspace)
+        entries = pinned[1] if pinned and pinned[0] is workspace else workspace.refresh()
+        if latest is None or latest[0] is not entries:
+            is_for_many = self._is_kept or workspace.is_in_place or workspace.is_whole
+            padded = for_many_tasks if is_for_many else lambda data: data
+            if workspace in self._packs:
+                ahead, cached, _ = self._packs[workspace]
+            else:
+                is_lasting = workspace.is_detached or self._host.is_lasting()
+                ahead, cached = self._host.session_files().pack_of(workspace, entries, is_lasting)
+            manifest = padded(
+                Data(Manifest(workspace.header, entries, cached).packed(), ENCODING_RAW, "manifest")
+            )
+            self._packs.setdefault(workspace, (padded(ahead), cached, manifest))
+            latest = self._latest[workspace] = (entries, manifest)
+        return None if latest[1] is self._packs[workspace][2] else latest[1]
 
     def prepare(self, environment: bytes, list_nodes: Callable[[], list[dict[str, Any]]]) -> None:
         """Download the wheels of an environment without a lock if this computer can; else a node will.
@@ -428,12 +565,28 @@ class JobEnvironments:
             local = Data(local_archive(found), ENCODING_RAW, "wheels") if found.files or found.links else None
             self._wheels[environment] = (platforms, local)
 
-    def inputs_of(self, environment: bytes) -> list[int]:
+    def inputs_of(self, environment: bytes, manifest: Data | None = None) -> list[int]:
         """Return the inputs that a task in this environment has besides its own, as (task, output), flat."""
         known = self._inputs.get(environment)
         if known is None:
             known = self._inputs[environment] = self._make(environment)
-        return known
+        return known if manifest is None else [*known[:-4], self._append_data(manifest, False), *known[-3:]]
+
+    def without_folders(
+        self, tasks: list[PendingTask], changed: Callable[..., TaskOptions]
+    ) -> list[PendingTask]:
+        """Return a job's tasks as they name it. Results and logs beside its files make it no other job."""
+        stable = {
+            key: described(key)._replace(workspace=one.named_content()).packed()
+            for key, one in self.workspaces.items()
+        }
+        skipped = {index for key in stable for index in self._inputs.get(key, [])[-6::2]}
+        found = [task for index, task in enumerate(tasks) if index not in skipped]
+        for at, task in enumerate(found):
+            if environment := stable.get(task.options.environment):
+                options = changed(task.options, environment=environment)
+                found[at] = dataclasses.replace(task, options=options, signature=b"")
+        return found
 
     def _make(self, environment: bytes) -> list[int]:
         inputs: list[int] = []
@@ -444,11 +597,21 @@ class JobEnvironments:
             inputs += (self._append_data(wheels, self._is_kept), 0)
         elif wheels is not None:
             inputs += (self._append(self._collector(described(environment).requirements, *wheels)), 0)
-        if described(environment).asks_client:
-            entered = entered_folder() or os.environ.get(INHERITED_VARIABLE, "")
-            ticket = b" " + Path(entered, "ticket").read_bytes() if entered else self._ticket()
-            inputs += (self._append_data(Data(ticket, ENCODING_RAW, "ticket"), self._is_kept), 0)
+        for data in self._of_client(environment) if described(environment).asks_client else ():
+            inputs += (self._append_data(data, self._is_kept), 0)
         return inputs
+
+    def _of_client(self, environment: bytes) -> list[Data]:
+        """Return the pack and the manifest of an environment's workspace, if it has one, and the ticket."""
+        if (workspace := self.workspaces.get(environment)) is not None:
+            ahead, _, manifest = self._packs[workspace]
+            files, ticket = [ahead, manifest], b"" if workspace.is_detached else self._host.ticket()
+        else:
+            inherited = _workspaces.get(described(environment).workspace)
+            files = inherited if isinstance(inherited, list) else []
+            entered = entered_folder() or os.environ.get(INHERITED_VARIABLE, "")
+            ticket = b" " + Path(entered, "ticket").read_bytes() if entered else self._host.ticket()
+        return [*files, Data(ticket, ENCODING_RAW, "ticket")]
 
     def _collector(self, lines: list[str], platforms: list[str], local: Data | None) -> PendingTask:
         """Return the task that downloads wheels on a node; local packages are its working directory.

@@ -44,7 +44,9 @@ def modules_of(environment: bytes) -> SentModules | None:
     description = described(environment)
     first = int(bool(description.working_dir))
     archives = [archive.data for archive in archives_of(environment)[: first + len(description.modules)]]
-    return SentModules(_digests(archives[:first]), _digests(archives[first:])) if archives else None
+    working = {name: digest(source) for name, source in _of_workspace(environment).items()}
+    working |= _digests(archives[:first])
+    return SentModules(working, _digests(archives[first:])) if archives or working else None
 
 
 def sources_of(environment: bytes) -> dict[str, bytes]:
@@ -54,7 +56,16 @@ def sources_of(environment: bytes) -> dict[str, bytes]:
     if not environment:
         return {}
     count = bool(described(environment).working_dir) + len(described(environment).modules)
-    return _sources([archive.data for archive in archives_of(environment)[:count]])
+    return _sources([archive.data for archive in archives_of(environment)[:count]]) | _of_workspace(
+        environment
+    )
+
+
+def _of_workspace(environment: bytes) -> dict[str, bytes]:
+    from swarm.client.specs.environments import workspace_of  # likewise
+
+    workspace = workspace_of(environment)
+    return {} if workspace is None else workspace.python_sources()
 
 
 def _digests(archives: list[bytes]) -> dict[str, bytes]:

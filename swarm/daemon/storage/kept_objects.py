@@ -24,6 +24,7 @@ from swarm.core.ids import JobId, ObjectName, object_path, parse_object_path
 from swarm.daemon.storage.block_files import blocks_in
 from swarm.daemon.storage.journal import Row, Write
 from swarm.daemon.storage.trash import Trash
+from swarm.exec.ipc.cached_files import cache_if_pack
 from swarm.exec.ipc.wheels import WHEEL_FILES
 from swarm.net.transfer.partial_downloads import is_stale
 from swarm.wire.codec import Body, pack, unpack_untrusted
@@ -64,6 +65,7 @@ class KeptObjects:
     def note(self, name: ObjectName, digest: bytes, size: int, encoding: int) -> None:
         """Remember an object that a client has put here."""
         self._note(name, [digest, size, encoding], _BROUGHT, False)
+        cache_if_pack(self._store / object_path(name), digest)
 
     def note_result(
         self, name: ObjectName, digest: bytes, size: int, encoding: int, modified_ns: int

@@ -15,6 +15,7 @@ import trio
 from swarm.core.errors import ProtocolError, TransportError
 from swarm.core.ids import NodeId, short
 from swarm.core.machines import trusted_ids
+from swarm.daemon.storage.job_files import answer_about_files
 from swarm.exec.ipc.wheels import WHEEL_FILES, wheel_file, wheel_name
 from swarm.exec.isolation.sandbox import ENVIRONMENTS
 from swarm.exec.runtime.packages.env_cache import PACKAGES, remove_unused
@@ -62,8 +63,11 @@ class WheelStore:
         """Answer ``GET /packages/own``, or ``/packages/all`` for every member that runs tasks.
 
         With ``.NAME`` behind either, a node also tells the versions of that package which its pip can get.
+        With ``.files.QUESTION``, it answers for `swarm.daemon.storage.job_files` instead.
         """
         subject, _, name = subject.partition(".")
+        if subject != "all" and name.startswith("files."):
+            return {"files": await trio.to_thread.run_sync(answer_about_files, self._store, name[6:])}
         if subject != "all" and name:
             is_asked = re.fullmatch(r"[a-z0-9][a-z0-9-]{0,200}", name) and not self._why_closed()
             ask = partial(trio.to_thread.run_sync, abandon_on_cancel=True, limiter=self._one_pip)
@@ -123,7 +127,7 @@ class WheelStore:
         present = [one for one in self._members() if one.state in ("alive", "suspect")]
         found: list[tuple[Member, dict[str, Any]]] = [(one, {}) for one in present]
 
-        subject, wait_s = (f"own.{name}", INDEX_TIMEOUT_S) if name else ("own", 0.0)
+        subject, wait_s = (f"own.{name}", INDEX_TIMEOUT_S * ("." not in name)) if name else ("own", 0.0)
 
         async def ask(one: Member, told: dict[str, Any]) -> None:
             with contextlib.suppress(TransportError, ProtocolError, OSError):

@@ -18,8 +18,9 @@ import sys
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
+from swarm.exec.ipc.cached_files import mark_used
 from swarm.exec.ipc.environment import (
     INHERITED_VARIABLE,
     Description,
@@ -29,17 +30,23 @@ from swarm.exec.ipc.environment import (
 from swarm.exec.ipc.time_zones import enter_zone
 from swarm.exec.isolation.sandbox import ENVIRONMENTS
 from swarm.exec.runtime import programs
+from swarm.exec.runtime.checkpointing import frames
 from swarm.exec.runtime.client_requests import ticket
+from swarm.exec.runtime.data.relocated import given_text
 from swarm.exec.runtime.data.task_data import TaskInput
-from swarm.exec.runtime.packages.env_cache import EnvironmentFailed, MadeFolders
+from swarm.exec.runtime.packages.env_cache import EnvironmentFailed, MadeFolders, remove_unmarked
 from swarm.exec.runtime.packages.pip_packages import build_failure, collect_wheels
 from swarm.exec.runtime.packages.task_packages import TaskPackages
 from swarm.exec.runtime.preload import unload_shadowed
-from swarm.exec.runtime.this_task import frames
 from swarm.serialization import serialize
 from swarm.serialization.folders.archives import unpack_files
 
+if TYPE_CHECKING:
+    from swarm.exec.runtime.workspace.task_tree import TaskTree
+
 __all__ = ["ExecutorEnvironment", "collect_wheels"]  # clients of all releases name the latter here
+
+_LIBRARY: Final = str(Path(os.__file__).parent)
 
 
 class ExecutorEnvironment:
@@ -52,6 +59,7 @@ class ExecutorEnvironment:
 
     Attributes:
         folder: the working directory that was asked for, None for none.
+        tree: that directory, if it is a workspace.
         project: that folder and those of `py_modules`.
         packages: its virtual environment.
     """
@@ -59,7 +67,10 @@ class ExecutorEnvironment:
     def __init__(self, home: Path, store: Path, fetch: Callable[[list[object]], str]) -> None:
         self.folder: Path | None = None
         self.project: Final[list[Path]] = []
-        self._home = home
+        self.tree: TaskTree | None = None
+        self._home, self._store, self._fetch = home, store, fetch
+        self._cached: list[str] = []
+        self._marks: list[Path] = []
         self._made = MadeFolders(store.parent / ENVIRONMENTS)
         self._entered = b""
         self.packages: Final = TaskPackages(self._made, store, fetch)
@@ -85,10 +96,41 @@ class ExecutorEnvironment:
         own_count = len(inputs) - self._input_count
         archives = inputs[own_count:]  # of this job: those of an earlier one go with it
         self._take_ticket(inputs)
-        if (kept := [ticket[0], *[one.data or one.file for one in archives]]) != self._kept:
+        if (kept := [ticket[0], _job(), *[one.data or one.file for one in archives]]) != self._kept:
+            self._kept = None
+            self._update_tree(archives)
             self._keep_for_scripts(packed, archives)
             self._kept = [*kept]
         return inputs[:own_count]
+
+    def is_removed(self) -> bool:
+        """Return whether a job whose files this executor has was removed; it has to end then."""
+        if all([mark.exists() for mark in self._marks]):
+            return False
+        self._made.release()
+        remove_unmarked(self._store, self._cached)
+        return True
+
+    def _update_tree(self, inputs: list[TaskInput]) -> None:
+        self._marks = [mark_used(self._store, _job(), name) for name in self._cached]
+        if self.tree is not None:
+            self.tree.update(inputs[-3], inputs[-2], inputs[-1].read(1) == b" ")
+
+    def _use_tree(self, tree: TaskTree) -> None:
+        """Let tasks import from the tree. It may have any names, so the standard library comes before it."""
+        importable, self.folder = [*self.project], tree.folder
+        self.project.insert(0, tree.folder)
+        if tree.header.is_importable:
+            _put_first("PYTHONPATH", [tree.folder])
+        places = [str(path) for path in (tree.folder, *importable)]
+        others = [place for place in sys.path if place not in places]
+        library = [place for place in others if place.startswith(_LIBRARY) and "-packages" not in place]
+        rest = [place for place in others if place not in library]
+        sys.path[:] = [*library, *places, *rest] if tree.header.is_importable else [*sys.path, places[0]]
+        unload_shadowed([tree.folder] * tree.header.is_importable)
+        serialize.take_as_installed(tree.folder)
+        programs.work_in(tree)
+        tree.watch()
 
     def _take_ticket(self, inputs: list[TaskInput]) -> None:
         if self._asks_client:
@@ -113,6 +155,14 @@ class ExecutorEnvironment:
     def _enter(self, description: Description, archives: list[TaskInput]) -> None:
         remaining = iter(archives)
         importable: list[Path] = []
+        self._cached = [
+            one.hex() for one in (description.working_dir, description.workspace, *description.modules) if one
+        ]
+        if description.workspace and self.tree is None:
+            from swarm.exec.runtime.workspace.task_tree import TaskTree  # most executors have none
+
+            self.tree = TaskTree(description.workspace, self._home, self._store, self._fetch)
+        self._update_tree(archives)
         if description.working_dir:
             working = self._home / "working_dir"
             with next(remaining).open() as archive:
@@ -123,7 +173,8 @@ class ExecutorEnvironment:
                 importable.append(self._made.folder(digest.hex(), partial(unpack_files, archive)))
         self.project[:] = importable
         self.packages.install(description, next(remaining) if description.requirements else None)
-        os.environ.update(description.variables)  # after pip has run, and before the paths get their folders
+        # After pip has run, and before the paths get their folders.
+        os.environ.update({name: given_text(value) for name, value in description.variables.items()})
         enter_zone()
         self.packages.activate()
         if importable:
@@ -136,6 +187,12 @@ class ExecutorEnvironment:
         if description.working_dir:
             self.folder = importable[0]
             programs.work_beside(self.folder)
+        if self.tree is not None:
+            self._use_tree(self.tree)
+
+
+def _job() -> str:
+    return str(frames[0][8].partition(".")[0]) if frames else ""
 
 
 def _put_first(variable: str, folders: list[Path]) -> None:

@@ -27,7 +27,8 @@ from swarm.exec.runtime.calls.log_levels import set_levels
 from swarm.exec.runtime.calls.lookups import Lookups
 from swarm.exec.runtime.calls.named_paths import has_paths, paths_in
 from swarm.exec.runtime.calls.outside_writes import WatchedPaths
-from swarm.exec.runtime.calls.work_folder import WorkFolder, WorkingCopy
+from swarm.exec.runtime.calls.work_folder import CallFolder
+from swarm.exec.runtime.data import relocated
 from swarm.exec.runtime.data.files import InputFiles, is_plain_bytes
 from swarm.exec.runtime.data.group_inputs import GroupValues, Records
 from swarm.exec.runtime.data.indexed_output import Encoded, encode_path, encode_records, write_indexed
@@ -94,7 +95,7 @@ class PythonRunner:
         self,
         frame: list[Any],
         inputs: list[TaskInput],
-        folder: WorkFolder | WorkingCopy,
+        folder: CallFolder,
         settle: Callable[[None], None] | None,
     ) -> list[object]:
         """Run one task and return its outputs as they travel.
@@ -115,6 +116,7 @@ class PythonRunner:
             folder.enter()
         try:
             loaded = self._load_function(name, function)
+            payload = relocated.given_call(payload, inputs) if relocated.inward else payload
             is_plain = not (inputs or loaded.parts or _GLOBAL_OPCODE in payload)  # as of most tiny tasks
             given = None if is_plain else _Arguments(inputs, loaded)
             child_processes.enter_call(loaded.namespaces if given is None else given.namespaces)
@@ -451,7 +453,7 @@ def _dumped(name: str, which: str, value: object) -> tuple[int, Sequence[Piece]]
         raise AttemptFailed(Failure(ERROR_RESULT, "SerializationError", message, "", b"")) from None
     except BaseException as error:  # MemoryError, or the user's __reduce__ went further than it may
         raise _cannot_travel(name, which, value, error) from None
-    return encoding, pieces
+    return encoding, relocated.returned(encoding, pieces) if relocated.outward else pieces
 
 
 def _cannot_travel(name: str, which: str, value: object, error: BaseException) -> AttemptFailed:

@@ -35,7 +35,7 @@ import tempfile
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import ExitStack, suppress
 from pathlib import Path, PurePosixPath
-from typing import IO, Any, Final
+from typing import IO, TYPE_CHECKING, Any, Final
 
 from swarm.core.errors import DecodeError
 from swarm.core.variants import first_met, why_no_variant
@@ -47,16 +47,21 @@ from swarm.exec.runtime.calls.outside_writes import with_scripts
 from swarm.exec.runtime.calls.program_slots import held_slot
 from swarm.exec.runtime.calls.work_folder import unpack_selection
 from swarm.exec.runtime.checkpointing import restore_file, watching
-from swarm.exec.runtime.created_files import CreatedFiles
+from swarm.exec.runtime.created_files import AsSent, CreatedFiles
+from swarm.exec.runtime.data import relocated
 from swarm.exec.runtime.data.files import InputFiles, inside, keep_place, making, wrong
 from swarm.exec.runtime.data.task_data import OutputWriter, TaskInput
 from swarm.exec.runtime.failures import AttemptFailed
 from swarm.exec.runtime.start_errors import is_shortage, missing_command, not_found, why_not_started
+from swarm.exec.runtime.workspace.program_files import TreeFiles, is_filled
 from swarm.serialization.modules.package_versions import python_of_script
 from swarm.trees.changes import SELECTION_VARIABLE
 from swarm.wire.codec import unpack_untrusted
 from swarm.wire.facts import Failure, Output
 from swarm.wire.messages import ENCODING_RAW, ERROR_TASK
+
+if TYPE_CHECKING:
+    from swarm.exec.runtime.workspace.task_tree import TaskTree
 
 TAIL_SIZE_MAX: Final = 4096
 """Bytes of the last output that a failure shows."""
@@ -74,6 +79,7 @@ _POLL_S: Final = 0.1
 HOME_VARIABLE: Final = "SWARM_HOME"
 _script_variables: Final[dict[str, str]] = {}
 _beside: Final[list[Path]] = []
+_tree: Final[list[TaskTree]] = []
 
 Stream = Callable[[int, bytes], None]
 """Takes what a program printed: 1 (stdout) or 2 (stderr), and the bytes."""
@@ -96,6 +102,7 @@ def run_program(
         AttemptFailed: it could not be started, ended badly, or did not make its outputs.
     """
     order = _ProgramOrder(_own_variant(map_of(payload)), output_count)
+    scratch, folder = folder, _place_for(folder, [*order.inputs, *order.outputs])
     files = InputFiles(inputs, folder)
     for path, index in order.inputs.items():
         place = files.put(index, path, path in order.writable)
@@ -108,8 +115,10 @@ def run_program(
     for path in order.outputs:
         with making(path):
             inside(folder, path).parent.mkdir(parents=True, exist_ok=True)
-    stdin = None if order.stdin is None else files.place(order.stdin)
-    stdout = None if order.stdout is None else folder.with_name(f"{folder.name}{_STDOUT_SUFFIX}")
+    stdin = (
+        None if order.stdin is None else (InputFiles(inputs, scratch) if _tree else files).place(order.stdin)
+    )
+    stdout = None if order.stdout is None else scratch.with_name(f"{scratch.name}{_STDOUT_SUFFIX}")
     _link_beside(folder, order.outputs, order.created is not None)
     label = f"program {order.label!r}"
     if stdin is not None and stdin.is_dir():
@@ -117,10 +126,8 @@ def run_program(
     # Copying the variables costs a third of what it takes to start a short program.
     environment = {**os.environ, **order.environment} if order.environment else None
     saved = _restored_file(order, folder)
-    created = (
-        None
-        if order.created is None
-        else CreatedFiles(folder, with_scripts(folder, argv), files.as_sent, *_beside)
+    created = _track_files(
+        scratch, None if order.created is None else with_scripts(folder, argv), files.as_sent
     )
     try:
         with ExitStack() as stack:
@@ -170,6 +177,28 @@ def work_beside(working_dir: Path) -> None:
     _beside[:] = [working_dir]
 
 
+def work_in(tree: TaskTree) -> None:
+    """Let programs and scripts run in the tree of a workspace from now on."""
+    _tree[:] = [tree]
+
+
+def _place_for(scratch: Path, own: Iterable[str]) -> Path:
+    """Return where a task runs, without files at the paths that it has of its own."""
+    for path in own if _tree else ():
+        with suppress(OSError):
+            inside(_tree[0].folder, path).unlink()
+    return _tree[0].folder if _tree else scratch
+
+
+def _track_files(scratch: Path, words: list[str] | None, as_sent: AsSent) -> CreatedFiles | TreeFiles | None:
+    """Begin to note what a task writes, once its inputs are in place; `words` is None if nothing returns."""
+    if _tree:
+        _tree[0].adopt()
+    if words is None:
+        return None
+    return TreeFiles(_tree[0], scratch, words) if _tree else CreatedFiles(scratch, words, as_sent, *_beside)
+
+
 def _link_beside(folder: Path, outputs: Iterable[str], returns_files: bool) -> None:
     """Link what a working directory has and the folder has not, outputs to come left out.
 
@@ -210,8 +239,11 @@ def run_script(
     name, source = _text(order, "name", "script.py"), _text(order, "source", "")
     texts = {**_text_map(order, "files"), name: source}
     sent = {path: data if isinstance(data, bytes) else str(data).encode() for path, data in texts.items()}
+    scratch, folder = folder, _place_for(folder, ())
     for path, data in sent.items():
-        _write(inside(folder, path), data)
+        moved = relocated.inward[0].printed(data) if relocated.inward else data
+        if not is_filled(inside(folder, path)) or (folder / path).read_bytes() != moved:
+            _write(_place_for(scratch, [path]) / path, moved)
 
     def as_sent(_names: object) -> list[tuple[str, IO[bytes]]]:
         return [(path, io.BytesIO(data)) for path, data in sent.items()]
@@ -220,16 +252,14 @@ def run_script(
     words = order.get("args") or []
     if not isinstance(words, list):
         raise wrong("'args' of a script are a list")
-    args = [str(word) for word in words]
+    args = [relocated.given_text(str(word)) for word in words]
     variables = {key: str(value) for key, value in _text_map(order, "env").items()}
     # Equal hashes in every life, so that what it submits again is written in the same order.
     environment = {"PYTHONHASHSEED": "0", **os.environ, **_script_variables, **variables}
     environment.update({"SWARM_JOB": job, "SWARM_SCRIPT_PARENT": str(os.getpid())})
     argv = [sys.executable, "-u", name, *args]
     label = f"script {name!r}"
-    created = (
-        None if order.get("created") is None else CreatedFiles(folder, [*args, source], as_sent, *_beside)
-    )
+    created = _track_files(scratch, None if order.get("created") is None else [*args, source], as_sent)
     with ExitStack() as stack:
         stdin = None
         if order.get("stdin") is not None:  # outside its folder, where the script would list it
@@ -261,7 +291,9 @@ class _ProgramOrder:
         by_default = None if 0 in (*self.outputs.values(), self.created) else 0
         stdout = order.get("stdout", by_default)
         self.stdout = None if stdout is None else _index(stdout, "stdout")
-        self.environment = {key: str(value) for key, value in _text_map(order, "env").items()}
+        self.environment = {
+            key: relocated.given_text(str(value)) for key, value in _text_map(order, "env").items()
+        }
         self.is_shell = bool(order.get("shell"))
         self.is_python = bool(order.get("python"))
         first = self.argv[0]
@@ -332,7 +364,7 @@ def _write(path: Path, data: bytes) -> None:
 
 def _word(item: Any, files: InputFiles, folder: Path) -> str:
     if isinstance(item, str):
-        return item
+        return relocated.given_text(item)
     if isinstance(item, dict) and set(item) == {"input"}:
         return f"./{files.place(_index(item['input'], 'argv')).relative_to(folder)}"
     raise wrong(f"an item of argv is text or {{'input': index}}, not {item!r}")
@@ -389,6 +421,7 @@ class _Run:
             target: int | IO[bytes] = subprocess.PIPE
             if stdin is not None:
                 source = files.enter_context(stdin.open("rb"))
+                files.callback(stdin.unlink if _tree else tuple)  # else it would return as a result
             if stdout is not None:
                 target = files.enter_context(stdout.open("wb"))
             try:
@@ -427,6 +460,7 @@ class _Run:
         for pipe in (process.stdout, process.stderr):
             if pipe is not None:
                 pipe.close()
+        self._check_files()
         if self._stdout and self._tail[2]:  # streamed output would be shown again with each attempt
             name, said = missing_command(*self._command), self._tail[2].decode(errors="replace")
             # A pipeline ends with the status of its last program, so there the shell's complaint must do.
@@ -443,6 +477,15 @@ class _Run:
             )
         if settle is not None:
             settle(self._used)
+
+    def _check_files(self) -> None:
+        """Fail a program that has missed a file of its workspace; give its output the client's paths."""
+        for tree in _tree:
+            tree.printed(self._tail[2])  # a line may have come in pieces
+            if self._stdout is not None and self._stdout.stat().st_size <= FAILED_STDOUT_SIZE_MAX:
+                if (text := tree.printed(printed := self._stdout.read_bytes())) != printed:
+                    self._stdout.write_bytes(text)
+            tree.check()
 
     def _reap(self, options: int) -> bool:
         """Return whether the program has ended, and note what it used: `subprocess` throws that away."""
@@ -468,7 +511,7 @@ class _Run:
                 data = os.read(key.fd, _PIECE_SIZE)
                 if data:
                     self._tail[key.data] = (self._tail[key.data] + data)[-TAIL_SIZE_MAX:]
-                    self._stream(key.data, data)
+                    self._stream(key.data, _tree[0].printed(data) if _tree else data)
                 else:
                     selector.unregister(key.fileobj)
             left -= is_over

@@ -12,7 +12,7 @@ from collections.abc import Callable
 from typing import Any, Final, cast, final
 
 from swarm.exec.runtime import progress_reporting
-from swarm.exec.runtime.calls.work_folder import WorkFolder, WorkingCopy
+from swarm.exec.runtime.calls.work_folder import CallFolder
 from swarm.exec.runtime.data.task_data import OutputWriter, TaskInput
 from swarm.exec.runtime.failures import AttemptFailed
 from swarm.exec.runtime.functions import PythonRunner
@@ -52,7 +52,7 @@ def run_items(
     frame: list[Any],
     inputs: list[TaskInput],
     writer: OutputWriter,
-    folder: WorkFolder | WorkingCopy,
+    folder: CallFolder,
 ) -> list[object]:
     """Run a range or a sequel and return its outputs; see `PythonRunner.run`."""
     fields = cast(list[Any], unpack_untrusted(frame[_PAYLOAD][len(RANGE) :]))

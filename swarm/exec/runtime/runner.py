@@ -31,7 +31,7 @@ from swarm.exec.isolation.scratch_removal import remove_folder
 from swarm.exec.isolation.usage import children_of, is_ending
 from swarm.exec.runtime.calls.function_cache import FunctionCache
 from swarm.exec.runtime.calls.thread_limits import ThreadLimits
-from swarm.exec.runtime.calls.work_folder import WorkFolder, WorkingCopy
+from swarm.exec.runtime.calls.work_folder import CallFolder, WorkFolder, WorkingCopy
 from swarm.exec.runtime.checks.leak_check import Leftovers
 from swarm.exec.runtime.checks.usage_check import Reckoning
 from swarm.exec.runtime.claims import ask_node
@@ -57,7 +57,7 @@ from swarm.wire.executor_frames import (
     ExecutorFrameReader,
     pack_executor_frame,
 )
-from swarm.wire.facts import Failure
+from swarm.wire.facts import Failure, Output
 from swarm.wire.messages import (
     ENCODING_GROUP,
     ENCODING_SLICES,
@@ -111,7 +111,7 @@ class Runner:
         self._teller = Teller(self._outbox)
         self._teller.install()
         ask_node[:] = [self._ask]
-        self._work: WorkFolder | WorkingCopy = WorkFolder(home / "work")
+        self._work: CallFolder = WorkFolder(home / "work")
         self._own = OwnExecutors(home, self._teller.tell_progress)
         self._environment = ExecutorEnvironment(home, store, self._fetch_wheels)
         self._functions = FunctionCache(self._environment.project)
@@ -215,6 +215,8 @@ class Runner:
             except (BlockingIOError, InterruptedError):
                 self._outbox.flush()
         while not self._arrived.poll(LEFT_S * 1000.0):
+            if self._environment.is_removed():
+                return b""
             self._tell_left()
         try:
             return self._channel.recv(RECEIVE_SIZE)
@@ -241,7 +243,8 @@ class Runner:
 
     def _tell_left(self) -> None:
         """Tell the node of processes and files of ended tasks: it ends this executor, and they go with it."""
-        kept = self._own.pids()
+        tree = self._environment.tree
+        kept = [*self._own.pids(), *([] if tree is None else [tree.watcher])]
         left = [pid for pid in children_of(os.getpid()) if pid not in kept and not is_ending(pid)]
         if left or self._leftovers.temporary_bytes():
             self._outbox.put(pack_executor_frame([LEFT, len(left)]))
@@ -309,9 +312,14 @@ class Runner:
         if frame[12]:
             inputs = self._environment.enter(frame[12], inputs)
             if self._environment.folder is not None and isinstance(self._work, WorkFolder):
-                self._work = WorkingCopy(self._environment.folder)
+                self._work = self._environment.tree or WorkingCopy(self._environment.folder)
             self._work.is_entered = False
             self._begin(frame)
+            if self._environment.tree is not None and frame[2] == KIND_PYTHON:
+                return self._environment.tree.run_function(lambda: self._outputs(frame, inputs))
+        return self._outputs(frame, inputs)
+
+    def _outputs(self, frame: list[Any], inputs: list[TaskInput]) -> list[object]:
         if frame[10] != self._threads.cpus and frame[2] != KIND_SCRIPT:  # which asks for no cores
             self._threads.follow(frame[10])
         if (frame[9] or frame[11]) and self._fence.is_on:
@@ -372,12 +380,13 @@ class Runner:
     ) -> list[object]:
         """Run a task that is no call of a function."""
         kind, payload, output_count, stem = frame[2], frame[5], frame[7], frame[8]
-        writer = OutputWriter(self._store, stem)
+        writer, tree = OutputWriter(self._store, stem), self._environment.tree
         self._work.is_entered = False
         os.chdir(self._home)
         folder = self._home / f"{stem}.{frame[1]}"
         folder.mkdir()
-        try:
+
+        def run() -> list[Output]:
             if kind == KIND_COMPARISON:
                 from swarm.exec.runtime.calls.comparisons import run_comparison  # few jobs have any
 
@@ -391,9 +400,12 @@ class Runner:
                 outputs = run_script(
                     payload, stem.partition(".")[0], folder, writer, self._say, settle, inputs
                 )
+            return outputs
+
+        try:
+            return [one.to_wire() for one in (tree.run_program(run, folder, self._say) if tree else run())]
         finally:
             remove_folder(folder)
-        return [output.to_wire() for output in outputs]
 
     def _say(self, stream: int, data: bytes) -> None:
         self._outbox.say(stream, data)

@@ -166,6 +166,10 @@ class JobOutput:
                 lines.append(data)
         return b"".join(lines).decode("utf-8", "replace").removesuffix("\n")
 
+    def tasks_with_progress(self) -> list[int]:
+        """Return the tasks that have told their progress."""
+        return list(self._progress)
+
     def progress(self, task: int) -> bytes:
         """Return what a task told last about its progress, packed; b"" for nothing."""
         row = self._progress.get(task)

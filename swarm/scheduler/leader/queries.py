@@ -40,7 +40,7 @@ def answer_question(
     `dispatcher` knows why tasks wait; an archived job needs none.
     """
     if op == "jobs":
-        rows = [row_of(job, records, now) for job in jobs.values() if job.parts_added or job.meta]
+        rows = [_listed(job, records, watches, now) for job in jobs.values() if job.parts_added or job.meta]
         return (True, rows)
     if op == "submitted":
         earlier = submitted(jobs, args)
@@ -126,6 +126,12 @@ def _forgotten(jobs: dict[JobId, Job], records: JobRecords, wanted: object) -> s
         return ""
     job = found[0]
     return f"job {short(job)} has ended ({records.verdict(job)}) and {records.archived.why_gone(job)}"
+
+
+def _listed(job: Job, records: JobRecords, watches: Watches, now: float) -> dict[str, object]:
+    row = row_of(job, records, now)
+    row["reason"] = row["reason"] or watches.wait_for_client(job)
+    return row
 
 
 def _tell_tasks(

@@ -19,7 +19,7 @@ from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.records.archived_jobs import EXPIRED
 from swarm.wire.batches import ROWS_MAX, cut_rows
 from swarm.wire.facts import Completion, data_bytes, without_data
-from swarm.wire.live import NO_TASK, progress_untrusted
+from swarm.wire.live import NO_TASK, WAITS_FOR, progress_untrusted
 from swarm.wire.messages import JOB_UPDATE, WATCHED_OUTPUT, sending_reason
 
 SIZABLE_BYTES: Final = 2048
@@ -274,6 +274,16 @@ class Watches:
         """Return the printed output kept for a job, and before it a row that says so when there was more."""
         log = self._output.of(job)
         return [] if log is None else log.text_rows()
+
+    def wait_for_client(self, job: Job) -> str:
+        """Return what a running task of a job waits for from its client, "" if none does."""
+        log = None if job.verdict else self._output.of(job.job)
+        for index in [] if log is None else log.tasks_with_progress():
+            text = _progress_of(self.progress(job.job, index))[1]
+            task = job.tasks.get(index) if text.startswith(WAITS_FOR) else None
+            if task is not None and task.running:
+                return f"a task {text}"
+        return ""
 
     def progress(self, job: JobId, task: int) -> bytes:
         """Return what a task told last about its progress, packed; b"" for nothing."""

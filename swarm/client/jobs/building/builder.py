@@ -76,9 +76,10 @@ from swarm.wire.slices import slices_asked, slices_trailer
 
 if TYPE_CHECKING:
     from swarm.client.jobs.future_table import FutureTable
-    from swarm.client.specs.environments import JobEnvironments
+    from swarm.client.specs.environments import JobEnvironments, JobHost
     from swarm.client.specs.sent_code import Follower, SettingsFollower
     from swarm.client.specs.signing import JobSigner
+    from swarm.workspace.project import Workspace
 
 PENDING_BYTES_MAX: Final = 32 * 1024 * 1024
 PENDING_COUNT_MAX: Final = 100_000
@@ -111,7 +112,7 @@ class JobBuilder:
         list_nodes: returns the rows of `swarm.Mesh.nodes`; none where the mesh cannot be asked.
         sent_modules: returns the modules that tasks import from an environment.
         is_detached: whether its tasks have to do without this client, even while it is connected.
-        ticket: returns the input by which they reach this client.
+        expect_writes: is told each call whose files are merged into a workspace, with its future.
         following: adds packages and modules to environments; None where there is no mesh.
         settings: likewise for the time zone and variables.
         may_slice: whether numbered outputs of the next calls may become slices, which `swarm results` lacks.
@@ -142,7 +143,7 @@ class JobBuilder:
         self.list_nodes: Callable[[], list[dict[str, Any]]] = list
         self.sent_modules: Callable[[bytes], SentModules | None] = lambda _environment: None
         self.is_detached = False
-        self.ticket: Callable[[], bytes] = bytes
+        self.expect_writes: Callable[[int, Workspace, object], None] = lambda *_: None
         self.following: Follower | None = None
         self.settings: SettingsFollower | None = None
         self._searched: Data | None = None
@@ -198,10 +199,15 @@ class JobBuilder:
         """Return whether tasks are neither signed nor found again, so that they may depend on timing."""
         return self.signer is None and not self._is_recorded
 
+    def has_workspace(self) -> bool:
+        """Return whether a task has a workspace, of which :meth:`content` covers only what the work names."""
+        return bool(self._environments and self._environments.workspaces)
+
     def content(self) -> bytes:
         """Return a digest of all tasks that were added and not taken."""
         with self._lock:
             pending = list(self._pending)
+        pending = self._environments.without_folders(pending, changed) if self._environments else pending
         specs = ((task.spec(bool(task.is_kept)), task.is_kept) for task in pending)
         parts = [digest_of_task(spec) + spec.signature + repr(kept).encode() for spec, kept in specs]
         return digest_of(b"".join(parts))
@@ -645,13 +651,15 @@ class JobBuilder:
                 completed = changed(completed, environment=self.environment)
             completed = self._with_settings(completed)
             completed = at_level(completed, LEVEL_0_2) if is_new else completed
-            completed = _at_level_of_environment(completed)
+            completed = self._placed(completed)
             self._last_completed = (options, is_new, completed)
         options = completed
         if is_new and function is not None and (_SHARES in payload or _SHARES in function.data):
             options = at_level(options, LEVEL_0_3)
+        manifest = None
         if options.environment:
             self._job_environments().prepare(options.environment, self.list_nodes)
+            manifest = self._job_environments().manifest_for(options.environment)
         flat: list[int] = []
         pending = PendingTask(kind, name, -1, payload, flat, len(names) or 1, options, None)
         with self._lock:
@@ -663,15 +671,13 @@ class JobBuilder:
                 pending.options = at_level(options, LEVEL_0_3)
                 pending.output_count = 1 if slices else pending.output_count
             if options.environment:
-                flat += self._job_environments().inputs_of(options.environment)
+                flat += self._job_environments().inputs_of(options.environment, manifest)
             index = self._append(pending)
             future: Future[Any] = Future(self._owner, index) if adopted is None else adopted
             future.index = index
             self._table.register(future)
-            if names:
-                self._output_names[index] = names
-            if slices:
-                self.groups.sliced[index] = slices
+            if names or options.environment:
+                self._note_outputs(future, pending, names, slices)
             if self.is_checkpointed:
                 self._evicted += self._function_data.evict() + self._uploaded.evict()
         self._wake()
@@ -696,11 +702,32 @@ class JobBuilder:
                 task.inputs.extend((self._append_data(data, False), 0))
         return has_group
 
+    def _note_outputs(
+        self, future: Future[Any], task: PendingTask, names: tuple[str, ...], slices: int
+    ) -> None:
+        if names:
+            self._output_names[future.index] = names
+        if slices:
+            self.groups.sliced[future.index] = slices
+        workspace = (
+            self._environments.workspaces.get(task.options.environment) if self._environments else None
+        )
+        if workspace is not None and workspace.is_in_place and task.kind == KIND_PYTHON:
+            self.expect_writes(future.index, workspace, future)
+
+    def _placed(self, options: TaskOptions) -> TaskOptions:
+        """Return options with their environment as the mesh gets it, and with the level that this needs."""
+        if options.environment:
+            options = changed(options, environment=self._job_environments().placed(options.environment))
+        return _at_level_of_environment(options)
+
     def _job_environments(self) -> JobEnvironments:
         if self._environments is None:
             from swarm.client.specs.environments import JobEnvironments  # few jobs have any
 
-            made = JobEnvironments(self._append_data, self._append, self.is_checkpointed, self.ticket)
+            made = JobEnvironments(
+                self._append_data, self._append, self.is_checkpointed, cast("JobHost", self._owner)
+            )
             with self._lock:
                 self._environments = self._environments or made  # type: ignore[redundant-expr]  # other threads
         return self._environments

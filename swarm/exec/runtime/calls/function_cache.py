@@ -19,6 +19,7 @@ from typing import Any, Final, final
 
 from swarm.exec.isolation.limits import memory_in_use
 from swarm.exec.runtime.calls.named_paths import paths_in
+from swarm.exec.runtime.data import relocated
 from swarm.exec.runtime.data.task_data import TaskInput
 from swarm.exec.worker.function_table import RecentFunctions
 from swarm.serialization import sent_modules
@@ -158,7 +159,7 @@ class FunctionCache:
                 return loaded
             loaded = None  # or it would outlive the collection of garbage
             self._drop(digest)
-        data = function.read()
+        data = relocated.given_call(function.read(), []) if relocated.inward else function.read()
         while job.functions and job.size + len(data) > JOB_BYTES_MAX:
             self._drop(next(iter(job.functions)))
         loaded = job.functions[digest] = LoadedFunction(data)

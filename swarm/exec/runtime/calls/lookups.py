@@ -85,6 +85,7 @@ class Lookups:
                 for at in project
                 for one in at.rglob("*.py")
                 if one.relative_to(at).parts[0] not in libraries
+                and one.lstat().st_blocks  # else a placeholder
             )
             for path in itertools.islice(own, _MODULES_MAX):
                 with contextlib.suppress(OSError):

@@ -26,7 +26,7 @@ from swarm.trees.changes import version_at, version_of
 PARENT: Final = "_parent"
 """The folder among a task's created files that has what it wrote into ``..``."""
 
-_OF_EXECUTOR: Final = re.compile(r"work|working_dir|environment|own-.*|\.tmp")
+_OF_EXECUTOR: Final = re.compile(r"work|working_dir|workspace-\w{8}|environment|own-.*|\.tmp")
 _IN_WORD: Final = re.compile(r"""(?:^-\w|^|[\s<>|;&(='":,])((?:/|\.\./|~/|\$HOME/)[^\s<>|;&()'"]*)""")
 _NOT_RESULTS: Final = re.compile(
     r"/+$|/(?:dev|proc|sys)/|/tmp/(?:$|tmp[^/]*/$|pymp-|joblib_)|.*/__pycache__/"
@@ -159,6 +159,8 @@ def with_scripts(folder: Path, command: Sequence[str]) -> list[str]:
     for word in command[:3]:
         is_script = word.endswith(_SCRIPT_SUFFIXES) or (word == command[0] and word.startswith("./"))
         if is_script and not word.startswith("/") and os.path.isfile(folder / word):  # noqa: PTH113 - a Path may raise
+            if not (folder / word).stat().st_blocks:  # a placeholder, which the program may not need
+                continue
             with contextlib.suppress(OSError), (folder / word).open("rb") as file:
                 text = file.read(_SCRIPT_BYTES_MAX)
                 words += [] if b"\0" in text else [os.fsdecode(text)]

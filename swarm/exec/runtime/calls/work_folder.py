@@ -6,7 +6,7 @@ import os
 from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
-from typing import Final, final
+from typing import Final, Protocol, final
 
 from swarm.exec.ipc.environment import entered_folder
 from swarm.exec.isolation.scratch_removal import remove_folder
@@ -15,6 +15,15 @@ from swarm.trees.walk import Entry
 
 _WATCHED_MAX: Final = 16
 """Folders of a `working_dir`, and files of a selection, that are looked at after each task."""
+
+
+class CallFolder(Protocol):
+    """The current directory of Python tasks; see `WorkFolder`."""
+
+    is_entered: bool
+
+    def enter(self) -> None: ...
+    def leave(self) -> str: ...
 
 
 @final

@@ -14,12 +14,15 @@ import contextlib
 import fcntl
 import os
 import shutil
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from pathlib import Path
 from typing import Final
 
 from swarm.core.errors import SwarmError
+from swarm.exec.ipc.cached_files import marks_in
 from swarm.exec.ipc.store_quota import made_folders
+from swarm.exec.ipc.wheels import wheel_file
+from swarm.exec.isolation.sandbox import ENVIRONMENTS
 
 SIZE_MAX: Final = 4 * 1024**3
 """Bytes of all folders together, unless they are in use."""
@@ -102,6 +105,17 @@ def remove_unused(root: Path, excess: int) -> int:
             if excess > 0 and size and _remove(lock):
                 excess -= size
     return excess
+
+
+def remove_unmarked(store: Path, names: Iterable[str]) -> None:
+    """Remove those of some folders and cached objects that no job uses (`swarm.exec.ipc.cached_files`)."""
+    root = store.parent / ENVIRONMENTS
+    for name in set(names) - {mark.name.split(".")[1] for mark in marks_in(store)}:
+        with contextlib.suppress(OSError, ValueError):
+            (store / wheel_file(bytes.fromhex(name))).unlink()
+        with contextlib.suppress(OSError):
+            if _remove(root / f"{name}.lock") and name.startswith("files-"):  # of one job, which is gone
+                (root / f"{name}.lock").unlink()
 
 
 def _remove(lock: Path) -> bool:

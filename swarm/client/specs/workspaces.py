@@ -1,0 +1,191 @@
+"""The workspaces of a session's jobs: their inputs, the answers to nodes, and what functions write."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import shutil
+import threading
+from collections.abc import Callable, Collection
+from pathlib import Path
+from typing import Any, Final, final
+from weakref import WeakKeyDictionary
+
+from swarm.client.specs.parts import Data
+from swarm.client.specs.source_files import SourceFile
+from swarm.client.stderr import say
+from swarm.core.errors import ConfigError, SwarmError
+from swarm.exec.ipc.wheels import wheel_file
+from swarm.home.directory import default_home
+from swarm.serialization.folders.directories import read_comment, unpack_directory
+from swarm.trees.originals import APPENDED, read_originals
+from swarm.trees.results import ResultWriter
+from swarm.trees.walk import walk
+from swarm.wire.codec import pack, unpack_untrusted
+from swarm.wire.facts import digest_of
+from swarm.wire.messages import ENCODING_RAW, INLINE_SIZE_MAX
+from swarm.workspace.manifest import AHEAD, Entry
+from swarm.workspace.packs import MAGIC, chunks_in, record_of, split_digests
+from swarm.workspace.project import Workspace
+from swarm.workspace.source import CHUNKS, RECIPES, WRITES
+
+_PACKS_MAX: Final = 16
+"""Of one folder, whose chunks this computer remembers."""
+_USEFUL_SHARE: Final = 0.25
+"""Of an earlier pack's chunks that a job must need, since a node that lacks the pack fetches all of it."""
+_IN_ORDERS_BYTES_MAX: Final = 256
+
+
+def for_many_tasks(data: Data) -> Data:
+    """Return a pack or manifest padded so that it reaches a node once, and not in the order of each task."""
+    if _IN_ORDERS_BYTES_MAX < data.size <= INLINE_SIZE_MAX:
+        return Data(data.read().ljust(INLINE_SIZE_MAX + 1, b"\0"), ENCODING_RAW, data.name)
+    return data
+
+
+@final
+class SessionFiles:
+    """Serves the workspaces of one session; safe in any thread.
+
+    Args:
+        handlers: of its desk.
+        held_packs: returns the names of the cached objects that the mesh can be relied on for.
+    """
+
+    def __init__(
+        self, handlers: dict[str, Callable[[bytes], bytes]], held_packs: Callable[[], Collection[str]]
+    ) -> None:
+        handlers.update({RECIPES: self._recipes, CHUNKS: self._chunks, WRITES: self._take_writes})
+        self._held_packs = held_packs
+        self._packs: WeakKeyDictionary[Workspace, dict[object, Data]] = WeakKeyDictionary()
+        self._writers: dict[Workspace, ResultWriter] = {}
+        self._awaited: dict[tuple[str, int], tuple[Workspace, object]] = {}
+        self._arrived: dict[tuple[str, int], dict[tuple[int, str, bool], Path]] = {}
+        self._lock = threading.Lock()
+
+    def pack_of(
+        self, workspace: Workspace, entries: dict[str, Entry], is_lasting: bool
+    ) -> tuple[Data, dict[bytes, int]]:
+        """Return the pack for a job, and the sizes by digest of earlier ones that have the rest.
+
+        Work that `is_lasting` gets everything as its own input, since nobody repairs a cache.
+        """
+        ahead = [one.data for one in entries.values() if one.state == AHEAD and one.size]
+        wanted = dict.fromkeys([digest for recipe in ahead for digest in chunks_in(recipe)])
+        cached: dict[bytes, int] = {}
+        held: Collection[str] | None = None
+        for index in [] if is_lasting or not wanted else _indexes_of(workspace):
+            with contextlib.suppress(OSError, ValueError, SwarmError):
+                digest, chunks = bytes.fromhex(index.stem), set(split_digests(index.read_bytes()))
+                if len(chunks & wanted.keys()) > _USEFUL_SHARE * len(chunks):
+                    held = self._held_packs() if held is None else held
+                    if wheel_file(digest) in held:
+                        cached[digest] = int(index.suffix[1:])
+                        wanted = {key: None for key in wanted if key not in chunks}
+                        index.touch()
+        with self._lock:
+            packs, key = self._packs.setdefault(workspace, {}), digest_of(b"".join(wanted))
+            if key not in packs:
+                packs[key] = _written_pack(workspace, list(wanted))
+            return packs[key], cached
+
+    def expect(self, job: str, task: int, workspace: Workspace, future: object) -> None:
+        """Await the writes of a function. Its future is held, or the mesh would not tell how it has ended."""
+        self._awaited[job, task] = (workspace, future)
+
+    def on_ended(self, job: str, task: int, attempt: int, node: str, is_done: bool, label: str) -> None:
+        """Merge the writes of a task's accepted attempt into the folder, and drop those of all others."""
+        awaited, arrived = self._awaited.pop((job, task), None), self._arrived.pop((job, task), None)
+        if awaited is None or not arrived:
+            return
+        # A new leader knows the node of a result, and only the number of the task's last attempt.
+        fitting = [one for one in arrived if one[2] == is_done and (one[0] == attempt or one[1] == node)]
+        try:
+            if fitting:
+                chosen = max(fitting, key=lambda one: (one[1] == node, one[0] == attempt, one))
+                self._merge(awaited[0], arrived[chosen], label, f"{job}.{task}")
+        except (OSError, ValueError, SwarmError) as error:
+            say(f"swarm: cannot save the files of task {label!r}: {error}\n")
+        finally:
+            for path in arrived.values():
+                path.unlink(missing_ok=True)
+
+    def _merge(self, workspace: Workspace, packed: Path, label: str, key: str) -> None:
+        folder = packed.with_suffix(".files")
+        try:
+            with packed.open("rb") as file:
+                originals = read_originals(read_comment(file))
+                file.seek(0)
+                unpack_directory(file, folder)
+            names = [one.name for one in walk(folder)]
+            whole = [one for one in names if one in originals and originals[one].change != APPENDED]
+            own = [one for one in names if not os.path.lexists(workspace.root / one)]
+            own += [one for one in whole if originals[one].is_at(workspace.root / one)]
+            if whole or workspace not in self._writers:  # a writer keeps what an earlier task has written
+                self._writers[workspace] = ResultWriter(
+                    workspace.root, lambda line: say(f"swarm: {line}\n"), before_change=workspace.preserve
+                )
+            self._writers[workspace].merge(folder, label, key, originals)
+            workspace.note_returned(own)
+        finally:
+            shutil.rmtree(folder, ignore_errors=True)
+
+    def _take_writes(self, payload: bytes) -> bytes:
+        fields: Any = unpack_untrusted(payload)
+        job, task, attempt, node, is_done, offset, size, piece = fields
+        if (awaited := self._awaited.get((job, task))) is None:
+            raise ConfigError("the task has ended elsewhere, or another task has submitted it")
+        path = awaited[0].source.folder / digest_of(pack(fields[:5])).hex()
+        with path.open("r+b" if offset else "wb") as file:
+            file.seek(offset)
+            file.write(piece)
+        if offset + len(piece) == size:
+            self._arrived.setdefault((job, task), {})[attempt, node, is_done] = path
+        return b""
+
+    def _recipes(self, payload: bytes) -> bytes:
+        fields: Any = unpack_untrusted(payload)
+        workspaces = [one for one in list(self._packs) if one.header.inode == fields[0]]
+        answers: list[object] = []
+        for name, *version in fields[1]:
+            found = [one.recipe(os.fsdecode(name), *version) for one in workspaces]
+            answers.append(max(found, key=lambda one: isinstance(one, bytes), default="its folder is closed"))
+        return pack(answers)
+
+    def _chunks(self, payload: bytes) -> bytes:
+        sources = [workspace.source for workspace in list(self._packs)]
+        chunks = {
+            key: max([one.chunk(key) for one in sources], default=b"") for key in split_digests(payload)
+        }
+        return b"".join([record_of(digest, chunk) for digest, chunk in chunks.items() if chunk])
+
+
+def _written_pack(workspace: Workspace, digests: list[bytes]) -> Data:
+    path = workspace.source.folder / f"{os.urandom(8).hex()}.pack"
+    try:
+        with path.open("wb") as file:
+            file.write(MAGIC)
+            file.writelines(record_of(digest, workspace.source.chunk(digest)) for digest in digests)
+        data = Data(SourceFile.at(path), ENCODING_RAW, "files")
+    except OSError as error:
+        raise ConfigError(f"cannot write {path}: {error.strerror}; set TMPDIR to another folder") from None
+    if data.size <= INLINE_SIZE_MAX:
+        return Data(data.read(), ENCODING_RAW, "files")
+    with contextlib.suppress(OSError, ConfigError):  # then it is sent again next time
+        default_home().mkdir(0o700, parents=True, exist_ok=True)
+        _index_folder(workspace).mkdir(parents=True, exist_ok=True)
+        (_index_folder(workspace) / f"{data.key[:-1].hex()}.{data.size}").write_bytes(b"".join(digests))
+        for index in _indexes_of(workspace)[_PACKS_MAX:]:
+            index.unlink()
+    return data
+
+
+def _index_folder(workspace: Workspace) -> Path:
+    return default_home() / "packs" / digest_of(os.fsencode(workspace.root)).hex()
+
+
+def _indexes_of(workspace: Workspace) -> list[Path]:
+    """Return the lists of the chunks in the packs that were made of a folder, the last used first."""
+    with contextlib.suppress(OSError, ConfigError):
+        return sorted(_index_folder(workspace).iterdir(), key=lambda path: -path.stat().st_mtime)
+    return []

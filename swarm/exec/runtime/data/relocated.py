@@ -1,0 +1,52 @@
+"""Absolute paths into the workspace, in what an executor's tasks are given and in what they return."""
+
+from __future__ import annotations
+
+import mmap
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Final
+
+from swarm.exec.runtime.data.task_data import TaskInput
+from swarm.serialization.buffers import Buffers, Piece, load_views
+from swarm.wire.messages import ENCODING_BUFFERS, ENCODING_PICKLE
+
+if TYPE_CHECKING:
+    from swarm.workspace.paths import Relocation
+
+inward: Final[list[Relocation]] = []
+outward: Final[list[Relocation]] = []
+"""From the client's folder to the tree, and back; empty where paths stay as they are."""
+
+
+def given_text(text: str) -> str:
+    """Return a word, a variable or a script as the task is to get it."""
+    return inward[0].text(text) if inward else text
+
+
+def given_call(payload: bytes, inputs: list[TaskInput]) -> bytes:
+    """Return the payload of a call as the task is to get it, and change its inputs likewise."""
+    for given in inputs:
+        if type(given) is TaskInput and given.encoding in (ENCODING_PICKLE, ENCODING_BUFFERS):
+            with given.open() as file:
+                data = given.data or mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ)
+            if given.encoding == ENCODING_BUFFERS:
+                pickled, views = load_views(memoryview(data))
+                if inward[0].is_in(bytes(pickled)):
+                    given.data = b"".join(_with_buffers(inward[0].pickled(bytes(pickled)), views))
+            elif inward[0].is_in(data):
+                given.data = inward[0].pickled(bytes(data))
+    return inward[0].pickled(payload)
+
+
+def returned(encoding: int, pieces: Sequence[Piece]) -> Sequence[Piece]:
+    """Return a pickled result with the paths as its caller wrote them."""
+    outward[0].target = inward[0].last or outward[0].target
+    if encoding == ENCODING_BUFFERS:
+        return _with_buffers(outward[0].pickled(bytes(pieces[1])), [memoryview(one) for one in pieces[3::2]])
+    return [outward[0].pickled(bytes(pieces[0]))] if encoding == ENCODING_PICKLE else pieces
+
+
+def _with_buffers(pickled: bytes, views: list[memoryview]) -> list[Piece]:
+    buffers = Buffers()
+    buffers.views = views
+    return buffers.pieces(pickled)

@@ -1,0 +1,1 @@
+"""Running tasks in a workspace (`swarm.workspace`)."""

@@ -1,0 +1,46 @@
+"""The files of a program or script that runs in the tree of a workspace."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Callable, Sequence
+from pathlib import Path
+from typing import TYPE_CHECKING, final
+
+from swarm.exec.runtime.calls.outside_writes import OutsideWrites
+from swarm.exec.runtime.data.files import keep_place
+from swarm.exec.runtime.data.task_data import OutputWriter
+from swarm.trees.originals import pack_originals
+from swarm.wire.facts import Output
+from swarm.wire.messages import ENCODING_RAW
+
+if TYPE_CHECKING:
+    from swarm.exec.runtime.workspace.task_tree import TaskTree
+
+
+def is_filled(path: Path) -> bool:
+    """Return whether a file can be read without fetching it."""
+    with contextlib.suppress(OSError, ValueError):
+        return path.is_file() and (path.stat().st_blocks > 0 or not path.stat().st_size)
+    return False
+
+
+@final
+class TreeFiles:
+    """Does for a tree what `CreatedFiles` does for a scratch folder, in which it gathers the files."""
+
+    def __init__(self, tree: TaskTree, scratch: Path, arguments: Sequence[str]) -> None:
+        self._tree, self._scratch = tree, scratch
+        self._outside = OutsideWrites(scratch, arguments)
+
+    def keep(
+        self, index: int, label: str, writer: OutputWriter, stream: Callable[[int, bytes], None]
+    ) -> Output:
+        """Return what the task has changed as output `index`; see `CreatedFiles.keep`."""
+        warnings = self._outside.collect()
+        originals = self._tree.gather(self._scratch, warnings.append)
+        for warning in warnings:
+            stream(2, f"swarm: {warning}\n".encode(errors="replace"))
+        if not originals and not any(self._scratch.iterdir()):
+            return writer.keep(index, ENCODING_RAW, b"")
+        return keep_place(self._scratch, index, label, ".", writer, pack_originals(originals))

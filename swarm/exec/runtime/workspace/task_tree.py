@@ -1,0 +1,316 @@
+"""The workspace of an executor, as its tasks use it. `watcher` does the work on the files."""
+
+from __future__ import annotations
+
+import contextlib
+import errno
+import importlib
+import os
+import select
+import signal
+import socket
+import sys
+import threading
+import traceback
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from typing import Any, Final, NoReturn, TypeVar, final
+
+from swarm.core.errors import SwarmError
+from swarm.exec.ipc.cached_files import FAILED, mark_used
+from swarm.exec.ipc.variables import NODE_VARIABLE
+from swarm.exec.ipc.wheels import wheel_file
+from swarm.exec.isolation import priority
+from swarm.exec.isolation.sandbox import ENVIRONMENTS
+from swarm.exec.isolation.scratch_removal import remove_folder
+from swarm.exec.runtime import progress_reporting
+from swarm.exec.runtime.checkpointing import frames
+from swarm.exec.runtime.client_requests import ticket
+from swarm.exec.runtime.data import relocated
+from swarm.exec.runtime.data.task_data import OutputWriter, TaskInput
+from swarm.exec.runtime.failures import AttemptFailed, missing_object, node_failure, sendable
+from swarm.exec.runtime.this_task import RunningTask, was_asked
+from swarm.exec.runtime.workspace.watcher import Watcher, receive, send
+from swarm.trees.originals import Original
+from swarm.trees.walk import listed
+from swarm.wire.facts import Failure
+from swarm.wire.live import WARNING
+from swarm.wire.messages import ERROR_TASK, KIND_PYTHON
+from swarm.workspace import opens
+from swarm.workspace.errors import ClientGone, ClientRefused
+from swarm.workspace.gate import NeedsPrivileges
+from swarm.workspace.inotify import FolderEvents
+from swarm.workspace.manifest import Header
+from swarm.workspace.paths import TREE_PREFIX, Relocation
+
+T = TypeVar("T")
+
+_DENIED: Final = os.strerror(errno.EACCES).lower()
+_SETUID: Final = "setuid"
+
+
+@final
+class TaskTree:
+    """Starts the watcher. It is also the current directory of functions, as a `WorkFolder` is.
+
+    Its methods raise AttemptFailed when a file cannot arrive, and OSError when the node is at fault.
+
+    Args:
+        identity: of the workspace.
+        home: the executor's scratch folder.
+        store: of the node.
+        fetch: has the node copy objects from its peers, given digests and sizes.
+
+    Attributes:
+        folder: where the tree is.
+        watcher: the id of that process.
+    """
+
+    def __init__(
+        self, identity: bytes, home: Path, store: Path, fetch: Callable[[list[object]], str]
+    ) -> None:
+        self.folder: Final = home.resolve() / f"{TREE_PREFIX}{identity[:4].hex()}"
+        self.header, self.is_entered = Header(), False
+        self._store, self._fetch, self._returned = store, fetch, home / "returned"
+        self._originals: dict[str, Original] | None = None
+        self._version: object = None
+        self._why_unwatched = self._denied = ""
+        self._locked: list[str] = []
+        self._unfiltered: ThreadPoolExecutor | None = None
+        self._events = FolderEvents()
+        (self._calls, calls), (self._side, side) = socket.socketpair(), socket.socketpair()
+        self.watcher: Final = os.fork()
+        if not self.watcher:
+            self._become_watcher(calls, side)
+        calls.close()
+        side.close()
+        self._news = select.poll()
+        self._news.register(self._calls, select.POLLIN)
+        if self._events.is_complete:
+            self._news.register(self._events.descriptor, select.POLLIN)
+        threading.Thread(target=self._assist, name="swarm-workspace", daemon=True).start()
+
+    def update(self, ahead: TaskInput, manifest: TaskInput, is_nested: bool) -> None:
+        """Bring the tree to the version of the task in progress; `is_nested` if a task has submitted it."""
+        job = frames[0][8].partition(".")[0]
+        if (job, manifest.digest) == self._version:
+            return
+        for given in (ahead, manifest):
+            if given.data is None and given.path is not None and not given.path.exists():
+                raise AttemptFailed(missing_object(given.path))
+        self._version = None
+        self.header, lacking = self._call("load", job, ticket[0], manifest)
+        for one in lacking:
+            self._fetch([one])  # what no peer has comes from the client
+        self._events.is_complete = self._call("build", job, ahead)
+        importlib.invalidate_caches()
+        self._relocate(is_nested)
+        if self._why_unwatched:
+            self._lock(self._why_unwatched)
+        self._version = (job, manifest.digest)
+
+    def watch(self) -> None:
+        """Have the opens of all tasks from now on seen, if that is needed and possible."""
+        if not self.header.is_watched:
+            return
+        if any((self._store.parent / ENVIRONMENTS).glob(f"{RunningTask(frames[0]).job}.{_SETUID}.*")):
+            self._lock("the task starts a setuid program")
+            return
+        if sys.platform == "linux" and opens.may_gain_privileges():
+            self._unfiltered = ThreadPoolExecutor(1)
+            self._unfiltered.submit(int).result()  # a thread inherits the filter only when it starts
+        try:
+            listener = opens.install_filter(self.watcher)
+        except OSError as error:
+            self._lock(str(error.strerror))
+            return
+        send(self._calls, ("listen",))
+        socket.send_fds(self._calls, [b"."], [listener])
+        os.close(listener)
+        receive(self._calls)
+
+    # Functions
+
+    def enter(self) -> None:
+        """Make it the current directory."""
+        os.chdir(self.folder)
+
+    def leave(self) -> str:
+        """End a call; return the path of a file that it wrote in vain, "" for none."""
+        if self._events.is_complete and not self._news.poll(0):
+            return ""
+        try:
+            self.check()
+        except BaseException:
+            self._call("reset", False)
+            raise
+        if not self.header.is_in_place:
+            return str(self._call("reset", self.header.is_whole))
+        originals = self.gather(self._returned, lambda line: progress_reporting.note(WARNING + line))
+        if originals or self._returned.exists():
+            self._originals, was_asked[0] = originals, True  # which ends a range behind this call
+        return ""
+
+    def run_function(self, run: Callable[[], T]) -> T:
+        """Run a function's task, and give the client what it wrote before its outcome is told."""
+        is_done = False
+        try:
+            outputs, is_done = run(), True
+        except AttemptFailed as error:
+            self.printed(error.failure.message.encode(errors="replace"))
+            self.check()
+            raise
+        finally:
+            if self._originals is not None:
+                self._upload(is_done)
+        return outputs
+
+    def _upload(self, is_done: bool) -> None:
+        task, originals, self._originals = RunningTask(frames[0]), self._originals, None
+        try:
+            self._returned.mkdir(exist_ok=True)
+            about = [task.job, task.number, task.attempt, task.node, is_done]
+            self._call("upload", self._returned, originals, about)
+        finally:
+            remove_folder(self._returned)
+
+    # Programs and scripts
+
+    def run_program(self, run: Callable[[], T], scratch: Path, say: Callable[[int, bytes], None]) -> T:
+        """Run a program or script in the tree, which is restored afterwards."""
+        try:
+            return (
+                self._unfiltered.submit(run).result() if self._unfiltered and self._why_unwatched else run()
+            )
+        except NeedsPrivileges as program:
+            say(2, os.fsencode(f"swarm: starting again with the files sent ahead, as {program} is setuid\n"))
+            self._call("reset", False)
+            self._lock("the task starts a setuid program")
+            return self.run_program(run, scratch, say)
+        except AttemptFailed:
+            if not self.header.is_in_place:
+                with contextlib.suppress(AttemptFailed, OSError, ValueError):  # the first failure matters
+                    self._keep_failed(scratch)
+            raise
+        finally:
+            self._call("reset", False)
+
+    def adopt(self) -> None:
+        """Let what was put into the tree count as given to the task."""
+        self._call("reset", True)
+
+    def gather(self, target: Path, warn: Callable[[str], object]) -> dict[str, Original]:
+        """Move what the task wrote into a folder, and return the versions that it had."""
+        originals, skipped = self._call("gather", target)
+        for name in skipped:
+            warn(f"{name!r} is not returned: it is not a readable file")
+        return dict(originals)
+
+    def printed(self, data: bytes) -> bytes:
+        """Return a task's output as the client is to see it, and notice a complaint about a locked file."""
+        for line in os.fsdecode(data).splitlines() if self._locked else ():
+            if _DENIED in line.lower() and not self._denied:
+                named = [name for name in self._locked if name.rpartition("/")[2] in line]
+                self._denied = max(named, key=lambda name: (name in line, len(name)), default="")
+        return relocated.outward[0].printed(data) if relocated.outward else data
+
+    def check(self) -> None:
+        """Fail the task if it has needed a file that could not arrive."""
+        name, self._denied = self._denied, ""
+        self._call("check")
+        if name:
+            self._call("refuse", name, f"this node cannot fetch it on demand: {self._why_unwatched}")
+
+    def _keep_failed(self, scratch: Path) -> None:
+        """Keep what a failed task wrote in the store, where its client looks for it."""
+        self.gather(scratch, len)
+        if any(scratch.iterdir()):
+            task, stem = RunningTask(frames[0]), f".failed-{os.getpid()}"
+            output = OutputWriter(self._store, stem).keep_path(0, scratch)
+            if output.data is not None:
+                (self._store / f"{stem}.0").write_bytes(output.data)
+            mark_used(self._store, task.job, f"{output.digest.hex()}.{task.number}.{task.attempt}", FAILED)
+            (self._store / f"{stem}.0").replace(self._store / wheel_file(output.digest))
+
+    # The watcher
+
+    def _relocate(self, is_nested: bool) -> None:
+        roots = self.header.roots.splitlines()
+        with contextlib.suppress(OSError):  # a node that sees the very folder needs no other paths
+            is_here = roots and str(Path(roots[0]).stat().st_ino) == self.header.inode
+            if is_here and not self.header.is_in_place:
+                os.close(os.open(roots[0], os.O_RDONLY))  # a sandbox hides it only from this
+                roots = []
+        relocated.inward[:] = [Relocation(roots, str(self.folder), is_nested)] if roots or is_nested else []
+        relocated.outward[:] = [Relocation([str(self.folder)], roots[0])] if roots else []
+
+    def _lock(self, reason: str) -> None:
+        self._why_unwatched, self._locked = reason, self._call("lock")
+        if self._locked:
+            node = os.environ.get(NODE_VARIABLE, "this node")
+            text = (
+                f"{node} cannot fetch files on demand ({reason}), so tasks cannot read {listed(self._locked)}"
+            )
+            if not opens.obey_modes():
+                raise AttemptFailed(node_failure(f"{text}; run the node as an ordinary user"))
+            progress_reporting.note(WARNING + text)
+
+    def _call(self, *call: object) -> Any:
+        try:
+            send(self._calls, call)
+            while (reply := receive(self._calls)) is None:
+                pass
+        except BaseException:  # the watcher is gone, or its reply would be taken for that of the next call
+            os._exit(1)
+        value, error = reply
+        if isinstance(error, NeedsPrivileges) and frames[0][2] == KIND_PYTHON:
+            self._restart_unwatched()
+        if isinstance(error, ClientGone | ClientRefused):
+            progress_reporting.note(f"{WARNING}files that tasks write are not returned: {error}")
+        elif isinstance(error, SwarmError) and not isinstance(error, NeedsPrivileges):
+            raise AttemptFailed(Failure(ERROR_TASK, type(error).__name__, sendable(str(error)), "", b""))
+        elif error is not None:
+            raise error
+        return value
+
+    def _restart_unwatched(self) -> NoReturn:
+        """End this executor, whose filter cannot be removed. The task's next one here does without."""
+        mark_used(self._store, RunningTask(frames[0]).job, _SETUID)
+        os.write(2, f"swarm: a setuid program needs {opens.WATCH_VARIABLE}=0; starting again\n".encode())
+        os._exit(1)
+
+    def _assist(self) -> None:
+        with contextlib.suppress(EOFError, OSError):
+            while True:
+                match receive(self._side):
+                    case str(waiting):
+                        progress_reporting.progress(0.0, waiting)
+                    case (pid, address):
+                        try:
+                            send(self._side, opens.read_memory(pid, address))
+                        except OSError as error:
+                            send(self._side, error)
+                    case NeedsPrivileges() if frames[0][2] == KIND_PYTHON:
+                        self._restart_unwatched()
+                    case failure if frames[0][2] == KIND_PYTHON:  # an actor or a service may never end
+                        os.write(2, os.fsencode(f"swarm: {failure}\n"))
+                    case _:
+                        pass
+        os._exit(1)
+
+    def _become_watcher(self, calls: socket.socket, side: socket.socket) -> NoReturn:
+        try:
+            self._calls.close()
+            self._side.close()
+            for number in (signal.SIGINT, signal.SIGTERM):  # from a task that stops all its children
+                signal.signal(number, signal.SIG_IGN)
+            priority.die_with_parent()
+            priority.set_process_name("swarm-files")
+            Watcher(self.folder, self._events, self._store, calls, side).serve()
+        except (EOFError, ConnectionError):
+            pass
+        except BaseException:
+            traceback.print_exc(file=sys.__stderr__)
+        finally:
+            os._exit(1)

@@ -1,0 +1,251 @@
+"""The child of an executor that keeps its tree, and answers the opens of its tasks.
+
+It is a process, since a C library may open a file while it holds the interpreter's lock. The executor calls
+its public methods through one socket. Through another, it tells a thread of the executor what a task waits
+for, and has that read the memory of the executor's children, which Yama shows only to their ancestors.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import errno
+import io
+import os
+import pickle
+import select
+import signal
+import socket
+import struct
+from functools import partial
+from pathlib import Path
+from typing import IO, Any, Final, final
+
+from swarm.core.errors import SwarmError
+from swarm.exec.ipc.cached_files import cache_if_pack, mark_used
+from swarm.exec.ipc.downloads import why_none
+from swarm.exec.ipc.store_quota import check_room
+from swarm.exec.ipc.wheels import wheel_file
+from swarm.exec.isolation.sandbox import ENVIRONMENTS
+from swarm.exec.isolation.usage import process_tree
+from swarm.exec.runtime import client_requests
+from swarm.exec.runtime.data.task_data import TaskInput
+from swarm.serialization.folders.directories import pack_directory
+from swarm.trees.originals import Original, pack_originals
+from swarm.wire.codec import pack
+from swarm.wire.facts import digest_of
+from swarm.workspace.cache import LOG, ContentCache
+from swarm.workspace.gate import Gate
+from swarm.workspace.inotify import FolderEvents
+from swarm.workspace.manifest import WITHHELD, Header, Manifest, manifest_untrusted
+from swarm.workspace.opens import Listener, Request, read_memory
+from swarm.workspace.source import WRITES
+from swarm.workspace.tree import Tree
+from swarm.workspace.writes import Writes
+
+_LENGTH: Final = struct.Struct("<I")
+_PIECE_BYTES: Final = 2 * 1024 * 1024
+_LOGS_MAX: Final = 64
+_READ_TIMEOUT_S: Final = 5.0
+
+
+def send(line: socket.socket, value: object) -> None:
+    """Send a value to the other process."""
+    data = pickle.dumps(value)
+    line.sendall(_LENGTH.pack(len(data)) + data)
+
+
+def receive(line: socket.socket) -> Any:
+    """Return the next value from the other process; EOFError if that has ended."""
+
+    def exactly(size: int) -> bytearray:
+        data = bytearray()
+        while len(data) < size:
+            if not (piece := line.recv(size - len(data))):
+                raise EOFError
+            data += piece
+        return data
+
+    return pickle.loads(exactly(_LENGTH.unpack(exactly(_LENGTH.size))[0]))
+
+
+@final
+class Watcher:
+    """See the module's text.
+
+    Args:
+        root, events: of the tree.
+        store: of the node.
+        calls, side: the two sockets. On the first, it also sends None unasked when a task must fail.
+    """
+
+    def __init__(
+        self, root: Path, events: FolderEvents, store: Path, calls: socket.socket, side: socket.socket
+    ) -> None:
+        self._tree, self._store, self._calls, self._side = Tree(root, events), store, calls, side
+        self._manifest, self._digest = Manifest(Header(), {}, {}), b""
+        self._gate = Gate(self._tree, Header())
+        self._content: ContentCache | None = None
+        self._listener: Listener | None = None
+        self._failure: Exception | None = None
+        self._events, self._unread_count = events, 0
+        self._ready = select.poll()
+        self._ready.register(calls, select.POLLIN)
+
+    def serve(self) -> None:
+        """Work until the executor ends; raises EOFError then."""
+        while True:
+            for descriptor, _ in self._ready.poll():
+                if self._listener is not None and descriptor == self._listener.descriptor:
+                    self._listener.answer(self._judge)
+                    continue
+                method, *arguments = receive(self._calls)
+                try:
+                    send(self._calls, (getattr(self, method)(*arguments), None))
+                except (SwarmError, OSError) as error:
+                    send(self._calls, (None, error))
+
+    def load(self, job: str, ticket: bytes, manifest: TaskInput) -> tuple[Header, list[object]]:
+        """Read a manifest; return its header, and the digests and sizes of the cached packs to fetch."""
+        client_requests.ticket[0] = ticket
+        if manifest.digest != self._digest:
+            self._manifest, self._digest = manifest_untrusted(manifest.read()), manifest.digest
+        self._gate = Gate(self._tree, self._manifest.header)
+        lacking: list[object] = []
+        for digest, size in self._manifest.cached.items():
+            mark_used(self._store, job, digest.hex())
+            try:
+                os.utime(self._store / wheel_file(digest))  # eviction goes by this
+            except OSError:
+                lacking.append([digest, size])
+        return self._manifest.header, lacking
+
+    def build(self, job: str, ahead: TaskInput) -> bool:
+        """Bring the tree to the manifest, given the pack of the job; return whether inotify covers it."""
+        shared, project = (
+            self._store.parent / ENVIRONMENTS,
+            digest_of(os.fsencode(self._manifest.header.roots)),
+        )
+        log = shared / f"files-{project.hex()}-{job}" / LOG
+        paths = [self._store / wheel_file(digest) for digest in self._manifest.cached]
+        paths += list(shared.glob(f"files-{project.hex()}-*/{LOG}"))[:_LOGS_MAX]
+        packs: list[IO[bytes]] = [io.BytesIO(ahead.data or b"")]
+        if ahead.path is not None:
+            cache_if_pack(ahead.path, ahead.digest)
+            paths.insert(0, ahead.path)
+        for path in paths:
+            with contextlib.suppress(OSError):  # then the client is asked
+                packs.append(path.open("rb", buffering=0))
+        if self._content is not None:
+            self._content.close()
+        self._content = ContentCache(self._manifest, packs, log, self._ask, partial(self._reserve, job, log))
+        self._tree.update(self._manifest.entries, self._content)
+        return self._events.is_complete
+
+    def listen(self) -> None:
+        """Take the descriptor of the executor's filter, which follows the call."""
+        (descriptor,) = socket.recv_fds(self._calls, 1, 1)[1]
+        self._listener = Listener(descriptor, self._read_memory)
+        self._ready.register(descriptor, select.POLLIN)
+
+    def lock(self) -> list[str]:
+        """Prepare the tree for tasks whose opens are not seen; return the names that they cannot read."""
+        if not self._tree.is_locked:
+            self._tree.lock()
+        names = [*self._tree.placeholders.values(), *self._tree.sealed]
+        return sorted(names, key=lambda name: (self._tree.entries[name].state in WITHHELD, name))
+
+    def refuse(self, name: str, reason: str) -> None:
+        """Raise the error of a task that has tried to read one of those."""
+        raise self._tree.content.unavailable(name, WITHHELD.get(self._tree.entries[name].state, reason))
+
+    def check(self) -> None:
+        """Raise why the task in progress must fail, once."""
+        failure, self._failure = self._failure, None
+        if failure is not None:
+            raise failure
+
+    def reset(self, keeps_changes: bool) -> str:
+        """Undo or adopt all changes; return the name of a visible file among them, "" if there is none."""
+        changes, root = self._tree.take_changes(), self._tree.root
+        files = [name for name in changes if "/." not in f"/{name}" and Path(root, name).is_file()]
+        (self._tree.adopt if keeps_changes else self._tree.restore)(changes)
+        self._gate.appends.clear()
+        return min(files, default="")
+
+    def gather(self, target: Path) -> tuple[dict[str, Original], list[str]]:
+        """Move what the task wrote to a folder, and restore the tree; see `Writes` for what is returned."""
+        tree, is_in_place = self._tree, self._manifest.header.is_in_place
+        changes, was_held = tree.take_changes(), tree.held
+        held = self._open_to_write() if is_in_place and (changes or was_held) else {}
+        tree.held = {*held} & {*changes, *was_held}
+        writes = Writes(tree, target, {**self._gate.appends, **held} if is_in_place else None)
+        try:
+            writes.gather(changes)
+        finally:
+            tree.adopt({name: status for name, status in changes.items() if name in held})
+            tree.restore(changes)
+            self._gate.appends.clear()
+        return writes.originals, writes.skipped
+
+    def upload(self, folder: Path, originals: dict[str, Original], about: list[object]) -> None:
+        """Send the client what a function wrote, given which attempt that was."""
+        packed = folder.with_suffix(".tar")
+        try:
+            pack_directory(folder, packed, pack_originals(originals))
+            with packed.open("rb") as file:
+                for offset in range(0, size := packed.stat().st_size, _PIECE_BYTES):
+                    piece = pack([*about, offset, size, file.read(_PIECE_BYTES)])
+                    self._ask(WRITES, piece, "to return the files that it wrote")
+        finally:
+            packed.unlink(missing_ok=True)
+
+    def _open_to_write(self) -> dict[str, bool]:
+        """Return the files that the executor has open for writing, as a log is, and whether it appends."""
+        found: dict[str, bool] = {}
+        for link in Path(f"/proc/{os.getppid()}/fd").glob("*"):
+            with contextlib.suppress(OSError, ValueError):
+                name = link.readlink().relative_to(self._tree.root).as_posix()
+                flags = int((link.parent.with_name("fdinfo") / link.name).read_text().split()[3], 8)
+                found.update({name: bool(flags & os.O_APPEND)} if flags & os.O_ACCMODE else {})
+        return found
+
+    def _judge(self, request: Request | None) -> int:
+        try:
+            self._gate.prepare(request)
+        except (SwarmError, OSError) as error:
+            if self._failure is None:
+                self._failure = error
+                send(self._calls, None)
+            send(self._side, error)
+            for pid in process_tree(os.getppid())[1:]:
+                with contextlib.suppress(OSError):
+                    os.kill(pid, 0 if pid == os.getpid() else signal.SIGKILL)
+            return errno.EIO
+        return 0
+
+    def _read_memory(self, pid: int, address: int) -> bytes:
+        with contextlib.suppress(PermissionError):
+            return read_memory(pid, address)
+        send(self._side, (pid, address))
+        self._unread_count += 1
+        while select.select([self._side], [], [], _READ_TIMEOUT_S * (self._unread_count < 3))[0]:
+            data = receive(self._side)
+            self._unread_count -= 1
+            if not self._unread_count:
+                if isinstance(data, OSError):
+                    raise data
+                return bytes(data)
+        raise TimeoutError  # the task holds the interpreter's lock while it waits for its child
+
+    def _ask(self, topic: str, payload: bytes, name: str) -> bytes:
+        if client_requests.ticket[0] and (reason := why_none(self._store.parent / ENVIRONMENTS)):
+            raise PermissionError(f"the owner of this node forbids transfers now ({name}): {reason}")
+        return client_requests.ask_client(topic, payload, name, partial(send, self._side))
+
+    def _reserve(self, job: str, log: Path, size: int, more: int) -> None:
+        mark_used(self._store, job, log.parent.name)
+        check_room(self._store, more)
+        with os.fdopen(
+            os.open(log.parent.with_suffix(".lock"), os.O_WRONLY | os.O_CREAT, 0o600), "wb"
+        ) as file:
+            file.write(b"%d" % (size + more))  # by which it is counted, and evicted

@@ -1,0 +1,45 @@
+"""Which files look private, so that they leave the computer only when the user names them."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import re
+import stat
+import unicodedata
+from pathlib import Path
+from typing import Final
+
+OTHERS_READ: Final = stat.S_IRGRP | stat.S_IROTH
+_KEY: Final = re.compile(
+    rb"PRIVATE KEY(?: BLOCK)?-----(?:\s|\\[rn])+(?:[\w+/]{16}|[\w-]+: )|^PuTTY-User-Key|AGE-SECRET-KEY-1\w{9}"
+)
+_KEY_STORES: Final = (".p12", ".pfx", ".jks", ".keystore", ".kdbx")
+_KEY_BYTES_MAX: Final = 16 * 1024
+
+
+def is_key(path: str) -> bool:
+    """Return whether a file holds a private key."""
+    with contextlib.suppress(OSError), Path(path).open("rb", buffering=0) as file:
+        start = file.read(_KEY_BYTES_MAX)
+        return path.endswith(_KEY_STORES) or bool((b"KEY" in start or b"Key" in start) and _KEY.search(start))
+    return False
+
+
+def composed(name: str) -> str:
+    """Return a name as it is typed; a Mac may list its accents apart."""
+    return unicodedata.normalize("NFC", name)
+
+
+def is_home(folder: Path) -> bool:
+    """Return whether a folder is the user's home, or above it. Such a one is never a project."""
+    return Path(os.path.expanduser("~")).resolve().is_relative_to(folder.resolve())  # noqa: PTH111 - it never raises
+
+
+def has_public_entry(folder: Path) -> bool:
+    """Return whether others may read anything visible in a folder; then what they may not is private."""
+    with contextlib.suppress(OSError), os.scandir(folder) as entries:
+        return any(
+            one.name[0] != "." and one.stat(follow_symlinks=False).st_mode & OTHERS_READ for one in entries
+        )
+    return True

@@ -1,0 +1,176 @@
+"""Where a node finds content: in packs that were sent ahead, in what it fetched before, or at the client."""
+
+from __future__ import annotations
+
+import bisect
+import contextlib
+import fcntl
+import io
+import os
+import shlex
+from collections.abc import Callable, Iterator
+from pathlib import Path
+from typing import IO, Any, Final, final
+
+from swarm.wire.codec import pack, unpack_untrusted
+from swarm.workspace.errors import ClientGone, ClientRefused, FileUnavailable
+from swarm.workspace.manifest import ON_DEMAND, WITHHELD, Entry, Manifest
+from swarm.workspace.packs import CHUNK_BYTES_MAX, MAGIC, Pack, chunks_in
+from swarm.workspace.source import CHUNKS, RECIPES
+
+LOG: Final = "chunks"
+_BATCH_BYTES: Final = 2 * 1024 * 1024
+_BATCH_CHUNKS: Final = 48
+_SMALL_BYTES: Final = 64 * 1024
+_FILE_COST_BYTES: Final = 256
+_ROUND_TRIP_BYTES: Final = 16 * 1024
+"""What Wi-Fi carries in the time of one request."""
+_MISSES_MIN: Final = 16
+
+
+@final
+class ContentCache:
+    """The content of one version of a workspace. Every chunk is checked against its digest when it is read.
+
+    Args:
+        manifest: that version.
+        packs: open packs, which it closes.
+        log: the pack to which the job's executors on this node add what they fetch.
+        ask: returns the client's answer, given a topic, a payload, and the name of the file.
+        reserve: is told the size of the log and by how much it will grow; raises OSError if it may not.
+    """
+
+    def __init__(
+        self,
+        manifest: Manifest,
+        packs: list[IO[bytes]],
+        log: Path,
+        ask: Callable[[str, bytes, str], bytes],
+        reserve: Callable[[int, int], object],
+    ) -> None:
+        self._manifest, self._log_path, self._ask, self._reserve = manifest, log, ask, reserve
+        self._packs = [Pack(io.BytesIO()), *map(Pack, packs)]  # the first is the latest reply
+        self._log: Pack | None = None
+        self._recipes: dict[str, bytes | str] = {}
+        self._small: dict[str, list[str]] | None = None
+        self._miss_count = self._credit_bytes = 0
+
+    def close(self) -> None:
+        """Close the packs."""
+        for one in self._packs:
+            one.file.close()
+
+    def unavailable(self, name: str, reason: str) -> FileUnavailable:
+        """Return the error for a file that the user has to send."""
+        cure = self._manifest.header.cure.replace("{}", shlex.quote(name)).replace("{!r}", repr(name))
+        return FileUnavailable(f"the task needs {name!r}, which was not sent ({reason}); {cure}")
+
+    def recipe(self, name: str) -> bytes:
+        """Return the recipe of a file; raises FileUnavailable."""
+        entry = self._manifest.entries[name]
+        if entry.state in WITHHELD:
+            raise self.unavailable(name, WITHHELD[entry.state])
+        if entry.data:
+            return entry.data
+        if name not in self._recipes:
+            self.prefetch([name, *self._read_ahead(name)])
+        elif entry.size <= _SMALL_BYTES:
+            self._credit_bytes += 2 * (entry.size + _FILE_COST_BYTES)
+        if isinstance(recipe := self._recipes[name], str):
+            raise self.unavailable(name, recipe)
+        return recipe
+
+    def read(self, name: str, recipe: bytes) -> Iterator[bytes]:
+        """Yield the content of a file; raises FileUnavailable."""
+        digests = chunks_in(recipe)
+        for at, digest in enumerate(digests):
+            if (chunk := self._find(digest)) is None:
+                self._fetch(digests[at : at + _BATCH_CHUNKS], name)
+                if (chunk := self._find(digest)) is None:
+                    raise self.unavailable(name, "it has changed since the work was submitted")
+            yield chunk
+
+    def prefetch(self, names: list[str]) -> None:
+        """Get the recipes of some files, and the content of the small ones; raises FileUnavailable."""
+        entries = self._manifest.entries
+        if unknown := [name for name in names if not entries[name].data and name not in self._recipes]:
+            rows = [[os.fsencode(name), *entries[name][1:4]] for name in unknown]
+            recipes: Any = unpack_untrusted(
+                self._request(RECIPES, pack([self._manifest.header.inode, rows]), unknown[0])
+            )
+            self._recipes.update(zip(unknown, recipes, strict=True))
+        batch: list[bytes] = []
+        size = 0
+        for name in names:
+            recipe = entries[name].data or self._recipes[name]
+            if isinstance(recipe, bytes) and entries[name].size <= CHUNK_BYTES_MAX:
+                batch += chunks_in(recipe)
+                size += entries[name].size
+            if size >= _BATCH_BYTES or name == names[-1]:
+                self._fetch(batch, names[0])
+                batch, size = [], 0
+
+    def _read_ahead(self, name: str) -> list[str]:
+        """Return the next small files of the same kind. Each miss, and each hit among them, allows more."""
+        entries = self._manifest.entries
+        self._miss_count += _is_small(entries[name])
+        if self._miss_count < _MISSES_MIN or not _is_small(entries[name]):
+            return []
+        if self._small is None:
+            self._small = {}
+            for other in sorted(entries):
+                if _is_small(entries[other]):
+                    self._small.setdefault(_suffix(other), []).append(other)
+        self._credit_bytes = min(self._credit_bytes + _ROUND_TRIP_BYTES, _BATCH_BYTES)
+        waiting, chosen = self._small[_suffix(name)], []
+        at = bisect.bisect_left(waiting, name)
+        while waiting and self._credit_bytes > 0:
+            other = waiting.pop(min(at, len(waiting) - 1))
+            if other != name and other not in self._recipes:
+                chosen.append(other)
+                self._credit_bytes -= entries[other].size + _FILE_COST_BYTES
+        return chosen
+
+    def _find(self, digest: bytes) -> bytes | None:
+        return next(filter(None, (one.read(digest) for one in self._packs)), None)
+
+    def _lacking(self, digests: list[bytes]) -> list[bytes]:
+        kept = self._packs[1:]
+        return [key for key in dict.fromkeys(digests) if not any([key in one.places for one in kept])]
+
+    def _fetch(self, digests: list[bytes], name: str) -> None:
+        if not self._lacking(digests):
+            return
+        if self._log is None:
+            self._log_path.parent.mkdir(parents=True, exist_ok=True)
+            self._log = Pack(self._log_path.open("a+b", buffering=0))
+            self._packs.append(self._log)
+        log = self._log
+        fcntl.flock(log.file, fcntl.LOCK_EX)  # another executor may be fetching the same
+        try:
+            log.refresh()
+            self._find(digests[0])  # which forgets a damaged copy
+            if lacking := self._lacking(digests):
+                records = self._request(CHUNKS, b"".join(lacking), name)
+                self._packs[0] = Pack(io.BytesIO(MAGIC + records))
+                with contextlib.suppress(OSError):  # a full disk may still have room for the task's copy
+                    self._reserve(log.end, len(records))
+                    log.file.truncate(log.end)
+                    log.file.write(records)
+                    log.refresh()
+        finally:
+            fcntl.flock(log.file, fcntl.LOCK_UN)
+
+    def _request(self, topic: str, payload: bytes, name: str) -> bytes:
+        try:
+            return self._ask(topic, payload, name)
+        except (ClientGone, ClientRefused) as error:
+            raise self.unavailable(name, str(error)) from None
+
+
+def _is_small(entry: Entry) -> bool:
+    return entry.state == ON_DEMAND and 0 < entry.size <= _SMALL_BYTES
+
+
+def _suffix(name: str) -> str:
+    return os.path.splitext(name)[1]

@@ -1,0 +1,109 @@
+"""Decides what has to happen before a task's open may go on."""
+
+from __future__ import annotations
+
+import contextlib
+import errno
+import os
+import stat
+import unicodedata
+from collections.abc import Sequence
+from typing import final
+
+from swarm.core.errors import SwarmError
+from swarm.workspace.errors import FileUnavailable
+from swarm.workspace.manifest import WITHHELD, Header
+from swarm.workspace.opens import REMOVE, RUN, Request, may_gain_privileges
+from swarm.workspace.tree import Tree
+
+
+class NeedsPrivileges(SwarmError):
+    """A task starts a setuid program, which cannot work under the filter; the message is its path."""
+
+
+@final
+class Gate:
+    """Stands between the tasks of an executor and its tree.
+
+    Attributes:
+        appends: of the names that were opened to write, whether that was only ever to append.
+    """
+
+    def __init__(self, tree: Tree, header: Header) -> None:
+        self.appends: dict[str, bool] = {}
+        self._tree, self._header = tree, header
+        self._roots: Sequence[str] = [f"{root}/" for root in header.roots.splitlines()]
+
+    def prepare(self, request: Request | None) -> None:
+        """Make the file of a call ready; None is a call whose path cannot be read.
+
+        Raises:
+            FileUnavailable, NeedsPrivileges, OSError: the task must not go on.
+        """
+        tree = self._tree
+        if request is None:
+            if not tree.is_locked:
+                tree.lock()
+            return
+        action, _, path, flags = request
+        is_append = flags & (os.O_APPEND | os.O_TRUNC) == os.O_APPEND
+        if flags & os.O_ACCMODE and self._header.is_in_place and (name := self._name_of(path)):
+            self.appends[name] = is_append and self.appends.get(name, True)
+        try:
+            status = os.lstat(path) if action == REMOVE else os.stat(path)
+        except OSError as error:
+            if error.errno == errno.ENAMETOOLONG and len(request.given) < 4096 <= len(path):
+                self.prepare(None)
+            self._check_absent(request)
+            return
+        if stat.S_ISDIR(status.st_mode) and not status.st_mode & 0o700:
+            self._check_absent(request)
+        elif action == RUN and _gives_privileges(path, status) and may_gain_privileges():
+            raise NeedsPrivileges(request.given)
+        elif status.st_ino in tree.placeholders:
+            with contextlib.suppress(FileNotFoundError):  # the caller has died
+                self._prepare_placeholder(request, status)
+
+    def _prepare_placeholder(self, request: Request, status: os.stat_result) -> None:
+        tree, (action, _, path, flags) = self._tree, request
+        if action == REMOVE:
+            tree.pin(path, status)
+        elif (flags & os.O_EXCL and flags & os.O_CREAT) or not tree.placeholder_at(path, status):
+            return
+        elif flags & os.O_TRUNC and not flags & os.O_NOFOLLOW and os.access(path, os.W_OK):
+            os.truncate(path, 0)
+            del tree.placeholders[status.st_ino]
+        elif flags & (os.O_ACCMODE | os.O_APPEND) != os.O_WRONLY | os.O_APPEND:
+            tree.fill(path, status)
+        elif not self._header.is_in_place:
+            with contextlib.suppress(FileUnavailable):  # then only the new bytes return
+                tree.fill(path, status)
+
+    def _check_absent(self, request: Request) -> None:
+        """Raise FileUnavailable if the client would find something where the node finds nothing."""
+        tree, given = self._tree, request.given
+        for root in self._roots:
+            if given.startswith(root) and (name := given.removeprefix(root)) in tree.entries:
+                raise FileUnavailable(f"the task opens {given!r}, a path of the client; write it as {name!r}")
+        may_differ = self._header.folds_names and not given.isascii()
+        name = self._name_of(request.path) if tree.sealed or may_differ else ""
+        for folder in tree.sealed:
+            if f"{name}/".startswith(f"{folder}/"):
+                raise tree.content.unavailable(name, WITHHELD[tree.entries[folder].state])
+        if may_differ and name not in tree.entries and unicodedata.normalize("NFD", name) in tree.entries:
+            cure = "rename the file, or take its name from a listing"
+            raise FileUnavailable(f"the task opens {name!r}, whose accents are stored decomposed; {cure}")
+
+    def _name_of(self, path: str) -> str:
+        with contextlib.suppress(OSError):
+            before, _, name = os.path.realpath(path).partition(f"{self._tree.root}/")
+            return "" if before else name
+        return ""
+
+
+def _gives_privileges(path: str, status: os.stat_result) -> bool:
+    with contextlib.suppress(OSError):
+        return bool(
+            status.st_mode & (stat.S_ISUID | stat.S_ISGID) or os.getxattr(path, "security.capability")
+        )
+    return False

@@ -1,0 +1,63 @@
+"""Which names in some folders may have changed, without walking them. Source: inotify(7)."""
+
+from __future__ import annotations
+
+import contextlib
+import ctypes
+import os
+import struct
+import sys
+import weakref
+from typing import Final, final
+
+_ATTRIB: Final = 0x4
+_CHANGES: Final = 0x2 | _ATTRIB | 0x8 | 0x40 | 0x80 | 0x100 | 0x200
+"""Modified, closed after writing, moved from and to, created and deleted."""
+_OVERFLOW: Final = 0x4000
+_UNWATCHED: Final = 0x8000
+_IS_FOLDER: Final = 0x40000000
+_EVENT: Final = struct.Struct("iIII")
+
+
+@final
+class FolderEvents:
+    """Collects the events of folders below one root.
+
+    Attributes:
+        descriptor: readable when there are events; -1 on a system without inotify.
+        is_complete: whether all folders are watched; the system limits their number.
+    """
+
+    def __init__(self) -> None:
+        self.descriptor = -1
+        if sys.platform.startswith(("linux", "android")):
+            self._library = ctypes.CDLL(None)
+            self.descriptor = self._library.inotify_init1(os.O_NONBLOCK | os.O_CLOEXEC)
+        self.is_complete = self.descriptor >= 0
+        self._prefixes: dict[int, str] = {}
+        if self.is_complete:
+            weakref.finalize(self, os.close, self.descriptor).atexit = False
+
+    def watch(self, path: str, name: str) -> None:
+        """Watch the folder at a path, whose name below the root is `name`."""
+        if self.is_complete:
+            number = self._library.inotify_add_watch(self.descriptor, os.fsencode(path), _CHANGES)
+            self._prefixes[number] = f"{name}/" if name else ""
+            self.is_complete = number >= 0
+
+    def take(self) -> set[str] | None:
+        """Return the names that were touched since the last call; None if any may have been."""
+        names: set[str] = set()
+        is_complete = self.is_complete
+        with contextlib.suppress(BlockingIOError):
+            while self.descriptor >= 0:
+                data, at = os.read(self.descriptor, 4096), 0
+                while at < len(data):
+                    number, mask, _, size = _EVENT.unpack_from(data, at)
+                    at += _EVENT.size + size
+                    is_complete &= not mask & _OVERFLOW
+                    if mask & _UNWATCHED:
+                        self._prefixes.pop(number, None)
+                    elif size and mask != _IS_FOLDER | _ATTRIB and number in self._prefixes:
+                        names.add(self._prefixes[number] + os.fsdecode(data[at - size : at].rstrip(b"\0")))
+        return names if is_complete else None

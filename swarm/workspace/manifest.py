@@ -1,0 +1,149 @@
+"""The description of a project folder: names, sizes, modes and times, but no content."""
+
+from __future__ import annotations
+
+import itertools
+import os
+import stat
+import zlib
+from typing import Any, Final, NamedTuple
+
+import msgpack
+
+from swarm.core.errors import DecodeError
+from swarm.core.ids import DIGEST_SIZE
+
+ENTRIES_MAX: Final = 200_000
+UNASKED_BYTES_MAX: Final = 100_000_000
+"""Of the files that are taken in advance where they cannot arrive at `open`."""
+_PLAIN_BYTES_MAX: Final = 128 * 1024 * 1024
+
+ON_DEMAND: Final = 0
+AHEAD: Final = 1
+IGNORED: Final = 2
+OUTSIDE: Final = 3
+PRIVATE: Final = 4
+UNREADABLE: Final = 5
+WITHHELD: Final = {
+    IGNORED: "ignored",
+    OUTSIDE: "a link out of the folder",
+    PRIVATE: "private",
+    UNREADABLE: "not readable",
+}
+"""Why content stays on the client, by state."""
+
+
+class Entry(NamedTuple):
+    """A file, folder or link.
+
+    Attributes:
+        mode: its ``st_mode``.
+        stamp: tells apart versions of a file that have the same size and time.
+        state: how its content travels. Nothing is known of the inside of a folder that is withheld.
+        data: the target of a link; the recipe of a file that has been read (`swarm.workspace.packs`).
+    """
+
+    mode: int
+    size: int = 0
+    mtime_ns: int = 0
+    stamp: int = 0
+    state: int = ON_DEMAND
+    data: bytes = b""
+
+    @property
+    def is_file(self) -> bool:
+        """Whether it is a regular file."""
+        return stat.S_ISREG(self.mode)
+
+    @property
+    def is_folder(self) -> bool:
+        """Whether it is a folder."""
+        return stat.S_ISDIR(self.mode)
+
+
+class Header(NamedTuple):
+    """What holds for a whole workspace.
+
+    Attributes:
+        roots: the absolute paths of the folder on the client, a line each; none if only a part is described.
+        inode: of that folder, by which a node can tell that it sees the very same.
+        cure: how the user sends a file, with ``{}`` for its name.
+        is_watched: whether nodes have to watch what tasks open.
+        is_in_place: whether the changes of all tasks are merged into the client's folder.
+        is_whole: whether it is a `working_dir`, in which functions find what earlier ones wrote.
+        is_importable: whether child Pythons import from it.
+        folds_names: whether the client's disk finds a name in either Unicode form.
+    """
+
+    roots: str = ""
+    inode: str = ""
+    cure: str = ""
+    is_watched: bool = False
+    is_in_place: bool = False
+    is_whole: bool = False
+    is_importable: bool = False
+    folds_names: bool = False
+
+
+class Manifest(NamedTuple):
+    """One version of a workspace.
+
+    Attributes:
+        entries: by relative path, each folder before its content.
+        cached: sizes, by digest, of the packs of earlier jobs that have content which is sent ahead.
+    """
+
+    header: Header
+    entries: dict[str, Entry]
+    cached: dict[bytes, int]
+
+    def packed(self) -> bytes:
+        """Return its bytes. Columns compress better than rows, and differences better than times."""
+        columns: list[Any] = list(zip(*self.entries.values(), strict=True)) or [()] * len(Entry._fields)
+        columns[2] = [after - before for before, after in itertools.pairwise((0, *columns[2]))]
+        fields = [self.header, self.cached, list(self.entries), columns]
+        return zlib.compress(msgpack.packb(fields, unicode_errors="surrogatepass"), 3)
+
+
+def manifest_untrusted(data: bytes) -> Manifest:
+    """Return the manifest at the start of some bytes. None of its names leads out of the folder.
+
+    Raises:
+        DecodeError: it is malformed.
+    """
+    try:
+        plain = zlib.decompressobj().decompress(data, _PLAIN_BYTES_MAX)
+        fields: Any = msgpack.unpackb(plain, unicode_errors="surrogatepass")
+        header, cached, names, columns = fields[:4]
+        columns[2] = list(itertools.accumulate(columns[2]))
+        for column, example in zip(columns, Entry(0), strict=True):
+            _require({*map(type, column)} <= {type(example)})
+        _require(list(map(type, header)) == list(map(type, Header())))
+        _require(
+            all(
+                [type(key) is bytes and len(key) == DIGEST_SIZE and size >= 0 for key, size in cached.items()]
+            )
+        )
+        entries = dict(zip(names, map(Entry._make, zip(*columns, strict=True)), strict=True))
+        _require(b"\0" not in os.fsencode("".join(names)))
+        folders = {""}
+        for name, entry in entries.items():
+            parent, _, last = name.rpartition("/")
+            _require(parent in folders and last not in ("", ".", "..") and name[0] != "/" and entry.size >= 0)
+            if stat.S_ISDIR(entry.mode):
+                folders.add(name)
+        return Manifest(Header(*header), entries, cached)
+    except (zlib.error, ValueError, TypeError, LookupError, AttributeError, OverflowError) as error:
+        raise DecodeError(f"the manifest of the workspace is malformed: {error}") from None
+
+
+def smallest_first(sizes: dict[str, int], room: int) -> list[str]:
+    """Return as many of some files as fit into so many bytes."""
+    names = sorted(sizes, key=sizes.__getitem__)
+    totals = itertools.accumulate([sizes[name] for name in names])
+    return [name for name, total in zip(names, totals, strict=True) if total <= room]
+
+
+def _require(condition: bool) -> None:
+    if not condition:
+        raise ValueError("a field has the wrong type or value")

@@ -1,0 +1,118 @@
+"""Content as chunks that are named by their digests, and packs of such chunks.
+
+Files are cut where their content says, as in LBFS (Muthitacharoen et al., 2001), so an edit changes only the
+chunks around it. A file's *recipe* is its digest, followed by those of its chunks if it has several.
+
+A pack is `MAGIC` and then records: a digest, a u32 length, a byte that is 1 for zlib, and the bytes. A length
+of 0 ends it.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import hashlib
+import struct
+import zlib
+from collections.abc import Callable, Iterator
+from typing import IO, Final, final
+
+from swarm.core.ids import DIGEST_SIZE
+from swarm.wire.facts import digest_of
+
+MAGIC: Final = b"swarm chunks 1\n"
+CHUNK_BYTES_MIN: Final = 16 * 1024
+CHUNK_BYTES_MAX: Final = 192 * 1024
+
+_HEAD: Final = struct.Struct(f"<{DIGEST_SIZE}sI?")
+_STEP: Final = 8192
+_WINDOW: Final = 15
+_FACTOR: Final = 0x9E3779B97F4A7C15F39CC0605CEDC9
+_CUTS: Final = (b"\x5a\xa5", b"\xc3\x3c")
+_SAMPLE_BYTES: Final = 2048
+
+
+def recipe_of(file: IO[bytes], take: Callable[[bytes, bytes], object]) -> bytes:
+    """Read a file to its end and return its recipe; `take` gets the digest and the bytes of each chunk."""
+    whole, digests, data = hashlib.blake2b(digest_size=DIGEST_SIZE), [], b""
+    while data := data + file.read(CHUNK_BYTES_MAX - len(data)):
+        end = _cut(data)
+        chunk, data = data[:end], data[end:]
+        whole.update(chunk)
+        digests.append(digest_of(chunk))
+        take(digests[-1], chunk)
+    return whole.digest() + b"".join(digests) * (len(digests) > 1)
+
+
+def chunks_in(recipe: bytes) -> list[bytes]:
+    """Return the digests of the chunks of a file that is not empty."""
+    return split_digests(recipe[DIGEST_SIZE:] or recipe)
+
+
+def split_digests(data: bytes) -> list[bytes]:
+    """Return the digests that were joined."""
+    return [data[at : at + DIGEST_SIZE] for at in range(0, len(data), DIGEST_SIZE)]
+
+
+def _cut(data: bytes) -> int:
+    """Return the size of the first chunk.
+
+    Each byte of a long number's product with a short one depends on the few bytes before it. So one
+    multiplication computes a rolling hash at the speed of C.
+    """
+    for start in range(CHUNK_BYTES_MIN, len(data), _STEP):
+        piece = data[start : start + _STEP + 2 * _WINDOW]
+        hashes = (int.from_bytes(piece, "little") * _FACTOR).to_bytes(len(piece) + _WINDOW, "little")
+        if found := [at for cut in _CUTS if (at := hashes.find(cut, _WINDOW, len(piece))) >= 0]:
+            return start + min(found)
+    return len(data)
+
+
+def record_of(digest: bytes, chunk: bytes) -> bytes:
+    """Return a chunk as a pack has it."""
+    sample = chunk[-_SAMPLE_BYTES:]
+    is_compressed = len(zlib.compress(sample, 1)) < 0.95 * len(sample)
+    body = zlib.compress(chunk, 4) if is_compressed else chunk
+    return _HEAD.pack(digest, len(body), is_compressed) + body
+
+
+@final
+class Pack:
+    """Reads a pack, which may be damaged or still growing.
+
+    Attributes:
+        places: where each chunk's record begins, by digest.
+        end: of the last whole record.
+    """
+
+    def __init__(self, file: IO[bytes]) -> None:
+        self.file: Final = file
+        self.places: Final[dict[bytes, int]] = {}
+        self.end = len(MAGIC)
+        self.refresh()
+
+    def refresh(self) -> None:
+        """Find the records that were added."""
+        self.places.update(self._records(self.file.seek(0, 2)))
+
+    def read(self, digest: bytes) -> bytes | None:
+        """Return a chunk, None if it is missing or damaged."""
+        if digest not in self.places:
+            return None
+        with contextlib.suppress(zlib.error, struct.error):
+            self.file.seek(self.places[digest])
+            _, size, is_compressed = _HEAD.unpack(self.file.read(_HEAD.size))
+            body = self.file.read(min(size, 2 * CHUNK_BYTES_MAX))
+            chunk = zlib.decompressobj().decompress(body, CHUNK_BYTES_MAX) if is_compressed else body
+            if digest_of(chunk) == digest:
+                return chunk
+        del self.places[digest]
+        return None
+
+    def _records(self, file_size: int) -> Iterator[tuple[bytes, int]]:
+        while True:
+            self.file.seek(self.end)
+            digest, size, _ = _HEAD.unpack(self.file.read(_HEAD.size).ljust(_HEAD.size, b"\0"))
+            if not size or self.end + _HEAD.size + size > file_size:
+                return
+            yield digest, self.end
+            self.end += _HEAD.size + size

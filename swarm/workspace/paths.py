@@ -1,0 +1,79 @@
+"""Absolute paths into the project, which has another place on each computer."""
+
+from __future__ import annotations
+
+import contextlib
+import itertools
+import mmap
+import os
+import pickle
+import re
+from collections.abc import Sequence
+from typing import Final, final
+
+TREE_PREFIX: Final = "workspace-"
+_BEFORE: Final = r"(?:(?<![\w.~)}-])|(?<=-[A-Za-z]))"
+_AFTER: Final = r"(?![\w.+@~-])"
+_PICKLE_START: Final = pickle.PROTO + b"\5"
+
+
+@final
+class Relocation:
+    """Replaces the paths of one folder by those of another.
+
+    Args:
+        sources: the paths of the first.
+        target: that of the second.
+        of_trees: also replace the trees that other executors have of the workspace at `target`.
+
+    Attributes:
+        last: the path that was replaced last.
+    """
+
+    def __init__(self, sources: Sequence[str], target: str, of_trees: bool = False) -> None:
+        self.target, self.last = target, ""
+        name = target[target.rfind("/") :]
+        forms = [re.escape(one) for one in sorted(sources, key=len, reverse=True)]
+        forms[:0] = [r"(?:/[^/\n\0:'\"]+){1,32}?" + re.escape(name)] * of_trees
+        self._marks = [os.fsencode(one) for one in (*sources, *[name] * of_trees)]
+        self._pattern = re.compile(rf"{_BEFORE}({'|'.join(forms)}){_AFTER}((?:\\[^\\\n'\"]+)*)")
+
+    def is_in(self, data: bytes | mmap.mmap) -> bool:
+        """Return whether some bytes may have such a path."""
+        return max(map(data.find, self._marks)) >= 0
+
+    def text(self, text: str) -> str:
+        """Return a text with the paths replaced."""
+        is_there = self.is_in(text.encode(errors="replace"))
+        return self._pattern.sub(self._replacement, text) if is_there else text
+
+    def printed(self, data: bytes) -> bytes:
+        """Return output with the paths replaced, unless it is binary."""
+        return os.fsencode(self.text(os.fsdecode(data))) if self.is_in(data) and b"\0" not in data else data
+
+    def pickled(self, data: bytes) -> bytes:
+        """Return a pickle with the paths in its strings replaced, and what follows it as it is."""
+        if not self.is_in(data) or not data.startswith(_PICKLE_START):
+            return data
+        import pickletools  # few tasks need it
+
+        with contextlib.suppress(ValueError):  # bytes that only begin like a pickle
+            result, end = bytearray(), None
+            for (code, value, start), (_, _, end) in itertools.pairwise(pickletools.genops(data)):
+                if code.name != "FRAME":  # frames are optional, and their lengths would be wrong
+                    result += self._operation(code.name, value) or data[start:end]
+            return bytes(result + data[end:])
+        return data
+
+    def _operation(self, name: str, value: object) -> bytes:
+        if isinstance(value, str) and "UNICODE" in name and (text := self.text(value)) != value:
+            code, body = pickle.BINUNICODE8, text.encode(errors="surrogatepass")
+        elif isinstance(value, bytes) and (inner := self.pickled(value)) is not value:
+            code, body = pickle.BINBYTES8, inner
+        else:
+            return b""
+        return code + len(body).to_bytes(8, "little") + body
+
+    def _replacement(self, match: re.Match[str]) -> str:
+        self.last = match[1]
+        return self.target + (match[2].replace("\\", "/") if "\\" in match[1] else match[2])

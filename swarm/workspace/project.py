@@ -1,0 +1,336 @@
+"""The client's workspace: what tasks see of a folder, what is sent ahead, and what stays here."""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import heapq
+import os
+import shlex
+import stat
+import sys
+import threading
+import time
+from collections.abc import Collection, Iterable, Sequence
+from pathlib import Path, PurePosixPath
+from typing import Any, Final, final
+
+from swarm.core.errors import ConfigError
+from swarm.trees.ignore_files import IgnoreRules
+from swarm.trees.privacy import composed, is_home, is_key
+from swarm.trees.selection import Selection, mentions_of
+from swarm.trees.walk import listed
+from swarm.wire.facts import digest_of
+from swarm.workspace.capture import Capture, Rules, entry_of
+from swarm.workspace.inotify import FolderEvents
+from swarm.workspace.manifest import (
+    AHEAD,
+    ON_DEMAND,
+    PRIVATE,
+    UNASKED_BYTES_MAX,
+    UNREADABLE,
+    WITHHELD,
+    Entry,
+    Header,
+    smallest_first,
+)
+from swarm.workspace.packs import chunks_in
+from swarm.workspace.source import ContentSource
+
+AHEAD_BYTES_MAX: Final = 256 * 1024 * 1024
+"""Of what is sent ahead, and again of the versions that are kept because results have replaced them."""
+_SMALL_BYTES: Final = 256 * 1024
+_RECENT_COUNT: Final = 32
+"""A live workspace keeps a copy of so many of the newest small files: a program may rewrite them."""
+_SCAN_BURST_S: Final = 1.0
+_SCAN_SHARE: Final = 0.1
+"""Without inotify, a live workspace spends this share of the time on looking for changes."""
+
+
+@final
+class Workspace:
+    """A folder as tasks see it: all names are there, and content travels ahead or at its first use.
+
+    Say what the work names first; the folder is captured when anything else is asked.
+
+    Args:
+        root: the folder, by default the current one.
+        detached: the work outlives this client, so more is sent ahead and nothing can be fetched later.
+        in_place: what functions write is merged into the folder, and commands return only what they append.
+        whole: the user has named the folder, so hidden, private and git-ignored files are sent too, ahead.
+        live: each task sees the folder as it is when the task is submitted.
+        flag: the option by which the user sends a file; ``{!r}`` in it stands for the name.
+        ignore: the patterns for the folder, if they are not the usual ones.
+
+    Attributes:
+        selection: what the work names. Nodes before 0.5.0 get only this.
+        returned: names that tasks have written, which are no secrets of this computer.
+    """
+
+    def __init__(
+        self,
+        root: Path | str | None = None,
+        *,
+        detached: bool = False,
+        in_place: bool = False,
+        whole: bool = False,
+        live: bool = False,
+        flag: str = "--with",
+        ignore: IgnoreRules | None = None,
+    ) -> None:
+        self.root: Final = Path(root or ".").resolve()
+        self.is_detached, self.is_in_place, self.is_whole, self.is_live = detached, in_place, whole, live
+        self.selection: Final = Selection(flag)
+        self.returned: Final[set[str]] = set()
+        self.ignore: Final = ignore or (
+            IgnoreRules(self.root) if whole else IgnoreRules.of_project(self.root)
+        )
+        self.serial: Final = os.urandom(8)
+        self._flag, self._is_partial = flag, not whole and is_home(self.root)
+        self._added: dict[str, Path] = {}
+        self._wanted: list[str] = []
+        self._left_out: set[str] = set()
+        self._hidden: list[str] = []
+        self._entries: dict[str, Entry] | None = None
+        self._events = FolderEvents() if live else None
+        self._scan_due_s = 0.0
+        self._preserved: set[tuple[object, ...]] = set()
+        self._preserved_bytes = 0
+        self._lock = threading.RLock()
+
+    def __repr__(self) -> str:
+        return f"<workspace {self.serial.hex()} of {self.root}>"
+
+    # What the work names
+
+    def add(self, path: Path | str, name: str | None = None) -> None:
+        """Send a file or folder even if it is hidden, ignored, private or outside; see `Selection.add`."""
+        added = Selection()
+        added.add(Path(path), name)
+        for place, own in added.files.items():
+            if self._added.setdefault(place, own) != own and own.is_file():
+                raise ConfigError(f"{own} and {self._added[place]} would both be called {place!r}")
+        self.selection.files.update(added.files)
+
+    def scan(
+        self, words: Sequence[str], variables: Iterable[str] = (), without: Collection[str] = ()
+    ) -> None:
+        """Send ahead what a command line and its scripts mention, except the paths in `without`."""
+        mentions = mentions_of(words, variables)
+        self.selection.add_mentioned(mentions, without)
+        self._left_out |= mentions.made
+
+    def send_ahead(self, names: Iterable[str]) -> None:
+        """Send files of the folder ahead, given their relative paths, unless they have to stay here."""
+        self._wanted += names
+
+    def environment(self, given: dict[str, Any] | None = None) -> dict[str, Any]:
+        """Return an environment whose tasks run in this workspace."""
+        return {**(given or {}), "workspace": self}
+
+    # What the user is told
+
+    def listing(self) -> tuple[list[str], list[str]]:
+        """Return the names of the files that are sent ahead, and of the others that tasks may ask for."""
+        files = [(name, one.state) for name, one in self.entries().items() if one.size]
+        ahead, rest = [[name for name, state in files if state == which] for which in (AHEAD, ON_DEMAND)]
+        return ahead, rest
+
+    def report(self) -> list[str]:
+        """Return the lines to show before the work starts; ConfigError if the folder has too many entries."""
+        (ahead, rest), lines = self.listing(), self.selection.report(with_large=self._is_partial)
+        if self.is_whole:
+            secret = [*self._hidden, *filter(IgnoreRules.of_project(self.root).covers, ahead)]
+            if names := [name for name in dict.fromkeys(secret) if name in self.entries()]:
+                lines.append(
+                    f"also sending {listed(names)} (hidden or ignored); .swarmignore leaves files out"
+                )
+        elif hidden := sorted({*self._hidden} - self.entries().keys() - self.selection.withheld.keys()):
+            lines.append(f"not sending {listed(hidden)} (hidden); {self._cure(hidden[0])}")
+        if self._is_partial:
+            lines.append(f"{self.root} is no project folder, so tasks see only the files that are named")
+        elif self.is_detached and rest:
+            why = "detached work cannot fetch files, and fails if it opens one"
+            lines.append(f"not sending {listed(rest)} ({why}); {self._cure(rest[0])}")
+        return lines
+
+    def _cure(self, name: str) -> str:
+        return self.header.cure.replace("{}", shlex.quote(name)).replace("{!r}", repr(name))
+
+    # What nodes get
+
+    @functools.cached_property
+    def source(self) -> ContentSource:
+        """Has the content that was read."""
+        return ContentSource()
+
+    @functools.cached_property
+    def header(self) -> Header:
+        """What holds for all its versions."""
+        entries, typed = self.entries(), os.environ.get("PWD", "")
+        roots = {str(self.root), self.root.as_posix()}
+        roots.update([typed] * (os.path.isabs(typed) and os.path.realpath(typed) == str(self.root)))
+        is_complete = all([one.state == AHEAD or not (one.size or one.state) for one in entries.values()])
+        return Header(
+            "" if self._is_partial else "\n".join(sorted(roots)),
+            str(self.root.stat().st_ino),
+            f"to send it, add {self._flag}" + " {}" * ("{" not in self._flag),
+            self.is_in_place or self.is_live or not is_complete,
+            self.is_in_place,
+            self.is_whole,
+            self.is_whole or self.is_live or any([name.endswith(".py") for name in self.selection.files]),
+            sys.platform == "darwin",
+        )
+
+    def identity(self) -> bytes:
+        """Return what is equal for workspaces that one executor can serve, one after the other."""
+        # An extension module cannot be imported anew, and a `working_dir` keeps what functions wrote.
+        fixed = [one for one in self.entries().items() if self.is_whole or one[0].endswith((".so", ".dylib"))]
+        return digest_of(ascii((self.header, fixed)).encode())
+
+    def named_content(self) -> bytes:
+        """Return a digest of the files that the work names."""
+        named = {*self._wanted, *self.selection.files}
+        files = [(name, one) for name, one in self.entries().items() if self.is_whole or name in named]
+        return digest_of(ascii([(name, one.size, one.data) for name, one in files if one.is_file]).encode())
+
+    def entries(self) -> dict[str, Entry]:
+        """Return the latest version, which never changes; ConfigError if it has too many entries."""
+        with self._lock:
+            if self._entries is None:
+                entries = self._capture()
+                self._choose_ahead(entries)
+                self._entries = self._with_recent(entries)
+            return self._entries
+
+    def refresh(self) -> dict[str, Entry]:
+        """Return the version for a task that is submitted now: the same object while nothing has changed."""
+        with self._lock:
+            before = self.entries()
+            if self._events is None:
+                return before
+            touched, began_s = self._events.take(), time.monotonic()
+            if touched is None and not self._events.is_complete and began_s < self._scan_due_s:
+                return before
+            if touched is not None and all(["/." in f"/{one}" and one not in before for one in touched]):
+                return before
+            entries = self._capture()
+            for name, entry in entries.items():
+                if name in before and before[name][:4] == entry[:4] and name not in (touched or ()):
+                    entries[name] = before[name] if before[name].data else entry
+            self._entries = before if self._with_recent(entries) == before else entries
+            start_s = max(self._scan_due_s, began_s - _SCAN_BURST_S / _SCAN_SHARE)
+            self._scan_due_s = start_s + (time.monotonic() - began_s) / _SCAN_SHARE
+            return self._entries
+
+    def python_sources(self) -> dict[str, bytes]:
+        """Return the Python files that are sent ahead."""
+        return {
+            name: b"".join(map(self.source.chunk, chunks_in(entry.data)))
+            for name, entry in self.entries().items()
+            if name.endswith(".py") and entry.is_file and (entry.state == AHEAD or not entry.size)
+        }
+
+    def recipe(self, name: str, size: int, mtime_ns: int, stamp: int) -> bytes | str:
+        """Return the recipe of a version of a file for a node, or why it gets none."""
+        entry, recipe = self.entries().get(name), self.source.recipes.get((name, size, mtime_ns, stamp))
+        if entry is not None and entry.is_file and not recipe:
+            if state := self._why_kept(name, entry):
+                return WITHHELD[state]
+            recipe = self.source.recipe(name, self._path_of(name), size, mtime_ns, stamp)
+        return recipe or "it has changed since the work was submitted"
+
+    def preserve(self, path: Path) -> None:
+        """Keep the version of a file that tasks may still ask for; call this before changing the file."""
+        with self._lock, contextlib.suppress(OSError, ValueError):
+            name, status = path.resolve().relative_to(self.root).as_posix(), path.stat()
+            entry = self.entries().get(name)
+            if (
+                entry
+                and not entry.data
+                and (entry.size, entry.mtime_ns) == (status.st_size, status.st_mtime_ns)
+            ):
+                has_room = entry.size <= _SMALL_BYTES or self._preserved_bytes + entry.size <= AHEAD_BYTES_MAX
+                if has_room and (name, entry) not in self._preserved:
+                    self._preserved.add((name, entry))
+                    self._preserved_bytes += entry.size
+                    self._kept(name, entry)
+
+    def note_returned(self, names: Iterable[str]) -> None:
+        """Record the names that a task has created or replaced in the folder."""
+        with self._lock:
+            self.returned.update(names)
+            self._scan_due_s = min(self._scan_due_s, time.monotonic())
+
+    # Capturing
+
+    def _capture(self) -> dict[str, Entry]:
+        rules = Rules(self.ignore, self.is_whole, self.selection.named, self._left_out)
+        capture = Capture(str(self.root), rules, self._events.watch if self._events else None)
+        entries, self._hidden = {} if self._is_partial else capture.entries(), capture.hidden
+        if self._is_partial:
+            self._added.update(self.selection.files)
+        for name in self.returned & entries.keys():
+            entries[name] = (
+                entries[name]._replace(state=ON_DEMAND) if entries[name].is_file else entries[name]
+            )
+        for name, path in self._added.items():
+            with contextlib.suppress(OSError):
+                entry = entry_of(str(path), path.stat())
+                for folder in map(str, reversed(PurePosixPath(name).parents[:-1])):
+                    if folder not in entries or not entries[folder].is_folder or entries[folder].state:
+                        entries[folder] = Entry(stat.S_IFDIR | 0o755, mtime_ns=entry.mtime_ns)
+                if entry.is_file and name in entries and entries[name].is_folder:
+                    raise ConfigError(f"{path} and {self.root / name} would both be called {name!r}")
+                entries[name] = entry
+        return entries
+
+    def _choose_ahead(self, entries: dict[str, Entry]) -> None:
+        sizes = {name: one.size for name, one in entries.items() if one.size and one.state == ON_DEMAND}
+        named = [*self._wanted, *self.selection.files]
+        named = [name if name in sizes else self._behind_links(name) for name in named]
+        steps: list[tuple[Iterable[str], int]] = [(named, AHEAD_BYTES_MAX)]
+        if self.is_whole or (self.is_detached and self._is_project()):
+            steps.append((list(sizes), AHEAD_BYTES_MAX if self.is_whole else UNASKED_BYTES_MAX))
+        total = 0
+        for names, limit in steps:
+            for name in smallest_first({one: sizes[one] for one in names if one in sizes}, limit - total):
+                entries[name] = self._kept(name, entries[name]._replace(state=AHEAD))
+                total += sizes.pop(name)
+
+    def _with_recent(self, entries: dict[str, Entry]) -> dict[str, Entry]:
+        if self.is_live:
+            small = [key for key, one in entries.items() if 0 < one.size <= _SMALL_BYTES and not one.state]
+            for name in heapq.nlargest(_RECENT_COUNT, small, key=lambda name: entries[name].mtime_ns):
+                entries[name] = entries[name] if entries[name].data else self._kept(name, entries[name])
+        return entries
+
+    def _kept(self, name: str, entry: Entry) -> Entry:
+        """Copy a file that may leave, and return its entry with the recipe, or else with why it stays."""
+        if state := self._why_kept(name, entry):
+            return entry._replace(state=state)
+        try:
+            return self.source.keep(name, self._path_of(name), entry)
+        except (FileNotFoundError, PermissionError):
+            return entry._replace(state=UNREADABLE)
+        except OSError as error:
+            raise ConfigError(f"cannot copy {name!r} to {self.source.folder}: {error.strerror}") from None
+
+    def _why_kept(self, name: str, entry: Entry) -> int:
+        if entry.state in WITHHELD:
+            return entry.state
+        is_asked = self.is_whole or name in self._added or name in self.returned
+        if not (is_asked or composed(name) in self.selection.named) and is_key(self._path_of(name)):
+            return PRIVATE
+        return 0 if os.access(self._path_of(name), os.R_OK) else UNREADABLE
+
+    def _path_of(self, name: str) -> str:
+        return str(self._added.get(name) or f"{self.root}/{name}")
+
+    def _behind_links(self, name: str) -> str:
+        real = Path(os.path.realpath(self.root / name))
+        return real.relative_to(self.root).as_posix() if real.is_relative_to(self.root) else name
+
+    def _is_project(self) -> bool:
+        marks = [self.root / "pyproject.toml", self.root / ".swarmignore", self.ignore.top / ".git"]
+        return any(map(os.path.lexists, marks))

@@ -1,0 +1,87 @@
+"""The client's side of content: it reads files when nodes ask for them, and keeps those that may change."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import shutil
+import threading
+import weakref
+from pathlib import Path
+from typing import Final, final
+
+from swarm.wire.facts import digest_of
+from swarm.workspace.manifest import Entry
+from swarm.workspace.packs import recipe_of
+
+RECIPES: Final = "recipes"
+"""Asks with name, size, time and stamp of files. Each is answered by its recipe, or by why there is none."""
+CHUNKS: Final = "chunks"
+"""Asks with digests, and is answered by the records of those chunks that are still there."""
+WRITES: Final = "writes"
+"""Brings a piece of the packed directory with what a function wrote."""
+
+
+@final
+class ContentSource:
+    """The chunks of the files that have been read; safe in any thread.
+
+    Attributes:
+        folder: a private temporary one that goes with this object.
+        recipes: by the name, size, time and stamp of a file.
+    """
+
+    def __init__(self) -> None:
+        import tempfile  # nodes import this module for its topics
+
+        self.folder: Final = Path(tempfile.mkdtemp(prefix="swarm-files-"))
+        weakref.finalize(self, _remove, self.folder, os.getpid())
+        self.recipes: Final[dict[tuple[object, ...], bytes]] = {}
+        self._spool = str(self.folder / "kept")
+        self._places: dict[bytes, list[tuple[str, int, int]]] = {}
+        self._lock = threading.Lock()
+
+    def keep(self, name: str, path: str, entry: Entry) -> Entry:
+        """Copy a file as it is now, and return its entry with that size and recipe; raises OSError."""
+
+        def take(digest: bytes, chunk: bytes) -> None:
+            if digest not in self._places or self._places[digest][0][0] != self._spool:
+                self._places[digest] = [(self._spool, spool.tell(), len(chunk))]
+                spool.write(chunk)
+
+        with self._lock, open(self._spool, "ab") as spool, open(path, "rb") as file:
+            recipe = recipe_of(file, take)
+            entry = entry._replace(size=file.tell(), data=recipe)
+            self.recipes[name, *entry[1:4]] = recipe
+        return entry
+
+    def recipe(self, name: str, path: str, size: int, mtime_ns: int, stamp: int) -> bytes:
+        """Return the recipe of one version of a file, b"" if that is gone."""
+        key, offset = (name, size, mtime_ns, stamp), 0
+
+        def take(digest: bytes, chunk: bytes) -> None:
+            nonlocal offset
+            self._places.setdefault(digest, []).append((path, offset, len(chunk)))
+            offset += len(chunk)
+
+        if key not in self.recipes:
+            with contextlib.suppress(OSError), open(path, "rb") as file:
+                recipe, status = recipe_of(file, take), os.fstat(file.fileno())
+                if (offset, status.st_size, status.st_mtime_ns) == (size, size, mtime_ns):
+                    self.recipes[key] = recipe
+        return self.recipes.get(key, b"")
+
+    def chunk(self, digest: bytes) -> bytes:
+        """Return a chunk of a recipe, b"" if every file that had it has changed."""
+        with self._lock:
+            for path, offset, size in self._places.get(digest, ()):
+                with contextlib.suppress(OSError), open(path, "rb", buffering=0) as file:
+                    file.seek(offset)
+                    if digest_of(chunk := file.read(size)) == digest:
+                        return chunk
+        return b""
+
+
+def _remove(folder: Path, owner: int) -> None:
+    if os.getpid() == owner:
+        shutil.rmtree(folder, ignore_errors=True)

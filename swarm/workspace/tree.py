@@ -1,0 +1,318 @@
+"""An executor's copy of a workspace. A file that has not arrived is a *placeholder*: sparse, of full size.
+
+The tree is built once. After each task, what has changed is put back, and another version of the manifest
+changes only what differs. Placeholders are known by their inodes, so they may be renamed and linked.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import shutil
+import stat
+from collections.abc import Collection, Iterable, Iterator
+from pathlib import Path
+from typing import Final, TypeAlias, final
+
+from swarm.core.ids import DIGEST_SIZE
+from swarm.trees.originals import Original, digest_and_size
+from swarm.workspace.cache import ContentCache
+from swarm.workspace.errors import FileUnavailable
+from swarm.workspace.inotify import FolderEvents
+from swarm.workspace.manifest import AHEAD, ON_DEMAND, UNASKED_BYTES_MAX, WITHHELD, Entry, smallest_first
+
+Changes: TypeAlias = dict[str, os.stat_result | None]
+"""What is at each name now, None for nothing; each folder comes before its content."""
+
+LOCKED: Final = 0o200
+"""The mode of a placeholder whose opens nobody sees."""
+_FOLDER: Final = 0
+_PINS_MAX: Final = 64
+_BYTECODE: Final = "__pycache__"
+
+
+def is_placeholder(path: Path | str) -> bool:
+    """Return whether a file may have no content yet, without opening it; raises OSError."""
+    status = os.lstat(path)
+    return stat.S_ISREG(status.st_mode) and status.st_size > 0 and not status.st_blocks
+
+
+@final
+class Tree:
+    """See the module's text. Methods that need content raise FileUnavailable, and all raise OSError.
+
+    Attributes:
+        entries, content: of the present version.
+        placeholders: the name in the manifest of each, by inode.
+        is_locked: whether they are unreadable, because opens are not watched.
+        sealed: the folders whose inside is unknown.
+        held: files that the executor keeps open from task to task; they are never replaced.
+    """
+
+    content: ContentCache
+
+    def __init__(self, root: Path, events: FolderEvents) -> None:
+        root.mkdir(parents=True, exist_ok=True)
+        self.root: Final = os.path.realpath(root)
+        self.entries: dict[str, Entry] = {}
+        self.placeholders: Final[dict[int, str]] = {}
+        self.is_locked = False
+        self.sealed: set[str] = set()
+        self.held: set[str] = set()
+        self._events, self._device = events, root.stat().st_dev
+        self._signatures: dict[str, int] = {}
+        self._digests: dict[str, bytes] = {}
+        self._adopted: dict[str, Original | None] = {}
+        self._unfinished: set[str] = set()
+        self._pins: dict[int, int] = {}
+        events.watch(self.root, "")
+
+    def update(self, entries: dict[str, Entry], content: ContentCache) -> None:
+        """Change to another version."""
+        before, self.entries, self.content = self.entries, entries, content
+        names = {name for name, entry in entries.items() if before.get(name) != entry}
+        self._unfinished |= names | (before.keys() - entries.keys())
+        self._rebuild(set(self._unfinished))
+        self._unfinished.clear()
+        if self.is_locked:
+            self.lock()
+
+    def restore(self, changes: Iterable[str]) -> None:
+        """Put back what has changed, and what was adopted."""
+        self._rebuild({*changes, *self._adopted})
+
+    def adopt(self, changes: Changes) -> None:
+        """Let some changes count as what the next task is given, such as its inputs."""
+        for name, status in changes.items():
+            path = f"{self.root}/{name}"
+            if status is None:
+                self._adopted[name] = None
+                self._signatures.pop(name, None)
+                continue
+            self._adopted[name] = Original(b"", status.st_size, mtime_ns=status.st_mtime_ns)
+            self._signatures[name] = _signature(status)
+            if stat.S_ISDIR(status.st_mode):
+                self._events.watch(path, name)
+            elif stat.S_ISREG(status.st_mode) and not self.placeholder_at(path, status):
+                with contextlib.suppress(PermissionError), open(path, "rb") as file:
+                    self._adopted[name] = Original(*digest_and_size(file), mtime_ns=status.st_mtime_ns)
+
+    def original(self, name: str) -> Original | None:
+        """Return what the task was given at a name."""
+        if name in self._adopted or name not in self.entries:
+            return self._adopted.get(name)
+        entry = self.entries[name]
+        return Original(self._digests.get(name, b""), entry.size, mtime_ns=entry.mtime_ns)
+
+    # Placeholders
+
+    def placeholder_at(self, path: str, status: os.stat_result) -> str:
+        """Return the name of the file whose content is missing at a path, "" if none is."""
+        name = self.placeholders.get(status.st_ino, "")
+        if not name or status.st_dev != self._device or not stat.S_ISREG(status.st_mode):
+            return ""
+        with _opened(path, status) as descriptor:
+            start = os.read(descriptor, min(self.entries[name].size, 4096))
+        if not start or start.strip(b"\0"):  # the task has written it anew
+            del self.placeholders[status.st_ino]
+            return ""
+        return name
+
+    def fill(self, path: str, status: os.stat_result) -> None:
+        """Give the placeholder at a path its content; what was appended to it stays."""
+        name = self.placeholders[status.st_ino]
+        recipe = self.content.recipe(name)
+        chunks = self.content.read(name, recipe)
+        first = next(chunks)
+        try:
+            with _opened(path, status) as descriptor, open(descriptor, "r+b", closefd=False) as file:
+                file.seek(len(first))
+                file.writelines(chunks)
+                file.seek(0)
+                file.write(first)  # last, since it tells that this is no placeholder any more
+                if status.st_size < self.entries[name].size:
+                    file.truncate(status.st_size)
+                file.flush()
+                os.utime(descriptor, ns=(status.st_atime_ns, status.st_mtime_ns))
+            if stat.S_IMODE(status.st_mode) == LOCKED:
+                os.chmod(path, self.entries[name].mode & 0o777)
+            if self._signatures.get(name) == _signature(status):
+                self._signatures[name] = _signature(os.stat(path))
+        except FileNotFoundError:  # the process through which the path leads has died
+            return
+        del self.placeholders[status.st_ino]
+        self._digests[name] = recipe[:DIGEST_SIZE]
+
+    def pin(self, path: str, status: os.stat_result) -> None:
+        """Keep a new file from getting the inode of a placeholder that is about to be removed."""
+        if len(self._pins) % _PINS_MAX == _PINS_MAX - 1:
+            for inode in [inode for inode, pin in self._pins.items() if not os.fstat(pin).st_nlink]:
+                self.placeholders.pop(inode, None)
+                os.close(self._pins.pop(inode))
+        is_own = status.st_ino in self.placeholders and status.st_dev == self._device
+        if is_own and status.st_ino not in self._pins:
+            self._pins[status.st_ino] = os.open(path, os.O_PATH)
+
+    def lock(self) -> None:
+        """Fill the smallest placeholders if the client is there, and make the others unreadable."""
+        self.is_locked = True
+        sizes = {name: one.size for name, one in self.entries.items() if one.state == ON_DEMAND}
+        wanted = {*smallest_first(sizes, UNASKED_BYTES_MAX)}.intersection(self.placeholders.values())
+        try:
+            self.content.prefetch(sorted(wanted))
+        except FileUnavailable:
+            wanted.clear()
+        for name, status in self._walk(""):
+            if origin := self.placeholder_at(path := f"{self.root}/{name}", status):
+                with contextlib.suppress(FileUnavailable):
+                    if origin in wanted:
+                        self.fill(path, status)
+                        continue
+                os.chmod(path, LOCKED)
+                if self._signatures.get(name) == _signature(status):
+                    self._signatures[name] = _signature(os.lstat(path))
+
+    # Changes
+
+    def take_changes(self) -> Changes:
+        """Return what has changed since the last call. The caller restores or adopts it."""
+        names, signatures = self._events.take(), self._signatures
+        if names is None or any([signatures.get(name) == _FOLDER for name in names]):
+            return self._all_changes()
+        found: Changes = {}
+        for name in sorted(names):
+            status = _status(f"{self.root}/{name}")
+            if signatures.get(name) != (status and _signature(status)) and _BYTECODE not in name:
+                found[name] = status
+                if status and stat.S_ISDIR(status.st_mode):
+                    found.update(self._walk(name))
+        has_links = any([one and stat.S_ISREG(one.st_mode) and one.st_nlink > 1 for one in found.values()])
+        return self._all_changes() if has_links else found
+
+    def _all_changes(self) -> Changes:
+        found: Changes = dict.fromkeys(self._signatures)
+        os.makedirs(self.root, exist_ok=True)
+        self._events.watch(self.root, "")
+        for name, status in self._walk(""):
+            found[name] = status
+            if self._signatures.get(name) == _signature(status):
+                del found[name]
+                if stat.S_ISDIR(status.st_mode) and name not in self.sealed:  # it may have been made anew
+                    self._events.watch(f"{self.root}/{name}", name)
+        return dict(sorted(found.items()))
+
+    def _walk(self, top: str) -> Iterator[tuple[str, os.stat_result]]:
+        waiting = [top]
+        for folder in waiting:
+            path = f"{self.root}/{folder}"
+            if not os.access(path, os.R_OK | os.W_OK | os.X_OK):
+                os.chmod(path, 0o700)
+            for last in sorted(os.listdir(path)):
+                if last != _BYTECODE and (status := _status(f"{path}/{last}")):
+                    yield (name := f"{folder}/{last}" if folder else last), status
+                    if stat.S_ISDIR(status.st_mode) and name not in self.sealed:
+                        waiting.append(name)
+
+    # Building
+
+    def _rebuild(self, names: set[str]) -> None:
+        names -= self.held | {str(folder) for name in self.held for folder in Path(name).parents}
+        if not names:
+            return
+        if any(
+            [name not in self._digests for name in names if name in self._signatures or name in self._adopted]
+        ):
+            self._forget(names)
+        order, is_first = sorted(names), not (self._signatures or os.listdir(self.root))
+        entries = self.entries
+        self.content.prefetch([one for one in order if one in entries and entries[one].state == AHEAD])
+        for name in order:
+            was_filled = self._digests.pop(name, None) is not None
+            if not is_first:
+                self._remove(name)
+            if name in entries:
+                self._make(name, entries[name], was_filled and self.is_locked)
+        for name in {*names, *[name.rpartition("/")[0] for name in names]}:
+            if name in entries and entries[name].is_folder:
+                os.utime(f"{self.root}/{name}", ns=(entries[name].mtime_ns,) * 2)
+        self._events.take()
+
+    def _forget(self, names: Collection[str]) -> None:
+        for inode in [inode for inode, name in self.placeholders.items() if name in names]:
+            del self.placeholders[inode]
+            if inode in self._pins:
+                os.close(self._pins.pop(inode))
+
+    def _remove(self, name: str) -> None:
+        path, entry = f"{self.root}/{name}", self.entries.get(name)
+        self._signatures.pop(name, None)
+        self._adopted.pop(name, None)
+        self.sealed.discard(name)
+        parent = name.rpartition("/")[0]
+        if (parent and self._signatures.get(parent) != _FOLDER) or (status := _status(path)) is None:
+            return
+        if not os.access(f"{self.root}/{parent}", os.W_OK):
+            os.chmod(f"{self.root}/{parent}", 0o700)
+        if stat.S_ISDIR(status.st_mode):
+            os.chmod(path, 0o700)
+            if entry is None or not entry.is_folder or entry.state in WITHHELD:
+                shutil.rmtree(path, ignore_errors=True)
+        else:
+            os.unlink(path)
+        if name.endswith(".py"):  # bytecode knows its source only by size and whole seconds
+            shutil.rmtree(f"{self.root}/{parent}/{_BYTECODE}", ignore_errors=True)
+
+    def _make(self, name: str, entry: Entry, is_needed: bool) -> None:
+        path = f"{self.root}/{name}"
+        if entry.is_folder:
+            os.makedirs(path, exist_ok=True)
+            self._events.watch(path, name)
+            os.chmod(path, 0 if entry.state in WITHHELD else entry.mode & 0o777 | 0o700)
+            self.sealed.update([name] * (entry.state in WITHHELD))
+        elif not entry.is_file:
+            os.symlink(entry.data, path)
+        else:
+            descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
+            try:
+                os.ftruncate(descriptor, entry.size)
+                os.utime(descriptor, ns=(entry.mtime_ns,) * 2)
+                os.fchmod(descriptor, LOCKED if self.is_locked and entry.size else entry.mode & 0o777)
+            finally:
+                os.close(descriptor)
+        status = os.lstat(path)
+        self._signatures[name] = _signature(status)
+        if entry.is_file and entry.size:
+            self.placeholders[status.st_ino] = name
+            if entry.state == AHEAD:
+                self.fill(path, status)
+            elif is_needed:
+                with contextlib.suppress(FileUnavailable):
+                    self.fill(path, status)
+
+
+def _signature(status: os.stat_result) -> int:
+    if stat.S_ISDIR(status.st_mode):
+        return _FOLDER
+    return hash((status.st_ino, status.st_mode, status.st_size, status.st_mtime_ns, status.st_ctime_ns))
+
+
+def _status(path: str) -> os.stat_result | None:
+    try:
+        return os.lstat(path)
+    except (FileNotFoundError, NotADirectoryError):
+        return None
+
+
+@contextlib.contextmanager
+def _opened(path: str, status: os.stat_result) -> Iterator[int]:
+    """Open a file to read and write, whatever its mode."""
+    is_barred = status.st_mode & 0o600 != 0o600
+    if is_barred:
+        os.chmod(path, 0o600)
+    descriptor = os.open(path, os.O_RDWR)
+    try:
+        if is_barred:
+            os.fchmod(descriptor, stat.S_IMODE(status.st_mode))
+        yield descriptor
+    finally:
+        os.close(descriptor)

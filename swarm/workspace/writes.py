@@ -1,0 +1,98 @@
+"""Gathers what a task has changed in its tree, with the versions that it was given."""
+
+from __future__ import annotations
+
+import os
+import shutil
+import stat
+from collections.abc import Mapping
+from pathlib import Path
+from typing import final
+
+from swarm.trees.originals import APPENDED, DELETED, Original
+from swarm.workspace.tree import LOCKED, Changes, Tree
+
+
+@final
+class Writes:
+    """Moves the files that a task wrote into another folder.
+
+    Args:
+        tree: where it ran.
+        target: that folder.
+        appends: if other tasks may append to the same files, whether it has opened a name only to append.
+            Then only the new bytes are gathered.
+
+    Attributes:
+        originals: by name.
+        skipped: the names of what cannot travel, such as sockets and links that lead outside.
+    """
+
+    def __init__(self, tree: Tree, target: Path, appends: Mapping[str, bool] | None) -> None:
+        self._tree, self._target, self._appends = tree, target, appends
+        self.originals: dict[str, Original] = {}
+        self.skipped: list[str] = []
+
+    def gather(self, changes: Changes) -> None:
+        """Gather some changes; FileUnavailable if a renamed placeholder cannot be filled."""
+        for name, status in changes.items():
+            path, original = Path(self._tree.root, name), self._tree.original(name)
+            if status is None or stat.S_ISDIR(status.st_mode):
+                original = original and original._replace(change=DELETED)
+                if status is not None:
+                    (self._target / name).mkdir(parents=True, exist_ok=True)
+            elif stat.S_ISREG(status.st_mode):
+                original = self._take_file(name, path, status)
+            elif stat.S_ISLNK(status.st_mode) and Path(os.path.realpath(path)).is_relative_to(
+                self._tree.root
+            ):
+                goal = path.readlink()
+                self._place(name).symlink_to(
+                    os.path.relpath(goal, path.parent) if goal.is_absolute() else goal
+                )
+            else:
+                self.skipped.append(name)
+                continue
+            if name in self._tree.entries and not self._tree.entries[name].is_file:
+                original = Original(b"", 0, DELETED)  # a folder or a link has made way
+            if original is not None:
+                self.originals[name] = original
+
+    def _take_file(self, name: str, path: Path, status: os.stat_result) -> Original | None:
+        tree, entry, mode = self._tree, self._tree.entries.get(name), stat.S_IMODE(status.st_mode)
+        missing, original = tree.placeholder_at(str(path), status), tree.original(name)
+        if missing and tree.is_locked and mode != LOCKED:
+            raise tree.content.unavailable(missing, "this node cannot fetch files on demand")
+        if entry and mode == LOCKED:
+            mode = entry.mode & 0o777
+        size, is_kept = (original.size, missing == name) if original else (0, True)
+        if original and not missing and status.st_size >= size:
+            is_kept = original.begins(path)
+        if original and is_kept and (status.st_size, status.st_mtime_ns) == (size, original.mtime_ns):
+            if entry is None or mode == entry.mode & 0o777:  # it was only linked, or renamed and back
+                return None
+        is_append = is_kept and status.st_size >= size
+        is_append &= (self._appends or {}).get(name, original is not None and status.st_size > size)
+        if is_append and (missing or self._appends is not None):
+            self._copy(path, name, size, mode)
+            return Original(b"", 0, APPENDED)
+        if missing:
+            tree.fill(str(path), status)
+        if name in tree.held or status.st_nlink > 1 or not os.access(path.parent, os.W_OK):
+            self._copy(path, name, 0, mode)
+        else:
+            path.rename(self._place(name)).chmod(mode | stat.S_IRUSR)
+        return original._replace(change=APPENDED) if original and is_append else original
+
+    def _copy(self, path: Path, name: str, offset: int, mode: int) -> None:
+        if not os.access(path, os.R_OK):
+            path.chmod(mode | stat.S_IRUSR)
+        with path.open("rb") as source, self._place(name).open("wb") as target:
+            source.seek(offset)
+            shutil.copyfileobj(source, target)
+            os.fchmod(target.fileno(), mode | stat.S_IRUSR)
+
+    def _place(self, name: str) -> Path:
+        place = self._target / name
+        place.parent.mkdir(parents=True, exist_ok=True)
+        return place

@@ -1,0 +1,289 @@
+"""Work on a node that cannot see the project folder gives what it gives at home, or names a file."""
+
+from __future__ import annotations
+
+import gzip
+import io
+import logging
+import os
+import random
+import re
+import shlex
+import shutil
+import sqlite3
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+import swarm
+from swarm.client.specs.program_orders import CREATED
+from swarm.errors import TaskFailed
+from swarm.serialization.folders.directories import read_comment, unpack_directory
+from swarm.trees.originals import read_originals
+from swarm.trees.results import ResultWriter
+from swarm.workspace.project import Workspace
+from tests.e2e.test_files import ALONE, job_in
+from tests.e2e.test_laptop_apart import HIDE, Laptop, tree, write
+from tests.leaks import without_leaks
+from tests.mesh_processes import Host, wait_for
+
+pytestmark = pytest.mark.slow
+
+STEPS = [
+    ("find . | sort", "print(sorted(glob.glob('**', recursive=True)))"),
+    ("ls {d}", "print(sorted(os.listdir({d})))"),
+    ("stat -Lc '%s %a' {a}", "print(os.path.getsize({a}), os.access({a}, os.X_OK))"),
+    ("[ -f {b} ] && echo there", "print(os.path.exists({b}))"),
+    ("cat {a} | cksum", "print(zlib.crc32(Path({a}).read_bytes()))"),
+    ("grep -rc a {d} | sort", "with open({a}) as f: print(mmap.mmap(f.fileno(), 0, prot=1)[-9:])"),
+    ("echo more >> {b}", "with open({b}, 'a') as f: f.write('more')"),
+    ("echo more >> {a}; tail -c 9 {a} | cksum", "with open({a}, 'r+') as f: f.write('x')"),
+    ("echo new > {b}", "Path({b}).write_text('new')"),
+    ("truncate -s 3 {a}", "os.truncate({a}, 3)"),
+    ("mv {a} {b}", "os.rename({a}, {b})"),
+    ("mv {d} moved", "os.rename({d}, 'moved')"),
+    ("rm {a}; head -c 5000 /dev/zero > zeros; cksum zeros", "os.remove({a})"),
+    ("rm -r {d}; echo file > {d}", "shutil.rmtree({d}); os.mkdir({d})"),
+    ("rm {a}; mkdir {a}", "os.makedirs('out/empty')"),
+    ("gzip -n {a}", "shutil.copyfile({a}, {b})"),
+    ("zcat log.gz | wc -l", "with gzip.open('log.gz') as f: print(f.read())"),
+    ("tar c --sort=name {d} | tar xO | cksum", "os.link({a}, 'second')"),
+]
+NAMES = ["a.txt", "b c.csv", "ü.bin", "data/1.txt", "data/2.txt", "data/deep/3.txt", "more/4", "kept.secret"]
+
+
+@pytest.fixture(scope="module")
+def apart(tmp_path_factory):
+    project = tmp_path_factory.mktemp("project")
+    if not shutil.which("unshare") or subprocess.run([*HIDE, project, "true"], check=False).returncode:
+        pytest.skip("hiding a folder needs a mount namespace")
+    with without_leaks(Host([*HIDE, str(project)])) as host:
+        node = host.node("board", *ALONE, "--cores", "2")
+        node.begin("--new")
+        node.wait_ready()
+        yield Laptop(host, project, "")
+
+
+@pytest.fixture
+def laptop(apart, monkeypatch):
+    empty(apart.project)
+    monkeypatch.chdir(apart.project)
+    monkeypatch.setenv("SWARM_MESH", apart.invitation)
+    monkeypatch.setenv("SWARM_HOME", str(apart.host.folder / "laptop"))
+    return apart
+
+
+def empty(folder):
+    for path in folder.iterdir():
+        shutil.rmtree(path) if path.is_dir() and not path.is_symlink() else path.unlink()
+
+
+def state(root):
+    return {
+        str(path.relative_to(root)): path.readlink()
+        if path.is_symlink()
+        else path.is_dir() or path.read_bytes()
+        for path in root.rglob("*")
+    }
+
+
+def generated(rng):
+    """Fill the current folder, and return a command that works on it."""
+    for name in NAMES:
+        Path(name).parent.mkdir(parents=True, exist_ok=True)
+        Path(name).write_bytes(rng.randbytes(rng.choice([0, 10, 3000, 250_000])))
+        Path(name).chmod(rng.choice([0o644, 0o755]))
+    Path("log.gz").write_bytes(gzip.compress(b"line\n" * 7))
+    Path("link").symlink_to("data/1.txt")
+    is_python, lines = rng.random() < 0.5, []
+    for step in rng.choices(STEPS, k=6):
+        names = {
+            "a": rng.choice(NAMES),
+            "b": rng.choice([*NAMES, "new", "link"]),
+            "d": rng.choice(["data", "more"]),
+        }
+        lines.append(
+            step[is_python].format(**{k: (repr if is_python else shlex.quote)(v) for k, v in names.items()})
+        )
+    if not is_python:
+        return ["sh", "-c", "export LC_ALL=C; stat -c %Y a.txt data; " + "; ".join(lines) + "; true"]
+    start = "import glob, gzip, mmap, os, shutil, zlib\nfrom pathlib import Path\n"
+    guarded = [f"try:\n {line}\nexcept Exception as error: print(error)\n" for line in lines]
+    return [sys.executable, "-c", start + "".join(guarded)]
+
+
+@pytest.mark.parametrize("watches", ["1", "0"])
+def test_a_program_gives_the_output_and_files_of_a_local_run_or_names_a_file(laptop, tmp_path, watches):
+    seeds, equal = range(int(os.environ.get("SWARM_WORKSPACE_SEEDS", "25"))), 0
+    with swarm.connect() as mesh:
+        for seed in seeds:
+            rng, local, back = random.Random(seed), tmp_path / f"local{seed}", tmp_path / f"back{seed}"
+            empty(laptop.project)
+            command = generated(rng)
+            shutil.copytree(".", local, symlinks=True)
+            expected = subprocess.run(command, cwd=local, capture_output=True, check=True).stdout
+            Path(".gitignore").write_text("*.secret\n")
+            workspace = Workspace(detached=rng.random() < 0.15, in_place=rng.random() < 0.3)
+            workspace.send_ahead(rng.sample(NAMES, 3))
+            environment = workspace.environment({"env_vars": {"SWARM_WATCH_OPENS": watches}})
+            future = mesh.submit(swarm.program(command, outputs={"files": CREATED}, environment=environment))
+            Path(".gitignore").unlink()
+            if error := future.exception():
+                missing = ["kept.secret", *workspace.listing()[1] * workspace.is_detached]
+                assert any(f"needs {name!r}" in str(error) for name in missing), (seed, command, str(error))
+                continue
+            assert future.result() == expected, (seed, command)
+            if packed := future["files"].fetched()[0]:
+                unpack_directory(io.BytesIO(packed), back)
+                originals = read_originals(read_comment(io.BytesIO(packed)))
+                ResultWriter(laptop.project, print).merge(back, "task", "task", originals)
+            got, wanted = state(laptop.project), state(local)
+            assert not [name for name in {*got, *wanted} if got.get(name) != wanted.get(name)], (
+                seed,
+                command,
+            )
+            equal += 1
+    assert equal > len(seeds) / 2
+
+
+def test_a_script_and_its_tasks_open_computed_names_and_rm_leaves_none_of_them(laptop):
+    script = """
+import os, sys, swarm
+from pathlib import Path
+name = bytes.fromhex("646174612f61").decode()
+print(sorted(os.listdir(os.fsdecode(b"."))), len(Path(sys.argv[1], name).read_text()), os.getcwd())
+with swarm.connect() as mesh:
+    print(mesh.submit(lambda path: len(path.read_text()), Path(__file__).parent / (name + "b")).result())
+"""
+    secrets = [os.urandom(20).hex() for _ in range(3)]
+    write({"job.py": script, "data/a": secrets[0], "data/ab": secrets[1], "unread": secrets[2], ".env": "x"})
+
+    def on_node():
+        command = [
+            "grep",
+            "-rlF",
+            "-D",
+            "skip",
+            *[f"-e{one}" for one in secrets],
+            laptop.host.nodes[0].home.root,
+        ]
+        return subprocess.run(command, capture_output=True, text=True, check=False).stdout
+
+    out, err = laptop.run("submit", "job.py", "--", str(laptop.project))
+    assert out == f"['data', 'job.py', 'unread'] 40 {laptop.project}\n40\n"
+    assert ".env" in err
+    assert "data/a" in on_node()
+    assert "unread" not in on_node()
+    laptop.run("rm", job_in(err))
+    assert not list(laptop.host.nodes[0].home.root.rglob(f"files-*{job_in(err)}*"))
+    wait_for(lambda: not on_node(), 60.0, "executors that drop their trees")
+
+
+def test_a_private_file_stops_a_script_and_its_output_so_far_is_saved(laptop):
+    script = """
+from pathlib import Path
+Path("part.txt").write_text("half")
+for path in sorted(Path().glob("*.json")):
+    try:
+        print(path.read_text())
+    except OSError:
+        print("went on")
+"""
+    write({"job.py": script, "a.json": "1", "token.json": "2"})
+    Path("token.json").chmod(0o600)
+    out, err = laptop.run("submit", "job.py", code=1)
+    assert out == "1\n"
+    assert re.search(r"failed.*--with token.json", err)
+    assert tree(f"swarm-{job_in(err)}-failed") == {"job.py/part.txt": "half"}
+    assert laptop.run("submit", "job.py", "--with", "token.json")[0] == "1\n2\n"
+
+
+def test_the_same_id_is_the_same_job_although_the_folder_has_more_files(laptop):
+    write(
+        {
+            "job.py": "import os\nfrom pathlib import Path\nPath('out').write_text(Path('in').read_text())",
+            "in": "1",
+        }
+    )
+    first, second = [job_in(laptop.run("submit", "job.py", "--id", "once")[1]) for _ in range(2)]
+    write({"in": "2"})
+    assert first == second != job_in(laptop.run("submit", "job.py", "--id", "once")[1])
+
+
+def test_a_call_sees_the_files_of_its_submission_and_its_writes_are_in_place(laptop):
+    here = Path.cwd()
+
+    def double(path):
+        target = here / "out" / path.name
+        target.write_text(path.read_text() * 2)
+        with Path("log").open("a") as log:
+            log.write(f"{path.name}\n")
+        return target, str(target)
+
+    def query():
+        database = sqlite3.connect("a.db")
+        database.execute("create table if not exists t (x)")
+        database.executescript("insert into t values (1)")
+        (count,) = database.execute("select count(*) from t").fetchone()
+        database.close()
+        return count
+
+    write({f"in/{number}": str(number) for number in range(50)} | {".gitignore": "out\n"})
+    Path("out").mkdir()
+    with swarm.MeshExecutor(workspace=True) as pool:
+        for target, text in pool.map(double, sorted(here.glob("in/*"))):
+            assert (target.read_text(), text) == (target.name * 2, str(here / "out" / target.name))
+        assert sorted(map(int, Path("log").read_text().split())) == list(range(50))
+        assert pool.submit(Path("out/7").read_text).result() == "77"
+        futures = []
+        for number in range(9):
+            Path("setting").write_text(str(number))
+            futures.append(pool.submit(subprocess.check_output, ["cat", "setting"]))
+        assert [int(future.result()) for future in futures] == list(range(9))
+        assert [pool.submit(query).result() for _ in range(3)] == [1, 2, 3]
+
+
+def test_only_the_accepted_attempt_writes_and_a_log_may_stay_open(laptop):
+    def append(number):
+        if not (logger := logging.getLogger("kept")).handlers:
+            logger.addHandler(logging.FileHandler("log"))
+        logger.warning(number)
+        assert swarm.this_task().attempt > number % 2
+
+    write({"log": "-1\n", "large": "x" * 300_000})
+    with swarm.connect(workspace=True) as mesh:
+        for number in range(6):
+            mesh.submit(append, number, retries=1)
+        mesh.map(lambda number: number > 1490 and Path(f"n{number}").touch(), range(1500))
+    assert sorted(map(int, Path("log").read_text().split())) == list(range(-1, 6))
+    assert len(list(Path().glob("n*"))) == 9
+
+
+def test_a_file_that_has_changed_fails_a_call_that_catches_the_error(laptop):
+    def read():
+        try:
+            return Path("data").read_text()
+        except OSError:
+            return ""
+
+    write({"data": "old"})
+    with swarm.connect(environment=Workspace().environment()) as mesh:
+        write({"data": "newer"})
+        with pytest.raises(TaskFailed, match=r"'data'.*changed"):
+            mesh.submit(read).result()
+        assert mesh.submit(os.listdir).result() == ["data"]
+
+
+def test_after_an_edit_only_the_chunks_around_it_are_sent_again(laptop):
+    content, sizes = random.Random("table").randbytes(3_000_000), []
+    for edit in (b"", b"a new line\n"):
+        Path("table").write_bytes(content[:1_000_000] + edit + content[1_000_000:])
+        workspace = Workspace()
+        workspace.send_ahead(["table"])
+        with swarm.connect(environment=workspace.environment()) as mesh:
+            sizes.append(mesh.files.pack_of(workspace, workspace.entries(), False)[0].size)
+            mesh.desk.handlers.clear()
+            assert mesh.submit(Path("table").read_bytes).result() == Path("table").read_bytes()
+    assert sizes[1] < 200_000 < len(content) < sizes[0]

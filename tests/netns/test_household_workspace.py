@@ -1,0 +1,105 @@
+"""Files arrive when a task opens them, on boards that see nothing of the laptop's disk."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import os
+import shutil
+import signal
+import sqlite3
+import time
+
+import pytest
+
+from tests.mesh_processes import finished, wait_for
+from tests.netns.household import Household, needs_household
+
+pytestmark = needs_household()
+
+
+def test_a_database_names_the_ten_photos_that_travel(house):
+    (house.work / "shots").mkdir()
+    for number in range(5000):
+        (house.work / f"shots/{number}.jpg").write_bytes(os.urandom(4000))
+    with contextlib.closing(sqlite3.connect(house.work / "album.db")) as database, database:
+        database.execute("create table best (path)")
+        database.executemany("insert into best values (?)", [[f"shots/{number}.jpg"] for number in range(10)])
+    script = """
+        import sqlite3, zlib
+        for (path,) in sqlite3.connect("album.db").execute("select path from best"):
+            print(zlib.crc32(open(path, "rb").read()))
+    """
+    house.write("best.py", script)
+    before = sum(board.received_bytes() for board in house)
+    assert house.sh("swarm submit best.py")[0] == house.sh("python best.py")[0]
+    assert sum(board.received_bytes() for board in house) - before < 5000 * 4000 / 5
+
+
+def test_a_pool_uses_absolute_paths_of_its_script_and_modules(house):
+    house.write(
+        "places.py",
+        "from pathlib import Path\nOUT = Path(__file__).parent / 'out'\ndef place(name): return OUT / name",
+    )
+    for name in ("in/a", "in/b", "out/old"):
+        house.write(name, name).chmod(0o444)
+    script = """
+        import pathlib, places, swarm
+        HERE = pathlib.Path(__file__).resolve().parent
+        def shout(path):
+            places.place(path.name).write_text(path.read_text().upper())
+            return places.place(path.name), path.relative_to(HERE)
+        with swarm.MeshExecutor(workspace=True) as pool:
+            for made, name in pool.map(shout, sorted(HERE.glob("in/*"))):
+                print(made.read_text(), name)
+    """
+    house.write("pool.py", script)
+    with house.boards_work():
+        assert house.sh("python pool.py")[0] == "IN/A in/a\nIN/B in/b\n"
+
+
+def test_a_setuid_program_and_one_that_hides_its_memory_get_their_files(house):
+    house.write("x", "content")
+    start = "import ctypes, os, subprocess\n"
+    house.write("hides.py", start + "ctypes.CDLL(None).prctl(4, 0)\nprint(open(chr(120)).read())")
+    assert house.sh("swarm submit hides.py")[0] == "content\n"
+    with contextlib.ExitStack() as undo:
+        for board in house:
+            program = board.host.folder / ".host/id"
+            shutil.copy("/usr/bin/id", program)
+            undo.callback(program.unlink)
+            os.chown(program, 12345, -1)
+            program.chmod(0o4755)
+        house.write(
+            "id.py", start + "subprocess.run('~/.host/id -u', shell=True)\nprint(open(chr(120)).read())"
+        )
+        assert house.sh("swarm submit id.py")[0] == "12345\ncontent\n"
+
+
+@pytest.mark.soak
+def test_a_fetch_outlasts_the_sleep_of_the_laptop_and_the_death_of_the_daemon():
+    with Household(packages=("cronsim",)) as house:
+        house.start()
+        house.lab.limit("20mbit")
+        (house.work / "x").write_bytes(os.urandom(20_000_000))
+        house.write("sum.py", "import zlib\nprint(zlib.crc32(open(chr(120), 'rb').read()))")
+
+        def fetched(board):
+            return sum(
+                path.stat().st_size for path in board.node.home.root.glob("environments/files-*/chunks")
+            )
+
+        submit = house.client.spawn("sh", "-c", "cd work; exec swarm submit --no-stdin sum.py")
+        board = wait_for(lambda: next(filter(fetched, house), None), 60.0, "a fetch")
+        submit.send_signal(signal.SIGSTOP)
+        house.lab.unplug(house.client)
+        wait_for(lambda: "computer: x" in json.dumps(board.node.ask("jobs")), 60.0, "a job that says why")
+        time.sleep(25.0)  # until the board has given up its channel
+        before = fetched(board)
+        house.lab.plug(house.client)
+        submit.send_signal(signal.SIGCONT)
+        wait_for(lambda: fetched(board) > before, 60.0, "a fetch that goes on")
+        os.kill(board.node.pid, signal.SIGKILL)
+        assert fetched(board) < 20_000_000
+        board.restart()
+        assert finished(submit, 120.0)[:2] == (0, house.sh("python sum.py")[0])
