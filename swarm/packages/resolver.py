@@ -22,7 +22,7 @@ from swarm.core.errors import ConfigError
 from swarm.packages.installed import Installed, header
 from swarm.packages.pip import CONSTRAINTS, PipFailed, run_pip
 from swarm.packages.platforms import Platform, assumed_platform, normalized, own_platform
-from swarm.packages.sources import SILENT_INDEX, Large, Sources, Unavailable
+from swarm.packages.sources import SILENT_INDEX, Large, Sources, Unavailable, platform_here
 from swarm.packages.specifiers import allows, applies, parsed, parsed_line
 from swarm.packages.wheel_cache import Release, WheelCache
 
@@ -238,12 +238,16 @@ class Resolver:
                     found += [one] if applies(one := parsed(text), platform, extra) else []
         if self._lines or release.name not in self._installed:
             return found
-        # What this computer does without, a node can too, unless only its platform needs it.
+        # What this computer does without, a node can too, unless only its platform or its build needs it.
+        tag = self._installed[release.name].tag
+        is_other_build = (release.wheel or release.expected_size) and not (tag and platform.takes(tag))
+        here = {key: value for key, value in platform_here().markers().items() if key.startswith("python")}
         return [
             one
             for one in found
             if normalized(one.name) in self._installed
-            or (one.marker and not one.marker.evaluate({"extra": extra}))
+            or (one.marker and not one.marker.evaluate({**here, "extra": extra}))
+            or (is_other_build and "platform" in str(one.marker))
         ]
 
     def _check_size(self, chosen: dict[str, Release], roots: Mapping[str, str]) -> None:

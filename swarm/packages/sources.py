@@ -79,7 +79,8 @@ def _other_python(name: str, platform: Platform) -> str:
     return upgrade + here if platform.system == "linux" and active().minor >= 11 else here
 
 
-def _platform_here() -> Platform:
+def platform_here() -> Platform:
+    """Return the platform of the user's environment."""
     own, minor = own_platform(), active().minor
     return own if own.minor == minor else own._replace(python=f"3.{minor}.99", abi=f"cp3{minor}")
 
@@ -89,7 +90,7 @@ def _check_wheel(file: str, metadata: str, platform: Platform) -> None:
     name, version = file.split("-")[:2]
     check_python(name, version, metadata, platform)
     if not platform.takes(file):
-        here = _platform_here()
+        here = platform_here()
         cure = "install it on {nodes}, or set PIP_EXTRA_INDEX_URL to an index that has one"
         if platform._replace(python=here.python, abi=here.abi).takes(file):
             cure = _other_python(name, platform)
@@ -222,7 +223,7 @@ class Sources:
 
     def _has(self, own: Installed) -> bool:
         words = [f"--platform={tag}" for tag in own.tag.rpartition("-")[2].split(".")]
-        words += ["--no-deps", "--only-binary=:all:", f"--python-version={_platform_here().python}"]
+        words += ["--no-deps", "--only-binary=:all:", f"--python-version={platform_here().python}"]
         with tempfile.TemporaryDirectory(dir=self._cache.folder) as scratch, contextlib.suppress(PipFailed):
             self._pip(["download", *words, "--dest", scratch], [f"{own.name}==={own.version}"])
             return any([own.likeness(wheel) == 1 for wheel in Path(scratch).glob("*.whl")])

@@ -134,7 +134,7 @@ class Reader:
             return
         self._read.add((whole, lines is self.constraints))
         text = read_text(path)
-        if path.suffix == ".toml" or path.name in ("uv.lock", "poetry.lock"):
+        if path.suffix.lower() == ".toml" or path.name in ("uv.lock", "poetry.lock"):
             from swarm.client.packages.pylock import read_pylock  # it loads much of packaging
 
             text, page = read_pylock(text, path)

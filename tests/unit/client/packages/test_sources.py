@@ -62,16 +62,19 @@ def names_sent(laptop):
 def test_sizes_are_judged_before_downloads_and_the_cpu_build_is_named_then_used(laptop, index, monkeypatch):
     monkeypatch.setattr(sources, "LARGE_SIZE", 50_000)
     monkeypatch.setattr(resolver, "INFERRED_SIZE_MAX", 150_000)
-    torch = {"source": BALLAST, "needs": ["cuda; platform_machine == 'armv7l'"]}
-    laptop.install("torch", tag=INTEL, **torch)
-    make_wheel(Path("served/torch"), "torch", tag=ARM, **torch)
+    laptop.install("torch", tag=INTEL, source=BALLAST)
+    path = make_wheel(
+        Path("served/torch"), "torch", "1.0", ARM, BALLAST, ["cuda; platform_system == 'Linux'"]
+    )
+    write(f"{path}.metadata", wheel_cache.metadata_of(path))
+    write("served/torch/index.html", f'<a href="{path.name}" data-dist-info-metadata="true"></a>')
     make_wheel(Path("served/cuda"), "cuda", source=BALLAST)
     index.flows.clear()
     with pytest.raises(ConfigError, match="/whl/cpu"):
         laptop.lock([node()], {"torch": ""})
     index.flows.set()
     make_wheel(Path("served/cpu/torch"), "torch", "1.0+cpu", ARM, BALLAST)
-    make_wheel(Path("served/torch"), "torch", tag=INTEL, **torch)
+    make_wheel(Path("served/cpu/torch"), "torch", tag=INTEL, source=BALLAST)
     monkeypatch.setenv("PIP_EXTRA_INDEX_URL", f"{os.environ['PIP_INDEX_URL']}/cpu")
     assert releases(laptop.lock([node()], {"torch": ""})) == [["torch-1.0+cpu"]]
 
