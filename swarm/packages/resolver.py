@@ -167,9 +167,8 @@ class Resolver:
             if location:
                 try:
                     release = self._sources.download([location + options], node.platform)
-                except Unavailable as error:
-                    error.root = root
-                    raise
+                except ConfigError as error:
+                    raise _blamed(error, root) from None
                 if root and release.name in self._installed:
                     continue
                 fixed[release.name], requirement.name = release, release.name
@@ -226,9 +225,8 @@ class Resolver:
         if own and root and not self._lines and root.partition("[")[0] not in self._installed:
             if not allows(specifier, own.version):
                 reason = f"it needs {name}{specifier}, and this computer has {own.version}"
-                error = Unavailable(reason, "install it here, or name all packages with --requirements FILE")
-                error.root = root
-                raise error
+                cure = "install it here, or name all packages with --requirements FILE"
+                raise _blamed(Unavailable(reason, cure), root)
 
     def _needs(self, release: Release, extra: str, platform: Platform) -> list[Requirement]:
         found: list[Requirement] = []
@@ -285,6 +283,8 @@ class Resolver:
             if len(node.specifiers[name] - {""}) > 1 and self._lines and not error.is_certain:
                 error.cure = "check that the requirements do not conflict, and that the package index answers"
             raise
+        except ConfigError as error:
+            raise _blamed(error, root) from None
 
     def _preferred(self, node: _Node, name: str, specifier: str, is_inferred: bool) -> Release:
         own, earlier = self._installed.get(name), self._earlier.get(name)
@@ -347,10 +347,20 @@ class Resolver:
 
         try:
             return self._from_its_index(own.name, node.platform, like)
-        except Unavailable:
+        except ConfigError:
             if self._usual is self._sources and not self._indexes:
                 raise
             return like(self._usual)  # what the project declares may be out of date
+
+
+def _blamed(error: ConfigError, root: str) -> ConfigError:
+    """Return an error that names the inferred requirement behind it, which the work may do without."""
+    if root and not isinstance(error, Unavailable):
+        reason, _, cure = str(error).rpartition("; ")
+        error = Unavailable(reason, cure)
+    if isinstance(error, Unavailable):
+        error.root = root
+    return error
 
 
 def download_wheels(

@@ -33,7 +33,7 @@ from swarm.serialization.modules.needed_modules import LAZY, OPTIONAL
 
 _OF_ADAPTERS: Final = ("pyspark", "py4j", "ray", "swarm-mesh")
 _WHERE_FROM: Final = re.compile(
-    r"-[if]|--(index|extra-index|find-links|trusted|no-index|pre|(no|only)-binary)"
+    r"-[if]|--((extra-)?index-url|find-links|trusted|no-index|pre|(no|only)-binary)"
 )
 _UNREAD_FILES: Final = (
     "Pipfile",
@@ -172,7 +172,10 @@ class _Declarations:
 
     def _followed(self, text: str, installed: Collection[str]) -> list[str]:
         lines = self._origins.followed(text, installed)
-        return [self.reader.requirement(line, self._folder) for line in lines]
+        found = [self.reader.requirement(line, self._folder) for line in lines]
+        for line in filter(None, map(parsed_line, found)):
+            applies(line.requirement, own_platform())  # raises for a faulty marker
+        return found
 
     def tell_unread(self, missing: Collection[str]) -> None:
         """Say where a module that is neither installed nor declared may have been overlooked."""

@@ -255,13 +255,15 @@ def _local_path(text: str) -> Path | None:
 
 
 def _built(source: Path, line: str, scratch: Path) -> Path:
+    from swarm.client.packages.status import status
     from swarm.packages.sources import building_words  # few requirements are local projects
 
     cure = "list a folder of Python modules in py_modules (--py-module), or give a wheel"
     if source.is_dir() and not any([(source / name).is_file() for name in ("pyproject.toml", "setup.py")]):
         raise ConfigError(f"the requirement {line!r} has no pyproject.toml or setup.py; {cure}")
     try:
-        run_pip([*building_words(), "--wheel-dir", "."], [source.absolute().as_uri()], scratch)
+        with status(lambda: f"building {source}"):
+            run_pip([*building_words(), "--wheel-dir", "."], [source.absolute().as_uri()], scratch)
     except PipFailed as error:
         last = " ".join(str(error).split())[-300:]
         raise ConfigError(f"the requirement {line!r} cannot be built here ({last}); {cure}") from None

@@ -54,7 +54,11 @@ def test_a_stale_requirements_file_neither_stops_nor_changes_the_work(laptop):
     make_wheel(Path("index"), "units", "1.0")
     make_wheel(Path("index"), "old", needs=["units<2"])
     make_wheel(Path("index"), "plots")
-    write("requirements.txt", "units==1.0\nx @ file:///gone\n-r gone.txt\n-f gone\n-e .\na b\nold\nplots\n")
+    make_wheel(Path("index"), "rebuilt")
+    stale = (
+        "units==1.0|x @ file:///gone|-r gone.txt|-f gone|-e .|a b|old|y; os_name ~= 'a'|--index-strategy a"
+    )
+    write("requirements.txt", f"{stale}|rebuilt==1.0 --hash=sha256:00|plots".replace("|", "\n"))
     assert sent(laptop) == ["units-2.0"]
     assert sent(laptop, {"?charts"}, script="scripts/job.py") == ["plots-1.0", "units-2.0"]
 
