@@ -1,11 +1,33 @@
-"""Sending the files that a program mentions, and bringing back those that its tasks write."""
+"""Giving tasks the user's folder: a `Workspace` or, where none can be used, a `Selection` of files."""
 
 from __future__ import annotations
 
+from pathlib import Path
+from typing import TYPE_CHECKING
+
 from swarm.trees.changes import Snapshot
+from swarm.trees.privacy import is_home
 from swarm.trees.returned import save_files, written_files
 from swarm.trees.selection import Selection, mentions_of
 from swarm.trees.walk import walk
+from swarm.wire.levels import LEVEL_0_5
 from swarm.workspace.project import Workspace
 
-__all__ = ["Selection", "Snapshot", "Workspace", "mentions_of", "save_files", "walk", "written_files"]
+if TYPE_CHECKING:
+    from swarm.client.mesh import Mesh
+
+__all__ = [
+    "Selection",
+    "Snapshot",
+    "Workspace",
+    "can_use_workspace",
+    "mentions_of",
+    "save_files",
+    "walk",
+    "written_files",
+]
+
+
+def can_use_workspace(mesh: Mesh) -> bool:
+    """Return whether tasks can see the current folder: it is no home, and no node is older than 0.5.0."""
+    return mesh.engine.session.mesh_level >= LEVEL_0_5 and not is_home(Path.cwd())

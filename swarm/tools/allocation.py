@@ -28,9 +28,10 @@ from swarm.tools.agents import DATA, END, VALUE, Agent, NodeLost, Stream, agent,
 from swarm.tools.commands import read_some, show_output
 from swarm.tools.folders import COMMAND_VARIABLE, fetch_files, keep_folder, subfolders
 from swarm.tools.survey import Site
-from swarm.trees.changes import version_at
 from swarm.trees.ignore_files import files_to_send
-from swarm.trees.walk import walk
+from swarm.trees.privacy import is_home
+from swarm.trees.selection import Selection
+from swarm.trees.walk import listed, walk
 from swarm.trees.writer import TreeWriter, unless_sent
 
 PATIENCE_S: Final = 2.0
@@ -180,16 +181,11 @@ def allocate(
 ) -> Iterator[Allocation]:
     """Reserve cores on some nodes and send them the current folder; arguments and errors as for `reserve`."""
     by_id, root = {site.node["id"]: site for site in sites}, Path.cwd()
-    excludes, folders = ["/.*"] * (root == Path.home()), subfolders(root)  # keys, caches
-    sent = {path: version_at(path) for path in files_to_send(root, excludes)}
-    # The agents make empty folders, so these need no warning.
-    empty = [
-        name for name in folders if name.isprintable() and not next(walk(root / name, is_strict=False), None)
-    ]
-    excludes += [f"/{re.escape(name)}/" for name in empty]
+    folders = subfolders(root)
+    files = _files_of(root, folders, say)
+    sent = files.versions()
     environment = {
-        "working_dir": str(root),
-        "excludes": excludes,
+        "working_dir": files,
         "env_vars": {COMMAND_VARIABLE: json.dumps(words[:100])},
     }
     chosen: dict[str, Any] = {"function": agent, "environment": environment, "on_wait": say}
@@ -207,6 +203,23 @@ def allocate(
         yield allocation
     finally:
         in_thread(held.release).join(STOP_S)  # the leader may be the node that was lost
+
+
+def _files_of(root: Path, folders: list[str], say: Callable[[str], object]) -> Selection:
+    """Return the files of a folder, and name those among them that other commands would leave out."""
+    # The agents make empty folders, so these need no warning.
+    empty = [
+        one for one in folders if one.isprintable() and not next(walk(root / one, is_strict=False), None)
+    ]
+    excludes = [*["/.*"] * is_home(root), *[f"/{re.escape(name)}/" for name in empty]]
+    selection = Selection()
+    for path in files_to_send(root, excludes, say=say):
+        selection.files[path.relative_to(root).as_posix()] = path
+    if names := [
+        one for one in selection.files if not one.endswith("ignore") and not selection.may_send(one)
+    ]:
+        say(f"also sending {listed(names)} (hidden, ignored or private); .swarmignore leaves files out")
+    return selection
 
 
 def first_value(stream: Stream) -> Any:

@@ -36,9 +36,6 @@ _WRITES: Final = re.compile(
 _READ_BY_SPARK: Final = re.compile(
     r"(text|pickle|sequence)File|wholeTextFiles|binary(Files|Records)|add(Py)?File"
 )
-_MAY_WRITE: Final = re.compile(
-    r"to_\w+|save(?!As)\w*|(im)?write\w*|dump|touch|copy\w+|pipe|system|run|connect"
-)
 _NO_PATHS: Final = re.compile(r"print|add_argument|ArgumentParser|appName|setAppName")
 _MODULES: Final = ("os", "osp", "glob", "pathlib", "shutil", "io", "gzip", "bz2", "lzma", "codecs", "tarfile")
 _OF_OS_PATH: Final = ("join", "dirname", "expanduser")
@@ -65,7 +62,6 @@ class Mentions:
         scripts: the Python files that are run, not just imported.
         code: the files and folders of modules and scripts.
         makes_unknown: something is created like `made`, but its name is computed.
-        may_write: Python code has a call that usually writes a file.
     """
 
     def __init__(self, arguments: Sequence[str] = ()) -> None:
@@ -78,7 +74,7 @@ class Mentions:
         self.modules: Final[set[str]] = set()
         self.scripts: Final[set[str]] = set()
         self.code: Final[set[str]] = set()
-        self.makes_unknown = self.may_write = False
+        self.makes_unknown = False
         self._arguments, self._script = arguments, ""
         self._bound: dict[str, list[ast.expr]] = {name: [ast.Constant(text)] for name, text in _OF_OS.items()}
         self._values: dict[str, list[str]] = {}
@@ -261,7 +257,6 @@ class Mentions:
         ) or [ast.Constant("." if _LISTS.fullmatch(name) else None)]
         paths = self._evaluate(first)
         mode = str(getattr(keywords.get("mode", rest[0] if rest and name == "open" else None), "value", ""))
-        self.may_write |= bool(re.search("[wax+]", mode) or _MAY_WRITE.fullmatch(name))
         if name in ("mkdir", "makedirs", "copytree") or (name == "open" and "x" in mode):
             if not (is_guarded or any([getattr(keywords.get(key), "value", 0) for key in _MAY_EXIST])):
                 self._make(paths)

@@ -61,6 +61,8 @@ class Workspace:
         live: each task sees the folder as it is when the task is submitted.
         flag: the option by which the user sends a file; ``{!r}`` in it stands for the name.
         ignore: the patterns for the folder, if they are not the usual ones.
+        relocate: whether absolute paths into the folder are translated. That changes their hashes.
+        scan_bytes: how much of what :meth:`scan` finds is sent ahead.
 
     Attributes:
         selection: what the work names. Nodes before 0.5.0 get only this.
@@ -77,10 +79,13 @@ class Workspace:
         live: bool = False,
         flag: str = "--with",
         ignore: IgnoreRules | None = None,
+        relocate: bool = True,
+        scan_bytes: int = UNASKED_BYTES_MAX,
     ) -> None:
+        self._relocates = relocate
         self.root: Final = Path(root or ".").resolve()
         self.is_detached, self.is_in_place, self.is_whole, self.is_live = detached, in_place, whole, live
-        self.selection: Final = Selection(flag)
+        self.selection: Final = Selection(flag, scan_bytes)
         self.returned: Final[set[str]] = set()
         self.ignore: Final = ignore or (
             IgnoreRules(self.root) if whole else IgnoreRules.of_project(self.root)
@@ -91,6 +96,7 @@ class Workspace:
         self._wanted: list[str] = []
         self._left_out: set[str] = set()
         self._hidden: list[str] = []
+        self._inputs: set[str] = set()
         self._entries: dict[str, Entry] | None = None
         self._events = FolderEvents() if live else None
         self._scan_due_s = 0.0
@@ -117,8 +123,17 @@ class Workspace:
     ) -> None:
         """Send ahead what a command line and its scripts mention, except the paths in `without`."""
         mentions = mentions_of(words, variables)
-        self.selection.add_mentioned(mentions, without)
+        self.selection.add_mentioned(mentions, [*without, *self._left_out])
+        self._inputs.update(without)
         self._left_out |= mentions.made
+
+    def leave_out(self, names: Iterable[str]) -> None:
+        """Hide paths from the tasks; call this before :meth:`scan`."""
+        self._left_out.update(names)
+
+    def note_inputs(self, names: Iterable[str]) -> None:
+        """Record paths that tasks get as inputs, so that they are not reported as staying here."""
+        self._inputs.update(names)
 
     def send_ahead(self, names: Iterable[str]) -> None:
         """Send files of the folder ahead, given their relative paths, unless they have to stay here."""
@@ -128,13 +143,27 @@ class Workspace:
         """Return an environment whose tasks run in this workspace."""
         return {**(given or {}), "workspace": self}
 
+    def snapshot(self) -> Selection:
+        """Return what is sent ahead as plain files, for work that copies them into a folder of its own."""
+        is_project = self._is_project()
+        for name, entry in self.entries().items():
+            is_bare = is_project and not (entry.size or entry.state) and (entry.is_file or entry.is_folder)
+            if (is_bare or (entry.size and entry.state == AHEAD)) and name.isprintable():
+                self.selection.files.setdefault(name, Path(self._path_of(name)))
+        return self.selection
+
     # What the user is told
 
     def listing(self) -> tuple[list[str], list[str]]:
         """Return the names of the files that are sent ahead, and of the others that tasks may ask for."""
         files = [(name, one.state) for name, one in self.entries().items() if one.size]
         ahead, rest = [[name for name, state in files if state == which] for which in (AHEAD, ON_DEMAND)]
-        return ahead, rest
+        return ahead, [name for name in rest if not self._is_input(name)]
+
+    def _is_input(self, name: str) -> bool:
+        while name and name not in self._inputs:
+            name = name.rpartition("/")[0]
+        return bool(name)
 
     def report(self) -> list[str]:
         """Return the lines to show before the work starts; ConfigError if the folder has too many entries."""
@@ -145,7 +174,9 @@ class Workspace:
                 lines.append(
                     f"also sending {listed(names)} (hidden or ignored); .swarmignore leaves files out"
                 )
-        elif hidden := sorted({*self._hidden} - self.entries().keys() - self.selection.withheld.keys()):
+        elif hidden := sorted(
+            {*self._hidden} - self._inputs - self.entries().keys() - self.selection.withheld.keys()
+        ):
             lines.append(f"not sending {listed(hidden)} (hidden); {self._cure(hidden[0])}")
         if self._is_partial:
             lines.append(f"{self.root} is no project folder, so tasks see only the files that are named")
@@ -172,7 +203,7 @@ class Workspace:
         roots.update([typed] * (os.path.isabs(typed) and os.path.realpath(typed) == str(self.root)))
         is_complete = all([one.state == AHEAD or not (one.size or one.state) for one in entries.values()])
         return Header(
-            "" if self._is_partial else "\n".join(sorted(roots)),
+            "" if self._is_partial or not self._relocates else "\n".join(sorted(roots)),
             str(self.root.stat().st_ino),
             f"to send it, add {self._flag}" + " {}" * ("{" not in self._flag),
             self.is_in_place or self.is_live or not is_complete,

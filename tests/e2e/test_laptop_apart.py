@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import functools
 import http.server
+import json
 import os
 import shutil
 import signal
@@ -316,3 +317,38 @@ def test_the_outputs_of_a_map_do_not_change_its_id(laptop):
     write({"a": "A", "out/keep": ""})
     runs = [laptop.run("map", "a", "--id", "once", "--", "cp", "{}", "out/{}")[1] for _ in range(2)]
     assert (job_in(runs[0]), tree("out")) == (job_in(runs[1]), {"a": "A", "keep": ""})
+
+
+@pytest.mark.parametrize("flags", [(), ("--detach",)])
+def test_a_map_in_the_workspace_leaves_the_folder_as_a_local_run_does(laptop, tmp_path, flags):
+    write({"in/a": "A", "in/b": "B", "in/gain": "2", "set/c": "C", "log": "old\n", ".swarmignore": ""})
+    script = 'cat $(dirname "$1")/ga?n set/*; echo row >> log; echo row >> new; mv "$1" "$1.done"'
+    local = shutil.copytree(".", tmp_path / "local")
+    right = [
+        subprocess.check_output(["sh", "-c", script, "sh", name], cwd=local, text=True)
+        for name in ("in/a", "in/b")
+    ]
+    words = ("map", "--workspace", *flags, "--with", "set", "in/a", "in/b", "--", "sh", "-c", script, "sh")
+    out, err = laptop.run(*words)
+    assert flags or out == "".join(right)
+    laptop.run("attach", job_in(err), "--save", ".", "--tree")
+    assert tree(".") == tree(local)
+
+
+def test_a_dry_run_lists_what_detached_work_takes_and_lacks(laptop):
+    write({"a.txt": "A", "b.txt": "B"})
+    out = laptop.run("submit", "--dry-run", "--detach", "--json", "--command", "--", "cat", "a.txt")[0]
+    assert json.loads(out)["files"] == {"sent": ["a.txt"], "not_sent": ["b.txt"]}
+
+
+@pytest.mark.slow
+def test_joblib_and_dask_use_the_workspace_of_their_mesh(laptop):
+    joblib, bag = pytest.importorskip("joblib"), pytest.importorskip("dask.bag")
+    from swarm.compat.dask import get
+    from swarm.compat.joblib import SwarmBackend
+
+    write({"names": "a", "a": "A"})
+    with swarm.connect(mesh=laptop.invitation, workspace=True):
+        joblib.Parallel(2, backend=SwarmBackend())(joblib.delayed(shutil.copy)("a", name) for name in "bc")
+        assert tree(".") == {"names": "a", "a": "A", "b": "A", "c": "A"}
+        assert bag.read_text("names").map(Path).map(Path.read_text).compute(scheduler=get) == ["A"]

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import contextlib
 import gzip
+import json
 import os
 import re
 import shutil
+import sqlite3
 from pathlib import Path
 
 import cronsim
@@ -93,7 +96,7 @@ def test_as_file_sends_a_path(house):
 def test_a_spark_program_uses_the_files_beside_it(house):
     house.write("words.txt", "the\noak\n")
     house.write("stop.txt", "the")
-    house.write("x", "")
+    house.write("x", "X")
     house.write("large.bin", "0" * 1_500_000)
     house.write("endings.py", "PLURAL = 's'")
     house.write("loud.sh", "tr a-z A-Z")
@@ -110,29 +113,27 @@ def test_a_spark_program_uses_the_files_beside_it(house):
         sc.addFile("loud.sh")
         large = "large.bin"
         assert sc.textFile("words.txt").map(lambda word: (word, 1)).reduceByKey(max).count() == 2
-        sys.stderr.write("first action\\n")
         assert sc.parallelize([large], 1).map(lambda name: len(open(name).read())).sum() == 1_500_000
         words = sc.textFile("words.txt").filter(lambda word: word not in open("stop.txt").read()).map(plural)
         words.foreach(note)
         words.pipe("sh " + SparkFiles.get("loud.sh")).foreach(note)
         print(open("noted.txt").read())
-        words.foreach(lambda _: open(chr(120)))
+        print(words.map(lambda _: open(chr(120)).read()).collect())
     """
     house.write("job.py", script)
     with house.boards_work():
-        output, errors = house.sh("swarm spark-submit job.py", code=1)
-    assert output == "oaksOAKS\n", errors
-    before, _, after = errors.partition("first action")
-    assert ("sending endings.py, stop.txt (" in before, "large.bin" in before) == (True, False), errors
-    assert "large.bin" in after
-    assert "--files x" in errors
+        output, errors = house.sh("swarm spark-submit job.py")
+    assert output == "oaksOAKS\n['X']\n", errors
+    assert "large.bin" not in errors
 
 
 def test_hadoop_programs_read_and_write_beside_their_scripts(house):
     house.write("words", "the\noak\n")
     house.write("lists/stop", "the\n")
     house.write("state", "elm\n")
-    house.write("map.py", "import sys\nsys.stdout.writelines(set(sys.stdin) - set(open('lists/stop')))")
+    house.write(
+        "map.py", "import sys\nsys.stdout.writelines(set(sys.stdin) - set(open('LISTS/STOP'.lower())))"
+    )
     programs = """-mapper 'python3 map.py' -reducer "tee -a $PWD/state" """
     house.sh(f"swarm hadoop mapred streaming -input words -output out {programs}")
     assert house.sh("cat out/part-00000 state")[0].split() == ["oak", "elm", "oak"]
@@ -210,3 +211,47 @@ def test_files_that_a_list_names_are_sent(house):
         "a.py", "import csv, os\nprint([os.path.exists(r['path']) for r in csv.DictReader(open('list.csv'))])"
     )
     assert house.sh("swarm submit a.py")[0] == "[True, False]\n"
+
+
+def test_make_and_a_database_find_files_that_no_command_names(house):
+    house.write("Makefile", "all.txt: $(wildcard parts/*)\n\tcat $^ > $@\n")
+    for name in "ab":
+        house.write(f"parts/{name}", name)
+    with contextlib.closing(sqlite3.connect(house.work / "index.db")) as database:
+        database.executescript("CREATE TABLE files (name); INSERT INTO files VALUES ('parts/b')")
+    script = """
+        import sqlite3
+        for (name,) in sqlite3.connect("index.db").execute("SELECT name FROM files"):
+            print(open(name).read())
+    """
+    house.write("read.py", script)
+    with house.boards_work():
+        assert house.sh("swarm submit read.py")[0] == "b\n"
+        house.sh("swarm submit --command -- make")
+    assert house.sh("cat swarm-*/make/all.txt")[0] == "ab"
+
+
+def test_a_flask_service_has_its_templates(house):
+    house.add_packages("flask")
+    house.write("pyproject.toml", "")
+    house.write("templates/index.html", "<p>{{ 6 * 7 }}</p>")
+    script = """
+        import os, flask
+        app = flask.Flask(__name__)
+        app.get("/")(lambda: flask.render_template("index.html"))
+        app.run("0.0.0.0", int(os.environ["PORT"]))
+    """
+    house.write("site_app.py", script)
+    house.write(
+        "get.py", "import sys, urllib.request\nprint(urllib.request.urlopen(sys.argv[1]).read().decode())"
+    )
+    assert "refresh web" in house.sh("swarm service run web --port 0 -- python3 site_app.py")[1]
+
+    def page():
+        (row,) = json.loads(house.sh("swarm service ps --json")[0])
+        return row["address"] and house.sh(f"no_proxy='*' python get.py http://{row['address']}/ || true")[0]
+
+    try:
+        assert wait_for(page, 90.0, "an answer") == "<p>42</p>\n"
+    finally:
+        house.sh("swarm service stop web")

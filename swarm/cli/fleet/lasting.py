@@ -60,7 +60,7 @@ def command_options(command: C) -> C:
             multiple=True,
             type=click.Path(path_type=Path),
             metavar="FILE",
-            help="Send this file or directory too, besides those that COMMAND names. Repeatable.",
+            help="Send this file or directory even if it would be left out. Repeatable.",
         ),
         mesh_options,
         json_option,
@@ -119,16 +119,18 @@ def _add_files(
     from swarm.fleet import schedules, services
     from swarm.fleet.commands import TAKES_FILES, living
     from swarm.fleet.sent_files import OWNER_VARIABLE, PROJECT_VARIABLE, digest_at
-    from swarm.trees.selection import Selection, mentions_of
+    from swarm.workspace.project import Workspace
 
     follow_settings(opened, command.argv, given)
-    selection = Selection()
+    workspace = Workspace(detached=True)
     for path in given["shared"]:
-        selection.add(path)
-    selection.add_mentioned(mentions_of(command.argv, given["env"]))
+        workspace.add(path)
+    workspace.scan(command.argv, given["env"])
+    named = list(workspace.selection.files)
+    selection = workspace.snapshot()
     if selection.files:
         here = readable(str(Path.cwd()))
-        names = sorted(selection.files, key=lambda one: one.count("/"))[:COMPARED_MAX]
+        names = sorted(named, key=lambda one: one.count("/"))[:COMPARED_MAX]
         digests = {f"{command.folder.name}/{one}": digest_at(selection.files[one]) for one in names}
         for row in [*living(opened, services.NAMESPACE), *living(opened, schedules.NAMESPACE)]:
             for path, digest in row["meta"].get("files", {}).items():
@@ -144,7 +146,7 @@ def _add_files(
         meta = {"files": digests, "folder": here, "snapshot": time.strftime("%Y-%m-%d %H:%M")}
         variables = {OWNER_VARIABLE: f"{namespace}/{name}", PROJECT_VARIABLE: here}
         options.update(environment=selection.environment({"env_vars": variables}), meta=meta, tags=tags)
-    for line in selection.report():
+    for line in workspace.report():
         complain(line)
 
 

@@ -35,7 +35,7 @@ class Delivery:
         is_tree: the files of all tasks are merged in `save`, and standard output is not saved.
         default: becomes `save` if that is None and tasks create files.
         folders: relative paths of folders here that get what tasks write into their own of that path.
-        is_output, was_sent: as for `ResultTree`; by default all files in `folders` are outputs.
+        is_output, was_sent, before_change: as for `ResultTree`; by default files in `folders` are outputs.
         origins: as for `Result`; a job with ``--id`` does not store them.
         submitted_at: files that have changed since this `time.time` are not replaced in a tree.
         task_names: by index, of the tasks whose folders must not depend on the order in which they end.
@@ -54,6 +54,7 @@ class Delivery:
     folders: Collection[str] = ()
     is_output: Callable[[str], bool] | None = None
     was_sent: Callable[[str, str, Path], bool] = lambda *_: False
+    before_change: Callable[[Path], object] = lambda _path: None
     origins: tuple[str, ...] = ()
     submitted_at: float = field(default_factory=time.time)
     task_names: dict[int, str] = field(default_factory=dict)
@@ -167,7 +168,9 @@ class Delivery:
                 rest = [one for one in results if one.role != CREATED]
         if self.save is not None and self.is_tree:
             is_output = self.is_output or (lambda _path: False)
-            self._tree = self._tree or ResultTree(self.save, (), self.submitted_at, is_output, self.was_sent)
+            self._tree = self._tree or ResultTree(
+                self.save, (), self.submitted_at, is_output, self.was_sent, self.before_change
+            )
             for result in [one for one in rest if one.role == FILE or (one.role == CREATED and one.size)]:
                 self._tree.save(replace(result, origins=self.origins or result.origins))
             rest = [one for one in rest if one.role == VALUE]

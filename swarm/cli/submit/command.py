@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, Final
 import click
 
 from swarm.cli.shared import complain
-from swarm.cli.submit.input_files import absolute, piped_input, shared_inputs
+from swarm.cli.submit.input_files import absolute, piped_input, shared_inputs, use_workspace, workspace_for
 from swarm.cli.submit.launch import Kept, Work, launch
 from swarm.cli.submit.options import job_options, task_options
 from swarm.cli.windows_words import local_path, with_slashes
@@ -18,7 +18,6 @@ from swarm.cli.windows_words import local_path, with_slashes
 if TYPE_CHECKING:
     from swarm.client.jobs.job import ClientJob
     from swarm.client.specs.parts import Data
-    from swarm.trees.selection import Selection
     from swarm.workspace.project import Workspace
 
 SCRIPT_ENDINGS: Final = (".py", ".pyw")
@@ -58,8 +57,7 @@ class _SubmitCommand(click.Command):
 def submit_command(words: tuple[str, ...], is_command: bool, stdin: bool | None, **given: Any) -> int:
     """Run a script (.py), a workflow (.json, .toml) or, with --command, a program in the mesh.
 
-    Files, patterns and folders below the current directory that the command line or the script names are
-    sent along, unless they are hidden, ignored or larger than 100 MB; --with sends those too.
+    A script or command sees the current folder. Hidden, ignored and private files need --with.
 
     A script's output is printed here. Output of the tasks it submits goes to standard error, prefixed with
     the task name. Files that a script or command writes into its folder are saved in a new folder, or in
@@ -93,14 +91,10 @@ def _command(
 ) -> Work:
     from swarm.client.specs.program_orders import CREATED
     from swarm.client.specs.tasks import program
-    from swarm.trees.selection import Selection, mentions_of
 
     inputs = shared_inputs(given["shared"], words)
-    selection = Selection()
-    if not given["working_dir"]:
-        state = [Path(given["checkpoint"]).as_posix()] if given["checkpoint"] else []
-        selection.add_mentioned(mentions_of(words, given["env"]), [*inputs, *state])
-        _send(selection, options)
+    workspace = None if given["working_dir"] else workspace_for(words, given, inputs)
+    use_workspace(workspace, options)
     outputs = {"files": CREATED}
     is_live = not (
         options.get("speculative") or options.get("quorum")
@@ -116,7 +110,7 @@ def _command(
     )
     name = Path(words[0]).name
     work = Work(name, lambda job: {name: job.builder.add_task(built)}, words=words)
-    return _with_files(work, None if given["working_dir"] else selection)
+    return _with_files(work, workspace)
 
 
 def _script(
@@ -137,10 +131,8 @@ def _script(
         )
     name = Path(words[0]).name
     payload = script_payload(Path(words[0]), list(words[1:]))
-    if not given["working_dir"]:
-        options["environment"] = _workspace_of_script(words, payload, given).environment(
-            options.get("environment")
-        )
+    workspace = None if given["working_dir"] else _workspace_of_script(words, payload, given)
+    use_workspace(workspace, options)
     if given["shows_output"]:
         payload["env"] = {OUTPUT_VARIABLE: "1"}
     # Most scripts read none, and should not wait long for a pipe that they merely inherit.
@@ -157,7 +149,7 @@ def _script(
     hint = ""
     if re.search(r"^(from|import) pyspark\b", str(payload["source"]), re.MULTILINE):
         hint = "nodes get pyspark from `swarm spark-submit`, which also has --detach"
-    return _with_files(Work(name, fill, is_script=True, words=words, hint=hint), None)
+    return _with_files(Work(name, fill, is_script=True, words=words, hint=hint), workspace)
 
 
 def _as_input(piped: bytes | None, job: ClientJob) -> Data | None:
@@ -189,28 +181,20 @@ def _workspace_of_script(words: tuple[str, ...], payload: dict[str, Any], given:
     workspace.send_ahead([script.as_posix(), *modules])
     if not script.is_absolute():
         payload["name"], payload["files"] = script.as_posix(), modules
-    for line in workspace.report():
-        complain(line)
     return workspace
 
 
-def _with_files(work: Work, selection: Selection | None) -> Work:
-    """Let some work know what is sent; `selection` is None with --working-dir."""
+def _with_files(work: Work, workspace: Workspace | None) -> Work:
+    """Let some work know what is sent; `workspace` is None with --working-dir."""
 
     def missed(error: str) -> str:
         from swarm.client.inference.imported import package_hint
 
-        return (selection.hint(error) if selection else "") or package_hint(error)
+        return package_hint(error)
 
-    files = selection.files if selection else {}
-    return replace(work, missed=missed, was_sent=lambda _task, name, path: files.get(name) == absolute(path))
-
-
-def _send(selection: Selection, options: dict[str, Any]) -> None:
-    for line in selection.report():
-        complain(line)
-    if selection.files:
-        options["environment"] = selection.environment(options.get("environment"))
+    files = workspace.selection.files if workspace else {}
+    work = replace(work, missed=missed, workspace=workspace)
+    return replace(work, was_sent=lambda _task, name, path: files.get(name) == absolute(path))
 
 
 def _workflow(words: tuple[str, ...], options: dict[str, Any]) -> Work:

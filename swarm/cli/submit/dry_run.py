@@ -16,12 +16,19 @@ from swarm.cli.text import counted
 if TYPE_CHECKING:
     from swarm.client.jobs.job import ClientJob, Owner
     from swarm.wire.job_part import TaskOptions, TaskSpec
+    from swarm.workspace.project import Workspace
 
 LISTED_MAX: Final = 50
 """Of a job with more tasks, those that ask for the same share a row."""
 
 
-def dry_run(fill: Callable[[ClientJob], object], home: Path | None, mesh: str, as_json: bool) -> int:
+def dry_run(
+    fill: Callable[[ClientJob], object],
+    home: Path | None,
+    mesh: str,
+    as_json: bool,
+    workspace: Workspace | None = None,
+) -> int:
     """Build a job without sending it; return 1 if no live node could run one of its tasks, else 0.
 
     Raises:
@@ -37,12 +44,18 @@ def dry_run(fill: Callable[[ClientJob], object], home: Path | None, mesh: str, a
         nodes = None
     fits = {options: _fit(options, nodes or []) for options in {task.options for task in tasks}}
     unfit = 0 if nodes is None else len([task for task in tasks if not fits[task.options][0]])
+    ahead, rest = workspace.listing() if workspace else ([], [])
+    files = {"sent": ahead, "not_sent" if workspace and workspace.is_detached else "on_demand": rest}
     if as_json:
         rows = [
             {"name": task.name, "nodes": None if nodes is None else fits[task.options][0]} for task in tasks
         ]
-        print_json({"tasks": rows, "unfit": unfit})
+        print_json({"tasks": rows, "unfit": unfit, **({"files": files} if workspace else {})})
         return 1 if unfit else 0
+    if ahead or rest:
+        print_table(
+            ("file", "content"), [(name, how.replace("_", " ")) for how in files for name in files[how]]
+        )
     if nodes is not None:
         groups: dict[object, list[TaskSpec]] = {}
         for number, task in enumerate(tasks):

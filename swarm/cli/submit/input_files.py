@@ -8,7 +8,7 @@ import sys
 import threading
 from collections.abc import Iterable, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Any, Final
 
 import click
 
@@ -16,6 +16,7 @@ from swarm.cli.shared import complain
 
 if TYPE_CHECKING:
     from swarm.client.specs.parts import Data
+    from swarm.workspace.project import Workspace
 
 STDIN_PATIENCE_S: Final = 5.0
 """Programs often inherit a pipe that nobody ever writes to or closes; waiting for that would never end."""
@@ -42,6 +43,26 @@ def shared_inputs(paths: Iterable[Path], command: Sequence[str]) -> dict[str, Da
             raise click.UsageError(f"--with {path} and {sources[place]} would both be called {place!r}")
     covered = [place for place in sources if any([up.as_posix() in sources for up in Path(place).parents])]
     return {place: read_input(path) for place, path in sources.items() if place not in covered}
+
+
+def workspace_for(
+    words: Sequence[str], given: dict[str, Any], inputs: Iterable[str], in_place: bool = False
+) -> Workspace:
+    """Return the workspace of a command line; `inputs` are the paths that its tasks get in another way."""
+    from swarm.workspace.project import Workspace
+
+    workspace = Workspace(detached=bool(given["word"]) or not given["is_attached"], in_place=in_place)
+    workspace.leave_out([Path(given["checkpoint"]).as_posix()] if given["checkpoint"] else [])
+    workspace.scan(words, given["env"], list(inputs))
+    return workspace
+
+
+def use_workspace(workspace: Workspace | None, options: dict[str, Any]) -> None:
+    """Add a workspace to the options of tasks, and say what is sent and what is not."""
+    if workspace is not None:
+        for line in workspace.report():
+            complain(line)
+        options["environment"] = workspace.environment(options.get("environment"))
 
 
 def absolute(path: Path) -> Path:

@@ -25,6 +25,7 @@ if TYPE_CHECKING:
     from swarm.client.jobs.futures import Future
     from swarm.client.jobs.job import ClientJob
     from swarm.client.mesh import Mesh
+    from swarm.workspace.project import Workspace
 
 Kept: TypeAlias = "dict[Hashable, Future[Any]]"
 """The futures of the tasks whose results are wanted, by name."""
@@ -48,6 +49,7 @@ class Work:
         hint: a likely cure, said if tasks fail.
         folders: after `fill`, returns `Delivery.folders`.
         is_output, was_sent: as for `Delivery`.
+        workspace: what its tasks see of the current folder.
         words: its command line, for the variables that it names.
         origins: folders that its files come from, besides the current one.
         missed: returns the cure for the text of a task's error, or "".
@@ -63,6 +65,7 @@ class Work:
     folders: Callable[[], Collection[str]] = tuple
     is_output: Callable[[str], bool] | None = None
     was_sent: Callable[[str, str, Path], bool] = lambda *_: False
+    workspace: Workspace | None = None
     words: Sequence[str] = ()
     origins: tuple[Path, ...] = ()
     missed: Callable[[str], str] | None = None
@@ -76,7 +79,7 @@ def launch(work: Work, given: dict[str, Any]) -> int:
 
     as_json = given["as_json"]
     if given["dry_run"]:
-        return dry_run(work.fill, given["home"], given["mesh"], as_json)
+        return dry_run(work.fill, given["home"], given["mesh"], as_json, work.workspace)
     started, submitted_at = time.monotonic(), time.time()
     with connect(given["home"], given["mesh"], "swarm submit") as opened:
         follow_settings(opened, work.words, given)
@@ -142,6 +145,8 @@ def _delivery(work: Work, given: dict[str, Any], job: ClientJob, kept: Kept) -> 
     delivery.folders = () if is_here else work.folders()
     delivery.is_output, delivery.origins = work.is_output, _origins(work, given)
     delivery.was_sent = work.was_sent
+    if (workspace := work.workspace) is not None:  # later tasks may still ask for the old version
+        delivery.before_change = lambda path: None if job.is_finished() else workspace.preserve(path)
     return delivery
 
 

@@ -66,13 +66,14 @@ class _MapCommand(click.Command):
     "map",
     cls=_MapCommand,
     epilog="""\b
-swarm map photos/*.jpg --save small --tree -- convert {} -resize 25% {.}.png
+swarm map --workspace photos/*.jpg -- convert {} -resize 25% {.}.png
 swarm map -- python sim.py --rate {1} --seed {2} ::: 0.1 0.5 ::: 1 2 3
 swarm map --lines runs.csv --csv --header -- ./fit.sh {input} out/{name}.json
 find logs -name '*.gz' | swarm map --files -- zgrep -c ERROR {}
 """,
 )
 @click.argument("inputs", metavar="[INPUT]... -- COMMAND...", nargs=-1, type=click.Path(readable=False))
+@click.option("--workspace", is_flag=True, help="Run as if in the current folder, and save results in place.")
 @click.option("--range", "numbers", metavar="RANGE", help="One task per number: 1-200, 0-100:10 or 1,5,7-9.")
 @click.option("--lines", type=click.File("rb"), metavar="FILE", help="One task per line of FILE.")
 @click.option("-C", "--colsep", metavar="REGEX", help="Split the lines into columns {1}, {2} and so on.")
@@ -104,10 +105,12 @@ def map_command(ctx: click.Context, /, **given: Any) -> int:
     node. {1}, {2.} and so on are columns or lists. Without a placeholder the item is appended. No shell is
     involved, and in the script of `sh -c` the values stay text.
 
-    Each task runs in its own folder with a copy of its file. Standard output is printed in input order. Files
-    that a task creates or changes are saved in a new folder, or in the one given with --save. Those in a
-    folder that the command names, such as out/, are saved there. Failed tasks do not stop the others; they
-    are listed at the end and the exit code is 1.
+    With --workspace, tasks see the current folder, and what they write appears in it. Otherwise each has a
+    folder with the files that its command names. What it writes is saved in a new folder, in that of --save,
+    or in a folder that the command names, such as out/.
+
+    Standard output is printed in input order. Failed tasks do not stop the others; they are listed at the end
+    and the exit code is 1.
     """
     verbatim = given["verbatim"]
     command, lists = (ctx.meta[_COMMAND], []) if verbatim else split_sources(ctx.meta[_COMMAND])
@@ -116,6 +119,11 @@ def map_command(ctx: click.Context, /, **given: Any) -> int:
     _check_command(command)
     if not verbatim:
         check_syntax(command)
+    if given["workspace"]:
+        if given["working_dir"]:
+            raise click.UsageError("--workspace sends the current folder; leave out --working-dir")
+        given["keep_paths"] = True
+        given["in_place"] |= not (given["save"] or given["output"])
     options = task_options(given)
     has_columns = bool(lists) or given["colsep"] is not None or given["is_csv"]
     rows, names = _rows(given, lists)
@@ -175,9 +183,8 @@ def _choose_layout(given: dict[str, Any], rows: list[Row], has_columns: bool) ->
     here = Path.cwd()
     outside = [item.file for item in files if item.file != here / item.place]
     if outside and (has_columns or given["keep_paths"]):
-        raise click.UsageError(
-            f"--in-place needs {outside[0]} inside the current directory; run it from there"
-        )
+        flag = "--workspace" if given["workspace"] else "--in-place"
+        raise click.UsageError(f"{flag} needs {outside[0]} inside the current directory; run it from there")
     given["save"] = common_folder([item.file for item in files if item.file]) if outside else Path()
     given["is_tree"] = True
 

@@ -77,15 +77,19 @@ class NamedFiles:
         """Return whether a path is made from an item, and its task did not get such a file."""
         return place in self._outputs
 
+    def words_to_scan(self, rows: Sequence[Row]) -> list[str]:
+        """Return the command without its items, unless these are the Python scripts or lines that run one."""
+        words = [word for word in self._template.words if not re.fullmatch(r"\{\S*\}", word)]
+        if re.search(r"\.py\b", " ".join(words)):
+            return words
+        lines = [" ".join([item.text for item in row]) for row in rows[:_SCRIPTS_MAX] if not row[0].given]
+        return [*words, *[line for line in lines if re.search(r"\.py\b", line)]]
+
     def add_scripts(self, rows: Sequence[Row]) -> None:
         """Select the Python scripts that the command runs, with the modules that they import."""
         from swarm.trees.selection import mentions_of
 
-        words = [word for word in self._template.words if not re.fullmatch(r"\{\S*\}", word)]
-        mentions = mentions_of(words)
-        if not mentions.scripts:  # the items may be the scripts, or lines that run one
-            lines = [" ".join([item.text for item in row]) for row in rows[:_SCRIPTS_MAX] if not row[0].given]
-            mentions = mentions_of([*words, *[line for line in lines if re.search(r"\.py\b", line)]])
+        mentions = mentions_of(words := self.words_to_scan(rows))
         if mentions.scripts or "-c" in words:
             mentions.keep_code()
             self._selection.add_mentioned(mentions)

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, Final, final
 import click
 
 from swarm.cli.shared import complain
-from swarm.cli.submit.input_files import absolute, shared_inputs
+from swarm.cli.submit.input_files import absolute, shared_inputs, use_workspace, workspace_for
 from swarm.cli.submit.launch import Kept, Work
 from swarm.cli.submit.map_files import NamedFiles, origin_of
 from swarm.cli.submit.map_folders import SMALL_BYTES_MAX, NamedFolders
@@ -20,6 +20,7 @@ from swarm.cli.submit.map_template import Template
 if TYPE_CHECKING:
     from swarm.client.jobs.job import ClientJob
     from swarm.client.specs.tasks import Program
+    from swarm.workspace.project import Workspace
 
 _HINT: Final = "tasks get only the files that the command names; with --workspace they see the whole folder"
 
@@ -45,13 +46,14 @@ class MapTasks:
         has_columns: bool,
     ) -> None:
         from swarm.client.specs.local_inputs import read_input
+        from swarm.trees.privacy import is_home
         from swarm.trees.selection import Selection
 
         self._template, self._rows, self._options, self._given = template, rows, options, given
         self._shared = shared_inputs(given["shared"], template.words)
         self._read = functools.lru_cache(4096)(read_input)  # combinations repeat their files
         self._selection = Selection()
-        self._is_plain = not given["working_dir"]
+        self._is_plain = not (given["working_dir"] or given["workspace"])
         has_values = given["are_files"] is not False
         self._files = NamedFiles(template, self._selection, has_values, given["word"])
         results = [folder for folder in (given["save"], given["output"]) if folder is not None]
@@ -66,10 +68,24 @@ class MapTasks:
             self._selection.may_send,
         )
         self._others: dict[str, list[Item]] = {}
+        self._workspace = self._make_workspace() if given["workspace"] else None
+        # Tasks that cannot fetch a file get it as an input.
+        self._sends_named = self._is_plain or bool(
+            self._workspace and (self._workspace.is_detached or is_home(Path.cwd()))
+        )
+        use_workspace(self._workspace, options)
         if self._is_plain:
             self._files.add_scripts(rows)
             if self._selection.files:
                 options["environment"] = self._selection.environment(options.get("environment"))
+
+    def _make_workspace(self) -> Workspace:
+        words = self._files.words_to_scan(self._rows)
+        workspace = workspace_for(words, self._given, self._shared, self._given["in_place"])
+        workspace.note_inputs([item.place for row in self._rows for item in row if item.file])
+        for number, row in enumerate(self._rows, 1) if workspace.is_detached else ():
+            workspace.note_inputs([item.place for item in self._files.of_task(row, number)])
+        return workspace
 
     def work(self) -> Work:
         """Return what is submitted."""
@@ -83,12 +99,19 @@ class MapTasks:
             folders=self._folders.returned,
             is_output=lambda name: self._files.is_output(name) or _is_in(name, self._given["out_dir"]),
             was_sent=self._was_sent,
+            workspace=self._workspace,
             words=words,
             origins=(origin_of(self._rows[0][0]),),
             on_stdout=ShortenedPaths(self._rows, any(["//}" in word for word in words])).check,
         )
 
     def _fill(self, job: ClientJob) -> Kept:
+        from swarm.wire.levels import LEVEL_0_5
+
+        if self._workspace and job.lowest_level() < LEVEL_0_5:
+            raise click.UsageError(
+                "--workspace needs swarm 0.5.0 on all nodes; run `swarm upgrade`, or leave it out"
+            )
         kept: Kept = {}
         for number, (name, row) in enumerate(zip(task_names(self._rows), self._rows, strict=True), 1):
             kept[name] = job.builder.add_task(self._program(name, row, number))
@@ -104,7 +127,10 @@ class MapTasks:
 
         argv, more, empty = self._folders.prepare(row, number)
         places = {*self._shared, *[item.place for item in (*row, *more) if item.file]}
-        named = self._files.of_task(row, number) if self._is_plain else []
+        named = self._files.of_task(row, number) if self._sends_named else []
+        if self._workspace:
+            named = [item for item in named if item.place not in self._workspace.selection.files]
+            empty = [folder for folder in empty if not Path(folder).is_dir()]
         state = Path(self._given["checkpoint"] or "").as_posix()  # each task begins without one
         more += [item for item in named if not _is_in(item.place, places) and item.place != state]
         if more:
@@ -119,11 +145,7 @@ class MapTasks:
         } - places
         built = program(
             argv,
-            inputs={
-                **{folder: {} for folder in empty},
-                **self._shared,
-                **own,
-            },  # later, they would lock files
+            inputs={**{folder: {} for folder in empty}, **self._shared, **own},  # later, they'd lock files
             outputs={"files": CREATED},
             write=[place for place in own if place not in large],
             checkpoint=self._given["checkpoint"],

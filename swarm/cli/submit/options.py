@@ -33,7 +33,7 @@ def job_options(command: C) -> C:
         save_options,
         wait_option,
         click.option(
-            "--dry-run", is_flag=True, help="Check the job and list the nodes that could run each task."
+            "--dry-run", is_flag=True, help="Check the job, and list its files and the nodes for each task."
         ),
         click.option(
             "--task-output/--no-task-output",

@@ -390,7 +390,7 @@ def _packed_selection(selection: Selection) -> Data:
         if sum([size for size, _ in sizes]) > SIZE_MAX:
             raise ConfigError(
                 f"the files to send have more than {SIZE_MAX >> 20} MiB ({max(sizes)[1]!r} alone has "
-                f"{max(sizes)[0] >> 20}); store large data in the mesh with `swarm fs put`"
+                f"{max(sizes)[0] >> 20}); name it in {IGNORE_FILE}, or store it with `swarm fs put`"
             )
         return Data(packed_files(selection.files.items(), keeps_times=True), ENCODING_RAW, "files")
     except OSError as error:

@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any, Final
 
-from swarm.adapter.files import Selection, mentions_of
+from swarm.adapter.files import Selection, Workspace, mentions_of
 from swarm.adapter.serialization import unpack_archive
 from swarm.adapter.variables import portable_variables
 from swarm.compat.hadoop.options import Job
@@ -40,13 +40,14 @@ _STAND_INS: Final = {
 """What mrjob imports of the modules that Python 3.12 and 3.13 removed, so that nodes need no packages."""
 
 
-def collect(job: Job, folder: Path, download: Callable[[str, Path], object]) -> Selection:
-    """Fill an empty folder with the job's files, make its commands refer to them, and return the local ones.
+def collect(job: Job, folder: Path, download: Callable[[str, Path], object], selection: Selection) -> None:
+    """Fill an empty folder with the files that a job lists, and make its commands refer to them.
 
     Args:
         job: scripts of this computer that its commands name are sent too.
-        folder: becomes the tasks' working directory.
+        folder: gets copies, which Hadoop renames and makes executable.
         download: copies a file or a folder of the mesh.
+        selection: gets the local ones, and those that the commands mention.
 
     Raises:
         ConfigError: two files have one name, or an archive is none.
@@ -54,7 +55,6 @@ def collect(job: Job, folder: Path, download: Callable[[str, Path], object]) -> 
     """
     folder /= _ROOT
     folder.mkdir()
-    selection = Selection("-files")
     for kind, entries in (("job", job.files), ("archives", job.archives)):
         (folder / kind).mkdir()
         for entry in dict.fromkeys(entries):
@@ -86,11 +86,10 @@ def collect(job: Job, folder: Path, download: Callable[[str, Path], object]) -> 
         for name, text in _STAND_INS.items():
             (folder / "modules" / name).parent.mkdir(exist_ok=True)
             (folder / "modules" / name).write_text(text)
-    return selection
 
 
 def _add_mentioned(job: Job, words: list[str], selection: Selection, folder: Path) -> None:
-    """Copy what a command and its scripts mention, under the paths that it has here."""
+    """Select what a command and its scripts mention, under the paths that it has here."""
     here = f"{Path.cwd().as_posix()}/"
     words[:] = [
         f"./{word.removeprefix(here)}" if word.startswith(here) and _is_data(word) else word for word in words
@@ -101,21 +100,23 @@ def _add_mentioned(job: Job, words: list[str], selection: Selection, folder: Pat
         [word for word in local if word.startswith(("/", ".."))]
     )  # see `_shipped`
     selection.add_mentioned(mentions, [path.name for path in folder.glob("archives/*")])
-    for name, path in selection.files.items():
-        target = folder / "job" / name
-        if not target.exists() and not (folder / "archives" / name).exists():
-            (target if path.is_dir() else target.parent).mkdir(parents=True, exist_ok=True)
-            if path.is_file():
-                shutil.copyfile(path, target)
+    program = words[0].removeprefix("./")
+    if (
+        program in selection.files
+        and selection.files[program].is_file()
+        and not (folder / "job" / program).exists()
+    ):
+        (folder / "job" / program).parent.mkdir(parents=True, exist_ok=True)
+        shutil.copyfile(selection.files[program], folder / "job" / program)
 
 
-def named_variables(job: Job, folder: Path) -> dict[str, str]:
+def named_variables(job: Job, folder: Path, selection: Selection) -> dict[str, str]:
     """Return the variables of this process that the commands of a job, or its collected scripts, read.
 
     In Hadoop's standalone mode programs inherit all of them.
     """
     texts = [os.fsencode(word) for words in job.commands.values() for word in words]
-    for path in (folder / _ROOT / "job").rglob("*"):
+    for path in [*(folder / _ROOT / "job").rglob("*"), *selection.files.values()]:
         if path.is_file() and path.stat().st_size <= _SCRIPT_BYTES_MAX:
             texts.append(path.read_bytes())
     names = {name.decode() for text in texts for name in _READS_VARIABLE.findall(text)}
@@ -128,10 +129,33 @@ def _is_data(word: str) -> bool:
     return Path(word).parent.name != "bin"
 
 
+def add_to(workspace: Workspace, folder: Path) -> bool:
+    """Put a collected folder into a workspace; False if an archive has links, which only nodes resolve."""
+    root = folder / _ROOT
+    for archive in root.glob("archives/*"):
+        unpack_archive(archive, root / "unpacked" / archive.name, any_links=True)
+    if any([path.is_symlink() for path in root.glob("unpacked/**/*")]):
+        shutil.rmtree(root / "unpacked")
+        return False
+    _make_executable(root)
+    for path in [*root.glob("job/*"), *root.glob("unpacked/*")]:
+        workspace.add(path, path.name)
+    return True
+
+
+def _make_executable(folder: Path) -> None:
+    for path in folder.rglob("*"):
+        if not path.is_symlink():
+            path.chmod(path.stat().st_mode | 0o700)
+
+
 def environment(job: Job, folder: Path, local: Selection) -> dict[str, Any]:
-    """Return the environment with a collected folder. Executors keep their copy, so each job gets its own."""
+    """Return the environment of a job without a workspace. Each job gets its own executors."""
     files = Selection()
     files.add(folder, "")
+    for name, path in local.files.items():
+        if f"{_ROOT}/archives/{name}" not in files.files:
+            files.files.setdefault(f"{_ROOT}/job/{name}", path)
     files.scripts.update(local.scripts)
     return {
         "working_dir": files,
@@ -183,14 +207,14 @@ def _shipped(word: str, folder: Path) -> str:
 def prepare() -> tuple[Path, dict[str, str]]:
     """Return the folder in which programs run, and variables for them; unpack once in each executor."""
     root = Path.cwd() / _ROOT
+    if not root.exists():  # the job has a workspace
+        return root.parent, {}
     folder, variables = root / "job", {}
     if not (root / "ready").exists():
         folder.mkdir(parents=True, exist_ok=True)
         for archive in root.glob("archives/*"):
             unpack_archive(archive, folder / archive.name, any_links=True)
-        for path in folder.rglob("*"):
-            if not path.is_symlink():
-                path.chmod(path.stat().st_mode | 0o700)
+        _make_executable(folder)
         (root / "ready").touch()
     if (root / "modules").exists():
         variables["PYTHONPATH"] = str(root / "modules")

@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, final
 
 import swarm
-from swarm.adapter.files import Snapshot, save_files, written_files
+from swarm.adapter.files import Selection, Snapshot, Workspace, can_use_workspace, save_files, written_files
 from swarm.adapter.variables import settings_besides, time_zone
 from swarm.compat.hadoop import shipping
 from swarm.compat.hadoop.aggregate import aggregated
@@ -89,7 +89,7 @@ class _Tasks:
     """What the tasks of a job do. Making it checks the job's properties."""
 
     written: Counter | None = None
-    """Takes the time and the files that programs have written, if these are to come back."""
+    """Takes the time and the files that programs have written, in a job without a workspace."""
 
     def __init__(self, job: Job, counter: Counter) -> None:
         self._job, self._counter = job, counter
@@ -291,11 +291,11 @@ def _describe(job: Job, mappers: int) -> None:
         job.properties.setdefault("mapreduce.job.user.name", getpass.getuser())
 
 
-def _inherited(job: Job, folder: Path, mesh: Mesh, log: Log) -> dict[str, str]:
+def _inherited(job: Job, folder: Path, selection: Selection, mesh: Mesh, log: Log) -> dict[str, str]:
     """Return the variables of this process that programs get, and say which they do and do not."""
     if shipping.is_mrjob(job):
         return time_zone()
-    if named := shipping.named_variables(job, folder):
+    if named := shipping.named_variables(job, folder, selection):
         log(f"Programs get these variables of your computer: {', '.join(sorted(named))}")
     has_all = mesh.is_private and hasattr(mesh, "nodes_started")  # this process has started them
     if job.commands and not has_all and (others := settings_besides(named | job.variables)):
@@ -327,26 +327,27 @@ def run_job(job: Job, mesh: Mesh, log: Log) -> None:
         counter = context.counter(Counts(), _added)
         tasks, suffix = _Tasks(job, counter), _suffix(job)
         context.options["retries"] = job.number("mapreduce.map.maxattempts", 4) - 1
-        selection = shipping.collect(
-            job, Path(folder), lambda path, target: FileSystem(mesh).get(path, target)
+        workspace = Workspace(in_place=True, flag="-files", relocate=False)
+        selection = workspace.selection
+        shipping.collect(
+            job, Path(folder), lambda path, target: FileSystem(mesh).get(path, target), selection
         )
-        context.options["environment"] = shipping.environment(job, Path(folder), selection)
         sent, written = selection.versions(), context.counter([], operator.iadd)
-        tasks.written = None if shipping.is_mrjob(job) else written
-        for line in [*selection.report(), *job.remarks()]:
+        uses_folder = job.commands and not shipping.is_mrjob(job)
+        if uses_folder and can_use_workspace(mesh) and shipping.add_to(workspace, Path(folder)):
+            context.options["environment"], notes = workspace.environment(), workspace.report()
+        else:
+            context.options["environment"] = shipping.environment(job, Path(folder), selection)
+            tasks.written, notes = written if uses_folder else None, selection.report()
+        for line in [*notes, *job.remarks()]:
             log(line)
         splits = _splits(job, context, log)
-        tasks.inherited = _inherited(job, Path(folder), mesh, log)
+        tasks.inherited = _inherited(job, Path(folder), selection, mesh, log)
         _describe(job, splits.partition_count)
         lines = splits.map_partitions(tasks.map, "map")
         if tasks.reducers:
             lines = lines.shuffle(tasks.reducers, tasks.route).map_partitions(tasks.reduce, "reduce")
-        try:
-            lines.save(job.properties[OUTPUT], _joined, suffix)
-        except swarm.SwarmError as error:
-            if hint := selection.hint(str(error)):
-                log(hint)
-            raise
+        lines.save(job.properties[OUTPUT], _joined, suffix)
         save_files([file for _, file in sorted(written.value, key=operator.itemgetter(0))], sent, log)
     log(_counters_text(counter.value))
     scheme, path = parse_path(job.properties[OUTPUT])

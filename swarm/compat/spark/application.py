@@ -98,7 +98,7 @@ class Application(JavaObject):
             if conf.values.get("spark.ui.showConsoleProgress", "").lower() == "false":
                 self.datasets.progress = False
             self._jobs, self.files = Jobs(self.datasets), AddedFiles(self.home, self.mesh)
-            self._program = None if self._is_embedded else ProgramFiles()
+            self._program = None if self._is_embedded else ProgramFiles(self.mesh)
             for location in self.listed("spark.files"):
                 self.files.add(location)
             for location in self.listed("spark.archives"):
@@ -118,10 +118,7 @@ class Application(JavaObject):
 
     def freeze(self, value: object) -> worker.Frozen:
         """Pickle records now."""
-        frozen = closures.freeze(value, self.datasets.options)
-        if self._program and not self._program.may_read:
-            self._program.may_read = closures.may_open_files(frozen)
-        return frozen
+        return closures.freeze(value, self.datasets.options)
 
     def freeze_function(self, function: object) -> worker.Frozen:
         """Pickle a function now, and see to it that tasks have the driver's variables and hashes."""
@@ -169,12 +166,9 @@ class Application(JavaObject):
                     self.datasets.options["environment"] = self._environment()
                     if _accumulatorRegistry and self._updates is None:  # it costs a request for each task
                         self._updates = self.datasets.counter([], operator.iadd)
-                    if self._written is None and self._program and self._program.tasks_may_write():
+                    if self._written is None and self._program and not self._program.has_workspace:
                         self._written = self.datasets.counter([], operator.iadd)
                 yield
-        except JobFailed as error:
-            say(self._program.selection.hint(str(error)) if self._program else "")
-            raise
         finally:
             with self._lock:
                 if self._program and self._written:
@@ -217,7 +211,7 @@ class Application(JavaObject):
             self._name_other_variables(environment["env_vars"])
             self._modules = environment["py_modules"] = self._modules or pyspark_modules(self.home)
             environment["env_vars"] |= sent_libraries("pyspark", "py4j")
-            return self._program.select(self.files.root).environment(environment)
+            return self._program.environment(self.files, environment)
         return environment
 
     def _name_other_variables(self, passed: dict[str, str]) -> None:

@@ -25,14 +25,6 @@ _WRAPPER: Final = re.compile(
     r"^.*? because of its argument 0 (item \[0\] attribute 'steps' item \S+ argument 0 )?"
 )
 """How the serializer's explanation starts: with the way through the objects around the user's function."""
-_FILE_ACCESS: Final = re.compile(
-    rb"(?<![a-z])(p?open|read|[ir]?glob\b|listdir|scandir|walk|iterdir|l?exists|is_?(file|dir)|getsize|access"
-    rb"|l?stat\b|connect|system|subprocess|piped|[Pp]ath|shutil|eval|parse|CDLL|linecache|import_|exec[(lv\x94]|spawn"
-    rb"|fwalk|iterparse|rename|chdir|genericpath|posix|[Ff]ile(?:input|cmp|IO|Cookie)|mailbox|sqlite3|dbm"
-    rb"|ctypes|runpy|importlib|pkgutil|zipimport|gettext|netrc|mimetypes|pstats|url(?:open|retrieve)"
-    rb"|(?:img|snd)hdr)|[Ff]ile\b"
-)
-"""Names by which code with only the standard library reaches files."""
 
 
 class Broadcast(pyspark.Broadcast):
@@ -104,12 +96,6 @@ def freeze(value: object, options: dict[str, Any]) -> worker.Frozen:
     if python:
         options["python"] = stricter_python(options.get("python", ""), python)
     return data, {number: item.shared() for number, item in broadcasts.items()}
-
-
-def may_open_files(frozen: worker.Frozen) -> bool:
-    """Return whether something pickled may reach files. Libraries and broadcast objects hide their code."""
-    data, broadcasts = frozen
-    return bool(broadcasts or uses_library(data) or _FILE_ACCESS.search(data))
 
 
 def uses_library(data: bytes) -> bool:

@@ -15,7 +15,7 @@ import py4j
 import pyspark
 
 import swarm
-from swarm.adapter.files import Selection, mentions_of, save_files
+from swarm.adapter.files import Selection, Workspace, can_use_workspace, mentions_of, save_files
 from swarm.adapter.serialization import take_as_installed, unpack_archive
 from swarm.compat.spark.errors import ILLEGAL_ARGUMENT, JobFailed, java_errors
 
@@ -25,7 +25,8 @@ _FOR_TASKS: Final = (
     *("ml/torch", "mllib/stat"),
 )
 """The subpackages of pyspark that nodes receive. The rest is jars, or of no use without a JVM."""
-_SMALL_BYTES: Final = 1_000_000
+_AHEAD_BYTES: Final = 1_000_000
+"""Larger files that a program names are probably read by the driver, so they wait until a task opens them."""
 
 
 class AddedFiles:
@@ -94,44 +95,48 @@ class AddedFiles:
 
 
 class ProgramFiles:
-    """The files beside a program: tasks get those that it mentions, and what they write comes back.
+    """The files beside a program: tasks see them as they are at each action, and what they write comes back.
 
     Attributes:
-        may_read: whether a function so far looks as if it could open files. Until then large files stay here:
-            they are probably what the driver or `textFile` reads.
+        has_workspace: if not, tasks get the files that the program mentions, and :meth:`save` takes theirs.
         folder: of the program, relative to the current one; tasks import from it.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, mesh: swarm.Mesh) -> None:
         is_script = getattr(sys.modules["__main__"], "__spec__", None) is None and sys.argv[0].endswith(".py")
         self._mentions = mentions_of(sys.argv if is_script else [])
         program = Path(sys.argv[0])
         self._mentions.read.discard(program.as_posix())
         folder = program.absolute().parent
         self.folder = folder.relative_to(Path.cwd()).as_posix() if Path.cwd() in folder.parents else "."
-        self.may_read = False
-        self.selection = Selection("--files")
-        self._sent = self.selection.versions()
+        self.has_workspace = can_use_workspace(mesh)
+        self._workspaces: dict[tuple[Path, int], Workspace] = {}
+        self._sent: dict[Path, Any] = {}
         self._said: set[str] = set()
 
-    def tasks_may_write(self) -> bool:
-        """Return whether the program writes files, and not only in the driver as far as can be told."""
-        return self._mentions.may_write and self.may_read
-
-    def select(self, added: Path) -> Selection:
-        """Return the files for the next action: the driver may have written some since the last."""
-        selection = Selection("--files") if self.may_read else Selection("--files", _SMALL_BYTES)
-        self.selection = selection
-        selection.add(added, "")
+    def environment(self, added: AddedFiles, given: dict[str, Any]) -> dict[str, Any]:
+        """Return an environment with the files for the next action."""
+        key = (Path.cwd(), len(added.files + added.archives))
+        if key in self._workspaces:
+            return self._workspaces[key].environment(given)
+        files: Workspace | Selection
+        if self.has_workspace:
+            files = Workspace(
+                in_place=True, live=True, flag="--files", relocate=False, scan_bytes=_AHEAD_BYTES
+            )
+            selection, self._workspaces = files.selection, {key: files}
+        else:
+            files = selection = Selection("--files")
+        files.add(added.root, "")
         selection.add_mentioned(
             self._mentions, [name for name, path in selection.files.items() if path.is_file()]
         )
         self._sent = selection.versions()
-        for line in selection.report(with_large=self.may_read):
+        for line in files.report():
             if (subject := line.partition(" (")[0]) not in self._said:
                 self._said.add(subject)
                 say(line)
-        return selection
+        return files.environment(given)
 
     def save(self, written: list[Any]) -> None:
         """Store what tasks have written, and take it out of the list."""
