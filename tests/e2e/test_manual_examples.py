@@ -18,7 +18,7 @@ from tests.mesh_processes import Host, finished_well
 ROOT = Path(os.environ.get("SWARM_REPOSITORY", Path(__file__).resolve().parents[2]))
 BLOCK = re.compile(r"^```python\n(.*?)^```", re.MULTILINE | re.DOTALL)
 SHOWN = re.compile(r"^ *print\(.*\)  # ([-\d\[({].*|b'.*)$", re.MULTILINE)
-FIRST_PAGES = ["tasks", "data", "graphs", "programs"]
+FIRST_PAGES = ["tasks", "data", "objects", "graphs", "programs"]
 OTHER_PAGES = [
     *("actors", "bigflow", "checkpoints", "dask", "datasets", "executor", "failures", "files", "joblib"),
     *("placement", "pregel", "processes", "ray", "schedules", "sharing", "shuffles", "spark"),
