@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from swarm.trees.changes import Snapshot
 from swarm.trees.privacy import is_home
@@ -22,6 +22,7 @@ __all__ = [
     "Workspace",
     "can_use_workspace",
     "mentions_of",
+    "workspace_environment",
     "save_files",
     "walk",
     "written_files",
@@ -31,3 +32,16 @@ __all__ = [
 def can_use_workspace(mesh: Mesh) -> bool:
     """Return whether tasks can see the current folder: it is no home, and no node is older than 0.5.0."""
     return mesh.engine.session.mesh_level >= LEVEL_0_5 and not is_home(Path.cwd())
+
+
+def workspace_environment(mesh: Mesh, workspace: object) -> dict[str, Any] | None:
+    """Return the environment for calls with the option `workspace` of `swarm.connect`; raises ConfigError.
+
+    It is None if they have no workspace, and empty if they have that of the mesh.
+    """
+    from swarm.client.specs.environments import with_live_workspace, workspace_of
+
+    own = workspace_of(mesh.environment)
+    if own is not None and own.is_in_place and isinstance(workspace, bool):
+        return {}
+    return None if workspace is False else with_live_workspace({"inherit": mesh.environment}, workspace)

@@ -11,7 +11,7 @@ from typing import Final
 
 _SUFFIXES: Final = ("", ".txt", ".lst", ".list", ".csv", ".tsv", ".json", ".jsonl", ".yaml", ".yml", ".xml")
 _SAMPLE_BYTES: Final = 32 * 1024
-_BYTES_MAX: Final = 32 * 1024 * 1024
+_BYTES_MAX: Final = 4 * 1024 * 1024
 _BETWEEN_CELLS: Final = re.compile(r"""[\r\n\0\t,;|"<>]""")
 
 

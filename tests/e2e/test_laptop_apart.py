@@ -348,7 +348,10 @@ def test_joblib_and_dask_use_the_workspace_of_their_mesh(laptop):
     from swarm.compat.joblib import SwarmBackend
 
     write({"names": "a", "a": "A"})
-    with swarm.connect(mesh=laptop.invitation, workspace=True):
-        joblib.Parallel(2, backend=SwarmBackend())(joblib.delayed(shutil.copy)("a", name) for name in "bc")
+    with swarm.connect(mesh=laptop.invitation):
+        joblib.Parallel(2, backend=SwarmBackend(workspace=True))(
+            joblib.delayed(shutil.copy)("a", name) for name in "bc"
+        )
         assert tree(".") == {"names": "a", "a": "A", "b": "A", "c": "A"}
+    with swarm.connect(mesh=laptop.invitation, workspace=True):
         assert bag.read_text("names").map(Path).map(Path.read_text).compute(scheduler=get) == ["A"]

@@ -13,6 +13,7 @@ from joblib.externals.loky.process_executor import TerminatedWorkerError
 from joblib.parallel import AutoBatchingMixin, FallbackToBackend, ParallelBackendBase
 
 from swarm.adapter import OpenJob, default_mesh, function_name, original_errors, task_of
+from swarm.adapter.files import workspace_environment
 from swarm.adapter.serialization import reducing
 from swarm.compat.joblib.batches import Step, split_batch
 from swarm.compat.joblib.caches import Caches
@@ -32,13 +33,18 @@ class SwarmBackend(AutoBatchingMixin, ParallelBackendBase):
 
     Each batch is submitted and awaited by a thread of a pool, whose size enforces `n_jobs`. joblib's
     callbacks read the caller's iterator and may block, so they run in those threads too.
+
+    Args:
+        nesting_level: as for joblib's own backends.
+        workspace: as for `swarm.connect`.
     """
 
     default_n_jobs = -1
     supports_retrieve_callback = True
 
-    def __init__(self, nesting_level: int | None = None) -> None:
+    def __init__(self, nesting_level: int | None = None, *, workspace: object = False) -> None:
         super().__init__(nesting_level=nesting_level)
+        self._workspace = workspace
         self.parallel: Any = None
         self._call = contextlib.ExitStack()
 
@@ -46,7 +52,7 @@ class SwarmBackend(AutoBatchingMixin, ParallelBackendBase):
         """Return the number of batches that run at once for a Parallel."""
         if parallel is not self.parallel:
             # `parallel_config` gives one backend to every Parallel inside it, and they may run at once.
-            own = SwarmBackend(self.nesting_level)
+            own = SwarmBackend(self.nesting_level, workspace=self._workspace)
             own.parallel = parallel
             raise FallbackToBackend(own)
         self._n_jobs = self.effective_n_jobs(n_jobs)
@@ -75,7 +81,9 @@ class SwarmBackend(AutoBatchingMixin, ParallelBackendBase):
             mesh = self._mesh = call.enter_context(default_mesh())
             self._memmaps = call.enter_context(contextlib.closing(Memmaps()))
             self._caches = Caches()
-            if not mesh.is_embedded:
+            environment = None if mesh.is_embedded else workspace_environment(mesh, self._workspace)
+            self._options = {"environment": environment} if environment else {}
+            if not mesh.is_embedded and environment is None:
                 call.callback(self._caches.warn)
             self._job = call.enter_context(mesh.open_job("joblib", in_order=True))
             # Where the slots are the limit, a second batch waits behind each one, which hides the round trip.
@@ -88,7 +96,9 @@ class SwarmBackend(AutoBatchingMixin, ParallelBackendBase):
         """Have a batch run, and `callback` called with its future when it has ended."""
         place = self._mesh.in_callers_folder()
         try:
-            future = self._threads.submit(_run_in_mesh, self._job, self._memmaps, self._caches, func, place)
+            future = self._threads.submit(
+                _run_in_mesh, self._job, self._memmaps, self._caches, func, place, self._options
+            )
         except RuntimeError as error:  # the call was aborted meanwhile, or the interpreter is shutting down
             future = Future()
             future.set_exception(error)
@@ -113,12 +123,17 @@ class SwarmBackend(AutoBatchingMixin, ParallelBackendBase):
 
 
 def _run_in_mesh(
-    job: OpenJob, memmaps: Memmaps, caches: Caches, batch: Any, place: contextlib.AbstractContextManager[None]
+    job: OpenJob,
+    memmaps: Memmaps,
+    caches: Caches,
+    batch: Any,
+    place: contextlib.AbstractContextManager[None],
+    options: dict[str, Any],
 ) -> Any:
     """Return the results of a batch; its errors are those that joblib's default backend raises."""
     try:
         with place, original_errors():
-            return _result(job, memmaps, caches, batch)
+            return _result(job, memmaps, caches, batch, options)
     except AttemptsExhausted as error:
         raise TerminatedWorkerError(str(error)) from error
     except ValueError as error:
@@ -131,12 +146,12 @@ def _run_in_mesh(
         raise
 
 
-def _result(job: OpenJob, memmaps: Memmaps, caches: Caches, batch: Any) -> Any:
+def _result(job: OpenJob, memmaps: Memmaps, caches: Caches, batch: Any, options: dict[str, Any]) -> Any:
     def reduce(item: Any) -> Any:
         caches.note(item)
         return memmaps.reduce(item)
 
-    options, has_copies = {"name": function_name(batch.items[0][0])}, memmaps.with_copies
+    options, has_copies = {**options, "name": function_name(batch.items[0][0])}, memmaps.with_copies
     try:
         with memmaps.lock, reducing(reduce):
             if memmaps.is_closed:
@@ -150,7 +165,7 @@ def _result(job: OpenJob, memmaps: Memmaps, caches: Caches, batch: Any) -> Any:
         if has_copies or NOT_VISIBLE not in str(error):
             raise
     memmaps.with_copies = True  # the arguments could not be loaded, so no call has run
-    return _result(job, memmaps, caches, batch)
+    return _result(job, memmaps, caches, batch, options)
 
 
 def _by_value() -> Callable[..., list[Any]]:

@@ -100,7 +100,7 @@ def _cure_of_path(error: FileNotFoundError) -> str:
     )
     if str(error.filename).startswith("/"):
         return cure
-    return f"{cure}; or send files with environment={{'working_dir': '.'}} and open them by relative paths"
+    return f"{cure}; or let tasks see your current folder with workspace=True"
 
 
 def _text_of(error: BaseException) -> str:

@@ -108,7 +108,7 @@ class Lookups:
         if SELECTION_VARIABLE in os.environ:
             cure = "use a relative path, and name the files with --with (--files for Spark)"
         elif not all([pattern.startswith("/") for pattern in self._missed]):
-            cure = f"send your folder with environment={{'working_dir': '.'}}, or {cure}"
+            cure = f"send your folder with workspace=True, or {cure}"
         return missed_note(self._missed, os.environ.get(NODE_VARIABLE, "a node"), cure)
 
     def _on_event(self, event: str, args: tuple[Any, ...]) -> None:
