@@ -22,9 +22,9 @@ __all__ = [
     "Workspace",
     "can_use_workspace",
     "mentions_of",
-    "workspace_environment",
     "save_files",
     "walk",
+    "workspace_environment",
     "written_files",
 ]
 

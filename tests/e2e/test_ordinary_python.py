@@ -358,7 +358,7 @@ found = [call(change, *stored, memory="1GB"), call(change, *given), call(lambda 
 
 
 def test_a_missing_file_or_module_names_the_cure(mesh):
-    assert "working_dir" in str(mesh.submit(open, "table.csv").exception(WAIT_S))
+    assert "workspace=True" in str(mesh.submit(open, "table.csv").exception(WAIT_S))
     assert "py_modules" in str(mesh.submit(importlib.import_module, "own_absent").exception(WAIT_S))
 
 
