@@ -109,7 +109,9 @@ class IgnoreRules:
 
 
 def is_cache(folder: Path) -> bool:
-    """Return whether a folder is a cache, a repository's history or a virtual environment."""
+    """Return whether a folder is a cache, a repository's history, a virtual environment or a node's home."""
+    if all(os.path.lexists(folder / name) for name in ("journal.db", "mesh", "scratch")):
+        return True
     return folder.name in _NEVER or any(map(os.path.lexists, [folder / "pyvenv.cfg", folder / "conda-meta"]))
 
 
