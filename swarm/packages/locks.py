@@ -6,9 +6,11 @@ nodes that use them. So a node gets only its own, and only once.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
+from swarm.core.errors import DecodeError
 from swarm.packages.platforms import Platform
 from swarm.wire.codec import pack, unpack_untrusted
 
@@ -64,7 +66,23 @@ class Lock(NamedTuple):
 
 
 def read_lock(data: bytes) -> Lock:
-    """Return the lock that has these bytes."""
+    """Return the lock that has these bytes; raises DecodeError."""
     fields: Any = unpack_untrusted(data)
-    plans = [Plan(Platform(*plan[0]), [Wheel(*one) for one in plan[1]], *plan[2:]) for plan in fields[0]]
-    return Lock(plans, fields[1])
+    try:
+        plans = [Plan(Platform(*plan[0]), [Wheel(*one) for one in plan[1]], *plan[2:]) for plan in fields[0]]
+        if isinstance(fields[1], dict) and all(map(_is_valid, plans)):
+            return Lock(plans, fields[1])
+    except (TypeError, LookupError):
+        pass
+    raise DecodeError("the lock of the packages is malformed; submit the work again")
+
+
+def _is_valid(plan: Plan) -> bool:
+    return (
+        list(map(type, [*plan.platform, plan.own, plan.nodes]))
+        == [*[str] * len(Platform._fields), dict, list]
+        and re.match(r"3\.[0-9]{1,3}(\.|$)", plan.platform.python) is not None
+        and all(
+            [list(map(type, one)) == [str, bytes, int] and one.file.count("-") >= 2 for one in plan.wheels]
+        )
+    )

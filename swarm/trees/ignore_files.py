@@ -5,6 +5,7 @@ from __future__ import annotations
 import functools
 import os
 import re
+import warnings
 from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, final
@@ -28,6 +29,22 @@ _NEVER: Final = (
     ".ruff_cache",
     "node_modules",
 )
+
+_CLASSES: Final = {
+    "alnum": "a-zA-Z0-9",
+    "alpha": "a-zA-Z",
+    "lower": "a-z",
+    "upper": "A-Z",
+    "digit": "0-9",
+    "xdigit": "0-9a-fA-F",
+    "blank": " \t",
+    "space": " \t-\r",
+    "cntrl": "\x01-\x1f\x7f",
+    "punct": ":-@!-.[-`{-~",
+    "graph": "0-~!-.",
+    "print": "0-~ -.",
+}
+"""The character classes of POSIX, as in ``[[:digit:]]``, which git knows and pathspec does not."""
 
 _Rules = list[tuple[Path, "GitIgnoreSpec"]]
 """The patterns of one source, each with the folder that they are relative to, the innermost first."""
@@ -150,7 +167,8 @@ def _parse(lines: Sequence[str], where: str) -> GitIgnoreSpec:
     patterns: list[Any] = []
     for line in [line for line in lines if line.strip(" /!") and line[0] != "#"]:
         try:
-            patterns += GitIgnoreSpec.from_lines([_exact(composed(line))]).patterns
+            with warnings.catch_warnings(action="ignore", category=FutureWarning):  # of `re`, about "[["
+                patterns += GitIgnoreSpec.from_lines([_exact(composed(line))]).patterns
         except (ValueError, re.error):
             raise ConfigError(
                 f"{where} has {line!r}, which is no pattern; write it as in .gitignore"
@@ -164,6 +182,8 @@ def _exact(line: str) -> str:
     In pathspec a pattern also matches all below that path, so ``!folder`` would bring back too much.
     """
     line = re.sub(r"(?<!\\) +$", "", line)
+    line = re.sub(r"\[:(\w+):\](?=.*\])", lambda found: _CLASSES.get(found[1], found[0]), line)
+    line = re.sub(r"(?<!\\)\*{3,}", "**", line)  # a row of stars would take exponential time
     body = line.removeprefix("!").removesuffix("/")
     body = body if "/" in body else f"**/{body}"
     body += "/*" * body.endswith("/**")  # which names what is in a folder, and not the folder

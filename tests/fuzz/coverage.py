@@ -8,6 +8,7 @@ from pathlib import Path
 from types import CodeType, FrameType
 from typing import Any
 
+import sims
 import swarm
 
 _LINE_BITS = 20
@@ -18,7 +19,7 @@ class EdgeTracer:
     """Collects edges: pairs of lines that ran one after the other, across calls too."""
 
     def __init__(self) -> None:
-        self._root = str(Path(str(swarm.__file__)).resolve().parent)
+        self._root = tuple(str(Path(str(one.__file__)).resolve().parent) for one in (swarm, sims))
         self._bases: dict[CodeType, int] = {}
         self._previous = 0
         self._found: set[int] = set()

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, TypeAlias
 
+from swarm.core.errors import ConfigError
 from tests.fuzz.mutation import BYTES
 
 Act: TypeAlias = Callable[[bytes], object]
@@ -65,3 +66,21 @@ def folder(name: str) -> Path:
     path = _folders[0] / name
     path.mkdir(exist_ok=True)
     return path
+
+
+def empty_folder() -> Path:
+    """Return a folder without what the last input left in it."""
+    shutil.rmtree(folder("empty"))
+    return folder("empty")
+
+
+def saved(data: bytes, name: str = "input") -> Path:
+    """Return a file with an input, alone in its folder."""
+    path = folder(f"of-{name}") / name
+    path.write_bytes(data)
+    return path
+
+
+def reader(name: str, read: Act, seeds: list[bytes], errors=(ConfigError,), shape: str = BYTES) -> Target:
+    """Return the target of a parser that keeps nothing, and accepts all its seeds."""
+    return Target(name, plain(read), lambda _: seeds, shape, errors)

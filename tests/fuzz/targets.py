@@ -7,10 +7,14 @@ from tests.fuzz.door_targets import DOOR_TARGETS
 from tests.fuzz.file_targets import FILE_TARGETS
 from tests.fuzz.key_targets import KEY_TARGETS
 from tests.fuzz.ninep_targets import NINEP_TARGETS
+from tests.fuzz.project_targets import PROJECT_TARGETS
+from tests.fuzz.request_targets import REQUEST_TARGETS
 from tests.fuzz.service_targets import SERVICE_TARGETS
+from tests.fuzz.table_targets import TABLE_TARGETS
 from tests.fuzz.target import Target
 from tests.fuzz.wire_targets import WIRE_TARGETS
 
+READERS = [*PROJECT_TARGETS, *REQUEST_TARGETS, *TABLE_TARGETS]
 TARGETS: dict[str, Target] = {
     target.name: target
     for target in [
@@ -21,5 +25,6 @@ TARGETS: dict[str, Target] = {
         *KEY_TARGETS,
         *SERVICE_TARGETS,
         *NINEP_TARGETS,
+        *READERS,
     ]
 }

@@ -29,7 +29,7 @@ from tests.fuzz.fuzzing import Fuzzer, raised_by
 from tests.fuzz.gathering import gather
 from tests.fuzz.mutation import JSON, MSGPACK, Mutator
 from tests.fuzz.target import Act, Target, Traffic, plain
-from tests.fuzz.targets import TARGETS
+from tests.fuzz.targets import READERS, TARGETS
 
 SLOW = ("pairing-attempt", "journal-file", "journal-rows", "leader", "node")
 ROOT = Path(os.environ.get("SWARM_REPOSITORY", TESTS.parent))
@@ -70,6 +70,12 @@ def test_changed_inputs_are_taken_or_refused(name: str) -> None:
 @given(st.data())
 def test_random_bytes_are_refused_or_taken(name: str, data: st.DataObject) -> None:
     _give(TARGETS[name], [data.draw(st.binary(max_size=200))])
+
+
+@pytest.mark.parametrize("target", READERS, ids=lambda target: target.name)
+def test_a_reader_refuses_none_of_its_seeds(target: Target) -> None:
+    for seed in target.seeds({}):
+        target.prepare()(seed)
 
 
 # What the fuzzer found stays as a test.

@@ -7,6 +7,7 @@ import os
 import re
 import time
 import zipfile
+import zlib
 from collections.abc import Iterable
 from pathlib import Path
 from typing import IO, Final
@@ -60,6 +61,19 @@ def unpack_files(source: IO[bytes], folder: Path) -> None:
     """
     folder.mkdir(parents=True, exist_ok=True)
     earlier = time.time_ns() - 10**9  # so that a change shows: file clocks tick slowly
+    try:
+        _extract(source, folder, earlier)
+    except (
+        zlib.error,
+        EOFError,
+        RuntimeError,
+        ValueError,
+        OverflowError,
+    ) as error:  # zipfile passes these on
+        raise zipfile.BadZipFile(f"the archive is damaged: {error!r}") from None
+
+
+def _extract(source: IO[bytes], folder: Path, earlier: int) -> None:
     with zipfile.ZipFile(source) as archive:
         for about in archive.infolist():
             if os.path.lexists(folder / about.filename):
