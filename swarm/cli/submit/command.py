@@ -36,6 +36,8 @@ class _SubmitCommand(click.Command):
             scripts = [word for word in words[:at] if word.lower().endswith(SCRIPT_ENDINGS)]
             if "--command" in words:
                 cure = "put the command after `--`: swarm submit --command -- COMMAND"
+            elif "-m" in words[:at]:
+                cure = f"put the module's arguments after `--`: swarm submit -m MODULE -- {words[at]} …"
             elif scripts:
                 cure = f"put the script's arguments after `--`: swarm submit {scripts[0]} -- {words[at]} …"
             else:
@@ -48,6 +50,7 @@ class _SubmitCommand(click.Command):
 @click.option(
     "--command", "is_command", is_flag=True, help="Run the arguments as a command instead of a file."
 )
+@click.option("-m", "is_module", is_flag=True, help="Run a module instead of a file, as python -m does.")
 @click.option(
     "--stdin/--no-stdin",
     default=None,
@@ -68,11 +71,13 @@ def submit_command(words: tuple[str, ...], is_command: bool, stdin: bool | None,
     """
     if not words:
         raise click.UsageError("name a file to run, or a program after --command --")
+    if is_command and given["is_module"]:
+        raise click.UsageError("put the command after `--`: swarm submit --command -- python -m MODULE")
     words = tuple(with_slashes(words if is_command else [local_path(words[0]), *words[1:]]))
     options = task_options(given)
     if is_command:
         return launch(_command(words, options, given, stdin), given)
-    is_script = words[0].lower().endswith(SCRIPT_ENDINGS)
+    is_script = given["is_module"] or words[0].lower().endswith(SCRIPT_ENDINGS)
     if stdin and not is_script:
         raise click.UsageError("--stdin needs a script or --command")
     if given["shared"] and (given["working_dir"] or not is_script):
@@ -116,6 +121,7 @@ def _command(
 def _script(
     words: tuple[str, ...], options: dict[str, Any], given: dict[str, Any], stdin: bool | None
 ) -> Work:
+    from swarm.client.specs.module_script import module_payload
     from swarm.client.specs.options import make_options
     from swarm.client.specs.scripts import script_payload
     from swarm.client.specs.sendable import readable
@@ -130,19 +136,28 @@ def _script(
             "--quorum does not apply to a script; submit its tasks with mesh.options(quorum=2)"
         )
     name = Path(words[0]).name
-    payload = script_payload(Path(words[0]), list(words[1:]))
-    workspace = None if given["working_dir"] else _workspace_of_script(words, payload, given)
+    if given["is_module"]:
+        payload, words = module_payload(words[0], list(words[1:])), ("python", "-m", *words)
+        workspace = None if given["working_dir"] else workspace_for(words, given, (), shared=given["shared"])
+    else:
+        payload = script_payload(Path(words[0]), list(words[1:]))
+        workspace = None if given["working_dir"] else _workspace_of_script(words, payload, given)
     use_workspace(workspace, options)
     if given["shows_output"]:
         payload["env"] = {OUTPUT_VARIABLE: "1"}
     # Most scripts read none, and should not wait long for a pipe that they merely inherit.
-    is_expected = "-" in words or re.search(r"stdin|input\(", f"{payload['source']}{payload['files']}")
+    is_expected = (
+        given["is_module"]
+        or "-" in words
+        or re.search(r"stdin|input\(", f"{payload['source']}{payload['files']}")
+    )
     piped = piped_input(stdin, is_expected=bool(is_expected))
     if piped and not (stdin or is_expected):
         complain("sending standard input to the script; --no-stdin leaves it unread")
 
     def fill(job: ClientJob) -> Kept:
-        job.meta["script"] = readable(str(Path(words[0]).absolute()))  # for `swarm retry` to compare
+        if not given["is_module"]:
+            job.meta["script"] = readable(str(Path(words[0]).absolute()))  # for `swarm retry` to compare
         asked = make_options(**{"cpus": 0, **options})
         return {name: job.builder.add_script(name, payload, asked, _as_input(piped, job))}
 

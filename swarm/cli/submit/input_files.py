@@ -46,13 +46,19 @@ def shared_inputs(paths: Iterable[Path], command: Sequence[str]) -> dict[str, Da
 
 
 def workspace_for(
-    words: Sequence[str], given: dict[str, Any], inputs: Iterable[str], in_place: bool = False
+    words: Sequence[str],
+    given: dict[str, Any],
+    inputs: Iterable[str],
+    in_place: bool = False,
+    shared: Iterable[Path] = (),
 ) -> Workspace:
     """Return the workspace of a command line; `inputs` are the paths that its tasks get in another way."""
     from swarm.workspace.project import Workspace
 
     workspace = Workspace(detached=bool(given["word"]) or not given["is_attached"], in_place=in_place)
     workspace.leave_out([Path(given["checkpoint"]).as_posix()] if given["checkpoint"] else [])
+    for path in shared:
+        workspace.add(path)
     workspace.scan(words, given["env"], list(inputs))
     return workspace
 
