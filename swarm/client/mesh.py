@@ -128,6 +128,7 @@ class Mesh:
                 self.engine.addresses(),
                 self.signing_key.id if self.signing_key else "",
             ),
+            lambda: self.desk.handlers,
         )
         self.on_close: list[Callable[[bool], object]] = []
         self._once: dict[JobId, GraphJob] = {}
@@ -309,6 +310,7 @@ class Mesh:
         """
         job = new_job(self, name, is_session=False, on_error=on_error, priority=priority)
         keep, job.builder.is_detached = list(keep), id is not None
+        job.builder.is_named, self.following.may_leave = id is not None, True
         if id is None and not self._jobs.script:  # else its id follows from its content, on any mesh
             self.allow_groups(job)
         kept = add_graph(job, graph, keep, defaults)
@@ -356,6 +358,7 @@ class Mesh:
         if owner:
             more["owner"] = parse_short(owner, JOB_ID_SIZE)
         on_error = "fail" if fail_fast else "continue"
+        self.following.may_leave |= detached
         job = new_job(self, name, is_session=not detached, on_error=on_error, more=more)
         return self._jobs.open(job)
 

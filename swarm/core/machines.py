@@ -21,6 +21,9 @@ TRUSTS: Final = "trusts"
 ISOLATES: Final = "isolated"
 """Fact: true if its tasks cannot read the secret of the mesh; missing otherwise."""
 
+PACKAGES: Final = "pkgs"
+"""Fact: the fingerprint of the packages that a node had at its start (`swarm.packages.catalog`)."""
+
 CPU: Final = "cpu"
 """Fact: bit i says that all its cores have `CPU_FEATURES[i]`. Names would not fit into a rumour."""
 CPU_FEATURES: Final = (

@@ -78,7 +78,8 @@ class Board:
     ) -> None:
         self._name = node["name"]
         owner = f"{Path(sys.argv[0]).name} of {getpass.getuser()}@{socket.gethostname()}"
-        options = mesh.options(cpus=0, tags=[f"id={node['id']}"], meta={"gpio_owner": owner})
+        own = {"env_vars": {"SWARM_SEND_PACKAGES": "0"}}  # the board's gpiozero suits its hardware
+        options = mesh.options(cpus=0, environment=own, tags=[f"id={node['id']}"], meta={"gpio_owner": owner})
         self._driver = options.spawn(drive_pins, {"id": node["id"], "name": node["name"]})
         self._requests = Sender(self._driver)
         self._lock = threading.Lock()

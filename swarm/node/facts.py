@@ -14,7 +14,7 @@ from __future__ import annotations
 from typing import Final
 
 from swarm.core.errors import ConfigError
-from swarm.core.machines import CPU
+from swarm.core.machines import CPU, PACKAGES
 from swarm.core.resources import RESOURCES_CLAIMED, RESOURCES_FREE
 from swarm.node.capacity import (
     ALARMS,
@@ -44,6 +44,7 @@ SERVICES_SIZE_MAX: Final = 160
 SERVICES_COUNT_MAX: Final = 32
 _SPARE_BYTES: Final = 24
 _GIVING_WAY: Final = (
+    PACKAGES,
     AMNESIAC,
     CPU,
     "version",

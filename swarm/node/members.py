@@ -11,6 +11,7 @@ from typing import Final, final
 from swarm.core.effects import Effect
 from swarm.core.hosts import address_for_others
 from swarm.core.ids import Address, NodeId
+from swarm.core.machines import PACKAGES
 from swarm.election.base import ElectionBase
 from swarm.election.council import Candidate
 from swarm.election.roster import Roster
@@ -34,7 +35,7 @@ class MembersView:
         mine, keepers: this node, and the other present ones that stay, as keepers of records.
         suspects: those that have not answered a probe.
         names: of all.
-        peers: [node, name, host, port, cores] of the present ones, for clients.
+        peers: [node, name, host, port, cores, packages?] of the present ones, for clients.
         free: bytes of memory that the present ones have free, as far as they tell.
         levels: the feature levels of the present ones.
         has_zones: whether the local time of any is not UTC.
@@ -78,6 +79,9 @@ def view_of(members: list[Member], me: NodeId, foreign: dict[NodeId, bool] | Non
         if is_present and member.addresses:
             place, port = address_for_others(member.addresses)
             view.peers.append([member.node_id, member.name, place, port, _open_cores(member.facts)])
+            packages = member.facts.get(PACKAGES)
+            if isinstance(packages, int) and 1 < packages < 1 << 32:
+                view.peers[-1].append(packages)
     return view
 
 

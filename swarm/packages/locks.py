@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from typing import Any, NamedTuple
 
 from swarm.core.errors import DecodeError
-from swarm.packages.platforms import Platform
+from swarm.packages.platforms import Platform, normalized
 from swarm.wire.codec import pack, unpack_untrusted
 
 
@@ -21,6 +21,11 @@ class Wheel(NamedTuple):
     file: str
     digest: bytes
     size: int
+
+    @property
+    def name(self) -> str:
+        """The normalized name of its distribution."""
+        return normalized(self.file.partition("-")[0])
 
 
 class Plan(NamedTuple):

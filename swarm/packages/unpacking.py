@@ -1,75 +1,112 @@
-"""Installing wheels without pip: each is unpacked once, and an environment links to those that it has."""
+"""Installing wheels without pip: each is unpacked once, and virtual environments get hard links to it."""
 
 from __future__ import annotations
 
-import configparser
 import os
 import re
 import shlex
 import shutil
-import sys
+import warnings
 import zipfile
-from collections.abc import Sequence
+from collections.abc import Iterator
 from pathlib import Path
-from typing import Final
+from typing import BinaryIO, Final
 
+from installer import install
+from installer.destinations import SchemeDictionaryDestination
+from installer.records import RecordEntry
+from installer.scripts import Script
+from installer.sources import WheelFile
+from installer.utils import Scheme, parse_entrypoints
+
+_PYTHON_LINE: Final = re.compile(rb"#!(?:.*python.*|.*sh\n'''exec' .*\n' ''')\r?\n")
 _LAUNCHER: Final = "#!{shell}\n'''exec' {python} \"$0\" \"$@\"\n' '''\n"
 """Both sh and Python can read this; a plain first line could not have a long path, or one with spaces."""
-_PYTHON: Final = '#!{shell}\nexec {python} "$@"\n'
-_SCRIPT: Final = "import sys\nfrom {module} import {name}\nsys.exit({function}())\n"
 
 
-def unpack_wheel(archive: zipfile.ZipFile, folder: Path) -> None:
-    """Unpack a wheel as ``pip install --target`` would, with its programs in ``bin``."""
-    for member in archive.infolist():
-        name = re.sub(r"^[^/]+\.data/scripts/", "bin/", member.filename)
-        member.filename = re.sub(r"^[^/]+\.data/(\w+/)?", "", name)
-        if member.filename:
-            written = Path(archive.extract(member, folder))  # zipfile keeps it inside the folder
-            if member.external_attr >> 16 & 0o100 or name.startswith("bin/"):
-                written.chmod(0o755)
+class _Destination(SchemeDictionaryDestination):
+    """Keeps the first of two files with one name: a repacked wheel has the scripts of its entry points."""
+
+    def write_to_fs(self, scheme: Scheme, path: str, stream: BinaryIO, is_executable: bool) -> RecordEntry:
+        try:
+            return super().write_to_fs(scheme, path, stream, is_executable or scheme == "scripts")
+        except FileExistsError:
+            return RecordEntry(path, None, None)
 
 
-def link_together(packages: Sequence[Path], folder: Path) -> None:
-    """Make a folder that has all of some unpacked wheels, with programs that run this Python."""
-    _merge(packages, folder, "bin")
-    programs = folder / "bin"
-    programs.mkdir()
-    places = {"shell": shutil.which("sh") or "/bin/sh", "python": shlex.quote(sys.executable)}
-    launcher = _LAUNCHER.format(**places)
-    # The system's Python may be another version, which cannot load these packages.
-    scripts = dict.fromkeys(("python", "python3"), _PYTHON.format(**places).encode())
-    for file in folder.glob("*.dist-info/entry_points.txt"):
-        points = configparser.ConfigParser(delimiters="=", interpolation=None, strict=False)
-        points.optionxform = str  # type: ignore[assignment,method-assign]  # the documented way to keep case
-        points.read(file, encoding="utf-8")
-        for name, value in points.items("console_scripts") if "console_scripts" in points else []:
-            module, _, function = value.split("[")[0].replace(" ", "").partition(":")
-            text = _SCRIPT.format(module=module, name=function.split(".")[0], function=function)
-            scripts[Path(name).name] = (launcher + text).encode()
-    brought = {path.name: path for one in packages for path in one.glob("bin/*") if path.name not in scripts}
-    for name, path in brought.items():
-        if path.is_file():
-            with path.open("rb") as source:
-                if re.match(rb"#!.*python", source.readline(1000)):
-                    scripts[name] = f"#!{sys.executable}\n".encode() + source.read()
-                    continue
-        (programs / name).symlink_to(os.path.relpath(path, programs))
-    for name, content in scripts.items():
-        (programs / name).write_bytes(content)
-        (programs / name).chmod(0o755)
+def unpack_wheel(archive: zipfile.ZipFile, name: str, prefix: Path, site: str) -> None:
+    """Install the wheel with a file name below a prefix, with its modules in the subfolder `site`.
+
+    Raises:
+        ValueError: it is malformed.
+        OSError: it cannot be written.
+    """
+    archive.filename = name
+    places = {"purelib": site, "platlib": site, "scripts": "bin", "headers": "include", "data": ""}
+    target = _Destination({key: str(prefix / place) for key, place in places.items()}, "python", "posix")
+    try:
+        with warnings.catch_warnings(action="ignore"):
+            install(WheelFile(archive), target, {"INSTALLER": b"swarm\n"})
+    except (OSError, MemoryError):
+        raise
+    except Exception as error:  # the library's parsers also assert
+        raise ValueError(f"{name} is malformed ({error!r})") from error
 
 
-def _merge(sources: Sequence[Path], folder: Path, skipped: str = "") -> None:
-    folder.mkdir()
-    entries: dict[str, list[Path]] = {}
-    for source in sources:
-        for path in source.iterdir():
-            if path.name not in (skipped, "__pycache__"):
-                entries.setdefault(path.name, []).append(path)
-    for name, paths in entries.items():
-        # Shared libraries find those of other wheels through "..", which would leave a linked folder.
-        if all([path.is_dir() for path in paths]) and (len(paths) > 1 or any(paths[0].rglob("lib*.so*"))):
-            _merge(paths, folder / name)
-        else:
-            (folder / name).symlink_to(os.path.relpath(paths[-1], folder))  # the home may be moved
+def console_scripts(entry_points: str) -> Iterator[tuple[str, bytes]]:
+    """Yield the names and contents of the programs that an ``entry_points.txt`` declares, if it is valid."""
+    try:
+        points = list(parse_entrypoints(entry_points))
+    except Exception:  # noqa: BLE001 - likewise
+        return
+    yield from [Script(*point).generate("python", "posix") for point in points if "/" not in point[0]]
+
+
+def write_program(path: Path, content: bytes, python: Path) -> None:
+    """Write or replace a Python program, with a first line that names an interpreter."""
+    line = f"#!{python}\n"
+    if len(os.fsencode(line)) > 127 or " " in line:
+        line = _LAUNCHER.format(shell=shutil.which("sh") or "/bin/sh", python=shlex.quote(str(python)))
+    draft = path.with_name(".draft")
+    draft.write_bytes(_PYTHON_LINE.sub(lambda _: os.fsencode(line), content, count=1))
+    draft.chmod(0o755)
+    draft.replace(path)
+
+
+def link_tree(source: Path, target: Path, python: Path, made: list[Path]) -> None:
+    """Merge a folder into another; the Python programs in its ``bin`` get an interpreter.
+
+    Symbolic links would not do: loaders such as OpenCV's look for their neighbours from their real paths.
+    `made` gets the new files and folders, also if this raises OSError.
+    """
+    for folder, inner, files in os.walk(source):
+        inner[:] = sorted({*inner} - {"__pycache__"}, key=lambda name: name.endswith(".dist-info"))
+        origin = Path(folder)
+        place = target / origin.relative_to(source)
+        if not place.is_dir():
+            place.mkdir()
+            made.append(place)
+            if "__init__.py" in files:  # a board takes long to compile a package again
+                (origin / "__pycache__").mkdir(exist_ok=True)
+                (place / "__pycache__").symlink_to(origin / "__pycache__")
+        has_programs = origin == source / "bin"
+        for name in files:
+            if not os.path.lexists(path := place / name):
+                made.append(path)
+            if has_programs and _is_python(origin / name):
+                write_program(path, (origin / name).read_bytes(), python)
+            else:
+                _link(origin / name, path)
+
+
+def _is_python(program: Path) -> bool:
+    with program.open("rb") as file:
+        return _PYTHON_LINE.match(file.read(4096)) is not None
+
+
+def _link(source: Path, target: Path) -> None:
+    target.unlink(missing_ok=True)
+    try:
+        target.hardlink_to(source)
+    except (OSError, NotImplementedError):  # Android has no hard links
+        shutil.copy2(source, target)

@@ -105,6 +105,7 @@ def mpirun(
     notes += [f"{vendor} has no option {one}, so it is left out" for one in request.foreign[vendor]]
     notes += request.notes
     request.variables = {key: text for key, text in request.variables.items() if not _OF_LAUNCH.match(key)}
+    mesh.following.node_modules.add("mpi4py")  # each node's is built for its MPI
     given, retries = Input(is_kept=request.retries > 0), request.retries
     while True:
         free = {node: amounts["cpus"] for node, amounts in unreserved(mesh).items()}

@@ -297,11 +297,12 @@ CLIENT_UNWATCH: Final = 88
 CLIENT_RELEASE: Final = 89
 """[job, list of task, parts: int]: the client no longer wants these results, nor do parts after so many"""
 CLIENT_WELCOME: Final = 90
-"""[node: NodeId, name, leader: NodeId, peers: list of [NodeId, name, host, port, cores?], memory_free: int,
-leader_level, mesh_level, has_zones?] first frame of a session, and again when members change; memory_free is
-the least that this node and the leader have, rounded down to a power of two; mesh_level is the lowest of all
-members; each of the three is 0 when unknown; has_zones is 1 if some member's local time is not UTC; cores is
-0 for a node that is not to get lent data"""
+"""[node: NodeId, name, leader: NodeId, peers: list of [NodeId, name, host, port, cores?, packages?],
+memory_free: int, leader_level, mesh_level, has_zones?] first frame of a session, and again when members
+change; memory_free is the least that this node and the leader have, rounded down to a power of two;
+mesh_level is the lowest of all members; each of the three is 0 when unknown; has_zones is 1 if some member's
+local time is not UTC; cores is 0 for a node that is not to get lent data; packages is a fingerprint of the
+distributions that it has"""
 
 # Job intents (JOB_INTENT.what)
 

@@ -43,6 +43,7 @@ def test_boards_have_another_python_and_nothing_of_the_laptop(house):
     house.write("data.txt", "")
     look = f"""
 import importlib.util, json, os, sys
+os.environ["SWARM_SEND_PACKAGES"] = "0"
 def look():
     found = [os.path.exists(path) for path in {[str(house.work / "data.txt"), str(house.index)]}]
     return sys.version_info[1], os.getuid() == 0, *found, bool(importlib.util.find_spec("pan" + "das"))

@@ -135,17 +135,17 @@ def test_requires_python_chooses_among_the_boards_and_refuses_nothing(house):
     assert "`swarm upgrade --python 3.14`" in house.sh("swarm submit project/job.py")[1]
 
 
-def test_packages_follow_commands_and_pickles_and_a_missed_one_is_named(house):
+def test_packages_follow_commands_and_pickles_and_hidden_imports(house):
     install(house, "scales", source="class Model: pass")
     house.write("map.py", "import scales\nprint(scales.VERSION)")
     house.write("load.py", "import pickle\nprint(type(pickle.load(open('model.pkl', 'rb'))).__name__)")
-    house.write("hidden.py", "exec('import scales')")
+    house.write("hidden.py", "exec('import scales; print(scales.VERSION)')")
     house.sh("""python -c 'import pickle, scales; pickle.dump(scales.Model(), open("model.pkl", "wb"))'""")
     assert house.sh("swarm submit load.py")[0] == "Model\n"
     assert house.sh("swarm submit --no-stdin --command -- sh -c 'python3 map.py'")[0] == "1.0\n"
     house.sh("swarm hadoop mapred streaming -input load.py -output out -mapper 'python3 map.py'")
     assert house.sh("cat out/part-*")[0].split() == ["1.0"]
-    assert "`import scales`" in house.sh("swarm submit hidden.py", code=1)[1]
+    assert house.sh("swarm submit hidden.py")[0] == "1.0\n"
 
 
 def test_an_editable_install_finds_its_version(house):

@@ -201,14 +201,8 @@ def _workspace_of_script(words: tuple[str, ...], payload: dict[str, Any], given:
 
 def _with_files(work: Work, workspace: Workspace | None) -> Work:
     """Let some work know what is sent; `workspace` is None with --working-dir."""
-
-    def missed(error: str) -> str:
-        from swarm.client.inference.imported import package_hint
-
-        return package_hint(error)
-
     files = workspace.selection.files if workspace else {}
-    work = replace(work, missed=missed, workspace=workspace)
+    work = replace(work, workspace=workspace)
     return replace(work, was_sent=lambda _task, name, path: files.get(name) == absolute(path))
 
 

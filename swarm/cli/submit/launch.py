@@ -52,7 +52,6 @@ class Work:
         workspace: what its tasks see of the current folder.
         words: its command line, for the variables that it names.
         origins: folders that its files come from, besides the current one.
-        missed: returns the cure for the text of a task's error, or "".
         on_stdout: is shown the name and standard output of each task of a map.
     """
 
@@ -68,7 +67,6 @@ class Work:
     workspace: Workspace | None = None
     words: Sequence[str] = ()
     origins: tuple[Path, ...] = ()
-    missed: Callable[[str], str] | None = None
     on_stdout: Callable[[str, bytes], None] | None = None
 
 
@@ -94,6 +92,7 @@ def launch(work: Work, given: dict[str, Any]) -> int:
         job.meta["origins"] = list(_origins(work, given))
         job.builder.is_detached = bool(given["word"]) or not given["is_attached"]
         job.is_awaited = not job.builder.is_detached
+        job.builder.is_named, opened.following.may_leave = bool(given["word"]), job.builder.is_detached
         if given["keep"] is not None:
             job.meta["keep_s"] = given["keep"]
         if not given["word"]:  # else its id follows from its content, on any mesh
@@ -129,10 +128,7 @@ def launch(work: Work, given: dict[str, Any]) -> int:
         more: dict[str, object] = {"wall_s": round(time.monotonic() - started, 3)}
         if work.is_script:
             more["results"] = {}
-        hints = [work.missed(str(error)) for error in job.failures.copy().values()] if work.missed else []
-        return show_end(
-            opened, job, delivery, more, shows_output=shows_output, hint=work.hint or max(hints, default="")
-        )
+        return show_end(opened, job, delivery, more, shows_output=shows_output, hint=work.hint)
 
 
 def _delivery(work: Work, given: dict[str, Any], job: ClientJob, kept: Kept) -> Delivery:

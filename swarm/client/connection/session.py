@@ -86,11 +86,17 @@ class Follower(Protocol):
 
 @final
 class Peer:
-    """A node that a session may go to; `cores` is 0 if it is not to get lent uploads."""
+    """A node that a session may go to; `cores` is 0 if it is not to get lent uploads.
 
-    __slots__ = ("address", "cores", "name", "node")
+    `packages` is the fingerprint of those that it has (`swarm.packages.catalog`), 0 if it is unknown.
+    """
 
-    def __init__(self, node: NodeId, name: str, address: Address, cores: float = 0.0) -> None:
+    __slots__ = ("address", "cores", "name", "node", "packages")
+
+    def __init__(
+        self, node: NodeId, name: str, address: Address, cores: float = 0.0, packages: int = 0
+    ) -> None:
+        self.packages: Final = packages
         self.cores: Final = cores
         self.node: Final = node
         self.name: Final = name
@@ -483,7 +489,8 @@ class Session:
             fields = Body(row)
             peer, peer_name = fields.take_id(NODE_ID_SIZE), fields.take_text()
             address = (fields.take_text(), fields.take_int())
-            peers.append(Peer(peer, peer_name, address, fields.take_number() if fields.has_more() else 0.0))
+            cores = fields.take_number() if fields.has_more() else 0.0
+            peers.append(Peer(peer, peer_name, address, cores, fields.take_int() if fields.has_more() else 0))
             names[peer] = peer_name
         self.node, self.node_name, self.peers = node, name, peers
         self.memory_free = body.take_int() if body.has_more() else 0

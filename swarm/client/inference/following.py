@@ -6,25 +6,37 @@ import functools
 import os
 import pickle
 import threading
+import time
 from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, final
 
 from swarm.client.connection.session import Session
+from swarm.client.inference.catalogs import Installation
 from swarm.client.specs.parts import Data
 from swarm.core.ids import Address
-from swarm.exec.ipc.environment import INHERITED_VARIABLE, NEEDS_VARIABLE, described, entered_folder
+from swarm.exec.ipc.environment import (
+    INHERITED_VARIABLE,
+    NEEDS_VARIABLE,
+    Description,
+    described,
+    entered_folder,
+)
 from swarm.exec.ipc.variables import NODE_VARIABLE
 from swarm.net.security.keys import Credentials
+from swarm.packages.catalog import CATALOG_VARIABLE, NAMED_VARIABLE, NODE_MODULES_VARIABLE
 from swarm.serialization.modules.needed_modules import needs_in
-from swarm.wire.levels import LEVEL_0_4
+from swarm.wire.levels import LEVEL_0_4, LEVEL_0_5
 
 if TYPE_CHECKING:
+    from swarm.client.inference.offer import Offer
     from swarm.client.inference.session import SessionPackages
 
 INFER_VARIABLE: Final = "SWARM_SEND_PACKAGES"
 """``0`` sends only what an environment names."""
 _KNOWN_MAX: Final = 1024
+_FRESH_S: Final = 0.01
+"""For so long, packages are taken to be as they were: no installation is quicker."""
 
 
 @final
@@ -36,22 +48,33 @@ class Following:
     Args:
         session: knows the members.
         access: returns credentials, addresses of nodes, and the id of the signing key or "".
+        handlers: returns those of the session's desk.
 
     Attributes:
         infers: whether imports are followed.
         is_active: whether even a task that needs nothing may get another environment than it names.
         modules: changes with the own modules that are sent; empty if there are none.
+        may_leave: whether work may outlive this session, and so takes the extras of its packages along.
+        node_modules: top-level modules of which the nodes keep their own.
     """
 
     def __init__(
-        self, session: Session, access: Callable[[], tuple[Credentials, list[Address], str]]
+        self,
+        session: Session,
+        access: Callable[[], tuple[Credentials, list[Address], str]],
+        handlers: Callable[[], dict[str, Callable[[bytes], bytes]]],
     ) -> None:
+        self._handlers, self._installation = handlers, Installation()
+        self._offer: Offer | None = None
+        self._stamp, self._offered, self._fresh_until_s = "", "", 0.0
+        self._with_catalog: dict[object, bytes] = {}
+        self.may_leave = False
+        self.node_modules: set[str] = set()
         self._session, self._access = session, access
         # A node downloads only in a task of its own, which obeys the owner's policy.
         self._is_on_node = NODE_VARIABLE in os.environ
         self._entered = entered_folder() or os.environ.get(INHERITED_VARIABLE, "")
-        is_wanted = os.environ.get(INFER_VARIABLE, "").lower() not in ("0", "no", "off", "false")
-        self.infers = is_wanted and not self._is_on_node
+        self.infers = _is_wanted(os.environ) and not self._is_on_node
         self.is_active = bool(self._entered)
         self.modules: list[bytes] = []
         self._known: dict[bytes, set[str]] = {}
@@ -119,6 +142,48 @@ class Following:
         """Return an environment with the own modules that are sent."""
         return self._loaded().with_modules(environment) if self.modules else environment
 
+    def offered(self) -> str:
+        """Return the stamp of this computer's packages if tasks may have to ask for them, else ""."""
+        if self.infers and (began_s := time.monotonic()) > self._fresh_until_s:
+            self._stamp, session = self._installation.stamp(), self._session
+            is_same = all([peer.packages == self._installation.fingerprint for peer in session.peers])
+            self._offered = "" if is_same or session.mesh_level < LEVEL_0_5 else self._stamp
+            # The program may be filling a large folder on its path with results.
+            self._fresh_until_s = began_s + min(max(_FRESH_S, 20 * (time.monotonic() - began_s)), 1.0)
+        return self._offered
+
+    def with_catalog(self, environment: bytes) -> bytes:
+        """Return an environment whose tasks get this computer's packages when they import them."""
+        key = (environment, self._stamp, len(self.node_modules))
+        if key not in self._with_catalog:
+            self._with_catalog[key] = self._add_catalog(environment)
+        return self._with_catalog[key]
+
+    def _add_catalog(self, environment: bytes) -> bytes:
+        from swarm.client.inference.offer import Offer  # meshes of equal computers need neither
+        from swarm.client.specs.environments import extended, with_variables
+
+        given = described(environment) if environment else Description({}, b"", [], [])
+        if not _is_wanted(given.variables):
+            return environment
+        with self._lock:
+            self._offer = self._offer or Offer(self._session, self._access, self._handlers(), self._activated)
+        variables = {CATALOG_VARIABLE: self._offer.name_of(self._installation.stamp())}
+        if self._packages is not None and not self._packages.named_locks.isdisjoint(given.requirements):
+            variables[NAMED_VARIABLE] = "1"
+        if self.node_modules:
+            known = given.variables.get(NODE_MODULES_VARIABLE, "").split()
+            variables[NODE_MODULES_VARIABLE] = " ".join(sorted(self.node_modules.union(known)))
+        return extended(with_variables(environment, variables, self), [], b"", self, asks_client=True)
+
+    def _activated(self) -> SessionPackages:
+        self.is_active = True
+        return self._loaded()
+
+    def _state(self) -> tuple[str, bool]:
+        self.offered()
+        return self._stamp, self.may_leave or self._session.mesh_level < LEVEL_0_5
+
     def _needs_of(self, data: Data) -> set[str]:
         found = self._known.get(data.key)
         if found is None:
@@ -132,8 +197,12 @@ class Following:
             if self._packages is None:
                 from swarm.client.inference.session import SessionPackages
 
-                self._packages = SessionPackages(self._session, self._access)
+                self._packages = SessionPackages(self._session, self._access, self._state)
             return self._packages
+
+
+def _is_wanted(variables: Mapping[str, str]) -> bool:
+    return variables.get(INFER_VARIABLE, "").lower() not in ("0", "no", "off", "false")
 
 
 @functools.lru_cache(maxsize=64)

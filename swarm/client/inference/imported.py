@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 import re
 import sys
 from collections.abc import Iterable, Iterator, Mapping
@@ -11,9 +10,9 @@ from typing import Final, final
 
 from swarm.client.specs.source_needs import needs_of_source
 from swarm.packages.active import active
-from swarm.packages.installed import Installed, header, installed_here, providers_of
+from swarm.packages.installed import Installed, header, providers_of
 from swarm.packages.platforms import normalized
-from swarm.serialization.modules.needed_modules import DYNAMIC, FEATURE, LAZY, OPTIONAL
+from swarm.serialization.modules.needed_modules import DYNAMIC, LAZY, OPTIONAL
 
 _STRENGTHS: Final = ("", LAZY, OPTIONAL)
 _IMPLIED: Final = {
@@ -22,9 +21,8 @@ _IMPLIED: Final = {
     "swarm.fs.protocol": "fsspec",
     "pyspark.ml": "numpy",
 }
-_OF_ADAPTERS: Final = ("swarm", "sims", "rain", "ray", "pyspark", "py4j", "streamparse", "pystorm")
+OF_ADAPTERS: Final = ("swarm", "sims", "rain", "ray", "pyspark", "py4j", "streamparse", "pystorm")
 """Adapters stand in for these, or send the parts that tasks need."""
-_FOR_DEVELOPERS: Final = frozenset(["all", "dev", "doc", "docs", "test", "tests", "testing", "typing"])
 
 
 @final
@@ -37,9 +35,10 @@ class Imported:
         installed: the distributions of this computer.
 
     Attributes:
-        requirements: names of distributions, perhaps with an extra, and the prefix of each one's need.
+        requirements: names of distributions, and the prefix of each one's need.
         own: the files and folders of the user's modules that it needs, and that are not among the sources.
         missing: the top-level modules that this computer lacks, each with its prefix; and `DYNAMIC`.
+        elsewhere: the same modules and the optional ones, without prefixes. A node may have them.
     """
 
     def __init__(
@@ -48,34 +47,30 @@ class Imported:
         self.requirements: dict[str, str] = {}
         self.own: set[Path] = set()
         self.missing: set[str] = set()
+        self.elsewhere: set[str] = set()
         self._sources, self._installed = sources, installed
         self._read: set[tuple[str, str]] = set()
         waiting = sorted(needs)
         seen = set(waiting)
         for need in waiting:
-            new = sorted({*([] if need.startswith(FEATURE) else self._follow(need))} - seen)
+            new = sorted({*([] if need == DYNAMIC else self._follow(need))} - seen)
             seen.update(new)
             waiting += new
         self.missing |= {DYNAMIC} & seen
-        features = {need[1:].replace("hdf", "hdf5") for need in seen if need.startswith(FEATURE)}
-        for name in [name for name in self.requirements if name in installed]:
-            self._add_extras(name, features, OPTIONAL)
 
     def _follow(self, need: str) -> Iterator[str]:
         name = need.lstrip(LAZY + OPTIONAL)
         prefix, parts = need.removesuffix(name), name.split(".")
-        if parts[0] in _OF_ADAPTERS:
+        if parts[0] in OF_ADAPTERS:
             yield from [prefix + other for start, other in _IMPLIED.items() if name.startswith(start)]
             return
         files = self._files_of(parts, "")
         found = [] if files else providers_of(name, self._installed)
-        place = None if files else _place_of(parts[0])
-        if found and (
-            place is None or any([place.parent == self._installed[one].folder.parent for one in found])
-        ):
+        places = [] if files else places_of(parts[0])
+        folders = {self._installed[one].folder.parent for one in found}
+        if found and (not places or places[0].parent in folders):
             for one in found:
                 self._add(one, prefix)
-                self._add_extras(one, set(parts[1:2]), prefix or LAZY)  # as in dask.dataframe
             return
         files = files or self._files_of(parts, "/")
         for file, package in files:
@@ -84,14 +79,14 @@ class Imported:
                 yield from needs_of_source(self._sources[file], package, prefix)
                 if re.search(rb"importlib.*metadata|pkg_resources", self._sources[file]):
                     self.own.update(self._metadata_of(parts[0]))  # a package often asks for its own version
-        if not files and place is not None:
-            self.own.add(place)
-        if not files and place is None and prefix != OPTIONAL:
-            self.missing.add(prefix + parts[0])
+        self.own.update([] if files else places)
+        if not files and not places:
+            self.elsewhere.add(parts[0])
+            self.missing.update([] if prefix == OPTIONAL else [prefix + parts[0]])
 
     def _metadata_of(self, top: str) -> list[Path]:
         """Return the metadata folders of the editable installs that have a module."""
-        place = _place_of(top)
+        place = next(iter(places_of(top)), None)
         address = place.resolve().as_uri() if place else ""
         editable = [one for one in self._installed.values() if one.origin[1] and one.name != "swarm-mesh"]
         return [one.folder for one in editable if address.startswith(f"{one.origin[0]}/")]
@@ -110,26 +105,27 @@ class Imported:
         known = self.requirements.get(requirement, OPTIONAL)
         self.requirements[requirement] = min(known, prefix, key=_STRENGTHS.index)
 
-    def _add_extras(self, name: str, words: set[str], prefix: str) -> None:
-        for extra in header(self._installed[name].metadata, "Provides-Extra") if words else []:
-            if normalized(extra) in words - _FOR_DEVELOPERS:
-                self._add(f"{name}[{extra}]", prefix)
+    def companions(self) -> dict[str, str]:
+        """Return the installed extras and plugins of the requirements, for work that cannot ask for them."""
+        found: set[str] = set()
+        for name in self.requirements:
+            lines = header(self._installed[name].metadata, "Requires-Dist")
+            found.update([normalized(re.split(r"[^\w.-]", line)[0]) for line in lines if "extra" in line])
+        for name, one in self._installed.items():
+            groups = map(normalized, re.findall(r"(?m)^\[(.+)\]", one.text("entry_points.txt")))
+            if any([group.startswith(tuple(self.requirements)) for group in groups]):
+                found.add(name)
+        names = sorted((found & self._installed.keys()) - {*OF_ADAPTERS, "swarm-mesh"})
+        return {name: OPTIONAL for name in names if not self._installed[name].origin[1]}
 
 
-def package_hint(error: str) -> str:
-    """Return the cure if the text of an error names a missing module that is installed here, else ""."""
-    for module in re.findall(r"No module named '([\w.]+)'", error)[-1:]:
-        for name in providers_of(module, installed_here()):
-            cure = f"add `import {module}` to the script, or name it in the file of --requirements"
-            return f"the package {name} is on this computer but was not sent; {cure}"
-    return ""
-
-
-def _place_of(top: str) -> Path | None:
-    """Return the file or folder of a top-level module that is not in site-packages, without importing it."""
-    with contextlib.suppress(ImportError, ValueError, AttributeError):
-        places = active().places_of(top)
-        if places and {"site-packages", "dist-packages"}.isdisjoint((place := Path(places[0])).parts):
-            is_code = place.suffix == ".py" or (place.is_dir() and any(place.glob("*.py")))
-            return place if is_code and place.stem == top and top not in sys.stdlib_module_names else None
-    return None
+def places_of(top: str) -> list[Path]:
+    """Return the file or folders outside site-packages of a top-level module, without importing it."""
+    places = [] if top in sys.stdlib_module_names else map(Path, active().places_of(top))
+    return [
+        place
+        for place in dict.fromkeys(places)
+        if place.stem == top
+        and {"site-packages", "dist-packages"}.isdisjoint(place.parts)
+        and (place.suffix == ".py" or any(place.glob("*.py")) or any(place.glob("*/*.py")))
+    ]

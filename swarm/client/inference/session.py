@@ -7,6 +7,7 @@ executor has to restart for each change of environment.
 from __future__ import annotations
 
 import contextlib
+import importlib
 import os
 import sys
 import threading
@@ -31,9 +32,12 @@ from swarm.core.errors import ConfigError
 from swarm.core.ids import Address
 from swarm.exec.ipc.environment import described
 from swarm.net.security.keys import Credentials
+from swarm.packages.catalog import NODE_MODULES_VARIABLE, PLUGINS_VARIABLE
 from swarm.packages.installed import Installed, installed_here
 from swarm.packages.locks import Lock
+from swarm.packages.plugins import unused_plugins
 from swarm.packages.sources import Unavailable
+from swarm.serialization.modules.needed_modules import OPTIONAL
 
 _FRESH_S: Final = 1.0
 """For so long, nodes and modules are taken to be as they were."""
@@ -46,11 +50,22 @@ class SessionPackages:
     Args:
         session: knows the members.
         access: as for `swarm.client.inference.following.Following`.
+        state: returns the stamp of the installation, and whether extras are sent ahead.
+
+    Attributes:
+        named_locks: the lines that stand for locks of requirements which the user has named.
+        script: the program whose declarations count.
     """
 
     def __init__(
-        self, session: Session, access: Callable[[], tuple[Credentials, list[Address], str]]
+        self,
+        session: Session,
+        access: Callable[[], tuple[Credentials, list[Address], str]],
+        state: Callable[[], tuple[str, bool]],
     ) -> None:
+        self._state, self._last_state = state, state()
+        self.named_locks: Final[set[str]] = set()
+        self.script = _main_script()
         self._session, self._access = session, access
         self._lock = threading.Lock()
         self._needs: set[str] = set()
@@ -86,8 +101,7 @@ class SessionPackages:
             is_apart: it takes no result of another task.
         """
         with self._lock:
-            if time.monotonic() > self._fresh_until_s and self._has_changed():
-                self._complete = {}
+            self._refresh()
             if is_apart and not needs and self._leaves_out and not _lines_of(environment):
                 return self.with_modules(environment)
             if not needs <= self._needs or environment not in self._complete:
@@ -107,7 +121,22 @@ class SessionPackages:
         sources = [payload["source"], *[sent[word] for word in payload.get("args", ()) if word in sent]]
         needs = needs | {need for source in sources for need in needs_of_source(source)}
         with self._lock:
+            self._refresh()
+            self.script = path
             return self._completed(environment, needs, payload.get("files", {}), path, payload["source"])
+
+    def add_need(self, need: str) -> None:
+        """Send something ahead from now on."""
+        with self._lock:
+            if need not in self._needs:
+                self._needs, self._complete = self._needs | {need}, {}
+
+    def _refresh(self) -> None:
+        if (state := self._state()) != self._last_state:
+            self._last_state, self._complete, self._locks = state, {}, {}
+            importlib.invalidate_caches()
+        if time.monotonic() > self._fresh_until_s and self._has_changed():
+            self._complete = {}
 
     def _has_changed(self) -> bool:
         self._fresh_until_s = time.monotonic() + _FRESH_S
@@ -138,14 +167,25 @@ class SessionPackages:
         if not lines and falls_back(imported.missing, script, source):
             installed = installed_here()
             imported = self._imported(environment, needs, files, installed)
+        plugins = [] if source else unused_plugins(script, imported.requirements, installed)
+        if plugins:
+            imported = self._imported(
+                environment, needs | {OPTIONAL + one for one in plugins}, files, installed
+            )
         if lines:
             lock = self._lock_of_named(lines, installed)
         else:
-            named, inferred = declarations(script, source, installed, imported.requirements, imported.missing)
+            ahead = (imported.companions() if self._last_state[1] else {}) | imported.requirements
+            named, inferred = declarations(script, source, installed, ahead, imported.missing)
             lock = self._lock_of(named, inferred, installed) if named.lines or inferred else None
-            if lock is not None and not lock.left_out and not any([plan.wheels for plan in lock.plans]):
-                lock = None
-        return environments.extended(self.with_modules(environment), [], lock.packed() if lock else b"", self)
+            lock, lines = lock if lock and _has_effect(lock, installed) else None, named.lines
+        found = environments.extended(
+            self.with_modules(environment), [], lock.packed() if lock else b"", self
+        )
+        self.named_locks.update(_lines_of(found) if lines else [])
+        told = {PLUGINS_VARIABLE: plugins, NODE_MODULES_VARIABLE: [] if lines else sorted(imported.elsewhere)}
+        variables = {name: " ".join(modules) for name, modules in told.items() if modules}
+        return environments.with_variables(found, variables, self) if variables else found
 
     def _imported(
         self, environment: bytes, needs: set[str], files: Mapping[str, bytes], installed: dict[str, Installed]
@@ -203,6 +243,12 @@ class SessionPackages:
         willing = [node for node in nodes if not node.trusts or signer in node.trusts]
         known = {str(node.platform) for node in willing if node.packages is not None}
         return [node for node in willing if node.packages is not None or str(node.platform) not in known]
+
+
+def _has_effect(lock: Lock, installed: Mapping[str, Installed]) -> bool:
+    own = [pair for plan in lock.plans for pair in plan.own.items() if pair[0] in installed]
+    is_other = any([version != installed[name].version for name, version in own])
+    return is_other or bool(lock.left_out) or any([plan.wheels for plan in lock.plans])
 
 
 def _main_script() -> Path | None:

@@ -72,6 +72,10 @@ def error_of(failure: Failure, name: str, node: str) -> TaskError:
     message = f"{failure.type_name}: {failure.message}" if failure.type_name else failure.message
     text = f"task {name!r} failed{where}: {message}{differing_versions(failure.pickled, node)}"
     text += differing_pythons(failure.pickled, node, f"{message} {failure.traceback}")
+    if failure.kind == ERROR_TASK and not failure.status and "-packages/" in failure.traceback:
+        from swarm.packages.plugins import plugin_hint  # few programs get here
+
+        text += plugin_hint(failure.traceback)
     cause = load_exception(failure.pickled)
     if (
         isinstance(cause, FileNotFoundError)

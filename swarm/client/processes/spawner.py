@@ -175,7 +175,10 @@ class Spawner:
             more.pop("caller", None)
             more["owner"] = options.owner
         name = options.name or str(about["class"])
-        return new_job(self._mesh, name, is_session=not options.is_detached, on_error="fail", more=more)
+        job = new_job(self._mesh, name, is_session=not options.is_detached, on_error="fail", more=more)
+        if options.is_detached and job.builder.following is not None:
+            job.builder.following.may_leave = True
+        return job
 
     def _start(
         self,

@@ -53,6 +53,7 @@ from swarm.exec.ipc.environment import (
     is_locked,
 )
 from swarm.exec.ipc.variables import NODE_VARIABLE
+from swarm.packages import catalog
 from swarm.serialization.folders.archives import packed_files
 from swarm.serialization.modules.needed_modules import LAZY, OPTIONAL, needs_in
 from swarm.serialization.serialize import dump_plain_call
@@ -161,7 +162,9 @@ def with_inherited_packages(environment: bytes, entered: str, holder: object) ->
     lines = described(environment).requirements if environment else []
     takes_lock = is_locked(outer.requirements) and are_installed(lines)
     lock = Path(entered, str(end)).read_bytes() if takes_lock else b""
-    return extended(environment, modules, lock, holder, takes_lock and outer.asks_client)
+    told = {name: text for name, text in outer.variables.items() if name in catalog.VARIABLES}
+    environment = with_variables(environment, told, holder) if told else environment
+    return extended(environment, modules, lock, holder, catalog.CATALOG_VARIABLE in told)
 
 
 def packed_unasked(module: Path) -> Data:

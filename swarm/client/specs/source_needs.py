@@ -6,7 +6,7 @@ import ast
 import re
 import warnings
 
-from swarm.serialization.modules.needed_modules import LAZY, OPTIONAL, features_among, is_foreign
+from swarm.serialization.modules.needed_modules import LAZY, OPTIONAL, dynamic_among, is_foreign
 
 
 def needs_of_source(source: str | bytes, package: str = "", prefix: str = "") -> set[str]:
@@ -34,7 +34,7 @@ def needs_of_source(source: str | bytes, package: str = "", prefix: str = "") ->
         elif isinstance(node, (ast.FunctionDef, ast.AsyncFunctionDef, ast.If, ast.With)):
             inner = strength or LAZY
         waiting += [(child, inner) for child in children]
-    return set(filter(is_foreign, found | features_among(words)))
+    return set(filter(is_foreign, found | dynamic_among(words)))
 
 
 def _names_in(node: ast.AST, package: str) -> list[str]:

@@ -16,11 +16,12 @@ from hashlib import blake2b
 from pathlib import Path
 from typing import Final
 
-from swarm.core.machines import CPU, cpu_bits
+from swarm.core.machines import CPU, PACKAGES, cpu_bits
 from swarm.core.resources import waiting_places
 from swarm.exec.ipc.time_zones import is_utc
 from swarm.exec.isolation.android import CORES_DEFAULT, SCRIPT_COUNT_MAX, is_android
 from swarm.exec.runtime.start_errors import own_architecture
+from swarm.packages import catalog
 from swarm.version import __version__
 
 DESCRIPTOR_COUNT: Final = 8192
@@ -120,6 +121,7 @@ def facts(tags: list[str]) -> dict[str, object]:
         "arch": own_architecture(),
         "platform": _platform(),
         CPU: cpu_bits(_cpuinfo()),
+        PACKAGES: catalog.fingerprint(catalog.metadata_folders(sys.path)),
         "tags": tags,
         "host": host_digest(),
         "started": int(time.time()),

@@ -73,7 +73,7 @@ class ExecutorEnvironment:
         self._marks: list[Path] = []
         self._made = MadeFolders(store.parent / ENVIRONMENTS)
         self._entered = b""
-        self.packages: Final = TaskPackages(self._made, store, fetch)
+        self.packages: Final = TaskPackages(home, self._made, store, fetch)
         self._input_count, self._asks_client = 0, False
         self._kept: list[object] | None = None
 

@@ -12,7 +12,7 @@ import gc
 import importlib
 import mmap
 import sys
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import Final
 
@@ -53,11 +53,13 @@ def note_preloaded(package: str) -> None:
     _packages.add(package)
 
 
-def unload_shadowed(folders: Sequence[Path]) -> None:
-    """Forget the preloaded packages that these folders also provide, so that tasks import their own."""
+def unload_shadowed(folders: Sequence[Path], names: Iterable[str] = ()) -> None:
+    """Forget the preloaded packages in these folders or of these names, so that tasks import their own."""
     if _packages:
         import pkgutil  # few executors get here
 
-        shadowed = _packages.intersection([found.name for found in pkgutil.iter_modules(map(str, folders))])
+        shadowed = _packages.intersection(
+            [*names, *[one.name for one in pkgutil.iter_modules(map(str, folders))]]
+        )
         for name in [name for name in sys.modules if name.partition(".")[0] in shadowed]:
             del sys.modules[name]

@@ -13,6 +13,7 @@ import os
 import select
 import socket
 import sys
+import threading
 import time
 from collections import deque
 from collections.abc import Callable, Sequence
@@ -103,6 +104,7 @@ class Runner:
         self._arrived.register(channel, select.POLLIN)
         self._permits = Permits(permits)
         self._reader = ExecutorFrameReader()
+        self._reading = threading.Lock()
         self._frames: deque[list[Any]] = deque()
         self._outbox = Outbox(channel, page, lambda: os._exit(0), fence.limits.held_output_bytes())
         self._store = store
@@ -174,6 +176,9 @@ class Runner:
                 elif frame[4] is not None:  # tasks behind it may name its function without the bytes
                     frame[4] = self._function = TaskInput(frame[4], self._store)
                     self._functions.note(frame[4])
+                if frame[12] and not permitted and self._environment.packages.is_outdated(frame[8]):
+                    self._outbox.flush()
+                    return None
                 permitted = permitted or self._permits.take() or self._wait_for_permit()
                 if permitted < 0:
                     return None
@@ -183,13 +188,18 @@ class Runner:
                     self._outbox.put(pack_executor_frame([DECLINED, permitted]))
                     permitted = 0
                 self._made = None
+            if not self._read_frames():
+                return None
+
+    def _read_frames(self) -> bool:
+        """Wait for what the node sends; return False if it has hung up."""
+        with self._reading, suppress(DecodeError):
+            if self._frames:  # a thread has read them while it waited for an answer
+                return True
             data = self._receive()
-            if not data:
-                return None
-            try:
-                self._frames.extend(self._reader.feed(data))
-            except DecodeError:
-                return None
+            self._frames.extend(self._reader.feed(data))
+            return bool(data)
+        return False
 
     def _pass_on(self, frame: list[Any]) -> bool:
         """Let the output of the task before be the input that a frame leaves open; False if there is none."""
@@ -230,6 +240,10 @@ class Runner:
 
     def _ask(self, question: list[object]) -> list[Any]:
         """Send a frame and return the node's answer, which is of the same kind; [] if it has hung up."""
+        with self._reading:
+            return self._exchange(question)
+
+    def _exchange(self, question: list[object]) -> list[Any]:
         self._outbox.put(pack_executor_frame(question))
         self._outbox.flush()
         answer: list[Any] = []
@@ -314,6 +328,7 @@ class Runner:
             if self._environment.folder is not None and isinstance(self._work, WorkFolder):
                 self._work = self._environment.tree or WorkingCopy(self._environment.folder)
             self._work.is_entered = False
+            self._environment.packages.begin(frame[8])
             self._begin(frame)
             if self._environment.tree is not None and frame[2] == KIND_PYTHON:
                 return self._environment.tree.run_function(lambda: self._outputs(frame, inputs))
@@ -332,7 +347,9 @@ class Runner:
 
     def _failure_of(self, error: BaseException, frame: list[Any]) -> Failure:
         if isinstance(error, AttemptFailed):
-            return self._fence.explained(error.failure, frame[9], frame[11])
+            return self._fence.explained(
+                self._environment.packages.explained(error.failure), frame[9], frame[11]
+            )
         if not isinstance(error, OSError):  # a fault of swarm, or an end that somebody asked for
             return failure_of(error, ERROR_EXECUTOR_DIED, "the executor could not run the task: ")
         if error.errno == errno.EFBIG:  # an input that had to be copied is larger than the task's disk

@@ -4,7 +4,7 @@ A pickle shows the modules of the classes and functions that it names. It does n
 while it runs, so the pickler writes that in front, as a text that loading discards. Both are found by a
 search of the bytes, also in a pickle inside another.
 
-A *need* is a dotted name, or one of these prefixes and a word.
+A *need* is a dotted name, perhaps behind one of these prefixes. Needs only choose what is sent ahead.
 """
 
 from __future__ import annotations
@@ -17,29 +17,21 @@ import re
 import sys
 from collections.abc import Iterable, Mapping
 from pathlib import PurePath
-from types import CodeType, FunctionType
+from types import CodeType, FunctionType, ModuleType
 from typing import Final
+
+from swarm.serialization.modules.local_modules import LOCAL_MODULES
 
 LAZY: Final = "?"
 """A module that is imported inside a function, which may never be called."""
 OPTIONAL: Final = "~"
 """A module that the work can do without."""
-FEATURE: Final = ":"
-"""An extra that a library may have for a method in use: ``parquet`` for ``read_parquet``."""
-DYNAMIC: Final = FEATURE + "import"
+DYNAMIC: Final = ":import"
 """The need of code that imports by names which are not known before it runs."""
 
 _MARK: Final = b"\0needs "
 _MARKED: Final = re.compile(rb"\0needs ([^\0]*)\0")
 _GLOBAL: Final = re.compile(rb"\x8c.([\w.]+)\x94(?:\x8c.[\w.]+\x94|h.|j....)\x93", re.DOTALL)
-_FEATURE: Final = re.compile(r"(?:read|to)_(parquet|feather|excel|html|xml|hdf|spss)|(plot)")
-_EXTRAS: Final = {
-    "to_markdown": "output-formatting",
-    "hist": "plot",
-    "boxplot": "plot",
-    "BeautifulSoup": "lxml",  # without it, the same page gives another tree
-}
-"""Names that do not tell which extra they need."""
 _END_BYTES: Final = 256 * 1024
 """So much of each end of a large value is searched."""
 
@@ -74,18 +66,18 @@ def is_foreign(need: str) -> bool:
     return top not in sys.stdlib_module_names and top not in ("__main__", "cloudpickle", "msgpack", "")
 
 
-def features_among(names: Iterable[str]) -> set[str]:
-    """Return the needs that follow from the names of attributes and variables."""
-    names = set(names)
-    found = {FEATURE + (one[1] or one[2]) for one in map(_FEATURE.fullmatch, names) if one}
-    found |= {FEATURE + _EXTRAS[name] for name in names & _EXTRAS.keys()}
-    return found | {DYNAMIC} if names & {"import_module", "__import__", "entry_points"} else found
+def dynamic_among(names: Iterable[str]) -> set[str]:
+    """Return `DYNAMIC` if the names of some attributes and variables suggest it, else nothing."""
+    return set() if {"import_module", "__import__", "entry_points"}.isdisjoint(names) else {DYNAMIC}
 
 
 def needs_of_function(function: FunctionType, used: Mapping[str, object]) -> frozenset[str]:
     """Return the needs of a function that travels by value, with the global variables that it uses."""
     package = str(function.__globals__.get("__package__") or "")
     found = _needs_of_code(function.__code__, package)
+    for name, value in used.items():  # pickle writes `from tabulate import tabulate` with references only
+        if name in sys.modules and type(value) is not ModuleType and not LOCAL_MODULES.is_local(name):
+            found |= {name} if getattr(sys.modules[name], "__dict__", {}).get(name, used) is value else set()
     if package and is_foreign(package) and function.__module__ != "__main__":
         folder = os.path.dirname(str(function.__globals__.get("__file__")))  # noqa: PTH120 - quicker
         paths = [str(value) for value in used.values() if issubclass(type(value), (str, PurePath))]
@@ -99,7 +91,7 @@ def needs_of_function(function: FunctionType, used: Mapping[str, object]) -> fro
 
 @functools.lru_cache(maxsize=1024)
 def _needs_of_code(code: CodeType, package: str) -> frozenset[str]:
-    found = features_among(code.co_names)
+    found = dynamic_among(code.co_names)
     prefix = LAZY if {"ImportError", "ModuleNotFoundError"}.isdisjoint(code.co_names) else OPTIONAL
     if dis.opmap["IMPORT_NAME"] in code.co_code[::2]:
         steps = [step for step in dis.get_instructions(code) if step.opname != "EXTENDED_ARG"]

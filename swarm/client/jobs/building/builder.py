@@ -113,6 +113,7 @@ class JobBuilder:
         sent_modules: returns the modules that tasks import from an environment.
         is_detached: whether its tasks have to do without this client, even while it is connected.
         expect_writes: is told each call whose files are merged into a workspace, with its future.
+        is_named: whether its id follows from its content, which then must not depend on this computer.
         following: adds packages and modules to environments; None where there is no mesh.
         settings: likewise for the time zone and variables.
         may_slice: whether numbered outputs of the next calls may become slices, which `swarm results` lacks.
@@ -142,8 +143,9 @@ class JobBuilder:
         self.mesh_level: Callable[[], int] = lambda: 0
         self.list_nodes: Callable[[], list[dict[str, Any]]] = list
         self.sent_modules: Callable[[bytes], SentModules | None] = lambda _environment: None
-        self.is_detached = False
         self.expect_writes: Callable[[int, Workspace, object], None] = lambda *_: None
+        self.is_detached = self.is_named = False
+        self._offered = ""
         self.following: Follower | None = None
         self.settings: SettingsFollower | None = None
         self._searched: Data | None = None
@@ -295,6 +297,11 @@ class JobBuilder:
         )
         self._needs_nothing = None if following and following.is_active else function
         return self._inside(options, found)
+
+    def _with_catalog(self, options: TaskOptions) -> TaskOptions:
+        if self.following is None or not self._offered or options.pin or self.is_named:
+            return options
+        return changed(options, environment=self.following.with_catalog(options.environment))
 
     def _inside(self, options: TaskOptions, environment: bytes) -> TaskOptions:
         if environment == (options.environment or self.environment):
@@ -644,12 +651,14 @@ class JobBuilder:
             has_release_check(function.data) or has_release_check(payload) or payload.startswith(MARK)
         )
         self._note_settings(options, function, payload, inputs)
+        offered = "" if self.following is None else self.following.offered()
         given, was_new, completed = self._last_completed
-        if options is not given or is_new is not was_new:  # the caches below hash all options
-            completed = options
+        if options is not given or is_new is not was_new or offered != self._offered:
+            completed, self._offered = options, offered  # the caches below hash all options
             if self.environment and not options.environment:
                 completed = changed(completed, environment=self.environment)
             completed = self._with_settings(completed)
+            completed = self._with_catalog(completed)
             completed = at_level(completed, LEVEL_0_2) if is_new else completed
             completed = self._placed(completed)
             self._last_completed = (options, is_new, completed)

@@ -11,10 +11,12 @@ large, those that nobody uses go, the one unused for longest first.
 from __future__ import annotations
 
 import contextlib
+import errno
 import fcntl
 import os
 import shutil
-from collections.abc import Callable, Iterable
+import stat
+from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 from typing import Final
 
@@ -34,6 +36,18 @@ PACKAGES: Final = "site-packages"
 
 class EnvironmentFailed(SwarmError):
     """An environment cannot be made on this node."""
+
+
+@contextlib.contextmanager
+def full_disk_explained() -> Iterator[None]:
+    """Turn the OSError of a full disk into EnvironmentFailed."""
+    try:
+        yield
+    except OSError as error:
+        if error.errno not in (errno.ENOSPC, errno.EDQUOT):
+            raise
+        cure = "free some space there, or raise its setting `disk`"
+        raise EnvironmentFailed(f"the disk of this node has no room for the packages; {cure}") from None
 
 
 class MadeFolders:
@@ -73,6 +87,12 @@ class MadeFolders:
         os.utime(f"{path}.lock")
         self._locks[name] = lock
         return path
+
+    def keep(self, name: str) -> None:
+        """Count a folder as used now and while this process lives, if it is there."""
+        with contextlib.suppress(FileNotFoundError):
+            self.folder(name, _refuse)
+            os.utime(self.root / f"{name}.lock")
 
     def _make(self, path: Path, lock: int, make: Callable[[Path], None]) -> None:
         for left in self.root.glob("*.new"):
@@ -137,4 +157,10 @@ def _remove(lock: Path) -> bool:
 
 
 def _size_of(folder: Path) -> int:
-    return sum([path.lstat().st_size for path in folder.rglob("*")])
+    """Return the bytes in a folder, without hard links to the files of others."""
+    found = [path.lstat() for path in folder.rglob("*")]
+    return sum([one.st_size for one in found if one.st_nlink == 1 or stat.S_ISDIR(one.st_mode)])
+
+
+def _refuse(folder: Path) -> None:
+    raise FileNotFoundError(folder)

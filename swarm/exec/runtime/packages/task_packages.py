@@ -1,46 +1,106 @@
-"""The packages of one executor."""
+"""The packages of one executor: a virtual environment, to which imports add while tasks run.
+
+Executors whose tasks need only the node's own packages load nothing else of this package.
+"""
 
 from __future__ import annotations
 
-import os
-import site
+import contextlib
+import importlib
 import sys
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
-from typing import final
+from typing import TYPE_CHECKING, final
 
-from swarm.exec.ipc.environment import Description, is_locked
+from swarm.exec.ipc.environment import Description
 from swarm.exec.runtime.data.task_data import TaskInput
-from swarm.exec.runtime.packages.env_cache import PACKAGES, MadeFolders
-from swarm.exec.runtime.packages.pip_packages import installed_by_pip, use_folders
-from swarm.exec.runtime.preload import unload_shadowed
-from swarm.serialization import serialize
+from swarm.exec.runtime.packages.env_cache import MadeFolders, full_disk_explained
+from swarm.exec.runtime.packages.pip_packages import use_folders
+from swarm.packages.catalog import CATALOG_VARIABLE, PLUGINS_VARIABLE
+from swarm.wire.facts import Failure
+
+if TYPE_CHECKING:
+    from swarm.exec.runtime.packages.late_imports import LateImports
 
 
 @final
 class TaskPackages:
-    """Installs the packages of an environment, and makes them importable."""
+    """Installs the packages of an environment, and makes them importable.
 
-    def __init__(self, made: MadeFolders, store: Path, fetch: Callable[[list[object]], str]) -> None:
-        self._made, self._store, self._fetch = made, store, fetch
-        self._folder: Path | None = None
+    Args:
+        home: the executor's scratch folder.
+        made, store, fetch: see `NodeWheels`.
+    """
+
+    def __init__(
+        self, home: Path, made: MadeFolders, store: Path, fetch: Callable[[list[object]], str]
+    ) -> None:
+        self._home, self._made, self._store, self._fetch = home, made, store, fetch
+        self._late: LateImports | None = None
+        self._enter: Callable[[], None] = lambda: None
+        self._plugins: list[str] = []
+        self._job, self._is_incomplete = "\0", False
         use_folders(made)
 
-    def install(self, description: Description, wheels: TaskInput | None) -> None:
-        """Install them, given the lock or the archive of wheels; raises EnvironmentFailed."""
-        if wheels is not None and is_locked(description.requirements):
-            from swarm.exec.runtime.packages.locked_packages import install_locked  # few executors need it
+    def install(self, description: Description, given: TaskInput | None) -> None:
+        """Make the virtual environment, given the lock or the archive of wheels if there is one.
 
-            self._folder = install_locked(wheels.read(), self._made, self._store, self._fetch)
-        elif wheels is not None:
-            self._folder = installed_by_pip(description.requirements, wheels) / PACKAGES
+        Raises:
+            EnvironmentFailed: this node cannot have the packages. No part of one is left.
+        """
+        self._plugins = description.variables.get(PLUGINS_VARIABLE, "").split()
+        if given is None and CATALOG_VARIABLE not in description.variables:
+            return
+        with full_disk_explained():
+            try:
+                self._install(description, given)
+            except OSError:
+                self._is_incomplete = True
+                if given is not None:  # else the tasks may need no package at all
+                    self._made.release()  # so that what was unpacked can be evicted
+                    raise
+
+    def _install(self, description: Description, given: TaskInput | None) -> None:
+        from swarm.exec.runtime.packages import virtual
+        from swarm.exec.runtime.packages.import_hook import SETTINGS, read_marshalled
+        from swarm.exec.runtime.packages.late_imports import LateImports
+        from swarm.exec.runtime.packages.node_wheels import NodeWheels
+        from swarm.exec.runtime.packages.recipe import recipe_of, source_of
+
+        with contextlib.suppress(OSError):
+            if read_marshalled(sys.prefix, SETTINGS)["source"] == source_of(description):
+                return  # a task with these packages has started this node, by `swarm.local`
+        recipe = recipe_of(description, given, self._made.root)
+        wheels = NodeWheels(self._made, self._store, self._fetch)
+        try:
+            prefix = virtual.environment_of(recipe, wheels)
+        except virtual.NoCatalog:
+            self._is_incomplete, recipe = True, recipe._replace(catalog=None)
+            prefix = virtual.environment_of(recipe, wheels)
+        if read_marshalled(str(prefix), SETTINGS)["is_needed"]:
+            self._late = LateImports(prefix, recipe, wheels, self._home / "environment/imports")
+            self._enter = partial(virtual.enter, prefix, self._late.hook, recipe.has_packages())
 
     def activate(self) -> None:
-        """Let this process and its children use them."""
-        if self._folder is not None:
-            for name, first in (("PYTHONPATH", self._folder), ("PATH", self._folder / "bin")):
-                os.environ[name] = os.pathsep.join(filter(None, [str(first), os.environ.get(name)]))
-            sys.path.insert(0, str(self._folder))
-            unload_shadowed([self._folder])
-            serialize.take_as_installed(self._folder)
-            site.addsitedir(str(self._folder))  # some packages work by their .pth files only
+        """Let this process and its children use the virtual environment."""
+        self._enter()
+
+    def begin(self, stem: str) -> None:
+        """Prepare for a task, given the stem of its outputs."""
+        if not stem.startswith(self._job):
+            self._job = stem[: stem.index(".") + 1]
+            if self._late is not None:
+                self._late.begin_job()
+            while self._plugins:
+                with contextlib.suppress(Exception):  # the hook has warned, and the task may do without
+                    importlib.import_module(self._plugins.pop(0))
+
+    def is_outdated(self, stem: str) -> bool:
+        """Return whether a task needs a fresh executor, because this one's imports suit only another job."""
+        is_tied = self._is_incomplete or (self._late is not None and self._late.is_tied)
+        return is_tied and self._job != "\0" and not stem.startswith(self._job)
+
+    def explained(self, failure: Failure) -> Failure:
+        """Return a task's failure with what is known of its imports."""
+        return failure if self._late is None else self._late.explained(failure)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+import io
 import os
 import pickle
 import shutil
@@ -19,11 +20,15 @@ from swarm.client.packages.requirements import read_requirements
 from swarm.client.specs.source_needs import needs_of_source
 from swarm.core.errors import ConfigError
 from swarm.daemon.storage.wheel_store import evict_packages
+from swarm.exec.ipc.environment import LOCKED, Description
 from swarm.exec.ipc.store_quota import store_size
 from swarm.exec.ipc.variables import STORE_MAX_VARIABLE
 from swarm.exec.ipc.wheels import wheel_file
 from swarm.exec.runtime.packages.env_cache import EnvironmentFailed, MadeFolders
-from swarm.exec.runtime.packages.locked_packages import install_locked
+from swarm.exec.runtime.packages.node_wheels import NodeWheels
+from swarm.exec.runtime.packages.recipe import recipe_of
+from swarm.exec.runtime.packages.task_packages import TaskPackages
+from swarm.exec.runtime.packages.virtual import environment_of
 from swarm.packages import resolver
 from swarm.packages.installed import Installed
 from swarm.packages.platforms import Platform, own_platform
@@ -106,14 +111,18 @@ def test_a_pickle_tells_its_imports_and_not_its_words():
         return frame.to_parquet("numpy", pytest)
 
     data = dump_function(work)[0]
-    assert needs_in(pickle.dumps([data, "pandas", Path()])) == {"pytest", "?lab.tools.frame", ":parquet"}
+    assert needs_in(pickle.dumps([data, "pandas", Path()])) == {"pytest", "?lab.tools.frame"}
     assert pickle.loads(data).__name__ == "work"
 
 
 def test_imports_are_followed_through_sent_files(laptop):
     for name in ("plain", "guarded", "typed", "unused"):
         laptop.install(
-            name, files={f"space/{name}/__init__.py": "", "INFO/METADATA": "Provides-Extra: excel\n"}
+            name,
+            files={
+                f"space/{name}/__init__.py": "",
+                "INFO/METADATA": "Requires-Dist: unused; extra == 'excel'\n",
+            },
         )
     inner = "try: import guarded\nexcept ImportError: pass\n"
     inner += "if TYPE_CHECKING: import typed\nfrom space import plain"
@@ -123,7 +132,8 @@ def test_imports_are_followed_through_sent_files(laptop):
         "x.py": b"import unused",
     }
     found = Imported(needs_of_source("import os, lab\nlab.read_excel()"), sources, laptop.installed)
-    assert found.requirements == {"plain": "", "guarded": "~", "plain[excel]": "~", "guarded[excel]": "~"}
+    assert found.requirements == {"plain": "", "guarded": "~"}
+    assert found.companions() == {"unused": "~"}
 
 
 def test_pure_packages_need_no_index_and_go_to_two_nodes_once(laptop):
@@ -204,14 +214,19 @@ def test_a_node_installs_counts_and_evicts(laptop, monkeypatch):
     laptop.install("two", files={"space/two.py": f"TEXT = {'x' * 500_000!r}"})
     lock, store = laptop.lock([node(platform=own_platform())], {"one": ""}), laptop.store
     made = MadeFolders(store.with_name("environments"))
+    description, packages = (
+        Description({}, b"", [], [LOCKED]),
+        TaskPackages(laptop.root, made, store, pytest.fail),
+    )
     with monkeypatch.context() as full:
         full.setenv(STORE_MAX_VARIABLE, "200000")
         with pytest.raises(EnvironmentFailed, match="no room"):
-            install_locked(lock.packed(), made, store, pytest.fail)
+            packages.install(description, io.BytesIO(lock.packed()))
     assert not [*made.root.glob("*.new"), *made.root.rglob("two.py")]
-    folder = install_locked(lock.packed(), made, store, pytest.fail)
-    assert subprocess.check_output([folder / "bin/Say"], env={"PYTHONPATH": folder}) == b"500000\n"
-    assert store_size(store) > 500_000
+    recipe = recipe_of(description, io.BytesIO(lock.packed()), made.root)
+    folder = environment_of(recipe, NodeWheels(made, store, pytest.fail))
+    assert subprocess.check_output([folder / "bin/Say"], env={}) == b"500000\n"
+    assert 500_000 < store_size(store) < 1_000_000
     assert evict_packages(store, 10**9) == 10**9, "they are in use"
     made.release()
     old, recent = [store / wheel_file(wheel.digest) for wheel in lock.plans[0].wheels]
@@ -220,7 +235,7 @@ def test_a_node_installs_counts_and_evicts(laptop, monkeypatch):
     assert store_size(store) == recent.stat().st_size
     shutil.copy(recent, old)
     with pytest.raises(EnvironmentFailed, match="damaged"):
-        install_locked(lock.packed(), made, store, pytest.fail)
+        packages.install(description, io.BytesIO(lock.packed()))
 
 
 def test_a_node_without_room_for_the_unpacked_files_gets_nothing(laptop):

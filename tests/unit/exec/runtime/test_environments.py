@@ -311,7 +311,9 @@ def test_packages_for_which_a_disk_has_no_room_are_no_fault_of_the_task(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     said = b"ERROR: Could not install packages due to an OSError: [Errno 28] No space left on device"
-    monkeypatch.setattr(subprocess, "run", lambda *_, **__: subprocess.CompletedProcess([], 1, said))
+    monkeypatch.setattr(
+        "swarm.packages.pip._pip_command", lambda: ["sh", "-c", f"echo {said.decode()!r}; exit 1"]
+    )
     with pytest.raises(AttemptFailed, match=r"the disk of this node has no room for x==1") as caught:
         pip_packages.install(["x==1"], io.BytesIO(packed_files([])), tmp_path)
     assert caught.value.failure.kind == ERROR_NODE, "another node is tried"
@@ -330,7 +332,7 @@ def install(_requirements, _wheels, folder):
     (folder / "thing.pth").write_text("inner")
 
 pip_packages.install = install
-wheels = SimpleNamespace(digest=b"", path=Path("wheels"), open=lambda: None)
+wheels = SimpleNamespace(digest=b"", data=None, file="wheels", path=Path("wheels"), open=lambda: None)
 description = environments.Description({variables!r}, b"", [], ["thing"])
 environments.ExecutorEnvironment(Path.cwd(), Path.cwd() / "store", None).enter(description.packed(), [wheels])
 print({question})
@@ -354,8 +356,8 @@ def test_variables_set_the_time_zone_and_do_not_hide_the_requirements(tmp_path: 
     variables = {"PATH": "/mine", "PYTHONPATH": "/mine", "TZ": "JST-9"}
     question = "os.environ['PATH'], os.environ['PYTHONPATH'], time.tzname[0]"
     found = asked_inside(tmp_path, variables, question)
-    (packages,) = [path for path in (tmp_path / "environments").iterdir() if path.is_dir()]
-    assert found == f"{packages}/site-packages/bin:/mine {packages}/site-packages:/mine JST"
+    (packages,) = [path.parent for path in tmp_path.glob("environments/*/lib/*/site-packages/00-swarm.pth")]
+    assert found == f"{packages.parents[2]}/bin:/mine:{Path(sys.executable).parent} {packages}:/mine JST"
 
 
 def test_clients_name_the_collector_of_wheels_without_importing_it() -> None:

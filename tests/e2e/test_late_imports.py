@@ -1,0 +1,221 @@
+"""Packages arrive when they are imported, on nodes that have other ones than the client."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+import sys
+import textwrap
+
+import pytest
+
+from tests.e2e.test_files import ALONE
+from tests.leaks import without_leaks
+from tests.mesh_processes import Host, agreed_leader, clean_environment, wait_for
+
+CHECKER = "try:\n    from dates import VALUE\nexcept ImportError:\n    VALUE = 'fallback'"
+REAL = """import os, sys
+HERE = os.path.dirname(os.path.dirname(os.path.realpath(__file__)))
+VALUE = HERE in map(os.path.realpath, sys.path), open(sys.prefix + "/share/real/data").read()
+"""
+SCREEN = """import ctypes, swarm
+if swarm.this_task().node == "bare":
+    ctypes.CDLL("libdrawing.so.1")
+"""
+
+
+def install(site, name, files=None, version="1.0", about="", tag="py3-none-any"):
+    """Write a distribution as pip leaves it; INFO stands for its metadata folder."""
+    files = {
+        **(files or {f"{name}.py": f"VALUE = '{name} {version}'"}),
+        "INFO/METADATA": f"Metadata-Version: 2.1\nName: {name}\nVersion: {version}\n{about}",
+        "INFO/WHEEL": f"Wheel-Version: 1.0\nRoot-Is-Purelib: true\nTag: {tag}\n",
+    }
+    info = f"{name}-{version}.dist-info"
+    files["INFO/RECORD"] = "".join(f"{path},,\n" for path in [*files, "INFO/RECORD"]).replace("INFO", info)
+    for path, text in files.items():
+        place = (site / path.replace("INFO", info)).resolve()
+        place.parent.mkdir(parents=True, exist_ok=True)
+        place.write_text(text)
+
+
+class Laptop:
+    def __init__(self, root, invitation):
+        self.site, self.work = root / "lib/python/site-packages", root / "work"
+        self.work.mkdir()
+        self.variables = clean_environment(SWARM_MESH=invitation, SWARM_HOME=str(root / "home"))
+        self.variables |= {"PYTHONPATH": f"{self.site}:{root}/src", "PIP_NO_INDEX": "1"}
+
+    def python(self, *words, code=0):
+        done = subprocess.run(
+            [sys.executable, *words],
+            cwd=self.work,
+            env=self.variables,
+            input="",
+            text=True,
+            capture_output=True,
+            timeout=200,
+            check=False,
+        )
+        assert done.returncode == code, done.stderr
+        return done.stdout.splitlines(), done.stderr
+
+    def run(self, source, *words, code=0):
+        """Run a program that has `mesh`, and `there` to print an expression whose imports no scan finds."""
+        start = """
+            import swarm
+            mesh = swarm.connect()
+            def there(text, node="bare"):
+                future = mesh.submit(eval, text.replace("@", "__import__"), {}, tags=[f"node={node}"])
+                print(future.exception() or future.result())
+        """
+        (self.work / "job.py").write_text(textwrap.dedent(start) + textwrap.dedent(source) + "\nmesh.close()")
+        return self.python(*words, "job.py", code=code)
+
+
+@pytest.fixture(scope="module")
+def laptop(tmp_path_factory):
+    board = tmp_path_factory.mktemp("board")
+    install(board, "arrays", version="0.5")
+    install(board, "camera", {"camera.py": "from arrays import VALUE"}, about="Requires-Dist: arrays\n")
+    with without_leaks(Host()) as host:
+        invitation = "--new"
+        for name, variables in {"bare": {}, "board": {"PYTHONPATH": str(board)}}.items():
+            node = host.node(name, *ALONE, "--cores", "1")
+            node.begin(invitation, environment=variables)
+            invitation = node.wait_ready().get("invitation")
+        wait_for(lambda: agreed_leader(host.nodes), 60.0, "two nodes that agree")
+        made = Laptop(tmp_path_factory.mktemp("laptop"), node.ask("invite", {"client": True})["invitation"])
+        for name in ("arrays", "dates", "child", "forked", "nested", "later", "unused"):
+            install(made.site, name)
+        install(made.site, "checker", {"checker.py": CHECKER}, about="Requires-Dist: dates; extra == 'a'\n")
+        yield made
+
+
+def test_hidden_imports_in_tasks_children_and_actors(laptop):
+    points = "[formats]\nheif = space.one:VALUE\n"
+    install(laptop.site, "one", {"space/one.py": "VALUE = 1", "INFO/entry_points.txt": points})
+    install(laptop.site, "two", {"space/two.py": ""})
+    install(laptop.site, "real", {"real/__init__.py": REAL, "../../../share/real/data": "shared"})
+    install(laptop.site, "paths", {"paths.pth": "inner", "inner/deep.py": "VALUE = 'deep'"})
+    install(laptop.site, "boxes", {"boxes.py": "class Box: side = 3"})
+    output, errors = laptop.run("""
+        import multiprocessing, subprocess, sys
+        from importlib import metadata
+        there("@('checker').VALUE, @('real').VALUE, @('deep').VALUE")
+        def children():
+            with multiprocessing.get_context("fork").Pool(1) as pool:
+                forked = pool.apply(eval, ["__import__('forked').VALUE"])
+            code = "import child; print(end=child.VALUE)"
+            return forked, subprocess.check_output([sys.executable, "-c", code], env={}, text=True)
+        def about(name="unused"):
+            points = [point.load() for point in metadata.entry_points(group="formats")]
+            return points, metadata.version(name), metadata.packages_distributions()[name]
+        print(*mesh.submit(children).result())
+        print(mesh.submit(about).result() == about())
+        class Actor:
+            def side(self, box):
+                return box.side
+        actor = mesh.actor(Actor)
+        import boxes
+        print(actor.side(boxes.Box()).result())
+    """)
+    assert output == ["('dates 1.0', (True, 'shared'), 'deep')", "forked 1.0 child 1.0", "True", "3"]
+    assert not [name for name in ("unused", "two", "warning") if name in errors]
+
+
+def test_scripts_their_tasks_and_console_scripts(laptop):
+    points = "[console_scripts]\nsay-it = tool:main"
+    install(laptop.site, "tool", {"tool.py": "def main(): print('said')", "INFO/entry_points.txt": points})
+    source = """
+        import checker, os
+        print(checker.VALUE)
+        there("@('nested').VALUE")
+        os.system("say" + "-it")
+    """
+    assert laptop.run(source, "-m", "swarm", "submit")[0] == ["dates 1.0", "nested 1.0", "said"]
+
+
+def test_detached_work_has_the_extras_and_names_what_it_lacks(laptop):
+    (laptop.work / "job.py").write_text("import checker\nprint(checker.VALUE)\nexec('import later')")
+    job = json.loads("".join(laptop.python("-m", "swarm", "submit", "--detach", "--json", "job.py")[0]))[
+        "job"
+    ]
+    output, errors = laptop.python("-m", "swarm", "attach", job, code=1)
+    assert output == ["dates 1.0"]
+    assert "`import later`" in errors
+
+
+def test_installing_and_editing_are_noticed(laptop):
+    install(laptop.site, "moving")
+    install(laptop.work / "new", "moving", version="2.00")
+    source = laptop.work.with_name("src")
+    editable = json.dumps({"url": source.parent.as_uri(), "dir_info": {"editable": True}})
+    install(laptop.site, "lab", {"lab.pth": str(source), "INFO/direct_url.json": editable})
+    source.mkdir()
+    (source / "lab.py").write_text("VALUE = 1")
+    both = """there("@('moving').VALUE, @('lab').VALUE")"""
+    output, _ = laptop.run(f"""
+        import shutil, time
+        {both}
+        shutil.rmtree("{laptop.site}/moving-1.0.dist-info")
+        shutil.copytree("new", "{laptop.site}", dirs_exist_ok=True)
+        time.sleep(1)
+        {both}
+    """)
+    (laptop.site / "moving.py").write_text("VALUE = 'edited'")
+    output += laptop.run(both)[0]
+    (source / "lab.py").write_text("VALUE = 2")
+    output += laptop.run(both)[0]
+    assert output == ["('moving 1.0', 1)", "('moving 2.00', 1)", "('edited', 1)", "('edited', 2)"]
+
+
+def test_a_module_of_the_node_keeps_its_dependencies(laptop):
+    output, errors = laptop.run("""
+        there("@('camera').VALUE", "board")
+        def both():
+            import arrays, camera
+            return camera.VALUE
+        print(mesh.submit(both, tags=["node=board"]).result())
+    """)
+    assert output == ["arrays 0.5"] * 2
+    assert "arrays 0.5" in errors
+    assert laptop.run("""there("@('arrays').VALUE", "board")""")[0] == ["arrays 1.0"]
+
+
+def test_tasks_leave_a_node_that_cannot_load_a_package(laptop):
+    install(laptop.site, "screen", {"screen.py": SCREEN})
+    output, errors = laptop.run("""
+        import screen, time
+        def where():
+            time.sleep(0.2)
+            return screen and swarm.this_task().node
+        print("libdrawing" in str(mesh.submit(where, tags=["node=bare"]).exception()))
+        print(*set(mesh.gather([mesh.submit(where) for _ in range(4)])))
+    """)
+    assert output == ["True", "board"]
+    assert [line for line in errors.splitlines() if "bare is left out" in line and "libdrawing" in line]
+
+
+def test_an_import_that_cannot_work_is_named_even_if_it_is_caught(laptop):
+    install(laptop.site, "modern", about="Requires-Python: >=4\n")
+    install(laptop.site, "careful", {"careful.py": CHECKER.replace("dates", "modern")})
+    for _ in range(2):
+        output, errors = laptop.run("""there("@('careful').VALUE")""")
+        assert output == ["fallback"]
+        assert len([line for line in errors.splitlines() if "modern" in line]) == 1
+
+
+def test_imports_that_only_register(laptop):
+    install(laptop.site, "image", {"image.py": "READERS = {}\ndef image(kind): return READERS[kind]"})
+    install(laptop.site, "heif", {"heif.py": "import image\nimage.READERS['heif'] = 1"})
+    install(laptop.site, "avif", {"avif.py": "import image\ndef register(): image.READERS['avif'] = 2"})
+    output, _ = laptop.run("""
+        import avif, heif
+        from image import image
+        avif.register()
+        print(mesh.submit(lambda: image("heif")).result())
+        print("if avif registers" in str(mesh.submit(lambda: image("avif")).exception()))
+        print(mesh.submit(lambda: __import__("avif").register() or image("avif")).result())
+    """)
+    assert output == ["1", "True", "2"]
