@@ -29,6 +29,7 @@ from swarm.net.streams.websocket import split_batch_untrusted
 from swarm.net.transfer.slices import SliceReceiver, entries_untrusted, request_untrusted
 from swarm.node import Node
 from swarm.node.config import NodeConfig
+from swarm.scheduler.replication.loans import lost_inputs_untrusted
 from swarm.scheduler.validation.ledger import node_record_untrusted
 from swarm.wire import files
 from swarm.wire.channel_frames import ABSENT, ATTACH, header_untrusted, is_channel_frame, pack_header
@@ -388,6 +389,13 @@ WIRE_TARGETS = [
         (DecodeError,),
     ),
     Target("failure", _listed(failure_untrusted), lambda _: [pack(FAILURE[6])], MSGPACK, (DecodeError,)),
+    Target(
+        "lost-inputs",
+        _listed(lost_inputs_untrusted),
+        lambda _: [pack([[3, "gone"]])],
+        MSGPACK,
+        (DecodeError,),
+    ),
     Target("assignment", _listed(assignment_untrusted), lambda _: [pack(ORDER)], MSGPACK, (DecodeError,)),
     Target(
         "options",

@@ -25,7 +25,7 @@ from swarm.client.connection.backlog import Backlog
 from swarm.client.connection.cancels import Cancels
 from swarm.client.connection.checkpoints import CODE_FAILED, LOOK_S, Checkpoints
 from swarm.client.connection.large_results import LargeResults
-from swarm.client.connection.loans import SPREAD_BYTES, Loans
+from swarm.client.connection.loans import SPREAD_BYTES, Loans, is_own_address
 from swarm.client.connection.session import Outgoing, Peer, Session, is_welcome
 from swarm.client.connection.transport import NetTransport
 from swarm.client.connection.uploads import put_upload, send_with_uploads
@@ -45,7 +45,6 @@ from swarm.core.ids import Address, JobId, NodeId
 from swarm.net.dial import KeyRetired, race
 from swarm.net.streams.activity import Activity
 from swarm.net.streams.compression import Compression
-from swarm.net.streams.tls import is_same_host
 from swarm.net.streams.websocket import WebSocket
 from swarm.net.transfer.batches import BATCH_BYTES_MAX
 from swarm.wire.job_part import AVOID
@@ -161,7 +160,7 @@ class Engine:
                         raise
                     self._error = ConnectionLost(f"the connection to the mesh was lost: {error}")
                     return
-                self._loans.is_near = is_same_host(opened.link.stream)
+                self._loans.is_near = is_own_address(opened.address)
                 self._forget_why()
                 self.session.on_connected()
                 self._notify()

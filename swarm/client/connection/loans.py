@@ -65,7 +65,7 @@ class Loans:
         """Return the members that run on this host."""
         peers = self._session.peers
         if self._local[0] is not peers:
-            self._local = (peers, [peer.node for peer in peers if _is_own(peer.address)])
+            self._local = (peers, [peer.node for peer in peers if is_own_address(peer.address)])
         return list(dict.fromkeys([*self._local[1], *([self._session.node] if self.is_near else [])]))
 
     def _borrowers(self, durability: Durability) -> dict[NodeId, float]:
@@ -192,7 +192,7 @@ class Loans:
         return [task for task in answer if isinstance(task, int)] if isinstance(answer, list) else []
 
 
-def _is_own(address: Address) -> bool:
+def is_own_address(address: Address) -> bool:
     """Return whether an address is one of this host, by the route to it. No packet is sent."""
     try:
         found = socket.getaddrinfo(*address, type=socket.SOCK_DGRAM, flags=socket.AI_NUMERICHOST)[0]

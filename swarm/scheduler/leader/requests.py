@@ -28,7 +28,7 @@ from swarm.scheduler.leader.timeline import running_of
 from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.recovery.loading import Load
 from swarm.scheduler.replication.drain import only_on
-from swarm.scheduler.replication.loans import Loans, failures_untrusted
+from swarm.scheduler.replication.loans import Loans, failures_for, lost_inputs_untrusted
 from swarm.scheduler.term import Term
 from swarm.scheduler.workers import lowest_level
 from swarm.wire.facts import Completion
@@ -173,10 +173,10 @@ class Requests:
             return (False, {"code": CODE_FAILED, "message": job})
         self._loans.renew(job, now)
         try:
-            failures = failures_untrusted(job, asked.args.get("lost", []))
+            lost = lost_inputs_untrusted(asked.args.get("lost", []))
         except DecodeError as error:
             return (False, {"code": CODE_FAILED, "message": f"the list of lost inputs: {error}"})
-        for completion in failures:
+        for completion in failures_for(job, lost):
             self._records.add_completion(job.job, completion)
             self._take_completion(job.job, completion, False, now)
         return (True, self._loans.lacking(job))

@@ -101,21 +101,17 @@ class Loans(Part):
                 self._results.note_task(job, task, now)
 
 
-def failures_untrusted(job: Job, lost: object) -> list[Completion]:
-    """Return the failures of the tasks that wait for inputs which their client cannot send again.
+def lost_inputs_untrusted(value: object) -> list[tuple[int, str]]:
+    """Return (task, why) of the inputs that a client says it cannot send again; raises DecodeError."""
+    rows = [Body([row]).take_body() for row in Body([value]).take_list()]
+    return [(row.take_int(), row.take_text()) for row in rows]
 
-    Args:
-        job: whose inputs.
-        lost: [task, why] for each. One that a node has after all is ignored.
 
-    Raises:
-        DecodeError: it is no such list.
-    """
+def failures_for(job: Job, lost: list[tuple[int, str]]) -> list[Completion]:
+    """Return the failures of the tasks that wait for such inputs, unless a node has those after all."""
     found: dict[int, Completion] = {}
-    rows = Body([lost]).take_body()
-    while rows.has_more():
-        row = rows.take_body()
-        index, failure = row.take_int(), Failure(ERROR_DEPENDENCY, "", row.take_text(), "", b"")
+    for index, why in lost:
+        failure = Failure(ERROR_DEPENDENCY, "", why, "", b"")
         source = job.tasks.get(index) if index in job.lent else None
         waiting = [] if source is None or source.holders else list(source.dependents)
         while waiting:
