@@ -247,7 +247,7 @@ def _network_of(case: Case) -> Network:
 def _settings_of(case: Case) -> NodeSettings:
     scheduler = SchedulerConfig(checkpoint_bytes=0, checkpoint_copy_ratio=1e6)  # jobs of trials are small
     if case.seed % 4 == 3:
-        scheduler = replace(scheduler, unpacked_tasks_max=0, slice_tasks=3)
+        scheduler = replace(scheduler, unpacked_tasks_max=0, slice_tasks=3, slice_jobs=1)
     if case.results_ttl_s:
         scheduler = replace(scheduler, results_ttl_s=case.results_ttl_s)
     if case.is_aged:

@@ -9,7 +9,6 @@ import os
 import shutil
 import sys
 import time
-import warnings
 from collections import Counter
 from collections.abc import Iterator
 from pathlib import Path
@@ -43,19 +42,11 @@ def fs_command() -> None:
 
 
 @contextlib.contextmanager
-def warnings_as_lines() -> Iterator[None]:
-    """Print warnings as other complaints are printed, without a place in the source."""
-    with warnings.catch_warnings():
-        warnings.showwarning = lambda message, *_, **__: complain(str(message))
-        yield
-
-
-@contextlib.contextmanager
 def _files(home: Path | None, mesh: str) -> Iterator[FileSystem]:
     """Give the files of a mesh, and turn their errors into one line."""
     from swarm.fs import FileSystem
 
-    with connect(home, mesh, "swarm fs") as opened, warnings_as_lines():
+    with connect(home, mesh, "swarm fs") as opened:
         try:
             yield FileSystem(opened)
         except OSError as error:

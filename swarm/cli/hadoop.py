@@ -45,14 +45,13 @@ def hadoop_command(home: Path | None, mesh: str, words: tuple[str, ...]) -> int:
     if command == "version":
         click.echo(f"Hadoop {HADOOP_VERSION}\nStreaming jobs and file commands, run by swarm")
     elif command in ("fs", "dfs"):
-        from swarm.cli.fs import warnings_as_lines
         from swarm.compat.hadoop.shell import Shell
         from swarm.fs import FileSystem
 
         if rest[2:] and rest[0].lower() in ("-put", "-copyfromlocal", "-movefromlocal", "-appendtofile"):
             rest[1:-1] = local_paths(rest[1:-1])
         shell = Shell(rest, printable)
-        with contextlib.ExitStack() as stack, warnings_as_lines():
+        with contextlib.ExitStack() as stack:
 
             @functools.cache
             def files() -> FileSystem:

@@ -11,6 +11,7 @@ import importlib
 import io
 import os
 import sys
+import warnings
 from typing import TYPE_CHECKING, Any, Final, NoReturn
 
 import click
@@ -272,9 +273,12 @@ def _give_up_output(error: OSError) -> int:
 
 
 def run(arguments: list[str] | None = None) -> int:
-    """Run the command line and return its exit code; errors are one line on stderr."""
+    """Run the command line and return its exit code; errors and warnings are one line on stderr."""
     try:
-        value = cli.main(arguments, prog_name="swarm", standalone_mode=False, windows_expand_args=False)
+        with warnings.catch_warnings():
+            warnings.filterwarnings("default", module=r"swarm\.home\.gaps")
+            warnings.showwarning = _show_warning
+            value = cli.main(arguments, prog_name="swarm", standalone_mode=False, windows_expand_args=False)
     except (Interrupted, KeyboardInterrupt, click.exceptions.Abort):
         if sys.stderr.isatty():
             click.echo(err=True)  # behind the ^C that the terminal shows
@@ -302,6 +306,13 @@ def _in_plain_words(message: str) -> str:
         for name in types:
             message = message.replace(f"is not a valid {name}.", f"is {plain}.")
     return message
+
+
+def _show_warning(message: Warning | str, category: type[Warning], *place: Any, **_: Any) -> None:
+    if issubclass(category, UserWarning):
+        complain(str(message), 0)
+    else:
+        sys.stderr.write(warnings.formatwarning(message, category, *place[:2]))
 
 
 def complain(message: str, code: int) -> int:

@@ -74,6 +74,7 @@ from swarm.core.ids import GATHERED, JOB_ID_SIZE, Address, JobId, parse_short, s
 from swarm.exec.ipc.environment import described
 from swarm.exec.runtime.progress_reporting import step_aside
 from swarm.exec.runtime.this_task import is_in_task, this_task
+from swarm.home.gaps import warn_of_gaps
 from swarm.serialization.sent_modules import SentModules
 from swarm.serialization.serialize import leave_out_folder
 from swarm.wire.levels import LEVEL_0_3
@@ -574,14 +575,18 @@ class Mesh:
         return task_row(self, future)
 
     def call(self, op: str, args: Mapping[str, object] | None = None, timeout: float | None = None) -> Any:
-        """Return the mesh's answer to a question of the session protocol.
+        """Return the mesh's answer to a question of the session protocol; warns if it may be incomplete.
 
         Raises:
             Refused: the mesh says no.
             ConnectionLost: no node of the mesh answers any more.
             TimeoutError: no answer in time.
         """
-        return self.run_trio(lambda: self.engine.call(op, dict(args or {})), timeout)
+        gaps: dict[str, object] = {}
+        try:
+            return self.run_trio(lambda: self.engine.call(op, dict(args or {}), gaps), timeout)
+        finally:
+            warn_of_gaps(gaps)
 
     def as_completed(self, given: Iterable[Future[T]], timeout: float | None = None) -> Iterator[Future[T]]:
         """Yield futures as they end; see :func:`swarm.client.jobs.futures.as_completed`."""
@@ -841,8 +846,9 @@ class Mesh:
         return NodeCaches(Nodes(self._transport.reach.credentials, self.engine.addresses()))
 
     def allow_groups(self, job: ClientJob) -> None:
-        """Let a job use groups and slices unasked, while the whole mesh knows them."""
+        """Let a job use groups, slices and packs unasked, while the whole mesh knows them."""
         job.builder.mesh_level = lambda: self.engine.session.mesh_level
+        job.builder.memory_free = lambda: self.engine.session.memory_free
 
     def start_job(self, job: ClientJob, with_output: bool = False) -> None:
         """Send a job and follow it; with output when somebody else shows it, or this mesh does."""

@@ -21,6 +21,7 @@ from swarm.client.mesh import Mesh
 from swarm.client.node_rows import IDLE, why_unavailable
 from swarm.core.errors import ConnectFailed, ConnectionLost, SwarmError
 from swarm.core.ids import short
+from swarm.home.gaps import gap_text
 
 Row: TypeAlias = dict[str, Any]
 
@@ -59,6 +60,7 @@ class MeshView:
             while it works). Unknown is None.
         jobs: rows of ``swarm jobs --json``.
         problem: why this view may be out of date, "" when it is not.
+        incomplete: why jobs may be missing from it, "" when none is.
     """
 
     attached: str
@@ -66,6 +68,7 @@ class MeshView:
     nodes: list[Row]
     jobs: list[Row]
     problem: str
+    incomplete: str = ""
 
 
 class _Question(NamedTuple):
@@ -81,6 +84,7 @@ class Monitor:
         self._mesh = mesh
         self._open: dict[str, _Question] = {}
         self._answers: dict[str, list[Row]] = {}
+        self._gaps: dict[str, str] = {}
         self._errors: dict[str, SwarmError] = {}
         self._samples: dict[str, Row] = {}
         self._retry_at: dict[str, float] = {}
@@ -136,12 +140,14 @@ class Monitor:
         return self._open[key].ended
 
     async def _call(self, op: str) -> None:
+        gaps: dict[str, object] = {}
         try:
-            self._answers[op] = await self._mesh.engine.call(op, {})
+            self._answers[op] = await self._mesh.engine.call(op, {}, gaps)
         except SwarmError as error:
             self._errors[op] = error
         else:
             self._errors.pop(op, None)
+            self._gaps[op] = gap_text(gaps)
             self._retry_at[op] = time.monotonic() + len(self._answers[op]) / ROWS_PER_S
 
     async def _sample(self, node: str) -> None:
@@ -189,7 +195,7 @@ class Monitor:
             problem = f"the leader, {leader}, does not answer"
         else:
             problem = str(self._errors.get("jobs", ""))
-        return MeshView(attached, leader, nodes, jobs, problem)
+        return MeshView(attached, leader, nodes, jobs, problem, self._gaps.get("jobs", ""))
 
 
 def _number(value: object) -> float | None:

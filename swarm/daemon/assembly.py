@@ -75,6 +75,7 @@ from swarm.node.views import own_facts
 from swarm.registry.registry import Registry
 from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.leader.files.absences import amnesia_row
+from swarm.scheduler.records.budget import limit_of
 from swarm.wire.codec import pack, unpack_untrusted
 
 NODE_TABLE: Final = "node"
@@ -128,7 +129,7 @@ class Assembly:
         self.keys: KeyService = KeyService(self.home, self.key, self.mesh.invitation, self.sealer, self.log)
         self.sockets: NodeSockets = open_sockets(self.settings.port, self.settings.listen)
         self._exit.callback(self.sockets.close)
-        journal = Journal(self.home.journal)
+        journal = Journal(self.home.journal, limit_of(host.memory_bytes()))
         loaded = journal.open()
         self._exit.callback(journal.close)
         stored = _stored_incarnation(loaded.rows)
@@ -211,7 +212,7 @@ class Assembly:
             quorum=self.mesh.invitation.quorum,
             gossip=gossip,
             election=self._election_config(),
-            scheduler=SchedulerConfig(keep_s=self.settings.keep_s),
+            scheduler=SchedulerConfig(keep_s=self.settings.keep_s, memory_bytes=host.memory_bytes()),
             wall_offset_s=time.time() - SystemClock().now(),
             exec=_exec_config(self.settings.memory_bytes),
         )
@@ -390,6 +391,7 @@ def _recorded(config: NodeConfig) -> dict[str, object]:
         "quorum": config.quorum,
         "start_waits_s": [config.election.start_wait_s, config.election.alone_wait_s],
         "keep_s": config.scheduler.keep_s,
+        "machine_bytes": config.scheduler.memory_bytes,
         "wall_offset_s": config.wall_offset_s,
     }
 

@@ -8,7 +8,6 @@ import itertools
 import os
 import threading
 import time
-import warnings
 from collections.abc import Iterator
 from functools import partial
 from typing import Any, Final, NamedTuple, cast
@@ -25,6 +24,7 @@ from swarm.core.errors import (
 from swarm.core.ids import Address, NodeId, object_path
 from swarm.exec.runtime.this_task import is_in_task
 from swarm.fs.paths import error_about
+from swarm.home.gaps import warn_of_gaps
 from swarm.net.transfer.chunks import SUM_BYTES, chunks_in, fetch_chunks, is_intact
 from swarm.wire.files import FILES_OP, ROOT, BlockRef, Row, row_untrusted
 from swarm.wire.messages import ENCODING_RAW
@@ -38,8 +38,6 @@ NODES_FRESH_S: Final = 2.0
 AVOID_S: Final = 30.0
 """So long a node that has failed is tried last."""
 _TEXTS: Final = {"EDQUOT": "the mesh has 500,000 files and folders, the most it may; remove some"}
-_INCOMPLETE: Final = "{} down, so files in the mesh may be missing or out of date; start {}"
-_AMNESIAC: Final = "the journal of {} was damaged, so files in the mesh may be missing; start any other nodes"
 DAMAGED: Final = "this file is damaged on every node that is up; put it again (`swarm fs check` lists all)"
 _TOO_OLD: Final = "files need swarm 0.3 on the leader and on the node that you connect to; upgrade all nodes"
 
@@ -101,12 +99,7 @@ class Remote:
                 if mesh in _kept.values():
                     mesh.close()  # the next request connects anew
                 raise
-        if "down" in answer:
-            count = "1 node is" if answer["down"] == 1 else f"{answer['down']} nodes are"
-            names = ", ".join(answer.get("absent", [])[:10]) or "them (see `swarm nodes`)"
-            warnings.warn(_INCOMPLETE.format(count, names), stacklevel=1)
-        if "amnesiac" in answer:
-            warnings.warn(_AMNESIAC.format(answer["amnesiac"]), stacklevel=1)
+        warn_of_gaps(answer, "files in the mesh")
         if "errno" in answer:
             name = answer["errno"]
             raise error_about(answer["path"], getattr(errno, name), _TEXTS.get(name, ""))

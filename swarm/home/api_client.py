@@ -14,6 +14,7 @@ from typing import Any, Final, Self, final
 
 from swarm.core.errors import ConnectFailed, ConnectionLost, ProtocolError
 from swarm.home.directory import Home, read_json_file
+from swarm.home.gaps import warn_of_gaps
 
 TIMEOUT_S: Final = 30.0
 
@@ -65,6 +66,7 @@ class LocalConnection:
             raise ConnectionLost(f"the node did not answer {op!r} in time") from None
         except OSError as error:
             raise ConnectionLost(f"the node went away during {op!r}: {error}") from None
+        warn_of_gaps(answer.get("gaps", {}))
         if answer.get("ok"):
             return answer.get("value")
         error_fields = answer.get("error", {})

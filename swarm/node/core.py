@@ -79,12 +79,14 @@ from swarm.scheduler.leader.core import Scheduler
 from swarm.scheduler.leader.files.absences import AMNESIAC, Absences
 from swarm.scheduler.leader.files.log import OWN_TOKEN
 from swarm.scheduler.records.archived_jobs import ARCHIVE_TASK
+from swarm.scheduler.records.budget import RECORDS_FACT
 from swarm.scheduler.records.core import JobRecords
 from swarm.scheduler.records.write_path import PartAccepted, PartRefused
 from swarm.wire.channel_frames import SOURCE_AT, SWITCH_SESSION, TARGET_NODE_AT, is_channel_frame
 from swarm.wire.codec import Body
 from swarm.wire.facts import Output, digest_of
 from swarm.wire.files import is_block
+from swarm.wire.levels import LEVEL_0_5, level_of
 from swarm.wire.messages import (
     CHANNEL_FRAME,
     CLIENT_HELLO,
@@ -200,7 +202,7 @@ class Node:
         self._are_addresses_stale = False
         self._refreshed_at = -math.inf
         self._is_scheduler_new = False
-        self._is_leaving = False
+        self._is_leaving, self._records_mib = False, 0
         self._reported_at = -REPORT_PAUSE_S
         self._out: list[Effect] = []
         self._inbox: list[tuple[int, list[object]]] = []
@@ -227,7 +229,7 @@ class Node:
         if not self._is_leaving:
             self._is_leaving = True
             self.scheduler.write_logs(now)
-            self.records.save_logs()
+            self.records.save(now)
             self.election.resign(now, self._facts.get("draining") is True)
             wait_s = self._config.strict.leave_wait_s if self.election.is_needed() else 0.0
             self._timers.set(TIMER_LEAVE, b"", now + wait_s)
@@ -520,6 +522,9 @@ class Node:
 
     def take_effects(self) -> list[Effect]:
         """Finish the batch and return its effects, to be performed in this order."""
+        if self.records.budget.fact() != self._records_mib and not self._is_leaving:
+            self._records_mib = self.records.budget.fact()
+            self.update_facts({RECORDS_FACT: self._records_mib or None}, self._now)
         for _ in range(ROUNDS_MAX):
             if self._members_changed:
                 self._refresh_members()
@@ -711,7 +716,7 @@ class Node:
             self._out.append(Notify(TERM_ENDED, {}))
         self._router.leader_stream.follow(change.leader, now)
         self._own.extend(self._brought.follow(self.exec, change))
-        self.records.on_leader(change.leader)
+        self.records.on_leader(change.leader, now)
         self.gateway.on_leader(change.leader, now)
 
     # Members
@@ -762,7 +767,10 @@ class Node:
         view = view_of(self.gossip.members(), self._me, self.foreigners.ids)
         self.records.acceptances.on_keepers(view.mine, view.keepers, self._now)
         self.records.acceptances.on_suspects(view.suspects, self._now)
-        self.gateway.set_peers(view.peers, view.names, view.free, view.levels, view.has_zones)
+        budget = self.records.budget
+        budget.note_members(self._config.name, view.memories, view.records_mib)
+        free = {node: min(size, budget.memory_free()) for node, size in view.free.items()}
+        self.gateway.set_peers(view.peers, view.names, free, view.levels, view.has_zones)
 
     def _is_free_to_leave(self) -> bool:
         """Return whether the goodbye is due: the wait is over, or its reason is."""
@@ -779,7 +787,9 @@ class Node:
         self._own.extend(self.scheduler.checkpoints.messages_for(leader))
         self.exec.tell_checkpoints_again()
         self._tell(leader)  # What has ended is not in the inventory, and would be given out again.
-        self.records.offer(leader, is_pulling)
+        entry = self.gossip.entry(leader)
+        level = 0 if entry is None else level_of(entry.description.facts)
+        self.records.offer(leader, is_pulling, level >= LEVEL_0_5)
         self.scheduler.ledger.send_all(leader)
         # A leader that believed this node dead has forgotten who watches here, and waits for the inventory.
         self.gateway.say_watches()

@@ -27,6 +27,7 @@ from swarm.node.capacity import (
     STRAIN,
 )
 from swarm.scheduler.leader.files.absences import AMNESIAC
+from swarm.scheduler.records.budget import RECORDS_FACT
 from swarm.wire.codec import pack
 from swarm.wire.levels import LEVEL_FACT
 
@@ -46,6 +47,7 @@ _SPARE_BYTES: Final = 24
 _GIVING_WAY: Final = (
     PACKAGES,
     AMNESIAC,
+    RECORDS_FACT,
     CPU,
     "version",
     DISK_FAULTS,

@@ -21,6 +21,7 @@ from swarm.gossip.table.rumours import DEAD, STATE_NAMES
 from swarm.node.capacity import COPIES_NOTHING, DISK_FULL, HELD, MEMORY_FREE
 from swarm.scheduler.leader.core import Scheduler
 from swarm.scheduler.leader.files import absences
+from swarm.scheduler.records.budget import RECORDS_FACT
 from swarm.scheduler.records.replica_selection import Keeper
 from swarm.wire.levels import level_of
 
@@ -39,6 +40,8 @@ class MembersView:
         free: bytes of memory that the present ones have free, as far as they tell.
         levels: the feature levels of the present ones.
         has_zones: whether the local time of any is not UTC.
+        memories: bytes and name of the other present ones; what is free, if their owners allow tasks less.
+        records_mib: the most that the records of any of those take.
     """
 
     def __init__(self, me: NodeId) -> None:
@@ -50,6 +53,15 @@ class MembersView:
         self.free: dict[NodeId, int] = {}
         self.levels: dict[NodeId, int] = {}
         self.has_zones = False
+        self.memories: list[tuple[int, str]] = []
+        self.records_mib = 0
+
+    def add_other(self, member: Member, keeper: Keeper) -> None:
+        """Take another member that is present and stays."""
+        self.keepers.append(keeper)
+        if memory := max(_count_in(member.facts, "memory"), _count_in(member.facts, MEMORY_FREE)):
+            self.memories.append((memory, member.name))
+        self.records_mib = max(self.records_mib, _count_in(member.facts, RECORDS_FACT))
 
 
 def view_of(members: list[Member], me: NodeId, foreign: dict[NodeId, bool] | None = None) -> MembersView:
@@ -67,7 +79,7 @@ def view_of(members: list[Member], me: NodeId, foreign: dict[NodeId, bool] | Non
             view.mine = keeper
         elif is_present:
             if member.facts.get("draining") is not True:
-                view.keepers.append(keeper)
+                view.add_other(member, keeper)
         if member.state == "suspect":
             view.suspects.append(member.node_id)
         if is_present:
@@ -199,5 +211,9 @@ def _unfitness(entry: MemberEntry) -> int:
 
 
 def _fitness_in(facts: dict[str, object]) -> int:
-    fitness = facts.get("fitness")
-    return fitness if isinstance(fitness, int) else 0
+    return _count_in(facts, "fitness")
+
+
+def _count_in(facts: dict[str, object], name: str) -> int:
+    count = facts.get(name)
+    return count if isinstance(count, int) else 0

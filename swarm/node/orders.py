@@ -67,7 +67,9 @@ def obey(
         DecodeError: the body is malformed; nothing was done.
     """
     if kind == ASSIGN:
-        return _assign(core, records, leader, body.take_list(), now)
+        assignments = body.take_list()
+        core.stores_results = body.has_more() and body.take_bool()
+        return _assign(core, records, leader, assignments, now)
     if kind == OBJECT_GIVE:
         _take_given(core, body.take_list(), now)
         return []

@@ -102,4 +102,6 @@ class Background(Part):
         elif cost == WAIT:
             self._urgent.pop(job, None)
             self._deferred.pop(job, None)
-        return 1 if cost is None or cost < 1 else cost
+        config = self.term.config
+        # However few tasks a job has, only so many jobs fit into a slice.
+        return max(config.slice_tasks // config.slice_jobs if cost is None else cost, 1)

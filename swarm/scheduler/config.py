@@ -14,6 +14,7 @@ class SchedulerConfig:
     Attributes:
         replicas: copies of a job's record on disk before it is acknowledged, >= 1. Three survive the loss of
             any two disks.
+        memory_bytes: of this machine, shares of which bound the job records. A daemon measures it.
         record_retry_s: how long a copy may stay unconfirmed before another node is asked, seconds.
             Longer than an fsync on a worn SD card (hundreds of milliseconds).
         recopy_delay_s: how long a job may have too few copies before new ones are made: a node that
@@ -51,8 +52,8 @@ class SchedulerConfig:
         results_ttl_s: how long an ended job stays if it is not archived, such as a script's session; >= 0.1,
             so that its end can be reported.
         session_ttl_s: the same for a client's session, whose results only that client wanted.
-        ended_bytes_max: memory for the small results of ended jobs. Beyond it, the oldest jobs are evicted
-            after `session_ttl_s`.
+        ended_bytes_max: memory for the small inputs and results of ended jobs, up to half of the budget for
+            records. Beyond it, the oldest jobs are evicted after `session_ttl_s`.
         ended_tasks_max: the same limit for their number of tasks. Small jobs do not count, and the latest job
             always stays.
         tombstone_ttl_s: how long the tombstone of a forgotten job is kept. It covers the longest supported
@@ -60,8 +61,7 @@ class SchedulerConfig:
         removals_kept: so many of the latest removals of files keep their rows, which name their blocks.
         name_tombstones_max: tombstones of name records. They come often and only spare work, so they must not
             crowd out others.
-        tombstones_max: maximum number of tombstones; the oldest is evicted. A restart resets their age, so
-            with frequent restarts only this limit applies.
+        tombstones_max: maximum number of tombstones; the oldest is evicted.
         orphan_s: a session's job is cancelled after this long without a client.
         ask_timeout_s: timeout of a query to the leader.
         output_bytes_max: printed output kept per job, the oldest dropped first.
@@ -69,6 +69,7 @@ class SchedulerConfig:
         unpacked_tasks_max: unfinished tasks of a job beyond which further ones wait packed, in a twentieth of
             the memory and for a few microseconds each. As many finished ones stay unpacked.
         slice_tasks: how many tasks of a job one step of a long operation handles, such as a query.
+        slice_jobs: how many ended jobs a new leader takes over in one step.
         checkpoint_bytes: memory and disk that a checkpoint of a session has to free, >= 0: some two thousand
             tasks, so that `swarm job` lists all tasks of a short session.
         checkpoint_copy_ratio: bytes of large results that it may copy for each byte of lineage that this
@@ -77,6 +78,7 @@ class SchedulerConfig:
     """
 
     replicas: int = 3
+    memory_bytes: int = 64 * 1024**3
     record_retry_s: float = 3.0
     recopy_delay_s: float = 5.0
     recopy_bytes_s: float = 1e6
@@ -113,12 +115,14 @@ class SchedulerConfig:
     jobs_max: int = 10_000
     unpacked_tasks_max: int = 12_000
     slice_tasks: int = 2_000
+    slice_jobs: int = 32
     checkpoint_bytes: int = 4 * 1024 * 1024
     checkpoint_copy_ratio: float = 16.0
     steal_backlog_s: float = 0.05
 
     def __post_init__(self) -> None:
         counts = (
+            "memory_bytes",
             "window_tasks_max",
             "executor_deaths_max",
             "node_faults_max",
@@ -146,6 +150,7 @@ class SchedulerConfig:
             "bandwidth_bytes_s",
             "ask_timeout_s",
             "slice_tasks",
+            "slice_jobs",
         ):
             value = getattr(self, name)
             if not value > 0:

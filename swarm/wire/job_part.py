@@ -321,6 +321,10 @@ class JobPart(Record):
         """Return the tasks whose large data the client has put on some node, and can send again."""
         return [task for task, _, _ in self._large_objects()] if self.meta.get(LENT) is True else []
 
+    def upload_count(self) -> int:
+        """Return how many of its tasks stand for objects that a client has uploaded, lent or not."""
+        return len(self._large_objects())
+
     def _large_objects(self) -> list[tuple[int, int, Output]]:
         found: list[tuple[int, int, Output]] = []
         for index, task in enumerate(self.tasks):

@@ -105,8 +105,8 @@ level] the answer to REPORT_WANTED, behind RECORD_OFFER and FACTS; running tasks
 whether they are in TASKS_BESIDE, and for how many seconds they have run. Release 0.2.0 omits the last item,
 and 0.1.0 the last two"""
 ASSIGN: Final = 61
-"""[list of assignments]: see swarm.wire.orders; from level 4 on, a payload may be [part, digest] for a node
-that keeps the task's part"""
+"""[list of assignments, stores_results?]: see swarm.wire.orders; from level 4 on, a payload may be [part,
+digest] for a node that keeps the task's part; with stores_results, outputs over 2 KiB go to the store"""
 CANCEL_ATTEMPTS: Final = 62
 """[list of [job, task, attempt]]"""
 RELEASE_OBJECTS: Final = 63
@@ -138,7 +138,7 @@ results are left out because the receiver's record has them"""
 ASK: Final = 73
 """[request, op: str, args: map]: a query on behalf of a client of the sender"""
 ANSWER: Final = 74
-"""[request, ok: bool, value]"""
+"""[request, ok: bool, value, gaps?]: gaps says why it may be incomplete, see swarm.home.gaps"""
 WATCHED_OUTPUT: Final = 75
 """TASK_OUTPUT of a watched job, to the watcher: [job, list of [task, attempt, stream, offset, data,
 node]]: a task may have two attempts of one number, on two nodes"""
@@ -229,6 +229,9 @@ JOB_LOG: Final = 111
 """[job, log: bytes] between the leader and holders: what the job printed, to be merged and kept with its
 record. From level 0.4, [is_tail: bool] may follow: these are the new rows and the one before them. A holder
 that lacks that one answers with an empty log, which asks for all rows"""
+RECORD_HISTORY: Final = 116
+"""[what, list of job] between a leader of level 5 and a holder of many ended jobs. 0: my report leaves these
+out; 1: report these now; 2: these have been reported. See `swarm.scheduler.records.history`"""
 
 # Streams between nodes: channels (never fenced)
 
@@ -256,7 +259,7 @@ BLOCK_REPAIR: Final = 114
 file are damaged, so gather their intact chunks, and report the digest of the outcome (OBJECT_COPIED)"""
 
 SPARING: Final = (RECORD_SPARE, RECORD_CHECK, RECORD_CHECKED)
-MORE_FACTS: Final = (RECORD_COMPARE, TASK_INTENTS, JOB_TRIM, JOB_LOG)
+MORE_FACTS: Final = (RECORD_COMPARE, TASK_INTENTS, JOB_TRIM, JOB_LOG, RECORD_HISTORY)
 
 ORDERS: Final = (
     ASSIGN,
@@ -291,7 +294,7 @@ CLIENT_CALL: Final = 86
 LEND: Final = "lend"
 """The call by which a client shows that it can still send a job's lent data; the answer lists lost tasks."""
 CLIENT_REPLY: Final = 87
-"""[request, ok: bool, value]; when not ok the value is {"code": int, "message": str}"""
+"""[request, ok: bool, value, gaps?]; when not ok the value is {"code": int, "message": str}"""
 CLIENT_UNWATCH: Final = 88
 """[job]"""
 CLIENT_RELEASE: Final = 89
@@ -355,6 +358,8 @@ ENCODING_GROUP: Final = 7
 """in orders only: the description of a group (`swarm.wire.orders`)"""
 ENCODING_VERDICT: Final = 9
 """of the output of a comparison, which is never an object (`swarm.wire.validation`)"""
+ENCODING_MEMBER: Final = 10
+"""of data in a part only: where in a pack the bytes of a small input are (`swarm.wire.slices`)"""
 
 ENCODINGS: Final = (
     ENCODING_RAW,
@@ -386,6 +391,8 @@ ERROR_DEPENDENCY_CANCELLED: Final = 8
 
 INLINE_SIZE_MAX: Final = 65536
 """bytes of an object, and of all outputs of a task together, that still ride inside messages"""
+INLINE_SIZE_MIN: Final = 2048
+"""bytes of an output that does so even when records are short of memory; a stored one costs as much"""
 
 
 def sending_reason(state: str) -> str:

@@ -46,6 +46,19 @@ def entry_untrusted(data: bytes) -> SliceEntry:
     return SliceEntry(offset, size, encoding, digest)
 
 
+def member_of(pack: int, entry: SliceEntry) -> bytes:
+    """Return the bytes that stand for an input in a pack: a u32 that tells the pack from others, an entry.
+
+    A pack has no index, and the digest is not salted.
+    """
+    return pack.to_bytes(COUNT_SIZE, "little") + entry.to_wire()
+
+
+def member_untrusted(data: bytes) -> tuple[int, SliceEntry]:
+    """Return what :func:`member_of` was given; raises DecodeError."""
+    return int.from_bytes(data[:COUNT_SIZE], "little"), entry_untrusted(data[COUNT_SIZE:])
+
+
 def pack_index(entries: list[SliceEntry]) -> bytes:
     """Return what follows the slices of an object."""
     packed = [entry.to_wire() for entry in reversed(entries)]

@@ -80,6 +80,7 @@ class Mesh:
             for frame in map(unpack_frame_untrusted, self.cluster.take_client_frames(index, session)):
                 if frame.kind == CLIENT_REPLY:
                     self.cluster.detach(index, session)
+                    self.gaps = frame.body[3] if len(frame.body) > 3 else {}
                     return frame.body[2] if frame.body[1] else frame.body[2]["message"]
 
     def answers(self, job):

@@ -41,7 +41,7 @@ def lite_page(mesh: str, view: MeshView) -> str:
     return (
         '<!doctype html><html lang="en"><meta charset="utf-8"><meta http-equiv="refresh" content="5">'
         f'<meta name="viewport" content="width=device-width"><title>{escape(mesh)}</title>'
-        f"<h1>{escape(mesh)}</h1><p>{escape(view.problem)}</p><h2>Nodes</h2>"
+        f"<h1>{escape(mesh)}</h1><p>{escape(view.problem or view.incomplete)}</p><h2>Nodes</h2>"
         + _table(("Name", "State", "Free slots", "CPU", "Memory", "Heat", "Battery", "Activity"), nodes)
         + "<h2>Jobs</h2>"
         + _table(("ID", "Name", "State", "Tasks done", "Reason"), jobs)

@@ -159,6 +159,7 @@ def view_fields(view: MeshView) -> Row:
         "attached": view.attached,
         "leader": view.leader,
         "problem": view.problem,
+        "incomplete": view.incomplete,
         "nodes": view.nodes,
         "jobs": active[:JOBS_LISTED_MAX],
         "job_counts": Counter([job["state"] for job in jobs]),

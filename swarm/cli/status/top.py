@@ -131,7 +131,7 @@ def screen_lines(view: MeshView, name: str, height: int, signs: str) -> list[str
         f"{sum(map(_busy, present)):g} of {sum([node['slots'] or 0 for node in present]):g} slots busy",
         counted(len(jobs), "open job"),
     ]
-    lines = [printable(", ".join(head)), printable(view.problem)]
+    lines = [printable(", ".join(head)), printable(view.problem or view.incomplete)]
     jobs += [job for job in reversed(listed) if job not in jobs][:ENDED_JOBS_MAX]
     room = max(2, height - 5)
     node_room = max(room - max(len(jobs), 1), (room + 1) // 2)

@@ -279,8 +279,10 @@ class Engine:
             self.session.watch(job.job, True, job)
             self._work.set()
 
-    async def call(self, op: str, args: dict[str, object]) -> Any:
+    async def call(self, op: str, args: dict[str, object], gaps: dict[str, object] | None = None) -> Any:
         """Return the mesh's answer to a question, asked again through another node when one dies.
+
+        `gaps` is updated with why the answer may be incomplete.
 
         Raises:
             Refused: the mesh says no.
@@ -293,6 +295,8 @@ class Engine:
 
         def on_reply(value: object) -> None:
             answers.append(value)
+            if gaps is not None:
+                gaps.update(self.session.gaps)
             answered.set()
 
         request = self.session.call(op, args, on_reply)

@@ -17,7 +17,7 @@ from swarm.client.connection.session import Peer, Session
 from swarm.client.connection.uploads import Batch, object_of, put_upload
 from swarm.client.errors import CODE_NO_MESH, Refused
 from swarm.client.specs.parts import Upload
-from swarm.client.specs.source_files import SourceFile
+from swarm.client.specs.source_files import PackedFiles, SourceFile
 from swarm.client.stderr import say
 from swarm.core.durability import Durability, Targets, borrowers
 from swarm.core.errors import ConfigError, ConnectionLost, SwarmError
@@ -76,7 +76,7 @@ class Loans:
         """Return `wanted` if the uploads of a part can be lent; files below `written` may be replaced."""
         session, size = self._session, sum([len(upload.data) for upload in uploads])
         lent = session.lent().values() if size else ()
-        files = [Path(one.file.path) for one in uploads if one.file is not None]
+        files = [Path(path) for one in uploads if one.file is not None for path in one.file.paths()]
         can_lend = (
             # An older leader would leave a job with one copy when its node drains.
             session.mesh_level >= (LEVEL_0_5 if wanted is Durability.LENT else LEVEL_0_4)
@@ -134,7 +134,9 @@ class Loans:
         node = self._session.name_of(upload.node)
         why, cure = f"{self._session.node_name} cannot keep an input ({error})", "make room"
         if isinstance(error, ConfigError) and upload.file is not None:
-            why, cure = f"{upload.file.path!r} has changed or is gone", "put the file back"
+            paths = upload.file.paths()
+            path = next((one for one in paths if repr(one) in str(error)), paths[0])
+            why, cure = f"{path!r} has changed or is gone", "put the file back"
         why += f", and {node}, which has the only copy, is down"
         if upload.durability is Durability.SESSION:
             self._lost.setdefault(job, {})[upload.task] = why
@@ -160,11 +162,16 @@ class Loans:
                 upload = self._session.lent().get(job, {}).get(task)
                 if upload is not None and upload.file is not None:
                     upload.file = await trio.to_thread.run_sync(
-                        self._restored, upload.file, abandon_on_cancel=True
+                        self._all_restored, upload.file, abandon_on_cancel=True
                     )
                 self._session.upload_again(job, task)
                 wake()
             doubted = lacking - doubted
+
+    def _all_restored(self, source: SourceFile | PackedFiles) -> SourceFile | PackedFiles:
+        if isinstance(source, SourceFile):
+            return self._restored(source)
+        return PackedFiles(tuple(map(self._restored, source.files)), source.size)
 
     def _restored(self, file: SourceFile) -> SourceFile:
         """Return a file with its new date if only that has changed, as when it was copied back."""

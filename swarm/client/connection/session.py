@@ -146,6 +146,7 @@ class Session:
         leader_level, mesh_level: the feature level (`swarm.wire.levels`) of the leader, and the lowest of all
             members; 0 when unknown: nobody leads, or the attached node is older than 0.3.
         is_mesh_utc: whether no member says that it has another time zone.
+        gaps: while the answer to a call is handed on, why it may be incomplete; see `swarm.home.gaps`.
         counts: of frames received, refused and undecodable.
     """
 
@@ -156,6 +157,7 @@ class Session:
         self.memory_free = self.leader_level = self.mesh_level = 0
         self.is_mesh_utc = True
         self.counts = {"frames": 0, "bad_frames": 0, "late_answers": 0, "connections": 0}
+        self.gaps: dict[str, object] = {}
         self._last_node: NodeId = b""
         self._is_connected = False
         self._next_request = 0
@@ -466,6 +468,7 @@ class Session:
         request, is_ok, value = body.take_int(), body.take_bool(), body.take_any()
         if request == NO_REQUEST:
             return
+        self.gaps = body.take_map() if body.has_more() else {}
         call = self._calls.pop(request, None)
         if call is None:
             self.counts["late_answers"] += 1
@@ -477,6 +480,7 @@ class Session:
             call.on_reply(Refused(message, code if isinstance(code, int) else 1, has_ended is True))
         else:
             call.on_reply(Refused(str(value)))
+        self.gaps = {}
 
     def _on_welcome(self, body: Body) -> None:
         node, name = body.take_id(NODE_ID_SIZE), body.take_text()

@@ -15,6 +15,7 @@ import trio
 
 from swarm.client.connection.session import Outgoing
 from swarm.client.specs.parts import Upload
+from swarm.client.specs.source_files import SourceFile
 from swarm.core.errors import ConfigError, ConnectionLost
 from swarm.core.ids import Address, JobId
 from swarm.net.streams.bulk import Span
@@ -46,7 +47,7 @@ async def put_upload(
         ConnectFailed, ConnectionLost, StorageError: as `ObjectClient.put_object`.
     """
     file = upload.file
-    if file is None:
+    if not isinstance(file, SourceFile):
         await objects.put_object(address, *object_of(job, upload), is_draft)
         return
     file.read(1)

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from typing import Any, Final, Protocol
 
 from swarm.client.specs.groups import Members
-from swarm.client.specs.source_files import SourceFile
+from swarm.client.specs.source_files import PackedFiles, SourceFile
 from swarm.core.durability import Durability
 from swarm.serialization.serialize import Reference
 from swarm.wire.facts import Output, digest_of
@@ -38,7 +38,7 @@ class Upload:
     encoding: int
     digest: bytes = b""
     output: int = 0
-    file: SourceFile | None = None  # has the bytes in place of `data`
+    file: SourceFile | PackedFiles | None = None  # has the bytes in place of `data`
     durability: Durability | None = None
     node: bytes = b""
 

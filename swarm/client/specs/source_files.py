@@ -36,6 +36,10 @@ class SourceFile:
             digest = hashlib.file_digest(file, lambda: hashlib.blake2b(digest_size=DIGEST_SIZE)).digest()
             return cls(os.path.realpath(path), file.tell(), status.st_mtime_ns, digest)
 
+    def paths(self) -> list[str]:
+        """Return its path, as :class:`PackedFiles` does."""
+        return [self.path]
+
     def check(self, by_digest: bool = False) -> None:
         """Raise ConfigError if the file has changed since it was hashed; `by_digest` reads all of it."""
         try:
@@ -63,3 +67,25 @@ class SourceFile:
         return ConfigError(
             f"{self.path!r} cannot be read any more: {error.strerror}; keep it until it is sent"
         )
+
+
+@final
+@dataclass(frozen=True, slots=True)
+class PackedFiles:
+    """Small files that are sent as one object of `size` bytes; see `swarm.client.jobs.building.packs`."""
+
+    files: tuple[SourceFile, ...]
+    size: int
+
+    def paths(self) -> list[str]:
+        """Return the paths of the files."""
+        return [file.path for file in self.files]
+
+    def check(self, by_digest: bool = False) -> None:
+        """Raise ConfigError if one of them has changed; see :meth:`SourceFile.check`."""
+        for file in self.files:
+            file.check(by_digest)
+
+    def read(self) -> bytes:
+        """Return their contents, one after the other; ConfigError if one has changed."""
+        return b"".join([file.read() for file in self.files])

@@ -98,22 +98,22 @@ class _Connection:
         self.scope: Final = trio.CancelScope()
         self.answers, self.queued = trio.open_memory_channel[bytes](ANSWERS_QUEUED_MAX)
 
-    def answer(self, number: int, value: object) -> None:
+    def answer(self, number: int, value: object, **more: object) -> None:
         if number in self.calls:
             request, _ = self.calls.pop(number)
             try:
-                self._send({"id": request, "ok": True, "value": to_json_value(value)}, request)
+                self._send({"id": request, "ok": True, "value": to_json_value(value), **more}, request)
             except RecursionError:
                 self.refuse_line(request, CODE_FAILED, "the answer is nested too deeply")
             self._end_if_done()
 
-    def refuse(self, number: int, code: int, message: str) -> None:
+    def refuse(self, number: int, code: int, message: str, **more: object) -> None:
         if number in self.calls:
-            self.refuse_line(self.calls.pop(number)[0], code, message)
+            self.refuse_line(self.calls.pop(number)[0], code, message, **more)
             self._end_if_done()
 
-    def refuse_line(self, request: object, code: int, message: str) -> None:
-        self._send({"id": request, "ok": False, "error": {"code": code, "message": message}}, request)
+    def refuse_line(self, request: object, code: int, message: str, **more: object) -> None:
+        self._send({"id": request, "ok": False, "error": {"code": code, "message": message}, **more}, request)
 
     def end(self) -> None:
         """The other side will ask nothing more: close once everything is answered."""
@@ -203,13 +203,14 @@ class LocalApi:
             return
         body = Body(frame.body)
         number, is_ok, value = body.take_int(), body.take_bool(), body.take_any()
+        more = {"gaps": to_json_value(body.take_any())} if body.has_more() else {}
         if is_ok:
             _, op = connection.calls.get(number, (None, ""))
             if op == "status" and isinstance(value, dict):
                 value = {**value, **self._about()}
-            connection.answer(number, value)
+            connection.answer(number, value, **more)
         elif isinstance(value, dict) and isinstance(value.get("code"), int):
-            connection.refuse(number, value["code"], str(value.get("message", "")))
+            connection.refuse(number, value["code"], str(value.get("message", "")), **more)
         else:
             connection.refuse(number, CODE_FAILED, str(value))
 

@@ -17,19 +17,24 @@ from __future__ import annotations
 
 import contextlib
 import functools
+import math
 import os
 import sqlite3
 import struct
 import time
 import zlib
+from collections import Counter
 from collections.abc import Callable
 from pathlib import Path
 from typing import Final, TypeAlias, final
 
 from swarm.core.effects import Erase, Persist
 from swarm.core.errors import StorageError
+from swarm.core.ids import JOB_ID_SIZE
 from swarm.daemon.storage import reserve
 from swarm.net.fsync import sync_folder
+from swarm.scheduler.records.job_facts import TABLE_CHUNKS, TABLE_OVERSIZED, TABLE_PARTS
+from swarm.wire.files import is_name_record
 
 Row: TypeAlias = tuple[str, bytes, bytes]
 """(table, key, value)."""
@@ -45,6 +50,7 @@ _INSERT: Final = "INSERT OR REPLACE INTO rows (tab, key, value, crc) VALUES "
 _ROWS_PER_INSERT: Final = (200, 20, 1)
 """Rows that go into one statement; a third cheaper than one by one."""
 _SELECT: Final = "SELECT tab, key, value, crc FROM rows ORDER BY tab, key"
+_SIZES: Final = "SELECT key, length(value) FROM rows WHERE tab IN (?, ?)"
 _SALVAGE: Final = "SELECT rowid, tab, key, value, crc FROM rows NOT INDEXED ORDER BY rowid "
 
 _FAILURES: Final = (sqlite3.Error, UnicodeDecodeError)
@@ -96,14 +102,18 @@ class Loaded:
 class Journal:
     """The rows of one node on disk.
 
+    Args:
+        record_bytes_max: job records beyond this stay on disk, the largest first, and are not read.
+
     Attributes:
         path: of the database.
         is_damaged: whether a write has met damage; only opening it anew mends that.
         on_committed: is told the writes of each commit that succeeded, in its thread; raises nothing.
     """
 
-    def __init__(self, path: Path) -> None:
+    def __init__(self, path: Path, record_bytes_max: float = math.inf) -> None:
         self.path: Final = path
+        self._record_bytes_max: Final = record_bytes_max
         self.is_damaged = False
         self.on_committed: Callable[[list[Write]], None] = lambda _writes: None
         self._mark: Final = path.with_name(f"{path.name}.unsound")
@@ -224,17 +234,18 @@ class Journal:
         if self._mark.exists():
             return self._rescue("a write found it malformed")
         self._is_sound = True
-        rows: list[Row] = []
+        oversized = _oversized_jobs(self._connection, self._record_bytes_max)
+        rows: list[Row] = [(TABLE_OVERSIZED, job, b"") for job in oversized]
         bad_count = 0
         for fields in self._connection.execute(_SELECT):
             row = _checked(fields)
             if row is None:
                 bad_count += 1
-            else:
+            elif row[1][:JOB_ID_SIZE] not in oversized or not _is_bulk(row):
                 rows.append(row)
         if bad_count:
             return self._rescue(f"{bad_count} rows fail their checksum")
-        return Loaded(rows, "", 0)
+        return Loaded(sorted(rows) if oversized else rows, "", 0)
 
     def _rescue(self, damage: str) -> Loaded:
         """Go on with a new database that holds the good rows, and move the damaged one aside.
@@ -292,6 +303,25 @@ class Journal:
                 " or choose another with --home"
             )
         return f"the journal {self.path} failed: {error}"
+
+
+def _oversized_jobs(connection: sqlite3.Connection, bytes_max: float) -> set[bytes]:
+    """Return the largest jobs, so many that the records of the others take at most `bytes_max`."""
+    sizes: Counter[bytes] = Counter()
+    for key, size in connection.execute(_SIZES, (TABLE_PARTS, TABLE_CHUNKS)):
+        if isinstance(key, bytes) and not is_name_record(key[:JOB_ID_SIZE]):
+            sizes[key[:JOB_ID_SIZE]] += size or 0
+    total, oversized = sizes.total(), set()
+    for job, size in sizes.most_common():
+        if total > bytes_max:
+            oversized.add(job)
+            total -= size
+    return oversized
+
+
+def _is_bulk(row: Row) -> bool:
+    """Return whether a row has completions, or a part other than the first, which names the job."""
+    return row[0] == TABLE_CHUNKS or (row[0] == TABLE_PARTS and any(row[1][JOB_ID_SIZE:]))
 
 
 def _perform(connection: sqlite3.Connection, writes: list[Write]) -> None:

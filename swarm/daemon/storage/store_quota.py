@@ -20,6 +20,8 @@ SPARE_SHARE: Final = 0.1
 """Share of the bound that is kept free as long as there are copies to drop."""
 FRESH_S: Final = 1.0
 """For so long after a look at the store, that share of its free room is given out without another."""
+LOOK_PAUSE: Final = 50.0
+"""That lasts at least so many times as long as the look took: a store may have very many files."""
 
 
 @final
@@ -57,15 +59,19 @@ class StoreRoom:
         self._spare_copies = spare_copies
         self._drop = drop
         self._roomy_until_s, self._allowance = 0.0, 0
+        self._looking: Final = trio.Lock()
         self.counts: Final = {"copies_dropped": 0, "objects_refused": 0}
 
     async def make_room(self, size: int) -> bool:
         """Return whether so many bytes fit, after dropping copies where that helps."""
-        if time.monotonic() < self._roomy_until_s and size <= self._allowance:
-            self._allowance -= size  # a look at every file for each of many small copies would be quadratic
-            return True
-        excess = await trio.to_thread.run_sync(self._excess, size, 0.0)
-        self._roomy_until_s, self._allowance = time.monotonic() + FRESH_S, int(-excess * SPARE_SHARE)
+        async with self._looking:  # a look at every file for each of many small copies would be quadratic
+            began_s = time.monotonic()
+            if began_s < self._roomy_until_s and size <= self._allowance:
+                self._allowance -= size
+                return True
+            excess = await trio.to_thread.run_sync(self._excess, size, 0.0)
+            fresh_s = max(FRESH_S, LOOK_PAUSE * (time.monotonic() - began_s))
+            self._roomy_until_s, self._allowance = began_s + fresh_s, int(-excess * SPARE_SHARE)
         if excess > 0 and excess > sum([size for _, size in [*self._spare_copies(), *self._fetched_jobs()]]):
             return False
         self._drop_some(excess)

@@ -37,6 +37,7 @@ from swarm.exec.runtime.checks.leak_check import Leftovers
 from swarm.exec.runtime.checks.usage_check import Reckoning
 from swarm.exec.runtime.claims import ask_node
 from swarm.exec.runtime.data.group_inputs import expand_groups
+from swarm.exec.runtime.data.packed_inputs import unpack_members
 from swarm.exec.runtime.data.task_data import OutputWriter, TaskInput
 from swarm.exec.runtime.environments import ExecutorEnvironment
 from swarm.exec.runtime.external_executors import OwnExecutors
@@ -335,6 +336,7 @@ class Runner:
         return self._outputs(frame, inputs)
 
     def _outputs(self, frame: list[Any], inputs: list[TaskInput]) -> list[object]:
+        inputs = inputs and unpack_members(inputs)
         if frame[10] != self._threads.cpus and frame[2] != KIND_SCRIPT:  # which asks for no cores
             self._threads.follow(frame[10])
         if (frame[9] or frame[11]) and self._fence.is_on:

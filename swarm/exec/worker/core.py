@@ -37,7 +37,7 @@ from __future__ import annotations
 import math
 from typing import Final, final
 
-from swarm.core.effects import Effect
+from swarm.core.effects import Effect, SpillObject
 from swarm.core.ids import BORROWED_STEP, NO_BALLOT, Address, AttemptKey, Ballot, JobId, NodeId, ObjectName
 from swarm.core.resources import Resources
 from swarm.core.timers import Timers
@@ -67,8 +67,9 @@ from swarm.exec.worker.runs import EndedAttempts, Runs
 from swarm.exec.worker.slots import Slots
 from swarm.exec.worker.states import ExecutorState, Run, RunState
 from swarm.wire.facts import Completion, Failure, Output, digest_of_inputs, node_lost
-from swarm.wire.messages import KIND_COMPARISON, KIND_PROCESS
+from swarm.wire.messages import INLINE_SIZE_MIN, KIND_COMPARISON, KIND_PROCESS
 from swarm.wire.orders import Assignment, InputRef
+from swarm.wire.ranges import MARK
 from swarm.wire.task_checkpoints import CHECKPOINT_SIZE_MAX, ORDINARY, TaskCheckpoint
 
 
@@ -123,6 +124,7 @@ class ExecCore:
         self.holding: Final = Holding(self._dispatcher, self._timers, self._effects)
         self.beside: Final = Beside(self._dispatcher)
         self.claims: Final = Claims(self._slots, self._effects)
+        self.stores_results = False  # the leader's records are short of memory
         self.copies_nothing = False  # its owner's rules forbid it now
         self.quarantine: tuple[Ballot, str] = (NO_BALLOT, "")  # under which it was ordered, and why, if so
         self._completions: list[tuple[JobId, Completion]] = []
@@ -312,9 +314,26 @@ class ExecCore:
         self._dispatcher.advance(self._dispatcher.detach(run), now)
         self._dispatcher.durations.observe(assignment, duration_s)
         if len(outputs) == assignment.output_count:
-            self._end(run, duration_s, outputs, None)
+            self._end(
+                run, duration_s, self._stored(assignment, outputs) if self.stores_results else outputs, None
+            )
         else:
             self._end(run, duration_s, None, failure_of_count(len(outputs), assignment.output_count))
+
+    def _stored(self, assignment: Assignment, outputs: list[Output]) -> list[Output]:
+        """Move inline outputs to the store; not those that cannot be made again, or are read on the way."""
+        if (
+            assignment.pin
+            or assignment.kind in (KIND_COMPARISON, KIND_PROCESS)
+            or assignment.payload[:1] == MARK
+        ):
+            return outputs
+        stored = list(outputs)
+        for number, output in enumerate(outputs):
+            if output.data is not None and output.size > INLINE_SIZE_MIN:
+                self._effects.append(SpillObject((assignment.job, assignment.task, number), output.data))
+                stored[number] = Output(output.digest, output.size, output.encoding, None)
+        return stored
 
     def on_task_failed(
         self, executor: int, handle: int, failure: Failure, duration_s: float, now: float, stops: bool = False

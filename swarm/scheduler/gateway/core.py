@@ -27,7 +27,7 @@ from swarm.scheduler.leader.paging import PAGED_OPS
 from swarm.scheduler.leader.queries import CODE_NO_MESH, CODE_USAGE
 from swarm.scheduler.records.write_behind import is_plain
 from swarm.wire.checkpoint import Scope
-from swarm.wire.codec import Body, Stamp, pack_frame, unpack_frame_untrusted
+from swarm.wire.codec import Body, Stamp, pack, pack_frame, unpack_frame_untrusted
 from swarm.wire.files import FILES_OP
 from swarm.wire.job_part import JobPart, job_part_untrusted
 from swarm.wire.live import warning_rows
@@ -390,7 +390,9 @@ class Gateway:
             self._timers.cancel(_TIMER_ASK, number.to_bytes(8, "big"))
             if question is None:
                 self.counts["late"] += 1
-            elif question.op == "fetch" and ok:
+                return
+            question.gaps = Body(fields[3:]).take_map() if len(fields) > 3 else question.gaps
+            if question.op == "fetch" and ok:
                 self._bring(question, body.take_map())
             elif ok and question.op in PAGED_OPS:
                 self._take_page(question, body.take_any(), now)
@@ -422,10 +424,12 @@ class Gateway:
                 value = rest.pop(question.key, [])
                 empty = {**rest, question.key: empty}
             question.add_rows(value)
-            body: list[object] = [question.request, True, empty]
+            body = question.reply(True, empty)
             frame = pack_frame(CLIENT_REPLY, Stamp(self._me, NO_BALLOT, 0), body)
-            head = [frame[:-1], ARRAY_32, question.row_count.to_bytes(4, "big")]  # in place of the empty list
-            self._effects.append(SendToClient(question.session, b"".join(head + question.rows)))
+            tail = pack(question.gaps) if question.gaps else b""
+            # The rows take the place of the empty list.
+            head = [frame[: -1 - len(tail)], ARRAY_32, question.row_count.to_bytes(4, "big")]
+            self._effects.append(SendToClient(question.session, b"".join([*head, *question.rows, tail])))
 
     def _update(self, job: JobId, fields: list[object], now: float) -> None:
         """Tell the watchers; between the results of tiny tasks, that another one runs is hardly worth it."""
@@ -564,7 +568,7 @@ class Gateway:
             self._effects.append(Message(self._leader, kind, body))
 
     def _reply(self, question: Question, ok: bool, value: object) -> None:
-        self._send(question.session, CLIENT_REPLY, [question.request, ok, value])
+        self._send(question.session, CLIENT_REPLY, question.reply(ok, value))
 
     def _send(self, session: int, kind: int, body: list[object]) -> None:
         if session in self._sessions:

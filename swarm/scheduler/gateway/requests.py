@@ -78,6 +78,7 @@ class Question(Effect):
 
     Attributes:
         page: the cursor of the page that the leader is asked for (`swarm.scheduler.leader.paging`).
+        gaps: why the answer may be incomplete; see `swarm.home.gaps`.
         key, row_count, rows: where the rows of the pages so far belong, how many they are, and their bytes.
     """
 
@@ -87,8 +88,13 @@ class Question(Effect):
         self.op: Final = op
         self.args: Final = args
         self.page: list[object] = []
+        self.gaps: dict[str, object] = {}
         self.key, self.row_count = "", 0
         self.rows: list[bytes] = []
+
+    def reply(self, ok: bool, value: object) -> list[object]:
+        """Return the body of its CLIENT_REPLY."""
+        return [self.request, ok, value, self.gaps] if self.gaps else [self.request, ok, value]
 
     def add_rows(self, rows: object) -> None:
         """Keep the rows of a page; raises DecodeError."""

@@ -62,6 +62,8 @@ VERDICT_FAILED: Final = "failed"
 VERDICT_CANCELLED: Final = "cancelled"
 VERDICTS: Final = (VERDICT_DONE, VERDICT_FAILED, VERDICT_CANCELLED)
 SAFEKEEPING: Final = "its large results are being written to disk"
+UNPACKED_BYTES_MAX: Final = 16 * 1024 * 1024
+"""Fewer tasks stay unpacked where their payloads would take more: each is a copy of bytes in the record."""
 
 
 @final
@@ -157,7 +159,7 @@ class Job:
         self.caller: AttemptKey | None = None
         self._parts: dict[int, tuple[int, int, bytes]] = {}
         self.tasks, self.unpacked_max = TaskTable([], self._parts, job), unpacked_max
-        self.slice_tasks, self.slots = slice_tasks, 1.0
+        self.slice_tasks, self.slots, self._heavy_bytes = slice_tasks, 1.0, 0
         self.backlog: list[Fanout] = []
         self.retry_plan: object = None
         self.digests: list[bytes] = []
@@ -314,6 +316,11 @@ class Job:
         self.tasks.repack(mark)
         if tasks and part.blob:
             self._parts[number] = (self._parts.get(number, (first, 0, b""))[0], self.task_count, part.blob)
+            if len(part.blob) * self.unpacked_max > UNPACKED_BYTES_MAX * len(tasks):
+                self._heavy_bytes += sum([len(spec.payload) for spec in part.tasks])
+                if self._heavy_bytes > UNPACKED_BYTES_MAX:
+                    fitting = UNPACKED_BYTES_MAX * len(self.tasks) // self._heavy_bytes
+                    self.unpacked_max = min(self.unpacked_max, fitting)
         if is_behind or self._is_crowded():
             for task in tasks:
                 self.tasks.pack(task)
@@ -324,15 +331,22 @@ class Job:
     def _unfinished(self) -> int:
         return len(self.tasks) - len(self.groups) - self.done - self.failed - self.cancelled
 
-    def pack_finished(self) -> list[tuple[Task, list[NodeId]]]:
-        """Pack the tasks that ended a while ago; to be called between steps.
+    def _spared(self) -> int:
+        return self.unpacked_max // (100 if self.verdict else 1)
+
+    def has_more_to_pack(self) -> bool:
+        """Return whether the last :meth:`pack_finished` has left some."""
+        return len(self.tasks.finished) > self._spared()
+
+    def pack_finished(self, most: int = INDEX_MAX) -> list[tuple[Task, list[NodeId]]]:
+        """Pack the tasks that ended a while ago, so many at `most`; to be called between steps.
 
         Returns:
             Those with the nodes that are to drop their inline outputs. A copy takes a node half a kilobyte,
             and the next order that needs one brings it along.
         """
         evicted: list[tuple[Task, list[NodeId]]] = []
-        for task in self.tasks.take_finished(self.unpacked_max // (100 if self.verdict else 1)):
+        for task in self.tasks.take_finished(self._spared(), most):
             if task.holders or task.copies:
                 evicted.append((task, list({**task.holders, **dict.fromkeys(task.copies, True)})))
                 task.holders, task.copies = {}, {}
@@ -343,7 +357,7 @@ class Job:
         """Let the job have these tasks, and hold no part of which a checkpoint has left none."""
         numbers = {task.part: True for task in tasks if not task.is_settled}
         self._parts = {number: part for number, part in self._parts.items() if number in numbers}
-        self.tasks = TaskTable(tasks, self._parts, self.job)
+        self.tasks, self._heavy_bytes = TaskTable(tasks, self._parts, self.job), 0
 
     def _add_tasks(self, number: int, tasks: list[Task], estimates: Estimates) -> None:
         for task in tasks:

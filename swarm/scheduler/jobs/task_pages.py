@@ -14,8 +14,8 @@ from typing import Any, Final, final
 from swarm.scheduler.jobs.task_states import CANCELLED, DONE, FAILED, READY, WAITING, Task
 from swarm.wire.codec import pack, unpack_untrusted
 from swarm.wire.facts import Failure, Output
-from swarm.wire.job_part import TaskSpec
-from swarm.wire.messages import KIND_GROUP, KIND_PROGRAM, KIND_SCRIPT
+from swarm.wire.job_part import TaskSpec, data_output_untrusted
+from swarm.wire.messages import KIND_DATA, KIND_GROUP, KIND_PROGRAM, KIND_SCRIPT
 
 PAGE_BITS: Final = 8
 PAGE_MASK: Final = 255
@@ -71,7 +71,7 @@ def is_packable(task: Task) -> bool:
         return False
     if task.outputs is not None:
         is_stored = not task.has_data() and bool(task.holders or task.copies or not task.is_released)
-        if is_stored or task.is_unsure or inline_bytes(task) > INLINE_BYTES_MAX:
+        if is_stored or task.is_unsure or (inline_bytes(task) > INLINE_BYTES_MAX and not _is_in_part(task)):
             return False
     is_troubled = task.avoided or task.failed_builds or task.refusals or task.lost
     return not (task.running or is_troubled or task.tally is not None)
@@ -173,8 +173,15 @@ class Page:
                 self._rows[byte::_ROW_BYTES] = bytes(len(self._tails))
 
 
+def _is_in_part(task: Task) -> bool:
+    """Return whether the output of a task is read again from its spec."""
+    return task.spec.kind == KIND_DATA and task.state == DONE
+
+
 def _outcome_of(task: Task) -> list[object]:
-    outputs = None if task.outputs is None else [output.to_wire() for output in task.outputs]
+    outputs = (
+        None if task.outputs is None or _is_in_part(task) else [output.to_wire() for output in task.outputs]
+    )
     return [
         outputs,
         None if task.failure is None else task.failure.fields(),
@@ -188,6 +195,8 @@ def _outcome_of(task: Task) -> list[object]:
 def _restore_outcome(task: Task, fields: Any) -> None:
     outputs, failure, task.failed_on, run, tries, why = fields
     task.outputs = None if outputs is None else [Output(row[0], row[1], row[2], row[3]) for row in outputs]
+    if _is_in_part(task):
+        task.outputs = [data_output_untrusted(task.spec.payload)]
     task.failure = None if failure is None else Failure(*failure)
     task.attempts, task.ran_on, task.duration_s, task.inputs_digest, task.spare_attempt = run
     task.deaths, task.node_faults, task.node_deaths, task.failures, task.retractions, task.not_before = tries

@@ -230,14 +230,14 @@ class TaskTable:
         while len(self._packable) > mark:
             self.pack(self._packable.pop())
 
-    def take_finished(self, spared: int) -> list[Task]:
+    def take_finished(self, spared: int, most: int = INDEX_MAX) -> list[Task]:
         """Return the tasks to pack between steps: the final and WAITING ones of all but the last `spared`."""
         if self._packable:
             self.finished.extend([task.index for task in self._packable])
             self._packable.clear()
         tasks: list[Task] = []
         if len(self.finished) > spared:
-            count = len(self.finished) - spared + spared // 8
+            count = min(len(self.finished) - spared + spared // 8, most)
             oldest, self.finished = self.finished[:count], self.finished[count:]
             for index in dict.fromkeys(oldest):
                 task = self._pages[index >> PAGE_BITS].tasks[index & PAGE_MASK]

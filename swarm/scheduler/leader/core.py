@@ -36,6 +36,7 @@ from swarm.scheduler.leader.files.core import Files
 from swarm.scheduler.leader.intake import is_coming_back, take_end, take_intent, take_part, take_waiting
 from swarm.scheduler.leader.job_cleanup import ask_for_ends, crowded_out, finish_job, tell_end
 from swarm.scheduler.leader.job_rows import summary_to_keep
+from swarm.scheduler.leader.listings import Listings
 from swarm.scheduler.leader.lost_clients import LostClients
 from swarm.scheduler.leader.outcomes import note_trouble, take_failure, take_success
 from swarm.scheduler.leader.pinned_tasks import PinnedTasks
@@ -61,6 +62,7 @@ from swarm.scheduler.leader.task_intents import heed_task_intents, is_overruled
 from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.placement.quarantine import Quarantine
 from swarm.scheduler.placement.stragglers import Stragglers
+from swarm.scheduler.records.budget import TINY_BYTES
 from swarm.scheduler.records.core import JobRecords
 from swarm.scheduler.records.job_facts import (
     NEWS_COMPLETION,
@@ -182,6 +184,7 @@ class Scheduler:
         self.archivist: Final = Archivist(term, self.watches, self.background, self.replicator)
         self.lost_clients: Final = LostClients(term, self.watches, self.dispatcher, self.pending)
         self.files: Final = Files(term, self.background, self.replicator, self.lost_clients)
+        self._listings: Final = Listings(term, self.lost_clients, self.files)
         self.dispatcher.locality.locate = self.files.bytes_held
         self._deaths: NodeDeaths = NodeDeaths(term, before._deaths.runs if before else {})  # noqa: SLF001
         self._pinned: Final = PinnedTasks(term)
@@ -208,14 +211,13 @@ class Scheduler:
             self.files,
             self._trimming,
             self.lost_clients,
+            self._listings,
         ]
         self._directory: Final = Directory(term)
-        self.is_leading = False
-        self._order = 0
+        self.is_leading, self._has_ended, self._order = False, False, 0
         self._doubtful: dict[JobId, list[Task]] = {}
         self._loads: Final[dict[JobId, Load]] = {}
         self._losses: list[tuple[NodeId, list[object]]] = []
-        self._has_ended = False
         self._timers: Final = Timers()
         self._requests: Final = self._make_requests()
 
@@ -226,6 +228,7 @@ class Scheduler:
             self.watches,
             self.archivist,
             self.files,
+            self._listings,
             self._directory,
             self._loans,
             self._loads,
@@ -327,7 +330,8 @@ class Scheduler:
         give_back(self.jobs, worker, list(worker.given))
         for job in self.jobs.values():
             job.drop_holder(node)
-            self._touched[job.job] = True
+            if not job.verdict:
+                self._touched[job.job] = True
         self._note_members(now)
         self._check_collected(now)
 
@@ -381,7 +385,7 @@ class Scheduler:
             self.custody.note_job(item.job, now)
             return
         if not (job.parts_added or job.is_loading):
-            if len(record.facts) or self._records.pulls.is_awaited(item.job):
+            if len(record.facts) or self._records.is_awaited(item.job):
                 self._begin_load(job, record, now)
         if job.is_loading and not self._loads[item.job].has_parts:
             return
@@ -702,6 +706,7 @@ class Scheduler:
         self.term.is_collecting = False
         self._timers.cancel(TIMER_COLLECT, b"")
         self.dispatcher.now = now
+        self._listings.note_members(now)
         self._ask_about(self.pending.jobs())
         self.background.handle_deadline(now)
         self._take_early_losses(now)
@@ -716,6 +721,7 @@ class Scheduler:
         self.background.add(job.job, self._load(job, record, self._loads[job.job]), now)
 
     def _ask_for_load(self, job_id: JobId, is_deferred: bool, now: float) -> None:
+        self._records.history.hurry(job_id)
         if job_id in self._loads:
             self._loads[job_id].is_asked = True
             self.background.defer(job_id, is_deferred, now)
@@ -733,7 +739,7 @@ class Scheduler:
                     self._timers.set(TIMER_EXPIRE, job.job, background.now + ttl_of(job, self._config, True))
                     yield WAIT
                     continue
-            if not self._records.pulls.is_awaited(job.job):
+            if not self._records.is_awaited(job.job):
                 break
             yield WAIT
         self._timers.cancel(TIMER_EXPIRE, job.job)
@@ -807,7 +813,9 @@ class Scheduler:
         heed_task_intents(job, self._records, self.dispatcher)
         if take_end(job, self._records):
             self.custody.withhold(job, now)
-        take_suspension(job, self._records, self.lost_clients.has_stopped(job.job))
+        take_suspension(
+            job, self._records, self.lost_clients.has_stopped(job.job), self._config.unpacked_tasks_max
+        )
         if META_KEY in job.meta:
             may_return = self.lost_clients.is_any_lost() or not self.dispatcher.has_all_reports()
             self._directory.steer(job, may_return, now)
@@ -883,6 +891,8 @@ class Scheduler:
             part.forget_job(job_id)
         self._doubtful.pop(job_id, None)
         self._loads.pop(job_id, None)
+        if job is not None and job.kept_bytes:  # another may have paused for memory
+            self._touch([one.job for one in self.jobs.values() if one.is_suspended])
         if not is_archived:
             self.watches.drop_job(job_id)
         elif job is not None:
@@ -908,8 +918,12 @@ class Scheduler:
         earliest = min(earliest, self.watches.replay_at) if self.watches.replays else earliest
         if self._records.has_fresh():
             self.custody.want_spread(now)
-        jobs = [job for job in self.jobs.values() if not job.is_loading]
+        jobs = [
+            job for job in self.jobs.values() if not job.verdict or job.changed or job.running or job.stall
+        ]
+        jobs = [job for job in jobs if not job.is_loading]
         self._validator.begin_pass(self.jobs, now)
+        self.dispatcher.stores_results = self._records.budget.stores_results()
         self.dispatcher.place(jobs, now)
         self._stragglers.look(now)
         self._deaths.clear_healthy(now)
@@ -991,6 +1005,8 @@ class Scheduler:
             self._timers.set(TIMER_SLICE, job.job, now + SLICE_PAUSE_S)
         self.results.note_released(job)
         self.dispatcher.release_idle(job)
+        if job.has_more_to_pack():
+            self._timers.set(TIMER_SLICE, job.job, now + SLICE_PAUSE_S)
 
     # Jobs
 
@@ -1000,14 +1016,16 @@ class Scheduler:
             self._order += 1
             record = self._records.record(job_id)
             submitted_at = -1.0 if record is None else record.submitted_at
-            if submitted_at < 0 and not self.term.is_collecting:
+            is_inherited = self.term.is_collecting or job_id in self._records.history.named
+            if submitted_at < 0 and not is_inherited:
                 submitted_at = now  # A new job of which others keep the record.
             config = self._config
             job = Job(job_id, self._order, submitted_at, config.unpacked_tasks_max, config.slice_tasks)
             self.jobs[job_id] = job
             if is_name_record(job_id):
                 job.is_loading = True  # for good: its record is replicated, and nothing of it runs or ends
-            elif self.term.is_collecting and record is not None:
+            elif is_inherited and record is not None:
+                self._records.history.hurry(job_id)
                 self._begin_load(job, record, now)
         self._touched[job_id] = True
         return job
@@ -1026,7 +1044,8 @@ class Scheduler:
         if job.ended_at < 0:
             job.ended_at = now
         record = self._records.record(job.job)
-        job.kept_bytes += 0 if record is None else record.log.memory_bytes()
+        if record is not None:
+            job.kept_bytes += record.log.memory_bytes() + max(record.part_bytes - TINY_BYTES, 0)
         self._timers.set(TIMER_EXPIRE, job.job, now + first_ttl_of(job, self._config, len(self.jobs)))
         self._has_ended = True
 
@@ -1034,7 +1053,7 @@ class Scheduler:
         """Have those of the ended jobs forgotten sooner for whose results there is no memory."""
         if self._has_ended:
             self._has_ended = False
-            for job in crowded_out(self.jobs, self._config):
+            for job in crowded_out(self.jobs, self._config, self._records.budget.bytes_max // 2):
                 if not job.is_crowded_out:
                     job.is_crowded_out = True
                     when = max(now, job.ended_at + self._config.session_ttl_s)
@@ -1129,6 +1148,9 @@ class Scheduler:
     def _ask_about(self, jobs: list[JobId]) -> None:
         """Ask everybody about jobs that nobody offers: they may have ended before this node joined."""
         unknown = [job for job in dict.fromkeys(jobs) if job not in self.jobs and self.pending.has(job)]
+        unknown = [job for job in unknown if job not in self._records.history.holders]
+        for job in unknown:
+            self._listings.note_unknown(job, self.pending.found(job), self.dispatcher.now)
         self._effects.extend(ask_for_ends(unknown, list(self.dispatcher.workers), self._me))
 
     def _adopt(self, job_id: JobId) -> None:

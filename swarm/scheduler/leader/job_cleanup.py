@@ -99,7 +99,7 @@ def bytes_in_memory(job: Job) -> int:
     return job.tasks.packed_bytes + sum(unpacked)
 
 
-def crowded_out(jobs: dict[JobId, Job], config: SchedulerConfig) -> list[Job]:
+def crowded_out(jobs: dict[JobId, Job], config: SchedulerConfig, bytes_max: int) -> list[Job]:
     """Return the ended jobs for whose small results, or tasks, there is no memory beside those of later ones.
 
     What stays for a short time only does not count.
@@ -112,10 +112,11 @@ def crowded_out(jobs: dict[JobId, Job], config: SchedulerConfig) -> list[Job]:
             order.append((-job.ended_at, -job.order, job_id))
             total += job.kept_bytes
             tasks += len(job.tasks)
-    if total <= config.ended_bytes_max and tasks <= config.ended_tasks_max:
+    room = min(config.ended_bytes_max, bytes_max)
+    if total <= room and tasks <= config.ended_tasks_max:
         return []
     order.sort()
-    room, tasks = config.ended_bytes_max, 0
+    tasks = 0
     crowded: list[Job] = []
     for _, _, job_id in order:
         job = jobs[job_id]

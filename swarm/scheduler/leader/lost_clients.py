@@ -93,6 +93,9 @@ class LostClients(Part):
 
     def _is_orphan(self, job: Job) -> bool:
         """Return whether nobody watches a session, or another job of which parts are still to be brought."""
+        record = self.term.records.record(job.job)
+        if record is not None and record.is_oversized and not job.is_session:  # its parts may all be there
+            return False
         needs_client = not job.verdict and job.parts_added > 0 and (job.is_session or not job.has_all_parts())
         return needs_client and not self._watches.watchers(job.job)
 

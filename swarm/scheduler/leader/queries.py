@@ -73,7 +73,9 @@ def answer_question(
 def _tell_results(
     job: Job, records: JobRecords, names: dict[NodeId, str], op: str, args: dict[str, object]
 ) -> tuple[bool, object]:
-    cursor = Cursor(args.get("page"))
+    cursor, record = Cursor(args.get("page")), records.record(job.job)
+    if record is not None and record.is_oversized:
+        return (False, {"code": CODE_FAILED, "message": records.budget.why_oversized(job.job)})
     if op == "results":
         results = results_of(job, cursor, args.get("first"))
         return (True, cursor.finish({**results, "is_script": True} if is_script(job) else results, op))

@@ -6,17 +6,19 @@ contents of most answers are in `queries`.
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable
 from typing import Final, TypeAlias, final
 
 from swarm.core.effects import Effect, Message
 from swarm.core.errors import DecodeError
-from swarm.core.ids import JobId
+from swarm.core.ids import JOB_ID_SIZE, JobId, ids_beginning
 from swarm.core.timers import Timers
 from swarm.scheduler.jobs.checkpoints import propose
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.leader.files.core import Files
 from swarm.scheduler.leader.job_rows import submission_time
+from swarm.scheduler.leader.listings import LISTS, Listings
 from swarm.scheduler.leader.processes import Directory
 from swarm.scheduler.leader.queries import CODE_FAILED, CODE_NO_MESH, answer_question, find_job, why_no_task
 from swarm.scheduler.leader.retention.archive_reader import Request
@@ -44,6 +46,7 @@ TIMER_REQUESTS: Final = 8
 """The two of the scheduler's timers that requests change."""
 STILL_READING: Final = "a new leader is still reading the records of jobs; try again in a minute"
 WAITING_MAX: Final = 10_000
+LOOK_S: Final = 0.2
 
 
 @final
@@ -51,7 +54,7 @@ class Requests:
     """The requests of one term.
 
     Args:
-        term, dispatcher, watches, archivist, files, directory, loans: the parts that know the answers.
+        term, dispatcher, watches, archivist, files, listings, directory, loans: know the answers.
         loads: the jobs whose records are still being read.
         timers, effects: those of the scheduler.
         ask_for_load: has a job read, deferred or not.
@@ -68,6 +71,7 @@ class Requests:
         watches: Watches,
         archivist: Archivist,
         files: Files,
+        listings: Listings,
         directory: Directory,
         loans: Loans,
         loads: dict[JobId, Load],
@@ -83,6 +87,7 @@ class Requests:
         self._watches: Final = watches
         self._archivist: Final = archivist
         self._files: Final = files
+        self._listings: Final = listings
         self._directory: Final = directory
         self._loans: Final = loans
         self._loads: Final = loads
@@ -91,21 +96,40 @@ class Requests:
         self._ask_for_load: Final = ask_for_load
         self._take_completion: Final = take_completion
         self.waiting: list[Request] = []
+        self._retry_at = math.inf
 
     def answer(self, asked: Request, now: float) -> None:
         """Answer a request, or keep it until the leader knows enough."""
         sender, request, op = asked.node, asked.number, asked.op
-        if self._term.is_collecting or (self._loads and self._needs_load(asked, now)):
+        is_unread = self._term.is_collecting or (len(self._loads) > 0 and self._needs_load(asked, now))
+        is_early = self._needs_history(asked) or (not is_unread and self._listings.is_early(asked, now))
+        if is_unread or is_early:
             if asked.until <= now:
                 told: dict[str, object] = {"code": CODE_NO_MESH, "message": STILL_READING, "again": True}
                 self._effects.append(Message(sender, ANSWER, [request, False, told]))
             elif len(self.waiting) < WAITING_MAX:
                 self.waiting.append(asked)
-                self._timers.set(TIMER_REQUESTS, b"", self.waiting[0].until)
+                self._retry_at = min(self._retry_at, now + LOOK_S if is_early else asked.until)
+                self._timers.set(TIMER_REQUESTS, b"", self._retry_at)
             return
         if op in PROCESS_OPS or not self._archivist.take_question(asked, now):
             ok, value = _ANSWERS.get(op, Requests.answer_query)(self, asked, now)
-            self._effects.append(Message(sender, ANSWER, [request, ok, value]))
+            gaps = self._listings.gaps(asked, now)
+            fields: list[object] = [request, ok, value, gaps] if gaps else [request, ok, value]
+            self._effects.append(Message(sender, ANSWER, fields))
+
+    def _needs_history(self, asked: Request) -> bool:
+        """Return whether a request is about ended jobs that have only been named, and have those go first."""
+        history, wanted = self._records.history, asked.args.get("job") or asked.args.get("pid")
+        if not history.holders or asked.op in LISTS:
+            return False
+        needed = [wanted] if isinstance(wanted, bytes) and wanted in history.holders else []
+        if isinstance(wanted, str):
+            first, last = ids_beginning(wanted, JOB_ID_SIZE)
+            needed = [job for job in history.holders if first <= job <= last]
+        for job in needed:
+            history.hurry(job)
+        return len(needed) > 0 or asked.op in ("only_on", "submitted", "remove")
 
     def _needs_load(self, asked: Request, now: float) -> bool:
         """Return whether a request has to wait for jobs to be read, and have those read first."""
@@ -125,7 +149,7 @@ class Requests:
 
     def answer_waiting(self, now: float) -> None:
         """Try the waiting requests again."""
-        requests, self.waiting = self.waiting, []
+        requests, self.waiting, self._retry_at = self.waiting, [], math.inf
         self._timers.cancel(TIMER_REQUESTS, b"")
         for asked in requests:
             self.answer(asked, now)
@@ -184,6 +208,8 @@ class Requests:
     def answer_query(self, asked: Request, now: float) -> Answer:
         """Answer a request that changes nothing."""
         op, args, is_sure = asked.op, asked.args, self._dispatcher.has_all_reports()
+        if op == "jobs":
+            self._listings.name_unread()
         ok, value = answer_question(
             self._jobs,
             self._records,

@@ -72,19 +72,25 @@ def with_sessions(jobs: dict[JobId, Job], job: Job) -> list[Job]:
     return found
 
 
-def take_suspension(job: Job, records: JobRecords, is_lost: bool) -> None:
+def take_suspension(job: Job, records: JobRecords, is_lost: bool, unpacked_max: int) -> None:
     """Apply what the record of a job says, be it news, what an earlier leader left, or as before.
 
     With `is_lost` the job stands still whatever that is: its client is out of reach (`lost_clients`).
+    It also pauses while there is no memory for its results; twice `unpacked_max` tasks are always unpacked.
     """
     record = records.record(job.job)
-    if record is not None and (record.suspensions or job.is_suspended or is_lost):
-        heed(job, record, is_lost)
+    if record is None:
+        return
+    stored_count = min(len(job.tasks) - job.tasks.packed_count - 2 * unpacked_max, job.done - job.data)
+    shortage = records.budget.why_paused(job.job, record, stored_count)
+    if record.suspensions or job.is_suspended or is_lost or shortage:
+        heed(job, record, is_lost, shortage)
 
 
-def heed(job: Job, record: JobRecord, is_lost: bool = False) -> None:
+def heed(job: Job, record: JobRecord, is_lost: bool = False, shortage: str = "") -> None:
     """Apply what the record says: let the job stand still or go on, and take back what runs of it."""
-    mode = STANDS_STILL if is_lost else record.suspensions % MODE_COUNT
+    mode = STANDS_STILL if is_lost or record.is_oversized else record.suspensions % MODE_COUNT
+    mode = FINISHES if shortage and mode == GOES_ON else mode
     is_suspended = mode != GOES_ON and not job.verdict
     if is_suspended != job.is_suspended:
         job.is_suspended = is_suspended
@@ -93,7 +99,7 @@ def heed(job: Job, record: JobRecord, is_lost: bool = False) -> None:
     if not is_suspended:
         return
     name = short(job.job)[:8]
-    job.stall = f"suspended: `swarm continue {name}` lets it go on"
+    job.stall = shortage or f"suspended: `swarm continue {name}` lets it go on"
     if is_lost:
         job.stall = f"waiting: the node of its client is lost, and may be back; `swarm cancel {name}` ends it"
     if mode == FINISHES or not job.running:

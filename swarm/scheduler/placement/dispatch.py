@@ -14,7 +14,7 @@ from collections.abc import Callable
 from typing import Final
 
 from swarm.core.effects import Effect, Message, Notify
-from swarm.core.ids import AttemptKey, JobId, NodeId, short
+from swarm.core.ids import INDEX_MAX, AttemptKey, JobId, NodeId, short
 from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.tally import Vote
@@ -49,7 +49,7 @@ from swarm.scheduler.workers import CUT_S, Worker, nearest_miss
 from swarm.wire.batches import BYTES_MAX, cut_rows, weight_of
 from swarm.wire.facts import Completion
 from swarm.wire.job_part import AVOID, TaskOptions
-from swarm.wire.levels import LEVEL_0_4
+from swarm.wire.levels import LEVEL_0_4, LEVEL_0_5
 from swarm.wire.messages import (
     ASSIGN,
     CANCEL_ATTEMPTS,
@@ -99,6 +99,7 @@ class Dispatcher:
         self.names: dict[NodeId, str] = {}  # likewise; of absent members too
         self.scripts_given: Final[list[tuple[JobId, int, int, Worker]]] = []  # for `record_starts`
         self.now = 0.0
+        self.stores_results = False  # see ASSIGN
         self._fitting: dict[TaskOptions, list[Worker]] = {}
         self._assign: dict[NodeId, list[object]] = {}
         self._bring: dict[NodeId, list[object]] = {}
@@ -544,7 +545,8 @@ class Dispatcher:
             holders = give_up_outputs(job.tasks[index])
             self.release(job, index, job.tasks[index].spec.output_count, holders)
         job.released = []
-        for task, holders in job.pack_finished():
+        # At its end nearly all tasks of a job are due, which would take a board longer than an election.
+        for task, holders in job.pack_finished(job.slice_tasks // 2 + 1 if job.verdict else INDEX_MAX):
             self.release(job, task.index, task.spec.output_count, holders)
 
     def recall_ahead(self, job: Job, task: Task, makers: tuple[NodeId, ...] = ()) -> None:
@@ -622,7 +624,12 @@ class Dispatcher:
         self._effects = []
         _flush(self._cancel, CANCEL_ATTEMPTS, effects)
         _flush(self._bring, OBJECT_GIVE, effects)
-        _flush(self._assign, ASSIGN, effects)
+        for node, rows in self._assign.items():
+            is_told = self.stores_results and self.workers[node].level >= LEVEL_0_5
+            effects.extend(
+                [Message(node, ASSIGN, [one, True] if is_told else [one]) for one in cut_rows(rows)]
+            )
+        self._assign.clear()
         for node, rows in self.planner.fetcher.orders.items():
             effects.extend([Message(node, OBJECT_WANTED, [batch, True]) for batch in cut_rows(rows)])
         self.planner.fetcher.orders.clear()

@@ -116,9 +116,9 @@ class ArchivedJobs:
         else:
             self.jobs[key] = Archived(Body([field]).take_body(), 0.0)
 
-    def start(self, now: float) -> None:
-        """Go on counting where the earlier run stopped."""
-        self._offset_s -= now
+    def start(self, now: float, uptime_min_s: float = 0.0) -> None:
+        """Go on counting where the earlier run stopped, which is known to have reached `uptime_min_s`."""
+        self._offset_s = max(self._offset_s, uptime_min_s) - now
         self._now = now
         self.save_at = now + SAVE_S if self.jobs else math.inf
 

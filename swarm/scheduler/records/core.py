@@ -19,6 +19,7 @@ Invariants, checked by :meth:`JobRecords.check_invariants`:
 R1 An acceptance is announced only when this node has the part (its `Persist` came before).
 R2 A part once held never changes its bytes.
 R3 A forgotten job has a tombstone and no facts.
+R4 The budget counts what the records hold.
 """
 
 from __future__ import annotations
@@ -31,7 +32,9 @@ from swarm.core.ids import JOB_ID_SIZE, NO_NODE, NODE_ID_SIZE, JobId, NodeId, Ob
 from swarm.core.timers import Timers
 from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.records.archived_jobs import TABLE_ARCHIVED, ArchivedJobs
+from swarm.scheduler.records.budget import OBJECT_BYTES, Budget
 from swarm.scheduler.records.fact_table import FactTable
+from swarm.scheduler.records.history import NAMED, REPORTED, WANTED, History
 from swarm.scheduler.records.job_facts import (
     NEWS_COMPLETION,
     NEWS_FORGET,
@@ -44,6 +47,7 @@ from swarm.scheduler.records.job_facts import (
     TABLE_CHUNKS,
     TABLE_FACTS,
     TABLE_INTENTS,
+    TABLE_OVERSIZED,
     TABLE_PARTS,
     TABLE_TOMBS,
     Holding,
@@ -56,6 +60,7 @@ from swarm.scheduler.records.job_log import TABLE_LOGS, log_rows, merge_logs
 from swarm.scheduler.records.pending_writes import FETCH_BYTES_S, Keeping, Promise, fetch_time_s
 from swarm.scheduler.records.pulls import Pulls
 from swarm.scheduler.records.replica_eviction import GivingUp
+from swarm.scheduler.records.tombstones import TABLE_TOMB_DATES, Tombstones
 from swarm.scheduler.records.write_behind import UnsyncedPart, WriteBehind, has_large_payloads, is_plain
 from swarm.scheduler.records.write_path import Acceptances, PartAccepted, PartRefused
 from swarm.wire.batches import cut_rows
@@ -81,6 +86,7 @@ from swarm.wire.messages import (
     RECORD_CHECKED,
     RECORD_COMPARE,
     RECORD_GIVE,
+    RECORD_HISTORY,
     RECORD_OFFER,
     RECORD_SPARE,
     RECORD_STORE,
@@ -105,7 +111,6 @@ PUSHED_PAGES: Final = 8
 """A report brings the newest pages of completions along, so that what has just ended is not given out again:
 so many of one job, and so many bytes in all."""
 
-TIMER_TOMB: Final = 1
 TIMER_OFFER: Final = 2
 TIMER_LOG: Final = 3
 NO_REQUEST: Final = 0
@@ -120,9 +125,10 @@ class JobRecords:
         node_id: this node.
 
     Attributes:
+        budget: the memory that the records take, and may take.
         keeping: parts that wait for their objects.
         archived: what tombstones say besides their verdicts.
-        pulls: what this node, as the leader, still wants from others.
+        pulls, history: what this node, as the leader, still wants from others.
     """
 
     def __init__(self, config: SchedulerConfig, node_id: NodeId) -> None:
@@ -131,14 +137,16 @@ class JobRecords:
         self._leader: NodeId = b""
         self._untold: dict[JobId, bool] = {}  # changed without a leader; who leads on does not ask for it
         self._records: Final[dict[JobId, JobRecord]] = {}
-        self._tombs: dict[JobId, str] = {}
-        self._name_tombs: Final[dict[JobId, bool]] = {}
+        self.budget: Final = Budget(config.memory_bytes)
         self.keeping = Keeping()
         self._timers = Timers()
         self._effects: Final[list[Effect]] = []
         self.archived: Final = ArchivedJobs(self._effects)
+        self._tombstones: Final = Tombstones(config, self.archived, self._effects)
+        self._tombs: Final = self._tombstones.verdicts
         self._news: Final[list[News]] = []
         self.pulls = Pulls(self._records, self._effects, self._news)
+        self.history = History(config.slice_jobs, self._effects, self._news)
         self._puller: NodeId = b""  # the last leader that said that it pulls pages; one of 0.2.0 is sent all
         self.counts: dict[str, int] = {
             "malformed": 0,
@@ -160,37 +168,73 @@ class JobRecords:
     def start(self, now: float) -> None:
         """Let what was restored age from now on."""
         self._giving_up.start(now)
-        self.archived.start(now)
-        for job in self._tombs:
-            self._timers.set(TIMER_TOMB, job, now + self._config.tombstone_ttl_s)
-        self._name_tombs.update({job: True for job in self._tombs if is_name_record(job)})
+        self._tombstones.start(now)
 
-    def on_leader(self, leader: NodeId) -> None:
+    def on_leader(self, leader: NodeId, now: float = 0.0) -> None:
         """Take the leader, b"" for none; this node itself when it leads: then all jobs are news."""
         self._leader = leader
         self.pulls = Pulls(self._records, self._effects, self._news)
+        self.history = History(self._config.slice_jobs, self._effects, self._news)
         self._fresh = {}
         self._pass_on_astray()
         if leader == self._me:
             # The scheduler reads these from the records: a failure that was heard twice would count twice.
             self._news[:] = [item for item in self._news if item.kind != NEWS_COMPLETION]
-            for job in sorted(self._records):
-                self._news.append(News(NEWS_INTENT, job, 0, None, None))
-                self._hear_own(job)
+            older = self._older_ended()
+            self.history.add(leader, list(older), now)
+            self._report(leader, [job for job in self._records if job not in older])
         elif leader:
             for job in [job for job in self._untold if job in self._records]:
                 self._offer(job)
             self._untold = {}
 
-    def offer(self, leader: NodeId, is_pulling: bool = False) -> None:
-        """Offer all jobs held here to a leader that asked; one that does not pull is sent all completions."""
+    def offer(self, leader: NodeId, is_pulling: bool = False, takes_history: bool = False) -> None:
+        """Offer all jobs held here to a leader that asked; one that does not pull is sent all completions.
+
+        One that `takes_history` asks for the older of the ended jobs later.
+        """
         if leader == self._me:
             return
-        rows: list[object] = [self._offer_row(job) for job in sorted(self._records)]
+        self._puller = leader if is_pulling else b""
+        older = self._older_ended() if takes_history else {}
+        if older:
+            self._effects.append(Message(leader, RECORD_HISTORY, [NAMED, list(older)]))
+        self._report(leader, [job for job in self._records if job not in older])
+
+    def _older_ended(self) -> dict[JobId, bool]:
+        ended = [job for job, record in self._records.items() if record.ended]
+        return dict.fromkeys(ended[: -self._config.slice_jobs], True)
+
+    def _on_history(self, sender: NodeId, what: int, jobs: list[JobId], now: float) -> None:
+        if what == WANTED:
+            self._report(sender, [job for job in dict.fromkeys(jobs) if job in self._records])
+            self._effects.append(Message(sender, RECORD_HISTORY, [REPORTED, jobs]))
+        elif what == REPORTED:
+            self.history.on_reported(sender, jobs, now)
+        elif what == NAMED and self._leader == self._me:
+            self.history.add(sender, jobs, now)
+
+    def is_awaited(self, job: JobId) -> bool:
+        """Return whether more of a job's record is about to reach this leader."""
+        return job in self.history.holders or self.pulls.is_awaited(job)
+
+    def forget_reports(self, node: NodeId, now: float) -> None:
+        """Await nothing more from a node that is gone or will report anew."""
+        self.pulls.forget_node(node, now)
+        if node != self._me:
+            self.history.on_reported(node, list(self.history.holders), now)
+
+    def _report(self, leader: NodeId, jobs: list[JobId]) -> None:
+        if leader == self._me:
+            for job in sorted(jobs):
+                self._news.append(News(NEWS_INTENT, job, 0, None, None))
+                self._hear_own(job)
+            return
+        rows: list[object] = [self._offer_row(job) for job in sorted(jobs)]
         if rows:
             self._effects.append(Message(leader, RECORD_OFFER, [rows]))
-        self._puller, room = leader if is_pulling else b"", PUSHED_BYTES
-        for _, job in sorted([(record.ended, job) for job, record in self._records.items()]):
+        room = PUSHED_BYTES
+        for _, job in sorted([(self._records[job].ended, job) for job in jobs]):
             room -= self._report_facts(leader, job, room)
             if self._records[job].summary:
                 self.spread_intent(job, INTENT_END, self._records[job].ended, [leader])
@@ -236,6 +280,10 @@ class JobRecords:
             self._effects.append(PartAccepted(token, job, number, [self._me]))
             return
         refusal = self._why_refused(job, number, blob)
+        if not refusal and (refusal := self._why_too_large(job, number, blob, part)):
+            self.counts["jobs_refused"] += 1
+            if job in self._records:  # it would wait for this part for ever
+                self.intend(job, INTENT_CANCEL, 0, now)
         if refusal:
             self._effects.append(PartRefused(token, refusal))
             return
@@ -275,10 +323,26 @@ class JobRecords:
             return f"part {number} of this job was submitted before with other content"
         return ""
 
+    def _why_too_large(self, job: JobId, number: int, blob: bytes, part: JobPart) -> str:
+        held = self._records.get(job)
+        is_known = held is not None and (number in held.parts or number in held.written)
+        if is_known or is_name_record(job) or part.checkpoint is not None:  # which frees memory
+            return ""
+        return self.budget.why_refused(held, len(blob))
+
+    def _has_room(self, job: JobId) -> bool:
+        held = self._records.get(job)
+        if held is not None and self.budget.is_beyond_limit(held) and not is_name_record(job):
+            held.is_oversized = True
+            self._news.append(News(NEWS_INTENT, job, 0, None, None))
+        return held is None or not held.is_oversized
+
     def preview(self, job: JobId, number: int, blob: bytes, part: JobPart) -> None:
         """Let the leader know a part before :meth:`accept` keeps it; what that would refuse is left out."""
         held = self._records.get(job)
         if held is None or number in held.parts or not held.needs_part(number):
+            return
+        if self._why_too_large(job, number, blob, part):
             return
         self._keep(job, number, 0, blob, part, False)
         if self._leader and self._leader != self._me:
@@ -390,8 +454,12 @@ class JobRecords:
         self.acceptances.handle_deadline(now)
         if self.pulls.due_at <= now:
             self.pulls.ask(now)
+        if self.history.due_at <= now:
+            self.history.ask(now)
         if self.archived.save_at <= now:
             self.archived.save(now)
+        if self._tombstones.due_at <= now:
+            self._tombstones.expire(now)
         while True:
             due = self._timers.pop_due(now)
             if due is None:
@@ -401,13 +469,13 @@ class JobRecords:
                     self._offer(due[1])
             elif due[0] == TIMER_LOG:
                 self._save_log(due[1])
-            elif due[1] in self._tombs and due[1] not in self.archived.jobs:
-                self._drop_tombstone(due[1])
 
     def next_deadline(self) -> float:
         """Return when `handle_deadline` is wanted next."""
         first = min(self.acceptances.next_deadline(), self._timers.next_deadline())
-        return min(first, self.archived.save_at, self.pulls.due_at)
+        return min(
+            first, self.archived.save_at, self.pulls.due_at, self.history.due_at, self._tombstones.due_at
+        )
 
     # Outputs
 
@@ -435,7 +503,7 @@ class JobRecords:
         return news
 
     def check_invariants(self) -> None:
-        """Audit R1 to R3."""
+        """Audit R1 to R4."""
         self.acceptances.check_invariants(self._me)
         own = [one for one in self._effects if isinstance(one, PartAccepted) and one.job not in self._tombs]
         for accepted in own:
@@ -446,6 +514,9 @@ class JobRecords:
             )
         for job in self._tombs:
             assert job not in self._records, "R3: a forgotten job has facts"
+        held = sum([one.memory_bytes() + one.log.memory_bytes() for one in self._records.values()])
+        counted = self.budget.part_bytes + self.budget.fact_bytes + self.budget.log_bytes
+        assert held == counted, f"R4: {held} bytes are counted as {counted}"
 
     def _tell_leader(self, job: JobId, number: int, asked: list[NodeId], now: float) -> None:
         leader = self._leader
@@ -533,7 +604,7 @@ class JobRecords:
             job = Body([row]).take_id(JOB_ID_SIZE)
             record = self._records.get(job)
             if record is not None and not record.is_kept and sender == self._leader != self._me:
-                del self._records[job]
+                self.budget.count(self._records.pop(job), -1)
                 if record.has_intents():
                     self._effects.append(Erase(TABLE_INTENTS, job))
 
@@ -591,7 +662,7 @@ class JobRecords:
             self.counts["conflicting_parts"] += 1
             self._effects.append(Message(sender, RECORD_STORED, [request, job, number, False]))
             return
-        if held is not None and not held.needs_part(number):
+        if held is not None and not (held.needs_part(number) and self._has_room(job)):
             self._effects.append(Message(sender, RECORD_STORED, [request, job, number, False]))
             return
         if may_wait and self._write_behind(asked, parts_total):
@@ -645,7 +716,7 @@ class JobRecords:
                 continue  # The sender has no part: it asks whether the job has ended.
             held = self._open(job)
             missing = [one for one in numbers if one not in held.parts and held.needs_part(one)]
-            if missing:
+            if missing and not held.is_oversized:
                 self.pulls.want_parts(sender, job, missing)
             self._hear_holder(job, sender, holding)
 
@@ -653,7 +724,9 @@ class JobRecords:
         held = self._records.get(job)
         if job in self._tombs:
             return
-        if held is not None and (number in held.parts or not held.needs_part(number)):
+        if held is not None and (
+            number in held.parts or not (held.needs_part(number) and self._has_room(job))
+        ):
             self._merge_intent(job, INTENT_CLOSE, parts_total, False)
             return
         part = job_part_untrusted(blob)
@@ -700,8 +773,12 @@ class JobRecords:
         """Take the rows that an earlier run persisted; unreadable ones are counted and left out."""
         single = [row for row in rows if row[0] == TABLE_FACTS]
         for table, key, value in [row for row in rows if row[0] != TABLE_FACTS] + single:
+            job = key[:JOB_ID_SIZE]
             try:
-                self._restore_row(table, key, value)
+                if table == TABLE_FACTS and len(job) == JOB_ID_SIZE:
+                    self._merge_fact(job, completion_untrusted(Body([unpack_untrusted(value)]).take_list()))
+                else:
+                    self._restore_counted(job, table, key, value)
             except DecodeError:
                 self.counts["malformed"] += 1
         for job, record in self._records.items():
@@ -710,21 +787,30 @@ class JobRecords:
         if single:
             self._effects.append(Erase(TABLE_FACTS, b""))
 
-    def _restore_row(self, table: str, key: bytes, value: bytes) -> None:
-        job = key[:JOB_ID_SIZE]
+    def _restore_counted(self, job: JobId, table: str, key: bytes, value: bytes) -> None:
+        self.budget.count(self._records.get(job), -1)
+        try:
+            self._restore_row(job, table, key, value)
+        finally:
+            self.budget.count(self._records.get(job), 1)
+        self._bound_logs()
+
+    def _restore_row(self, job: JobId, table: str, key: bytes, value: bytes) -> None:
         if table == TABLE_ARCHIVED:
             self.archived.restore(key, value)
         if len(job) != JOB_ID_SIZE:
             return
         if table == TABLE_TOMBS:
-            self._tombs[job] = Body([unpack_untrusted(value)]).take_text()
+            self._tombstones.restore(table, job, value)
             self._records.pop(job, None)
+        elif table == TABLE_TOMB_DATES:
+            self._tombstones.restore(table, job, value)
+        elif table == TABLE_OVERSIZED and job not in self._tombs:
+            self._open(job).is_oversized = True
         elif table in (TABLE_PARTS, TABLE_INTENTS, TABLE_CHUNKS) and job not in self._tombs:
             record = self._records.get(job) or JobRecord()
             record.restore(table, key[JOB_ID_SIZE:], value)
             self._records[job] = record
-        elif table == TABLE_FACTS:
-            self._merge_fact(job, completion_untrusted(Body([unpack_untrusted(value)]).take_list()))
         elif table == TABLE_LOGS and job not in self._tombs:
             self._open(job).log.restore(key[JOB_ID_SIZE:], value, self._config.output_bytes_max)
 
@@ -741,7 +827,10 @@ class JobRecords:
         record = self._records.get(job)
         if record is None:
             return 0
+        before = record.log.memory_bytes()
         count = record.log.add(rows, self._config.output_bytes_max, may_be_stale)
+        self.budget.log_bytes += record.log.memory_bytes() - before
+        self._bound_logs()
         if count and record.is_kept:
             if record.ended:
                 self._effects.extend(record.log.save(job, True))
@@ -749,8 +838,20 @@ class JobRecords:
                 self._timers.set(TIMER_LOG, job, record.log.plan_save(now))
         return count
 
-    def save_logs(self) -> None:
-        """Save all logs now, because the node stops."""
+    def _bound_logs(self) -> None:
+        """Shorten the longest logs while all together take too much memory."""
+        while self.budget.log_bytes > self.budget.log_bytes_max():
+            logs = [record.log for record in self._records.values()]
+            longest = max([log.memory_bytes() for log in logs])
+            for log in [log for log in logs if 4 * log.memory_bytes() > 3 * longest]:
+                self.budget.log_bytes -= log.memory_bytes()
+                log.halve()
+                self.budget.log_bytes += log.memory_bytes()
+
+    def save(self, now: float) -> None:
+        """Save all logs and the age of tombstones now, because the node stops."""
+        if self._tombs:
+            self.archived.save(now)
         for job in self._records:
             self._save_log(job)
 
@@ -795,21 +896,11 @@ class JobRecords:
         is_more = self.archived.merge(job, more, now)
         if job in self._tombs and not is_more:
             return
+        self.budget.count(self._records.get(job), -1)
         self._erase_log(job, self._records.pop(job, None))
         self.keeping.forget_job(job)
         self.pulls.forget_job(job)
-        self._tombs[job] = verdict
-        self._timers.set(TIMER_TOMB, job, now + self._config.tombstone_ttl_s)
-        self._effects.append(Persist(TABLE_TOMBS, job, pack(verdict), False))
-        if is_name_record(job):
-            self._name_tombs[job] = True
-            if len(self._name_tombs) > self._config.name_tombstones_max:
-                self._drop_tombstone(next(iter(self._name_tombs)))
-        if len(self._tombs) > self._config.tombstones_max:
-            for oldest in self._tombs:
-                if oldest not in self.archived.jobs:
-                    self._drop_tombstone(oldest)
-                    break
+        self._tombstones.add(job, verdict, now)
         for table in (TABLE_PARTS, TABLE_INTENTS, TABLE_CHUNKS):
             self._effects.append(Erase(table, job))
         self._news.append(News(NEWS_FORGET, job, 1 if is_more else 0, None, None))
@@ -821,13 +912,6 @@ class JobRecords:
             self.forget(job, self.verdict(job), now, self.archived.note(why, now))
             if self._leader not in (b"", self._me):
                 self._effects.append(Message(self._leader, JOB_FORGET, [[self.tombstone(job)]]))
-
-    def _drop_tombstone(self, job: JobId) -> None:
-        del self._tombs[job]
-        self._name_tombs.pop(job, None)
-        self._timers.cancel(TIMER_TOMB, job)
-        self._effects.append(Erase(TABLE_TOMBS, job))
-        self.archived.drop(job)
 
     def _open(self, job: JobId) -> JobRecord:
         record = self._records.get(job)
@@ -854,6 +938,9 @@ class JobRecords:
             record.note_checkpoint(number, part.checkpoint.scope)
         if number not in record.parts:
             record.parts[number] = blob
+            size = len(blob) + (0 if part is None else OBJECT_BYTES * part.upload_count())
+            record.part_bytes += size
+            self.budget.part_bytes += size
             self._news.append(News(NEWS_PART, job, number, part, None))
         if durable:
             record.kept[number] = True
@@ -928,11 +1015,13 @@ class JobRecords:
             self.counts["late"] += 1
             return False
         record = self._open(job)
-        if (completion.task, completion.attempt, completion.node) in record.facts:
+        if (completion.task, completion.attempt, completion.node) in record.facts or not self._has_room(job):
             return False
         if record.trimmed is not None and not record.trimmed.may_run(completion.task):
             return False
+        before = record.facts.memory_bytes
         key, value = record.facts.add(completion)
+        self.budget.fact_bytes += record.facts.memory_bytes - before
         if record.is_kept:
             row = Persist(TABLE_CHUNKS, job + key, value, False)
             last = self._effects[-1] if self._effects else None
@@ -1034,6 +1123,9 @@ class JobRecords:
         if kind == RECORD_COMPARE:
             self._on_compare(sender, body.take_list())
             return
+        if kind == RECORD_HISTORY:
+            self._on_history(sender, body.take_int(), body.take_ids(JOB_ID_SIZE), now)
+            return
         job = body.take_id(JOB_ID_SIZE)
         if kind == JOB_TRIM:
             self._on_trim(job, body)
@@ -1051,7 +1143,9 @@ class JobRecords:
         is_covered = is_replicated or not record.is_kept or number in self._confirmed_parts(job)
         if not is_covered or (record.trimmed is not None and scope.parts < record.trimmed.parts):
             return
+        self.budget.count(record, -1)
         self._effects.extend(record.trim(job, scope))
+        self.budget.count(record, 1)
         self._news.append(News(NEWS_TRIM, job, number, None, None))
         if record.is_kept and not record.kept:
             self._give_up(job)

@@ -36,6 +36,7 @@ CHUNK_FACTS: Final = 64
 CHUNK_BYTES: Final = 8192
 """A chunk is full with so many completions or bytes; until then each completion writes it again."""
 LARGE_BYTES: Final = 1024
+"""From this size on a completion stays an object, which takes about as much besides its data."""
 
 _HEAD: Final = struct.Struct(">QB?")
 _HEAD_BYTES: Final = 10
@@ -64,10 +65,12 @@ class FactTable:
 
     Attributes:
         digest: of all of them.
+        memory_bytes: what they take, about.
     """
 
     def __init__(self) -> None:
         self.digest = 0
+        self.memory_bytes = 0
         self._count = 0
         self._pages: Final[dict[int, _Page]] = {}  # the one that changed last is last
         self._last_page = -1
@@ -152,8 +155,10 @@ class FactTable:
             value = _HEAD.pack(digest, 1, False) + low + packed
             if len(packed) >= LARGE_BYTES:
                 page.chunks[place] = completion
+                self.memory_bytes += len(value) + LARGE_BYTES
                 return (_key(number, place), value)
         else:
+            self.memory_bytes -= len(before)
             known, count, _ = _head_of(before)
             tasks, data = before[_HEAD_BYTES : _HEAD_BYTES + count], before[_HEAD_BYTES + count :] + packed
             is_full = count + 1 >= CHUNK_FACTS or len(data) >= CHUNK_BYTES
@@ -161,6 +166,7 @@ class FactTable:
                 data = zlib.compress(data, 1, _WINDOW_BITS)
             value = b"".join([_HEAD.pack(known ^ digest, count + 1, is_full), tasks, low, data])
         page.chunks[place] = value
+        self.memory_bytes += len(value)
         page.open = -1 if value[_HEAD_BYTES - 1] else place
         return (_key(number, place), value)
 
@@ -174,6 +180,7 @@ class FactTable:
         large = completions_in(value) if is_large else []
         page = self._touch(number)
         page.chunks[place] = self._fitted(large[0]) if large else value
+        self.memory_bytes += len(value) + (LARGE_BYTES if large else 0)
         page.next = max(page.next, place + 1)
         if not is_large and not is_compressed:
             page.open = place
@@ -187,6 +194,7 @@ class FactTable:
         running = {task >> PAGE_BITS: True for tasks in scope.open.lists() for task in tasks}
         self._pages.clear()
         self.digest, self._count, self._last_page, self._cached_page = 0, 0, -1, -1
+        self.memory_bytes = 0
         self._details = FailureDetails()
         for key, before in rows:
             first = int.from_bytes(key[:3], "big") << PAGE_BITS

@@ -20,6 +20,8 @@ TABLE_CHUNKS: Final = "chunks"
 TABLE_FACTS: Final = "facts"
 """Up to release 0.2.0, a row for each completion. A node moves these into chunks when it starts."""
 TABLE_TOMBS: Final = "tombs"
+TABLE_OVERSIZED: Final = "oversized"
+"""Not on disk: the driver adds a row for each job of which it has left parts and chunks unread."""
 SUMMARY_KEY: Final = b"summary"
 
 NEWS_PART: Final = 1
@@ -38,6 +40,8 @@ class JobRecord:
 
     Attributes:
         parts: part number -> bytes as submitted.
+        part_bytes: what they count as in the budget (`swarm.scheduler.records.budget`).
+        is_oversized: whether this node lacks the memory for it, and takes no more parts or completions.
         parts_total: how many parts the job has, 0 while it may still grow.
         is_cancelled: whether anybody cancelled it.
         ended: how the job ended, as the value of INTENT_END; 0 while it has not.
@@ -59,6 +63,7 @@ class JobRecord:
 
     def __init__(self) -> None:
         self.parts: dict[int, bytes] = {}
+        self.part_bytes, self.is_oversized = 0, False
         self.parts_total = 0
         self.is_cancelled = False
         self.ended = 0
@@ -77,6 +82,10 @@ class JobRecord:
         self.checkpoint_part = -1
         self.trimmed: Scope | None = None
         self._decoded: JobPart | None = None  # the part in which a payload was looked up last
+
+    def memory_bytes(self) -> int:
+        """Return about what its parts and completions take."""
+        return self.part_bytes + self.facts.memory_bytes
 
     def payload_of(self, task: int, number: int, digest: bytes) -> bytes | None:
         """Return the payload of a task in some part, None unless that is here and has this digest."""
@@ -104,6 +113,7 @@ class JobRecord:
         gone = [number for number in [*self.kept, *self.written] if not scope.needs_part(number)]
         effects: list[Effect] = [Erase(TABLE_PARTS, job + number.to_bytes(4, "big")) for number in gone]
         self.parts = {number: blob for number, blob in self.parts.items() if scope.needs_part(number)}
+        self.part_bytes = sum([len(blob) for blob in self.parts.values()])
         self.kept = {number: True for number in self.kept if scope.needs_part(number)}
         self.written = {number: sync for number, sync in self.written.items() if scope.needs_part(number)}
         for number in [number for number in self.passed_by if not scope.needs_part(number)]:
@@ -132,6 +142,7 @@ class JobRecord:
             self.is_kept = True
             self.kept[number] = True
             self.parts[number] = value
+            self.part_bytes += len(value)
         elif table == TABLE_INTENTS and key == SUMMARY_KEY:
             self.summary = Body([unpack_untrusted(value)]).take_map()
         elif table == TABLE_INTENTS:

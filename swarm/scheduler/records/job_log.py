@@ -36,7 +36,7 @@ class JobLog:
 
     def __init__(self) -> None:
         self._rows: list[bytes] = []  # each one packed, oldest first
-        self._sizes: Final[dict[bytes, int]] = {}  # of their data
+        self._sizes: dict[bytes, int] = {}  # of their data
         self._size = 0
         self.is_cut = False
         self._dropped = 0  # rows before the first; positions count them
@@ -122,6 +122,16 @@ class JobLog:
             return len(rows)
         self._dropped += count - sum([len(gap) for gap in gaps.values()])
         return min(len(tail), len(rows))
+
+    def halve(self) -> None:
+        """Drop the older half of the rows, to make room for the logs of other jobs."""
+        count = (len(self._rows) + 1) // 2
+        for row in self._rows[:count]:
+            self._size -= self._sizes.pop(row)
+        del self._rows[:count]
+        self._sizes = dict(self._sizes.items())  # a dictionary does not shrink
+        self._dropped += count
+        self.is_cut = True
 
     def _note(self) -> list[bytes]:
         return [pack([NO_TASK, 0, 2, 0, CUT if self._rows else GONE, NO_NODE])] if self.is_cut else []

@@ -180,7 +180,7 @@ class Pulls:
 
     def _is_missing(self, job: JobId, item: int, digest: int) -> bool:
         record = self._records.get(job)
-        if record is None:
+        if record is None or record.is_oversized:
             return False
         if item < 0:
             return record.facts.digest_of(~item) != digest

@@ -44,6 +44,8 @@ SLOWEST_BYTES_S: Final = 20_000
 COMPARE_S: Final = 10.0
 """So often the records of ended jobs of which there was news are compared with those of their keepers."""
 COPYINGS_MAX: Final = 16
+LOOK_SLICES: Final = 4
+"""So many slices of jobs are looked at in one step."""
 SOURCES_MAX: Final = 16
 """So many nodes are named to a new keeper that has to fetch what a part refers to."""
 SPARE_PAUSE_S: Final = 60.0
@@ -155,7 +157,7 @@ class Custody(Part):
 
     def distrust(self, node: NodeId, now: float) -> None:
         """Take that what a node was sent may be lost: it is asked what it has, and to keep it once more."""
-        self._records.pulls.forget_node(node, now)
+        self._records.forget_reports(node, now)
         for told in self._told.values():
             told.pop(node, None)
         for key in [key for key in self._copyings if key[1] == node]:
@@ -256,9 +258,17 @@ class Custody(Part):
                 keeps_own = worker is not None and worker.level >= LEVEL_0_3
                 lacking = [one for one, holder in fresh if holder != node or not keeps_own]
                 self._records.send_facts(node, job_id, lacking)
-        for job in jobs.values():
+        self._tell_others(now)
+
+    def _tell_others(self, now: float) -> None:
+        """Have keepers sent all that they lack; of a long history, a slice at a time."""
+        room, named = self._config.slice_jobs, self._records.history.named
+        for job in self.term.jobs.values():
             told = self._told.setdefault(job.job, {})
             if len(told) >= len(job.records):
+                continue
+            if room <= 0 and job.job in named:
+                self.want_spread(now)
                 continue
             for node in job.records:
                 worker = self.term.workers.get(node)
@@ -266,7 +276,7 @@ class Custody(Part):
                     continue
                 is_heard = worker is not None and worker.has_reported
                 if node == self._me or (is_heard and not self._records.pulls.is_awaited(job.job, node)):
-                    told[node] = True
+                    told[node], room = True, room - 1
                     self._catch_up(job, node, now)
 
     def update_keepers(self, job: JobId, nodes: list[NodeId], now: float) -> list[NodeId]:
@@ -318,13 +328,19 @@ class Custody(Part):
 
     def _look(self, wanted: dict[JobId, bool], now: float) -> None:
         """See which of some jobs have too few copies, and begin to make some."""
-        self._queued = {}
+        wanted, self._queued = {**wanted, **self._queued}, {}
         staying = [one for one in self.term.workers.values() if not one.is_draining]
         live = [Keeper(one.node, one.host, one.fitness) for one in staying]
-        for job_id in wanted:
+        order, most = list(wanted), LOOK_SLICES * self._config.slice_jobs
+        for job_id in order[:most]:
             job, record = self.term.jobs.get(job_id), self._records.record(job_id)
-            if job is not None and record is not None:
+            if job_id in self._records.history.holders:  # not all of its keepers are known
+                self._dirty[job_id] = True
+            elif job is not None and record is not None:
                 self._look_at(job, record, live, now)
+        if len(order) > most:
+            self._queued.update(dict.fromkeys(order[most:], True))
+            self._free_slot(now)
         if self._dirty:
             self._want_look(now)
 

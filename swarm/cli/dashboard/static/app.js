@@ -61,7 +61,8 @@ function problem() {
   if (store.link === "lost") {
     return ["The dashboard does not answer; trying again. After a restart of ", h("code", "swarm dashboard"), ", open its new URL."];
   }
-  return store.view?.problem && `${capital(store.view.problem)}. What you see may be out of date.`;
+  if (store.view?.problem) return `${capital(store.view.problem)}. What you see may be out of date.`;
+  return store.view?.incomplete && `${capital(store.view.incomplete)}.`;
 }
 
 function dialog() {

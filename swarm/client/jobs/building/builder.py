@@ -25,6 +25,7 @@ from swarm.client.errors import Diverged
 from swarm.client.jobs.building.data_cache import DataCache
 from swarm.client.jobs.building.groups import MEMBERS_MIN, SLICES_MIN, JobGroups
 from swarm.client.jobs.building.nested_tasks import inner_tasks
+from swarm.client.jobs.building.packs import JobPacks
 from swarm.client.jobs.future_source import FutureSource
 from swarm.client.jobs.futures import Future, FutureProxy
 from swarm.client.jobs.notices.stall_notice import Standstill
@@ -109,6 +110,7 @@ class JobBuilder:
         released_count: how many tasks were released.
         groups: its groups, and the tasks that write slices.
         mesh_level: returns the lowest feature level in the mesh; 0 where the job must not depend on that.
+        memory_free: returns the bytes that the mesh has for records; 0 when it does not say.
         list_nodes: returns the rows of `swarm.Mesh.nodes`; none where the mesh cannot be asked.
         sent_modules: returns the modules that tasks import from an environment.
         is_detached: whether its tasks have to do without this client, even while it is connected.
@@ -141,6 +143,7 @@ class JobBuilder:
         self.durability_of: Callable[[list[Upload]], Durability] = lambda _uploads: Durability.REPLICATED
         self.groups: Final = JobGroups(self._append)
         self.mesh_level: Callable[[], int] = lambda: 0
+        self.memory_free: Callable[[], int] = lambda: 0
         self.list_nodes: Callable[[], list[dict[str, Any]]] = list
         self.sent_modules: Callable[[bytes], SentModules | None] = lambda _environment: None
         self.expect_writes: Callable[[int, Workspace, object], None] = lambda *_: None
@@ -162,6 +165,8 @@ class JobBuilder:
         self._first_pending, self._pending_bytes = 0, 0
         self._uploads: list[Upload] = []
         self._data: dict[bytes, int] = {}
+        self._members: Final[dict[bytes, int]] = {}  # the same for data in packs
+        self._packs: Final = JobPacks(functools.partial(self._append, is_own=False), self._add_pack)
         self._uploaded: Final = DataCache(1)
         self._function_data: Final = DataCache(_FUNCTIONS_MIN)
         self._evicted: list[int] = []
@@ -564,6 +569,7 @@ class JobBuilder:
             room: the weight that the part may have; it has one task that runs in any case.
         """
         with self._lock:
+            self._packs.close()
             count = bounded_count(self._pending, room, self.part_tasks)
             if not count:
                 return None
@@ -677,7 +683,7 @@ class JobBuilder:
             is_call = kind == KIND_PYTHON and not payload.startswith(MARK)  # a range may end in any byte
             slices = slices_asked(payload) if names and is_call else 0
             if inputs is not None and (self._number(inputs, pending) or slices):
-                pending.options = at_level(options, LEVEL_0_3)
+                pending.options = at_level(pending.options, LEVEL_0_3)
                 pending.output_count = 1 if slices else pending.output_count
             if options.environment:
                 flat += self._job_environments().inputs_of(options.environment, manifest)
@@ -707,8 +713,12 @@ class JobBuilder:
             for data in cast("Iterable[Data]", run):
                 if data.key in keys:  # equal results of two futures
                     self._data.pop(data.key, None)
+                    self._members.pop(data.key, None)
                 keys.add(data.key)
-                task.inputs.extend((self._append_data(data, False), 0))
+                task.inputs.extend((self._append_input(data), 0))
+        if packs := self._packs.inputs_for(task.inputs):
+            task.options = at_level(task.options, LEVEL_0_5)
+            task.inputs.extend(packs)
         return has_group
 
     def _note_outputs(
@@ -729,6 +739,18 @@ class JobBuilder:
         if options.environment:
             options = changed(options, environment=self._job_environments().placed(options.environment))
         return _at_level_of_environment(options)
+
+    def _append_input(self, data: Data) -> int:
+        """Return the task of an input. A session needs no packs: its backlog and checkpoints bound it."""
+        may_pack = self._meta.get("session") is not True and self.mesh_level() >= LEVEL_0_5
+        if may_pack and data.key not in self._members and data.key not in self._data:
+            if self._packs.takes(data, self.memory_free()):
+                self._members[data.key] = self._packs.add(data, self._append)
+        return self._members[data.key] if data.key in self._members else self._append_data(data, False)
+
+    def _add_pack(self, pending: PendingTask, upload: Upload) -> None:
+        self._pending_bytes += len(pending.payload) + upload.size
+        self._uploads.append(upload)
 
     def _job_environments(self) -> JobEnvironments:
         if self._environments is None:

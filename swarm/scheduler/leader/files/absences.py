@@ -88,6 +88,10 @@ class Absences:
         """Return the members that were in a state when they were last heard of."""
         return [node for node, seen in self._seen.items() if seen[1] == state]
 
+    def stopped_lately(self) -> list[NodeId]:
+        """Return the members that have stopped in the last hour or two that this node has run."""
+        return [node for node in self.last_seen(STOPPED) if self._seen[node][2] <= 1]
+
     def unheard(self, state: int) -> list[NodeId]:
         """Return those of :meth:`last_seen` of which this run has heard nothing."""
         return [node for node in self.last_seen(state) if node not in self._heard]

@@ -21,7 +21,8 @@ from swarm.core.effects import Message
 from swarm.core.errors import DecodeError
 from swarm.core.ids import NODE_ID_SIZE, JobId, NodeId
 from swarm.scheduler.background import WAIT, Background
-from swarm.scheduler.leader.files.absences import DEAD, OWN_PAST, STOPPED, UP, Absences
+from swarm.scheduler.leader.files.absences import OWN_PAST, STOPPED, Absences
+from swarm.scheduler.leader.files.attendance import Attendance
 from swarm.scheduler.leader.files.blocks import LOST, PENDING, SAFE, Blocks
 from swarm.scheduler.leader.files.log import PART_WEIGHT, NameLog, weight_of
 from swarm.scheduler.leader.files.names import Names
@@ -101,8 +102,7 @@ class Files(Part):
         self._staged: list[_Call] = []
         self._unanswered: Final[deque[tuple[int, _Call, object]]] = deque()
         self.absences = Absences([])
-        self._missed: list[NodeId] = []
-        self._is_complete = False
+        self._attendance: Final = Attendance(term, lost)
         self._patient_until, self._serve_at = math.inf, math.inf
 
     # Inputs
@@ -216,23 +216,11 @@ class Files(Part):
 
     def _look_around(self) -> bool:
         """See who may have names that this leader lacks; return whether requests are to wait for them."""
-        workers, absences = self.term.workers, self.absences
-        silent = [one.node for one in workers.values() if not one.has_reported]
-        later, dead = absences.unheard(UP), absences.unheard(DEAD)
-        absent = self._lost.nodes() + later + dead
-        self.log.removals.note_absent(absent + silent)
-        damaged = [one.node for one in workers.values() if one.is_amnesiac]
-        if not self._is_complete:
-            absent += [] if self.log.has_read else absences.last_seen(STOPPED)
-            is_outlived = len(later) >= (1 if absences.is_recent else len(workers))
-            unsure = len(absent + damaged)
-            if is_outlived or len(later + dead) > len(workers) or unsure >= self.term.config.replicas:
-                self._missed = absent
-            elif not any([node in self._missed for node in silent]):
-                self._missed = []
-                self._is_complete = unsure + len(silent) < self.term.config.replicas
-        peers = [one for one in workers.values() if one.has_reported and one.node != self.term.me]
-        if self.log.has_read and not self._missed and not all([one.is_amnesiac for one in peers]):
+        attendance, absences = self._attendance, self.absences
+        silent = attendance.silent()
+        self.log.removals.note_absent(attendance.absent(absences) + silent)
+        attendance.look(absences, [] if self.log.has_read else absences.last_seen(STOPPED))
+        if self.log.has_read and not attendance.missed and attendance.has_sound_peer():
             self.term.effects.extend(absences.forget(OWN_PAST))
         return len(silent) > 0 and not self.names.rows and self._background.now < self._patient_until
 
@@ -254,11 +242,7 @@ class Files(Part):
     def _answer(self, call: _Call, ok: bool, value: object) -> None:
         # A writer of 0.3.0 takes only an empty answer for success.
         if isinstance(value, dict) and call.asked.args.get("do") != "write":
-            if self._missed:
-                names = [self.term.names.get(node) or self.absences.name_of(node) for node in self._missed]
-                value["down"], value["absent"] = len(names), sorted(names)
-            elif self.absences.is_amnesiac:
-                value["amnesiac"] = self.term.names.get(self.term.me, "")
+            value.update(self._attendance.gaps(self.absences, self.absences.is_amnesiac))
         self.term.effects.append(Message(call.asked.node, ANSWER, [call.asked.number, ok, value]))
 
     # Reading

@@ -38,6 +38,7 @@ class Request:
         self.number: Final = number
         self.op: Final = op
         self.args: Final = args
+        self.at: Final = now
         self.until: Final = now + PATIENCE_S
 
 

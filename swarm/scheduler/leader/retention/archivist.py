@@ -17,7 +17,7 @@ from typing import Final, final
 from swarm.core.effects import Message, SpillObject
 from swarm.core.ids import INDEX_MAX, JOB_ID_SIZE, JobId, NodeId, ids_beginning, short
 from swarm.scheduler.background import Background
-from swarm.scheduler.jobs.job import Job
+from swarm.scheduler.jobs.job import VERDICT_CANCELLED, Job
 from swarm.scheduler.leader.job_rows import final_row
 from swarm.scheduler.leader.queries import CODE_FAILED
 from swarm.scheduler.leader.retention.archive import PAGE_BYTES, large_objects, pack_archive
@@ -82,7 +82,7 @@ class Archivist(Owner):
     def let_go(self, job: Job, now: float) -> float:
         """Archive or forget an ended job whose time in memory is over; return when to call this again."""
         keep_s, record = keep_of(job, self._config), self._records.record(job.job)
-        if record is None:
+        if record is None or record.is_oversized:  # its archive would lack results
             return math.inf
         # A node of 0.1.0 drops all objects of a job that gets a tombstone, and one of 0.2.0 reads no pages.
         level = lowest_level(self._workers)
@@ -289,6 +289,9 @@ class Archivist(Owner):
         verdict = self._records.verdict(job_id) if job is None else job.verdict
         if job is not None and job.is_loading:
             verdict = verdict_of(self._records.record(job_id))
+        record = self._records.record(job_id)
+        if record is not None and record.is_oversized:
+            verdict = verdict_of(record) or VERDICT_CANCELLED
         if not verdict:
             return f"job {name} has not ended; wait for it, or run `swarm cancel {name}` first"
         retry = self._retries().get(job_id)

@@ -116,14 +116,14 @@ def test_there_is_memory_for_the_results_of_the_latest_jobs() -> None:
     finish(build)
     assert build.job.kept_bytes == len("0:0")
     jobs = {JOB: build.job, OTHER_JOB: other.job}
-    assert crowded_out(jobs, config) == []
+    assert crowded_out(jobs, config, 2**30) == []
     other.finish(0)
     finish(other)
     other.job.ended_at += 1.0
-    assert crowded_out(jobs, config) == [build.job]
-    assert crowded_out(jobs, SchedulerConfig(ended_bytes_max=6)) == []
+    assert crowded_out(jobs, config, 2**30) == [build.job]
+    assert crowded_out(jobs, SchedulerConfig(ended_bytes_max=6), 2**30) == []
     build.job.kept_bytes, other.job.kept_bytes = 5, 6
-    assert crowded_out(jobs, config) == [other.job], "what has no room at all takes none from others"
+    assert crowded_out(jobs, config, 2**30) == [other.job], "what has no room at all takes none from others"
 
 
 def test_there_is_memory_for_the_tasks_of_the_latest_jobs() -> None:
@@ -134,9 +134,11 @@ def test_there_is_memory_for_the_tasks_of_the_latest_jobs() -> None:
         job.verdict, job.ended_at = "cancelled", float(number)
     config = SchedulerConfig(ended_tasks_max=300)
     first, few, second, third, last = jobs.values()
-    assert crowded_out(jobs, config) == [third, second, first], "the last one has room, whatever it takes"
+    assert crowded_out(jobs, config, 2**30) == [third, second, first], (
+        "the last one has room, whatever it takes"
+    )
     del jobs[next(job_id for job_id, job in jobs.items() if job is last)]
-    assert crowded_out(jobs, config) == [first]
+    assert crowded_out(jobs, config, 2**30) == [first]
     assert few in jobs.values()
 
 
@@ -145,5 +147,5 @@ def test_results_of_a_session_take_no_memory_from_others() -> None:
     build.finish(0)
     finish(build)
     config = SchedulerConfig(ended_bytes_max=2)
-    assert crowded_out({JOB: build.job}, config) == []
+    assert crowded_out({JOB: build.job}, config, 2**30) == []
     assert ttl_of(build.job, config) == config.session_ttl_s, "its client is gone"

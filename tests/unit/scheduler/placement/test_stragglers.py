@@ -215,6 +215,7 @@ def test_a_new_leader_keeps_the_winner_in_whatever_order_it_hears_of_both(copy_w
     facts = env.records.facts_of(JOB)
     turned = facts.values()[::-1]
     facts._pages.clear()
+    facts.memory_bytes = 0
     facts._last_page = facts._cached_page = -1
     for completion in turned:
         facts.add(completion)

@@ -20,6 +20,7 @@ from swarm.scheduler.records.job_facts import (
     TABLE_TOMBS,
 )
 from swarm.scheduler.records.pulls import STREAM_S
+from swarm.scheduler.records.tombstones import TABLE_TOMB_DATES
 from swarm.wire.codec import pack
 from swarm.wire.messages import (
     FACTS,
@@ -330,7 +331,7 @@ def test_forgetting_leaves_a_tombstone_only() -> None:
     env.take_news()
     env.receive(JOB_FORGET, [[[JOB, "done"]]])
     after = env.take()
-    assert rows_of(before + after) == [(TABLE_TOMBS, JOB, pack("done"))]
+    assert rows_of(before + after) == [(TABLE_TOMBS, JOB, pack("done")), (TABLE_TOMB_DATES, JOB, pack(0.0))]
     assert env.take_news() == [NEWS_FORGET]
     assert env.core.verdict(JOB) == "done"
     env.receive(JOB_FORGET, [[[JOB, "failed"]]])
@@ -368,7 +369,7 @@ def test_tombstones_age() -> None:
     env.take()
     assert env.core.next_deadline() == 110.0
     env.core.handle_deadline(110.0)
-    assert env.take() == [Erase(TABLE_TOMBS, JOB)]
+    assert env.take() == [Erase(TABLE_TOMB_DATES, JOB), Erase(TABLE_TOMBS, JOB)]
     assert env.core.verdict(JOB) == ""
     assert env.core.next_deadline() == float("inf")
 
@@ -389,6 +390,20 @@ def test_restored_tombstones_age_from_the_start() -> None:
     env.core.restore([(TABLE_TOMBS, JOB, pack("done"))])
     env.core.start(5.0)
     assert env.core.next_deadline() == 105.0
+
+
+def test_a_restart_keeps_the_age_and_the_order_of_tombstones() -> None:
+    config = SchedulerConfig(tombstone_ttl_s=100.0)
+    before, after = RecordsEnv(config=config), RecordsEnv(config=config)
+    newer, older = sorted([JOB, OTHER_JOB])
+    before.core.forget(older, "done", 10.0)
+    before.core.forget(newer, "done", 30.0)
+    before.core.save(70.0)
+    after.core.restore(sorted(rows_of(before.take())))
+    after.core.start(5.0)
+    assert after.core.next_deadline() == 45.0
+    after.core.handle_deadline(45.0)
+    assert (after.core.verdict(older), after.core.verdict(newer)) == ("", "done")
 
 
 def test_a_job_of_very_many_parts_is_offered_from_time_to_time() -> None:
