@@ -355,3 +355,12 @@ def test_joblib_and_dask_use_the_workspace_of_their_mesh(laptop):
         assert tree(".") == {"names": "a", "a": "A", "b": "A", "c": "A"}
     with swarm.connect(mesh=laptop.invitation, workspace=True):
         assert bag.read_text("names").map(Path).map(Path.read_text).compute(scheduler=get) == ["A"]
+
+
+def test_the_inputs_of_a_map_keep_their_modes_and_times_in_the_workspace(laptop):
+    write({"d/x": "x", "own": "y"})
+    Path("own").chmod(0o600)
+    os.utime("d/x", (1e9, 1e9))
+    command = ["sh", "-c", 'find "$0" -type f -printf "%m %T@\n"']
+    right = "".join(subprocess.check_output([*command, name], text=True) for name in ("d", "own"))
+    assert laptop.run("map", "--workspace", "d", "own", "--", *command)[0] == right

@@ -53,6 +53,7 @@ from swarm.exec.runtime.data.files import InputFiles, inside, keep_place, making
 from swarm.exec.runtime.data.task_data import OutputWriter, TaskInput
 from swarm.exec.runtime.failures import AttemptFailed
 from swarm.exec.runtime.start_errors import is_shortage, missing_command, not_found, why_not_started
+from swarm.exec.runtime.workspace.input_status import restore, statuses_in
 from swarm.exec.runtime.workspace.program_files import TreeFiles, is_filled
 from swarm.serialization.modules.package_versions import python_of_script
 from swarm.trees.changes import SELECTION_VARIABLE
@@ -102,6 +103,7 @@ def run_program(
         AttemptFailed: it could not be started, ended badly, or did not make its outputs.
     """
     order = _ProgramOrder(_own_variant(map_of(payload)), output_count)
+    statuses = statuses_in(_tree[0].folder, order.writable) if _tree and order.created is not None else {}
     scratch, folder = folder, _place_for(folder, [*order.inputs, *order.outputs])
     files = InputFiles(inputs, folder)
     for path, index in order.inputs.items():
@@ -109,6 +111,7 @@ def run_program(
         if path in order.writable and path in order.times:
             with suppress(OSError, OverflowError):  # a time that this disk cannot store
                 os.utime(place, ns=(order.times[path], order.times[path]))
+    restore(statuses)
     argv = [_word(item, files, folder) for item in order.argv]
     if order.is_python:
         argv = [sys.executable, *argv[1:]]
