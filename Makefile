@@ -18,6 +18,7 @@ PYTHON ?= python3
 VENV ?= .venv
 PURE ?= $(VENV)-pure
 LOWEST ?= $(VENV)-lowest
+DEMO ?= $(VENV)-demo
 ARGS ?=
 PART ?= 1/1
 BOARDS ?= arm64 armhf armel
@@ -39,7 +40,7 @@ ROOT := $(CURDIR)
 BIN := $(abspath $(VENV))/bin
 PURE_BIN := $(abspath $(PURE))/bin
 WHEELS := $(WORK)/$(notdir $(VENV))
-PACKAGED := $(shell find swarm sims -type f -not -name '*.pyc') setup.py README.md LICENSE
+PACKAGED := $(shell find swarm sims -type f -not -name '*.pyc') setup.py tools/build_backend.py tools/build_host.py README.md LICENSE
 LINTED := swarm sims tools tests examples docs/conf.py setup.py
 PIP := -m pip --quiet --disable-pip-version-check
 
@@ -68,13 +69,13 @@ venv: $(VENV)/.dev  ## make the environment with every tool, without swarm itsel
 
 build: $(VENV)/.swarm  ## build the compiled wheel and install it
 
-$(VENV)/.made $(PURE)/.made $(LOWEST)/.made: %/.made:
-	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11) and "swarm needs Python 3.11 or later, $(PYTHON) is " + sys.version.split()[0])'
+$(VENV)/.made $(PURE)/.made $(LOWEST)/.made $(DEMO)/.made: %/.made:
+	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11) and "swarm needs Python 3.11 or later, $(PYTHON) is " + sys.version.split()[0] + "; get one from python.org or with `brew install python`, and name it as in `make PYTHON=python3.13`")'
 	@echo "creating the environment $*"
 	@$(PYTHON) -m venv $*
 	@touch $@
 
-$(VENV)/.runtime $(PURE)/.runtime: %/.runtime: %/.made pyproject.toml tools/constraints.txt tools/requirements.py
+$(VENV)/.runtime $(PURE)/.runtime $(DEMO)/.runtime: %/.runtime: %/.made pyproject.toml tools/constraints.txt tools/requirements.py
 	@echo "installing what swarm needs into $*"
 	@$*/bin/python tools/requirements.py runtime fast sensors qr build > $*/requirements.txt
 	@$*/bin/python $(PIP) install --no-compile -c tools/constraints.txt -r $*/requirements.txt
@@ -104,11 +105,9 @@ $(VENV)/.bench: $(VENV)/.dev
 	@$(BIN)/python $(PIP) install --no-compile -r $(VENV)/requirements.txt
 	@touch $@
 
-# build/temp stays, so that only changed C files are compiled; build/lib goes, so that a wheel holds no module
-# that was removed.
 define build_and_install
 @echo "building swarm for $(1)"
-@rm -rf build/lib* build/bdist* $(WHEELS)/$(2) *.egg-info
+@rm -rf $(WHEELS)/$(2) *.egg-info
 @$(1)/bin/python $(PIP) wheel --no-build-isolation --no-deps --wheel-dir $(WHEELS)/$(2) .
 @$(1)/bin/python $(PIP) install --no-index --no-deps --force-reinstall $(WHEELS)/$(2)/swarm_mesh-*.whl
 @touch $@
@@ -116,12 +115,16 @@ endef
 
 $(VENV)/.swarm: export SWARM_MYPYC ?= 1
 $(VENV)/.swarm: $(VENV)/.runtime $(PACKAGED)
-	@echo "compiling the cores takes about five minutes on two cores"
+	@echo "compiling the hot modules takes two to three minutes on two cores"
 	$(call build_and_install,$(VENV),default)
 
 $(PURE)/.swarm: export SWARM_MYPYC := 0
 $(PURE)/.swarm: $(PURE)/.runtime $(PACKAGED)
 	$(call build_and_install,$(PURE),pure)
+
+$(DEMO)/.swarm: $(DEMO)/.runtime $(PACKAGED)
+	@$(if $(SWARM_MYPYC),,echo "compiling, where this machine can, takes two to three minutes; SWARM_MYPYC=0 skips it")
+	$(call build_and_install,$(DEMO),demo)
 
 # Goes on where it was interrupted. Needs apt, the cross compilers, and a Python of each target's version.
 wheels: $(VENV)/.runtime  ## the wheels of TARGETS in dist: pure, and compiled for Debian 12 and 13 on three architectures
@@ -129,8 +132,8 @@ wheels: $(VENV)/.runtime  ## the wheels of TARGETS in dist: pure, and compiled f
 
 # What people run ----------------------------------------------------------------------------------------
 
-demo: $(PURE)/.swarm  ## a mesh of three nodes counts the words of real files, then everything is gone
-	@env -u PYTHONPATH $(PURE_BIN)/python -P tools/demo.py
+demo: $(DEMO)/.swarm  ## a mesh of three nodes counts the words of real files, then everything is gone
+	@env -u PYTHONPATH $(DEMO)/bin/python -P tools/demo.py
 
 test: $(PURE)/.dev $(PURE)/.swarm  ## the quick tests, on the pure build; needs no compiler and no root
 	@$(PURE_BIN)/python tools/side_by_side.py 1 "$(MAKE) pure PART=1/3" 2 "$(MAKE) pure PART=2/3" 3 "$(MAKE) pure PART=3/3"
@@ -294,5 +297,5 @@ fuzz: $(PURE)/.dev $(PURE)/.swarm  ## every decoder, FUZZ_SECONDS in all; keeps 
 		--seconds $(FUZZ_SECONDS) --keep $(abspath $(WORK))/fuzz/finds $(ARGS)
 
 clean:  ## remove everything that make made
-	rm -rf $(VENV) $(PURE) $(LOWEST) $(WORK) build dist *.egg-info .mypy_cache .ruff_cache .pytest_cache .hypothesis .import_linter_cache
+	rm -rf $(VENV) $(PURE) $(LOWEST) $(DEMO) $(WORK) build dist *.egg-info .mypy_cache .ruff_cache .pytest_cache .hypothesis .import_linter_cache
 	find swarm sims tools tests -name __pycache__ -type d -prune -exec rm -rf {} +

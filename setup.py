@@ -1,8 +1,7 @@
-"""Build of swarm: everything is in pyproject.toml but the compilation of the pure cores by mypyc.
+"""Build of swarm: everything is in pyproject.toml but the compilation of the hot modules by mypyc.
 
-The build is pure unless the environment variable SWARM_MYPYC is ``1``, because compiling takes minutes. ``0``
-is the same as unset, and any other value is an error. A compilation that fails fails the build: there is
-never a silent fallback. docs/internals/decisions/0006-mypyc.md has the reasons.
+This file compiles only with SWARM_MYPYC=1, and then a failure fails the build. Where the variable is not set,
+tools/build_backend.py decides. docs/internals/decisions/0006-mypyc.md has the reasons.
 """
 
 from __future__ import annotations
@@ -10,6 +9,8 @@ from __future__ import annotations
 import os
 import shlex
 import shutil
+import subprocess
+import sys
 import sysconfig
 import tomllib
 from concurrent.futures import ThreadPoolExecutor
@@ -18,9 +19,11 @@ from typing import Any
 
 from setuptools import Extension, setup
 from setuptools.command.build_ext import build_ext
+from setuptools.command.build_py import build_py
 
 ROOT = Path(__file__).resolve().parent
 VARIABLE = "SWARM_MYPYC"
+REASON_VARIABLE = "_SWARM_WHY_PURE"
 GROUP = "swarm"
 OPTIMISATION = "1"
 """Of 0..3. Level 2 makes the simulator 5 % faster and the build a fifth longer; see the decision record."""
@@ -31,8 +34,15 @@ PRELUDE = f'#include "__native_{GROUP}.h"\n#include "__native_internal_{GROUP}.h
 def compiler_missing() -> str:
     """Return what is missing for compiling ("" when nothing is), as words for people."""
     command = shlex.split(os.environ.get("CC") or sysconfig.get_config_var("CC") or "cc")
-    if shutil.which(command[0]) is None:
+    if (compiler := shutil.which(command[0])) is None:
         return f"the C compiler {command[0]!r}"
+    # Without these tools, the compiler of macOS is a stub that opens a dialog.
+    is_apple = (sys.platform, Path(compiler).parent) == ("darwin", Path("/usr/bin"))
+    if (
+        is_apple
+        and subprocess.run(["/usr/bin/xcode-select", "-p"], capture_output=True, check=False).returncode
+    ):
+        return "Apple's compiler (`xcode-select --install`)"
     headers = [sysconfig.get_path(name) for name in ("include", "platinclude")]
     if not any((Path(folder) / "Python.h").is_file() for folder in headers):
         return f"Python.h in {headers[0]}"
@@ -60,7 +70,7 @@ def wants_compilation(setting: str | None, missing: str) -> bool:
     return setting == "1"
 
 
-def compiled_files(settings: dict[str, list[str]], root: Path) -> list[str]:
+def compiled_files(settings: dict[str, Any], root: Path) -> list[str]:
     """Return the modules to compile, as paths relative to `root`, sorted.
 
     Args:
@@ -70,21 +80,15 @@ def compiled_files(settings: dict[str, list[str]], root: Path) -> list[str]:
     Raises:
         SystemExit: the table names a module that does not exist.
     """
-    found: set[str] = set()
-    for name in settings["pure"] + settings["simulator"]:
-        found.update(_files_of(name, root))
-    for name in settings["interpreted"]:
-        found.difference_update(_files_of(name, root))
-    return sorted(found)
-
-
-def _files_of(name: str, root: Path) -> list[str]:
-    path = root / name.replace(".", "/")
-    files = sorted(path.rglob("*.py")) if path.is_dir() else [path.with_suffix(".py")]
+    files = [
+        f"{package.replace('.', '/')}/{name}.py"
+        for package, names in settings["compiled"].items()
+        for name in names
+    ]
     for file in files:
-        if not file.is_file():
-            raise SystemExit(f"pyproject.toml [tool.swarm] names {name}, but {file} does not exist")
-    return [file.relative_to(root).as_posix() for file in files]
+        if not (root / file).is_file():
+            raise SystemExit(f"pyproject.toml [tool.swarm.compiled] names {file}, which does not exist")
+    return sorted(files)
 
 
 def is_current(product: Path, sources: list[Path]) -> bool:
@@ -95,12 +99,22 @@ def is_current(product: Path, sources: list[Path]) -> bool:
     return all(source.stat().st_mtime_ns < made for source in sources)
 
 
+class build_pure(build_py):  # noqa: N801 - setuptools shows the class name as the name of the command
+    """Adds the file from which `swarm.version.why_pure` reads."""
+
+    def run(self) -> None:
+        """Copy the modules, and write the reason if the backend gave one."""
+        super().run()
+        if reason := os.environ.get(REASON_VARIABLE):
+            Path(self.build_lib, "swarm/why_pure.txt").write_text(reason, encoding="utf-8")
+
+
 class build_mypyc(build_ext):  # noqa: N801 - setuptools shows the class name as the name of the command
     """Translates the cores when it runs (not when setup.py is read) and compiles files in parallel."""
 
     def run(self) -> None:
         """Translate, then compile."""
-        self.distribution.ext_modules = translate(compiled_files(read_settings(), ROOT))
+        self.distribution.ext_modules = translate(compiled_files(read_pyproject()["tool"]["swarm"], ROOT))
         self.swig_opts = None  # setuptools splits it once more in the second round
         self.finalize_options()
         self.parallel = worker_count()
@@ -137,8 +151,8 @@ class build_mypyc(build_ext):  # noqa: N801 - setuptools shows the class name as
 
 
 def worker_count() -> int:
-    """Return how many compilers run at once."""
-    return max(2, os.cpu_count() or 2)
+    """Return how many compilers run at once; each takes up to 150 MB."""
+    return min(os.cpu_count() or 2, 5)
 
 
 def translate(files: list[str]) -> list[Extension]:
@@ -155,15 +169,10 @@ def translate(files: list[str]) -> list[Extension]:
     extensions: list[Extension] = mypycify(
         arguments, opt_level=OPTIMISATION, debug_level="0", multi_file=True, group_name=GROUP
     )
-    for extension in extensions:  # calls between modules need no table, and 7,000 names no memory
-        extension.extra_compile_args = [*extension.extra_compile_args, "-fvisibility=hidden"]
+    # With hidden symbols, calls between modules need no table. A new compiler's warnings are no failure.
+    for extension in extensions:
+        extension.extra_compile_args = [*extension.extra_compile_args, "-fvisibility=hidden", "-w"]
     return extensions
-
-
-def read_settings() -> dict[str, list[str]]:
-    """Return the table [tool.swarm] of pyproject.toml."""
-    table: dict[str, list[str]] = read_pyproject()["tool"]["swarm"]
-    return table
 
 
 def read_pyproject() -> dict[str, Any]:
@@ -174,16 +183,11 @@ def read_pyproject() -> dict[str, Any]:
 def main() -> None:
     """Run setuptools, with the cores as extensions when they are to be compiled."""
     if not wants_compilation(os.environ.get(VARIABLE), compiler_missing()):
-        setup()
+        setup(cmdclass={"build_py": build_pure})
         return
     # That there is an extension makes the wheel one for this platform; build_mypyc finds out which they are.
     announced = Extension(f"{GROUP}__mypyc", sources=[])
-    needed = read_pyproject()["project"]["optional-dependencies"]["build"]
-    setup(
-        ext_modules=[announced],
-        cmdclass={"build_ext": build_mypyc},
-        setup_requires=[line for line in needed if line.startswith("mypy")],
-    )
+    setup(ext_modules=[announced], cmdclass={"build_ext": build_mypyc})
 
 
 if __name__ == "__main__":

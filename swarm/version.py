@@ -4,11 +4,12 @@ from __future__ import annotations
 
 __version__ = "0.5.0"
 
+WHY_PURE_FILE = "why_pure.txt"
 _WITNESS = "swarm.core.timers"
 
 
 def is_compiled() -> bool:
-    """Return whether the pure cores run as machine code, which `swarm --version` shows.
+    """Return whether the hot modules run as machine code, which `swarm --version` shows.
 
     All compiled modules form one group, so one of them stands for all.
     """
@@ -18,6 +19,16 @@ def is_compiled() -> bool:
     assert spec is not None, f"{_WITNESS} is part of every installation"
     assert spec.origin is not None, f"{_WITNESS} has a file"
     return not spec.origin.endswith((".py", ".pyc"))
+
+
+def why_pure() -> str:
+    """Return why the installation did not compile, "" if it did or if the pure build was asked for."""
+    from pathlib import Path
+
+    try:
+        return Path(__file__).with_name(WHY_PURE_FILE).read_text(encoding="utf-8")
+    except OSError:
+        return ""
 
 
 def loads_pickles_of_0_2(_refusal: str, _variables: object) -> None:

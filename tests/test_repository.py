@@ -18,6 +18,7 @@ import pytest
 
 import swarm
 from swarm.version import __version__, is_compiled
+from tests.compiled_boundary import check_inheritance
 
 ROOT = Path(os.environ.get("SWARM_REPOSITORY", Path(__file__).resolve().parents[1]))
 PYPROJECT: dict[str, Any] = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))
@@ -112,8 +113,32 @@ def test_lists_of_the_build_name_existing_modules(setup_script: ModuleType, tmp_
     files = setup_script.compiled_files(PYPROJECT["tool"]["swarm"], ROOT)
     assert "swarm/core/timers.py" in files
     assert "swarm/core/errors.py" not in files
-    with pytest.raises(SystemExit, match=r"names swarm\.core"):
-        setup_script.compiled_files({"pure": ["swarm.core"], "simulator": [], "interpreted": []}, tmp_path)
+    with pytest.raises(SystemExit, match="names swarm/core/gone"):
+        setup_script.compiled_files({"compiled": {"swarm.core": ["gone"]}}, tmp_path)
+
+
+def module_of(path: Path) -> str:
+    return ".".join(path.relative_to(ROOT).with_suffix("").parts).removesuffix(".__init__")
+
+
+def test_inheritance_between_compiled_and_interpreted_modules(setup_script: ModuleType) -> None:
+    files = setup_script.compiled_files(PYPROJECT["tool"]["swarm"], ROOT)
+    paths = [path for top in ("swarm", "sims", "tests", "examples") for path in (ROOT / top).rglob("*.py")]
+    texts = {module_of(path): path.read_text(encoding="utf-8") for path in paths}
+    texts = {name: text for name, text in texts.items() if re.search(r"(?m)^ *class |^__all__", text)}
+    assert check_inheritance(texts, {module_of(ROOT / file) for file in files}) == []
+
+
+def test_faulty_inheritance_is_found() -> None:
+    modules = {
+        "p": "from p.hot import Closed",
+        "p.hot": "import p.cold\nclass Closed: ...\nclass Up(p.cold.Plain): ...\n"
+        "@mypyc_attr(allow_interpreted_subclasses=True)\nclass Open: size = 1; kind: ClassVar = 1",
+        "p.cold": "from p import Closed as C, hot\nclass Plain: ...\nclass Down(C[int]): ...\n"
+        "class Good(hot.Open): kind = 2\nclass Hiding(hot.Open): size = 2",
+    }
+    found = [line.split()[0] for line in check_inheritance(modules, {"p.hot"})]
+    assert found == ["p.hot.Up", "p.cold.Down", "p.cold.Hiding"]
 
 
 def test_only_changed_files_are_compiled_again(setup_script: ModuleType, tmp_path: Path) -> None:
@@ -179,13 +204,14 @@ def test_tables_of_the_wire() -> None:
     ]
 
 
-def test_pure_modules_import_only_pure_modules(setup_script: ModuleType) -> None:
+def test_pure_modules_import_only_pure_modules() -> None:
     settings = PYPROJECT["tool"]["swarm"]
-    pure = setup_script.compiled_files({**settings, "interpreted": []}, ROOT)
-    names = {file.removesuffix(".py").removesuffix("/__init__").replace("/", ".") for file in pure}
+    places = [ROOT / name.replace(".", "/") for name in settings["pure"] + settings["simulator"]]
+    pure = [file for one in places for file in list(one.rglob("*.py")) or [one.with_suffix(".py")]]
+    names = set(map(module_of, pure))
     strangers: list[str] = []
     for file in pure:
-        for node in ast.walk(ast.parse((ROOT / file).read_text(encoding="utf-8"))):
+        for node in ast.walk(ast.parse(file.read_text(encoding="utf-8"))):
             if (
                 not isinstance(node, ast.ImportFrom)
                 or node.module is None

@@ -141,9 +141,7 @@ def main() -> int:
         wheel = options.out / wheel_name(target)
         try:
             if not is_current(wheel):
-                print(
-                    f"{target}: building{'' if target == 'pure' else ', about ten CPU minutes'}", flush=True
-                )
+                print(f"{target}: building{'' if target == 'pure' else ', a few CPU minutes'}", flush=True)
                 build(target, options.work.absolute(), options.out.absolute(), options.mirror)
             print(f"{target}: {wheel}", flush=True)
         except SwarmError as error:

@@ -13,7 +13,7 @@ from collections import Counter
 from pathlib import Path
 
 import swarm
-from swarm.version import __version__, is_compiled
+from swarm.version import __version__, is_compiled, why_pure
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "examples"))
 import wordcount
@@ -74,6 +74,8 @@ def main() -> int:
     """Show it; 1 when the answer is wrong."""
     begun = time.monotonic()
     print(f"swarm {__version__}, cores {'compiled' if is_compiled() else 'in pure Python'}", flush=True)
+    if why_pure():
+        print(f"not compiled because {why_pure()}")
     chunks = wordcount.read_corpus(CORPUS_BYTES)
     with swarm.local(nodes=NODES) as mesh:
         names = ", ".join(wait_for_nodes(mesh))

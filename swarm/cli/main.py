@@ -201,10 +201,12 @@ class LazyGroup(click.Group):
 def _print_version(ctx: click.Context, _parameter: click.Parameter, is_asked: bool) -> None:
     if not is_asked or ctx.resilient_parsing:
         return
-    from swarm.version import __version__, is_compiled
+    from swarm.version import __version__, is_compiled, why_pure
 
     python = ".".join([str(number) for number in sys.version_info[:3]])
     click.echo(f"swarm {__version__}, compiled: {'yes' if is_compiled() else 'no'}, Python {python}")
+    if reason := why_pure():
+        click.echo(f"not compiled because {reason}")
     ctx.exit()
 
 

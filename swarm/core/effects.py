@@ -13,6 +13,8 @@ from __future__ import annotations
 
 from typing import Final, final
 
+from mypy_extensions import mypyc_attr
+
 from swarm.core.ids import Address, Ballot, NodeId, ObjectName
 from swarm.core.records import Record
 from swarm.core.resources import HeldUnits
@@ -21,6 +23,7 @@ NOT_KEPT: Final = -1
 """In the place of an encoding: of an object that may be gone after a restart."""
 
 
+@mypyc_attr(allow_interpreted_subclasses=True)
 class Effect(Record):
     """Base of all effects."""
 

@@ -27,6 +27,7 @@ from swarm.provision.wheel_choice import (
     requirements_of,
     this_platform,
 )
+from swarm.version import WHY_PURE_FILE
 
 Wheelhouse = dict[Wheel, Path]
 """Wheels and where they are, the preferred ones first."""
@@ -188,6 +189,7 @@ def _files_of(name: str, found: importlib.metadata.Distribution) -> dict[str, Pa
         if spec is not None and spec.origin is not None:
             root = Path(spec.origin).parent
             files.update({path.relative_to(root.parent).as_posix(): path for path in root.rglob("*")})
+    files.pop(f"swarm/{WHY_PURE_FILE}", None)  # it is about this machine
     return {inside: path for inside, path in files.items() if path.suffix != ".pyc" and path.is_file()}
 
 

@@ -5,6 +5,8 @@ from __future__ import annotations
 import math
 from typing import Final, final
 
+from mypy_extensions import mypyc_attr
+
 from swarm.core.effects import Effect
 from swarm.core.ids import JobId, NodeId
 from swarm.scheduler.config import SchedulerConfig
@@ -39,6 +41,7 @@ class Term:
         self.is_collecting = False
 
 
+@mypyc_attr(allow_interpreted_subclasses=True)
 class Part:
     """A part of the leader. The scheduler calls these methods on all its parts; by default they do nothing.
 

@@ -64,6 +64,7 @@ class Evidence:
         uses_multicast: the running node does, or one would.
         is_root: this process may do anything.
         is_phone, is_mac: this is Android, or macOS.
+        why_pure: why the installation did not compile, as `swarm.version.why_pure` says.
         interfaces: all that are up.
         usable: names of those on which hellos go out.
         named: names of those that the node here was told to use, empty for no choice.
@@ -90,6 +91,7 @@ class Evidence:
     is_root: bool = False
     is_phone: bool = False
     is_mac: bool = False
+    why_pure: str = ""
     interfaces: list[Interface] = field(default_factory=list)
     usable: list[str] = field(default_factory=list)
     named: list[str] = field(default_factory=list)

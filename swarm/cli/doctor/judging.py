@@ -56,6 +56,10 @@ def judge(evidence: Evidence) -> list[Finding]:
         *_judge_sizes(evidence),
         *[Finding(code, DOUBTFUL, text, cure) for code, text, cure in sorted(evidence.hardware)],
     ]
+    if evidence.why_pure:
+        text = f"this is the pure build, which schedules more slowly, because {evidence.why_pure}"
+        cure = "none needed; `SWARM_MYPYC=1 pip install .` in the clone compiles, or shows the whole error"
+        found.append(Finding("pure_build", NOTE, text, cure))
     order = (WRONG, DOUBTFUL, NOTE, GOOD)
     return sorted(found, key=lambda finding: order.index(finding.level))
 

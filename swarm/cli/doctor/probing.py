@@ -41,6 +41,7 @@ from swarm.net.security.seal import PAYLOAD_SIZE_MAX, BadSeal, Sealer
 from swarm.net.sockets import DISCOVERY_PORT, NodeSockets, open_sockets
 from swarm.net.streams.http_stream import HttpStream
 from swarm.net.udp import UdpEndpoint
+from swarm.version import why_pure
 from swarm.wire.codec import Body, Stamp, pack_frame, unpack_frame_untrusted
 from swarm.wire.messages import CLIENT_HELLO, HELLO
 
@@ -74,6 +75,7 @@ async def examine(home: Path | None, mesh: str, seconds: float) -> Evidence:
     place = Home(home or default_home())
     evidence = Evidence(home=str(place.root), is_root=host_facts.is_root(), is_phone=is_android())
     evidence.is_mac = sys.platform == "darwin"
+    evidence.why_pure = why_pure()
     try:
         reach: Reach | None = find_reach("", mesh, home)
     except ConnectFailed:

@@ -121,7 +121,7 @@ def builds_text(builds: dict[str, list[str]], platforms: Sequence[Platform], is_
     if pure and builds["compiled"]:
         lines = [f"The build is compiled for {', '.join(builds['compiled'])}, and pure elsewhere."]
     if targets := [target for target in map(build_target, pure) if target]:
-        # One target is ten minutes of work, so the command names the likeliest: the newest 64-bit Pi.
+        # One target is minutes of work, so the command names the likeliest: the newest 64-bit Pi.
         target = max(targets, key=lambda name: (name.endswith("arm64"), name))
         others = ", ".join(name for name in targets if name != target)
         command = f"make wheels TARGETS={target} && swarm upgrade dist"
