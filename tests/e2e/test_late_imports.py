@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 import json
+import os
 import subprocess
 import sys
 import textwrap
 
 import pytest
 
+from swarm.exec.isolation.sandbox import refusal
 from tests.e2e.test_files import ALONE
 from tests.leaks import without_leaks
 from tests.mesh_processes import Host, agreed_leader, clean_environment, wait_for
+from tests.wheels import make_wheel
 
 CHECKER = "try:\n    from dates import VALUE\nexcept ImportError:\n    VALUE = 'fallback'"
 REAL = """import os, sys
@@ -78,10 +81,11 @@ def laptop(tmp_path_factory):
     board = tmp_path_factory.mktemp("board")
     install(board, "arrays", version="0.5")
     install(board, "camera", {"camera.py": "from arrays import VALUE"}, about="Requires-Dist: arrays\n")
+    strict = ["--disk", "100M", *([] if refusal() else ["--sandbox", "isolated"])]
     with without_leaks(Host()) as host:
         invitation = "--new"
         for name, variables in {"bare": {}, "board": {"PYTHONPATH": str(board)}}.items():
-            node = host.node(name, *ALONE, "--cores", "1")
+            node = host.node(name, *ALONE, "--cores", "1", *(strict if name == "bare" else []))
             node.begin(invitation, environment=variables)
             invitation = node.wait_ready().get("invitation")
         wait_for(lambda: agreed_leader(host.nodes), 60.0, "two nodes that agree")
@@ -219,3 +223,46 @@ def test_imports_that_only_register(laptop):
         print(mesh.submit(lambda: __import__("avif").register() or image("avif")).result())
     """)
     assert output == ["1", "True", "2"]
+
+
+def test_maps_quorums_streams_limits_and_commands(laptop):
+    for name in ("mapped", "limited", "commanded"):
+        install(laptop.site, name)
+    output, _ = laptop.run("""
+        def late(name):
+            return eval(f"__import__({name!r}).VALUE")
+        def items():
+            yield late("mapped")
+        print(mesh.submit(late, "limited", memory="200M", disk="1M").result())
+        print(*set(mesh.gather(mesh.map(late, ["mapped"] * 300))))
+        print(mesh.options(quorum=2, compare=lambda a, b: a == b).submit(late, "mapped").result())
+        print(*mesh.submit(list, swarm.task(items).stream()).result())
+    """)
+    (laptop.work / "commanded.txt").touch()
+    command = ["python", "-c", "import sys; print(__import__(sys.argv[1]).VALUE)", "{.}"]
+    output += laptop.python("-m", "swarm", "map", "commanded.txt", "--", *command)[0]
+    assert output == ["limited 1.0", *["mapped 1.0"] * 3, "commanded 1.0"]
+
+
+def test_named_requirements_stay_and_other_imports_arrive(laptop):
+    wheel = make_wheel(laptop.work.with_name("wheels"), "dates", "0.1", source="VALUE = 'pinned'")
+    install(laptop.site, "demanding", about="Requires-Dist: dates>=1\n")
+    output, _ = laptop.run(f"""
+        mesh.close()
+        mesh = swarm.connect(environment={{"requirements": ["{wheel}"]}})
+        there("@('checker').VALUE")
+        there("@('demanding').VALUE")
+    """)
+    assert output[0] == "pinned"
+    assert "dates>=1" in output[1]
+
+
+def test_a_package_without_room_leaves_nothing_behind(laptop):
+    install(laptop.site, "huge", {"huge/__init__.py": "", "huge/data": ""})
+    os.truncate(laptop.site / "huge/data", 120_000_000)
+    output, _ = laptop.run("""
+        there("@('huge')")
+        there("@('glob').glob(@('sys').prefix + '/../*/lib/*/*/huge*'), @('dates').VALUE")
+    """)
+    assert "no room" in output[0]
+    assert output[1:] == ["([], 'dates 1.0')"]

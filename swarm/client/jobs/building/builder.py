@@ -149,6 +149,7 @@ class JobBuilder:
         self.expect_writes: Callable[[int, Workspace, object], None] = lambda *_: None
         self.is_detached = self.is_named = False
         self._offered = ""
+        self._fixed_inputs: dict[bytes, list[int]] = {b"": []}  # of environments without a workspace
         self.following: Follower | None = None
         self.settings: SettingsFollower | None = None
         self._searched: Data | None = None
@@ -671,8 +672,8 @@ class JobBuilder:
         options = completed
         if is_new and function is not None and (_SHARES in payload or _SHARES in function.data):
             options = at_level(options, LEVEL_0_3)
-        manifest = None
-        if options.environment:
+        manifest, fixed = None, self._fixed_inputs.get(options.environment)
+        if fixed is None:
             self._job_environments().prepare(options.environment, self.list_nodes)
             manifest = self._job_environments().manifest_for(options.environment)
         flat: list[int] = []
@@ -685,13 +686,12 @@ class JobBuilder:
             if inputs is not None and (self._number(inputs, pending) or slices):
                 pending.options = at_level(pending.options, LEVEL_0_3)
                 pending.output_count = 1 if slices else pending.output_count
-            if options.environment:
-                flat += self._job_environments().inputs_of(options.environment, manifest)
+            flat += self._inputs_of(options.environment, manifest) if fixed is None else fixed
             index = self._append(pending)
             future: Future[Any] = Future(self._owner, index) if adopted is None else adopted
             future.index = index
             self._table.register(future)
-            if names or options.environment:
+            if names or fixed is None:
                 self._note_outputs(future, pending, names, slices)
             if self.is_checkpointed:
                 self._evicted += self._function_data.evict() + self._uploaded.evict()
@@ -720,6 +720,12 @@ class JobBuilder:
             task.options = at_level(task.options, LEVEL_0_5)
             task.inputs.extend(packs)
         return has_group
+
+    def _inputs_of(self, environment: bytes, manifest: Data | None) -> list[int]:
+        found = self._job_environments().inputs_of(environment, manifest)
+        if environment not in self._job_environments().workspaces:
+            self._fixed_inputs[environment] = found
+        return found
 
     def _note_outputs(
         self, future: Future[Any], task: PendingTask, names: tuple[str, ...], slices: int
