@@ -170,6 +170,8 @@ def _parse(lines: Sequence[str], where: str) -> GitIgnoreSpec:
             with warnings.catch_warnings(action="ignore", category=FutureWarning):  # of `re`, about "[["
                 patterns += GitIgnoreSpec.from_lines([_exact(composed(line))]).patterns
         except (ValueError, re.error):
+            if where.endswith(".gitignore"):  # git passes over such a line, so its user has never noticed it
+                continue
             raise ConfigError(
                 f"{where} has {line!r}, which is no pattern; write it as in .gitignore"
             ) from None

@@ -9,12 +9,24 @@ import os
 import pickle
 import re
 from collections.abc import Sequence
+from pathlib import Path
 from typing import Final, final
 
 TREE_PREFIX: Final = "workspace-"
 _BEFORE: Final = r"(?:(?<![\w.~)}-])|(?<=-[A-Za-z]))"
 _AFTER: Final = r"(?![\w.+@~-])"
 _PICKLE_START: Final = pickle.PROTO + b"\5"
+
+
+def is_filled(path: Path) -> bool:
+    """Return whether there is a file that can be read without fetching it: placeholders have no blocks."""
+    with contextlib.suppress(OSError, ValueError):
+        return path.is_file() and (TREE_PREFIX not in str(path) or _has_content(path.stat()))
+    return False
+
+
+def _has_content(status: os.stat_result) -> bool:
+    return getattr(status, "st_blocks", 1) > 0 or not status.st_size
 
 
 @final

@@ -35,6 +35,7 @@ from swarm.workspace.manifest import (
     smallest_first,
 )
 from swarm.workspace.packs import chunks_in
+from swarm.workspace.paths import is_filled
 from swarm.workspace.source import ContentSource
 
 AHEAD_BYTES_MAX: Final = 256 * 1024 * 1024
@@ -202,10 +203,11 @@ class Workspace:
         roots = {str(self.root), self.root.as_posix()}
         roots.update([typed] * (os.path.isabs(typed) and os.path.realpath(typed) == str(self.root)))
         is_complete = all([one.state == AHEAD or not (one.size or one.state) for one in entries.values()])
+        cure = f"to send it, add {self._flag}" + " {}" * ("{" not in self._flag)
         return Header(
             "" if self._is_partial or not self._relocates else "\n".join(sorted(roots)),
             str(self.root.stat().st_ino),
-            f"to send it, add {self._flag}" + " {}" * ("{" not in self._flag),
+            "put a copy into the working directory, and submit again" if self.is_whole else cure,
             self.is_in_place or self.is_live or not is_complete,
             self.is_in_place,
             self.is_whole,
@@ -282,7 +284,7 @@ class Workspace:
                 and (entry.size, entry.mtime_ns) == (status.st_size, status.st_mtime_ns)
             ):
                 has_room = entry.size <= _SMALL_BYTES or self._preserved_bytes + entry.size <= AHEAD_BYTES_MAX
-                if has_room and (name, entry) not in self._preserved:
+                if has_room and is_filled(path) and (name, entry) not in self._preserved:
                     self._preserved.add((name, entry))
                     self._preserved_bytes += entry.size
                     self._kept(name, entry)
@@ -333,7 +335,10 @@ class Workspace:
         if self.is_live:
             small = [key for key, one in entries.items() if 0 < one.size <= _SMALL_BYTES and not one.state]
             for name in heapq.nlargest(_RECENT_COUNT, small, key=lambda name: entries[name].mtime_ns):
-                entries[name] = entries[name] if entries[name].data else self._kept(name, entries[name])
+                if not entries[name].data and is_filled(
+                    Path(self._path_of(name))
+                ):  # this may be a task's tree
+                    entries[name] = self._kept(name, entries[name])
         return entries
 
     def _kept(self, name: str, entry: Entry) -> Entry:

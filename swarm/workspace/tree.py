@@ -31,12 +31,6 @@ _PINS_MAX: Final = 64
 _BYTECODE: Final = "__pycache__"
 
 
-def is_placeholder(path: Path | str) -> bool:
-    """Return whether a file may have no content yet, without opening it; raises OSError."""
-    status = os.lstat(path)
-    return stat.S_ISREG(status.st_mode) and status.st_size > 0 and not status.st_blocks
-
-
 @final
 class Tree:
     """See the module's text. Methods that need content raise FileUnavailable, and all raise OSError.
@@ -81,7 +75,7 @@ class Tree:
         """Put back what has changed, and what was adopted."""
         self._rebuild({*changes, *self._adopted})
 
-    def adopt(self, changes: Changes) -> None:
+    def adopt(self, changes: Changes, with_digests: bool = True) -> None:
         """Let some changes count as what the next task is given, such as its inputs."""
         for name, status in changes.items():
             path = f"{self.root}/{name}"
@@ -93,7 +87,7 @@ class Tree:
             self._signatures[name] = _signature(status)
             if stat.S_ISDIR(status.st_mode):
                 self._events.watch(path, name)
-            elif stat.S_ISREG(status.st_mode) and not self.placeholder_at(path, status):
+            elif with_digests and stat.S_ISREG(status.st_mode) and not self.placeholder_at(path, status):
                 with contextlib.suppress(PermissionError), open(path, "rb") as file:
                     self._adopted[name] = Original(*digest_and_size(file), mtime_ns=status.st_mtime_ns)
 

@@ -277,10 +277,12 @@ def test_an_input_does_not_hide_its_neighbours(laptop):
     assert laptop.run("map", *words)[0] == "a10"
 
 
-def test_a_script_is_told_of_an_unsent_file_and_of_one_that_stays_on_the_node(laptop):
-    write({"job.py": f"open('{laptop.project}/made.txt', 'w').close()", "read.py": "open(chr(116))", "t": ""})
-    assert "add --with t" in laptop.run("submit", "read.py", code=1)[1]
-    assert f"'{laptop.project}/made.txt' was written on o" in laptop.run("submit", "job.py")[1]
+def test_a_script_is_told_of_a_file_that_stays_on_the_node(laptop, tmp_path):
+    write({"job.py": f"open('{tmp_path}/made.txt', 'w').close(); open('{laptop.project}/back', 'w').close()"})
+    assert (
+        f"'{tmp_path}/made.txt' was written on o" in laptop.run("submit", "job.py", "--save=.", "--tree")[1]
+    )
+    assert Path("back").exists()
 
 
 SETTINGS = """

@@ -20,9 +20,12 @@ import pytest
 import swarm
 from swarm.client.specs.program_orders import CREATED
 from swarm.errors import TaskFailed
+from swarm.exec.isolation import namespaces, sandbox
 from swarm.serialization.folders.directories import read_comment, unpack_directory
 from swarm.trees.originals import read_originals
 from swarm.trees.results import ResultWriter
+from swarm.wire.levels import LEVEL_0_4
+from swarm.workspace import project
 from swarm.workspace.project import Workspace
 from tests.e2e.test_files import ALONE, job_in
 from tests.e2e.test_laptop_apart import HIDE, Laptop, tree, write
@@ -56,14 +59,14 @@ NAMES = ["a.txt", "b c.csv", "ü.bin", "data/1.txt", "data/2.txt", "data/deep/3.
 
 @pytest.fixture(scope="module")
 def apart(tmp_path_factory):
-    project = tmp_path_factory.mktemp("project")
-    if not shutil.which("unshare") or subprocess.run([*HIDE, project, "true"], check=False).returncode:
+    folder = tmp_path_factory.mktemp("project")
+    if not shutil.which("unshare") or subprocess.run([*HIDE, folder, "true"], check=False).returncode:
         pytest.skip("hiding a folder needs a mount namespace")
-    with without_leaks(Host([*HIDE, str(project)])) as host:
+    with without_leaks(Host([*HIDE, str(folder)])) as host:
         node = host.node("board", *ALONE, "--cores", "2")
         node.begin("--new")
         node.wait_ready()
-        yield Laptop(host, project, "")
+        yield Laptop(host, folder, "")
 
 
 @pytest.fixture
@@ -287,3 +290,45 @@ def test_after_an_edit_only_the_chunks_around_it_are_sent_again(laptop):
             mesh.desk.handlers.clear()
             assert mesh.submit(Path("table").read_bytes).result() == Path("table").read_bytes()
     assert sizes[1] < 200_000 < len(content) < sizes[0]
+
+
+def test_a_working_dir_beyond_the_limit_arrives_on_demand(laptop, monkeypatch):
+    monkeypatch.setattr(project, "AHEAD_BYTES_MAX", 5)
+    write({".small": "1", "large": "2" * 9})
+    with swarm.connect(environment={"working_dir": "."}) as mesh:
+        assert mesh.submit(swarm.program(["cat", ".small", "large"])).result() == b"1" + b"2" * 9
+
+
+def test_a_mesh_with_an_older_node_gets_what_the_scan_finds(laptop, monkeypatch):
+    monkeypatch.setattr("swarm.client.jobs.job.ClientJob.lowest_level", lambda _job: LEVEL_0_4)
+    write({"named": "1", "other": "2"})
+    workspace = Workspace()
+    workspace.scan(["cat", "named"])
+    with swarm.connect(environment=workspace.environment()) as mesh:
+        assert mesh.submit(os.listdir).result() == ["named"]
+
+
+def test_the_pool_of_a_submitted_script_works_in_the_scripts_folder(laptop):
+    script = """
+import shutil, swarm
+with swarm.MeshExecutor(workspace=True) as pool:
+    pool.submit(shutil.copy, chr(120), chr(121)).result()
+"""
+    write({"job.py": script, "x": "1", "secret": "2", ".gitignore": "secret"})
+    laptop.run("submit", "job.py", "--save=.", "--tree")
+    assert Path("y").read_text() == "1"
+
+
+@pytest.mark.parametrize("means", ["landlock", "namespaces"])
+def test_an_isolated_node_fetches_and_returns_files(host, tmp_path, monkeypatch, means):
+    if reason := sandbox.refusal() or (means == "namespaces" and namespaces.refusal()):
+        pytest.skip(reason)
+    node = host.node("isolated", *ALONE, "--cores", "1", "--sandbox", "isolated")
+    without = {"PYTHONPATH": str(Path(__file__).parents[1] / "no_landlock")}
+    node.begin("--new", environment=without if means == "namespaces" else {})
+    node.wait_ready()
+    monkeypatch.chdir(tmp_path)
+    write({"a": "content"})
+    with swarm.connect(home=node.home.root, workspace=True) as mesh:
+        mesh.submit(subprocess.check_call, ["gzip", str(tmp_path / "a")]).result()
+    assert (gzip.decompress(Path("a.gz").read_bytes()), Path("a").exists()) == (b"content", False)

@@ -58,13 +58,14 @@ from swarm.serialization.folders.archives import packed_files
 from swarm.serialization.modules.needed_modules import LAZY, OPTIONAL, needs_in
 from swarm.serialization.serialize import dump_plain_call
 from swarm.trees.changes import SELECTION_VARIABLE
-from swarm.trees.ignore_files import IGNORE_FILE, files_to_send
+from swarm.trees.ignore_files import IGNORE_FILE, IgnoreRules, files_to_send
 from swarm.trees.selection import Selection
+from swarm.trees.walk import listed
 from swarm.wire.facts import digest_of
 from swarm.wire.job_part import TaskOptions
 from swarm.wire.levels import LEVEL_0_5
 from swarm.wire.messages import ENCODING_PICKLE, ENCODING_RAW, KIND_PYTHON
-from swarm.workspace.manifest import Entry, Manifest
+from swarm.workspace.manifest import AHEAD, Entry, Manifest, manifest_untrusted
 from swarm.workspace.project import Workspace
 
 KEYS: Final = ("requirements", "py_modules", "working_dir", "excludes", "ignore_files", "env_vars", "inherit")
@@ -212,6 +213,18 @@ def workspace_of(environment: bytes) -> Workspace | None:
     return found if isinstance(found, Workspace) else None
 
 
+def module_digests(environment: bytes) -> dict[str, bytes]:
+    """Return the digests of the Python files that an environment's workspace sends ahead, by path."""
+    if (found := _workspaces.get(described(environment).workspace)) is None:
+        return {}
+    entries = found.entries() if isinstance(found, Workspace) else manifest_untrusted(found[1].read()).entries
+    return {
+        name: one.data[:DIGEST_SIZE] or digest_of(b"")
+        for name, one in entries.items()
+        if name.endswith(".py") and one.is_file and (one.state == AHEAD or not one.size)
+    }
+
+
 def with_live_workspace(environment: Mapping[str, Any] | None, more: object) -> dict[str, Any]:
     """Return an environment for ``workspace=True``, or for a list of further paths; raises ConfigError."""
     paths = [] if more is True else more
@@ -287,10 +300,8 @@ def _pack(environment: Mapping[str, Any]) -> bytes:
         names=_list_of(environment, "ignore_files"),
         say=lambda line: say(f"swarm: {line}\n"),
     )
-    workspace, identity = environment.get("workspace"), b""
+    workspace, identity = _workspace_in(environment), b""
     if workspace is not None:
-        if not isinstance(workspace, Workspace) or environment.get("working_dir"):
-            raise ConfigError("an environment has no 'workspace'; pass workspace=True, without a working_dir")
         identity, needs = (
             workspace.identity() + workspace.serial,
             " ".join(sorted(_needs_of(workspace.selection))),
@@ -300,11 +311,7 @@ def _pack(environment: Mapping[str, Any]) -> bytes:
         archives.append(_packed_selection(environment["working_dir"]))
         working_dir, needs = archives[0].key[:-1], " ".join(sorted(_needs_of(environment["working_dir"])))
     elif environment.get("working_dir"):
-        if not isinstance(environment["working_dir"], (str, os.PathLike)):
-            raise ConfigError(f"working_dir is the path of a folder, not {environment['working_dir']!r}")
-        root = Path(environment["working_dir"]).expanduser().resolve()
-        if not root.is_dir():
-            raise ConfigError(f"working_dir {str(root)!r} is no folder")
+        root = _folder_of(environment["working_dir"])
         archives.append(_packed_tree(root, "", "working_dir", files_of))
         working_dir = archives[0].key[:-1]
     named = _list_of(environment, "py_modules")
@@ -328,6 +335,29 @@ def _pack(environment: Mapping[str, Any]) -> bytes:
     ).packed()
     _archives[packed] = archives
     return packed
+
+
+def _workspace_in(environment: Mapping[str, Any]) -> Workspace | None:
+    workspace, folder = environment.get("workspace"), environment.get("working_dir")
+    if workspace is not None and (folder or not isinstance(workspace, Workspace)):
+        raise ConfigError("an environment has no 'workspace'; pass workspace=True, without a working_dir")
+    # A script that starts again on another node must submit the same bytes, as only an archive has them.
+    if folder and not isinstance(folder, Selection) and NODE_VARIABLE not in os.environ:
+        root = _folder_of(folder)
+        rules = IgnoreRules(root, _list_of(environment, "excludes"), _list_of(environment, "ignore_files"))
+        workspace = Workspace(root, whole=True, ignore=rules, relocate=False)
+        for line in workspace.report():
+            say(f"swarm: {line}\n")
+    return workspace
+
+
+def _folder_of(working_dir: object) -> Path:
+    if not isinstance(working_dir, (str, os.PathLike)):
+        raise ConfigError(f"working_dir is the path of a folder, not {working_dir!r}")
+    root = Path(working_dir).expanduser().resolve()
+    if not root.is_dir():
+        raise ConfigError(f"working_dir {str(root)!r} is no folder")
+    return root
 
 
 def _list_of(environment: Mapping[str, Any], key: str) -> list[Any]:
@@ -448,9 +478,8 @@ def _for_older_nodes(environment: bytes, workspace: Workspace, holder: object) -
     if workspace.is_live:
         raise ConfigError("workspace=True needs swarm 0.5.0 on all nodes; run `swarm upgrade`")
     if workspace.is_whole:
-        whole = Selection()
-        whole.files.update({name: workspace.root / name for name in workspace.entries()})
-        archives = [_packed_selection(whole)]
+        files = filter(Path.is_file, map(workspace.root.joinpath, workspace.entries()))
+        archives = [_packed_tree(workspace.root, "", "working_dir", lambda _root: files)]
     elif workspace.selection.files:
         archives, description.variables[SELECTION_VARIABLE] = [_packed_selection(workspace.selection)], "1"
     for line in set(workspace.selection.report()) - set(workspace.selection.report(with_large=False)):
@@ -530,6 +559,11 @@ class JobEnvironments:
                 ahead, cached, _ = self._packs[workspace]
             else:
                 is_lasting = workspace.is_detached or self._host.is_lasting()
+                if is_lasting and workspace.is_whole and (rest := workspace.listing()[1]):
+                    raise ConfigError(
+                        f"working_dir has more than {SIZE_MAX >> 20} MiB, and detached work cannot fetch "
+                        f"{listed(rest)} later; name what tasks do not need in {IGNORE_FILE}"
+                    )
                 ahead, cached = self._host.session_files().pack_of(workspace, entries, is_lasting)
             manifest = padded(
                 Data(Manifest(workspace.header, entries, cached).packed(), ENCODING_RAW, "manifest")

@@ -42,13 +42,12 @@ class SettingsFollower(Protocol):
 @functools.lru_cache(maxsize=64)
 def modules_of(environment: bytes) -> SentModules | None:
     """Return the modules of an environment that this process has packed, None if it has no folders."""
-    from swarm.client.specs.environments import archives_of  # most programs name no environment
+    from swarm.client.specs.environments import archives_of, module_digests  # most programs name none
 
     description = described(environment)
     first = int(bool(description.working_dir))
     archives = [archive.data for archive in archives_of(environment)[: first + len(description.modules)]]
-    working = {name: digest(source) for name, source in _of_workspace(environment).items()}
-    working |= _digests(archives[:first])
+    working = module_digests(environment) | _digests(archives[:first])
     return SentModules(working, _digests(archives[first:])) if archives or working else None
 
 

@@ -24,7 +24,7 @@ from swarm.daemon.policy.rules import NAMES, Rules, with_values
 from swarm.daemon.policy.traffic import Traffic
 from swarm.daemon.sensors import host
 from swarm.daemon.sensors.readings import Readings
-from swarm.exec.ipc.downloads import tell_executors
+from swarm.exec.ipc.downloads import tell_executors, tell_rates
 from swarm.exec.worker.pause import GOES_ON
 from swarm.home.directory import Home, read_json_file, write_private
 from swarm.home.json_text import to_json
@@ -104,6 +104,7 @@ class Owner:
         self._may_transfer.set()
         self.decision = Decision()
         tell_executors(self._root, "")
+        tell_rates(self._root, 0, 0)
 
     def _tasks_root(self) -> int:
         return self._server_pid()
@@ -211,6 +212,7 @@ class Owner:
             self._bound_memory(most_bytes)
             self._tell({"memory": min(self._memory_bytes, most_bytes or self._memory_bytes)})
         self._limit_rates(decision.upload_rate, decision.download_rate)
+        tell_rates(self._root, decision.upload_rate, decision.download_rate)
         if not decision.transfers:
             self._may_transfer.set()
         elif self._may_transfer.is_set():

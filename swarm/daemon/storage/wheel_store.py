@@ -109,6 +109,7 @@ class WheelStore:
         return ""
 
     def _own(self) -> dict[str, object]:
+        answer_about_files(self._store, "")  # which removes what has expired
         _evict_wheels(self._store, sum([size for _, size, _ in _wheels_in(self._store)]) - WHEELS_SIZE_MAX)
         wheels = [path.name for _, _, path in _wheels_in(self._store)]
         told = {"platform": list(own_platform()), "packages": installed_versions()}

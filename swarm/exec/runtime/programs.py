@@ -54,12 +54,13 @@ from swarm.exec.runtime.data.task_data import OutputWriter, TaskInput
 from swarm.exec.runtime.failures import AttemptFailed
 from swarm.exec.runtime.start_errors import is_shortage, missing_command, not_found, why_not_started
 from swarm.exec.runtime.workspace.input_status import restore, statuses_in
-from swarm.exec.runtime.workspace.program_files import TreeFiles, is_filled
+from swarm.exec.runtime.workspace.program_files import TreeFiles
 from swarm.serialization.modules.package_versions import python_of_script
 from swarm.trees.changes import SELECTION_VARIABLE
 from swarm.wire.codec import unpack_untrusted
 from swarm.wire.facts import Failure, Output
 from swarm.wire.messages import ENCODING_RAW, ERROR_TASK
+from swarm.workspace.paths import is_filled
 
 if TYPE_CHECKING:
     from swarm.exec.runtime.workspace.task_tree import TaskTree

@@ -22,6 +22,7 @@ from swarm.exec.ipc.missed_files import has_match, missed_note
 from swarm.exec.ipc.variables import LIBRARIES_VARIABLE, NODE_VARIABLE
 from swarm.exec.runtime.calls.named_paths import texts_in
 from swarm.trees.changes import SELECTION_VARIABLE
+from swarm.workspace.paths import is_filled
 
 _LISTS: Final = re.compile(r"\b(?:[ir]?glob|listdir|scandir|iterdir)\b|(?:\.|^)walk\b")
 _OPENS: Final = re.compile(r"\b(?:open|read_\w+|load|loadtxt)\(")
@@ -84,8 +85,7 @@ class Lookups:
                 one
                 for at in project
                 for one in at.rglob("*.py")
-                if one.relative_to(at).parts[0] not in libraries
-                and one.lstat().st_blocks  # else a placeholder
+                if one.relative_to(at).parts[0] not in libraries and is_filled(one)
             )
             for path in itertools.islice(own, _MODULES_MAX):
                 with contextlib.suppress(OSError):

@@ -22,6 +22,7 @@ from typing import Final, final
 from swarm.exec.ipc.variables import NODE_VARIABLE
 from swarm.formats.terminal import printable
 from swarm.trees.changes import version_at, version_of
+from swarm.workspace.paths import is_filled
 
 PARENT: Final = "_parent"
 """The folder among a task's created files that has what it wrote into ``..``."""
@@ -158,9 +159,7 @@ def with_scripts(folder: Path, command: Sequence[str]) -> list[str]:
     words = list(command[1:])
     for word in command[:3]:
         is_script = word.endswith(_SCRIPT_SUFFIXES) or (word == command[0] and word.startswith("./"))
-        if is_script and not word.startswith("/") and os.path.isfile(folder / word):  # noqa: PTH113 - a Path may raise
-            if not (folder / word).stat().st_blocks:  # a placeholder, which the program may not need
-                continue
+        if is_script and not word.startswith("/") and is_filled(folder / word):
             with contextlib.suppress(OSError), (folder / word).open("rb") as file:
                 text = file.read(_SCRIPT_BYTES_MAX)
                 words += [] if b"\0" in text else [os.fsdecode(text)]

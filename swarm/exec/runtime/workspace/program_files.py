@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, final
@@ -16,13 +15,6 @@ from swarm.wire.messages import ENCODING_RAW
 
 if TYPE_CHECKING:
     from swarm.exec.runtime.workspace.task_tree import TaskTree
-
-
-def is_filled(path: Path) -> bool:
-    """Return whether a file can be read without fetching it."""
-    with contextlib.suppress(OSError, ValueError):
-        return path.is_file() and (path.stat().st_blocks > 0 or not path.stat().st_size)
-    return False
 
 
 @final

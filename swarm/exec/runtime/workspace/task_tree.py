@@ -138,7 +138,8 @@ class TaskTree:
 
     def leave(self) -> str:
         """End a call; return the path of a file that it wrote in vain, "" for none."""
-        if self._events.is_complete and not self._news.poll(0):
+        # What is written into a `working_dir` stays, and the warning about it is not worth a walk.
+        if (self._events.is_complete or self.header.is_whole) and not self._news.poll(0):
             return ""
         try:
             self.check()
@@ -146,7 +147,7 @@ class TaskTree:
             self._call("reset", False)
             raise
         if not self.header.is_in_place:
-            return str(self._call("reset", self.header.is_whole))
+            return str(self._call("reset", self.header.is_whole, False))
         originals = self.gather(self._returned, lambda line: progress_reporting.note(WARNING + line))
         if originals or self._returned.exists():
             self._originals, was_asked[0] = originals, True  # which ends a range behind this call

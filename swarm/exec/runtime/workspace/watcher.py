@@ -22,7 +22,7 @@ from typing import IO, Any, Final, final
 
 from swarm.core.errors import SwarmError
 from swarm.exec.ipc.cached_files import cache_if_pack, mark_used
-from swarm.exec.ipc.downloads import why_none
+from swarm.exec.ipc.downloads import keep_to_rates, why_none
 from swarm.exec.ipc.store_quota import check_room
 from swarm.exec.ipc.wheels import wheel_file
 from swarm.exec.isolation.sandbox import ENVIRONMENTS
@@ -123,7 +123,7 @@ class Watcher:
         """Bring the tree to the manifest, given the pack of the job; return whether inotify covers it."""
         shared, project = (
             self._store.parent / ENVIRONMENTS,
-            digest_of(os.fsencode(self._manifest.header.roots)),
+            digest_of(os.fsencode(self._manifest.header.inode)),
         )
         log = shared / f"files-{project.hex()}-{job}" / LOG
         paths = [self._store / wheel_file(digest) for digest in self._manifest.cached]
@@ -164,11 +164,14 @@ class Watcher:
         if failure is not None:
             raise failure
 
-    def reset(self, keeps_changes: bool) -> str:
+    def reset(self, keeps_changes: bool, may_return: bool = True) -> str:
         """Undo or adopt all changes; return the name of a visible file among them, "" if there is none."""
         changes, root = self._tree.take_changes(), self._tree.root
         files = [name for name in changes if "/." not in f"/{name}" and Path(root, name).is_file()]
-        (self._tree.adopt if keeps_changes else self._tree.restore)(changes)
+        if keeps_changes:
+            self._tree.adopt(changes, may_return)
+        else:
+            self._tree.restore(changes)
         self._gate.appends.clear()
         return min(files, default="")
 
@@ -240,7 +243,9 @@ class Watcher:
     def _ask(self, topic: str, payload: bytes, name: str) -> bytes:
         if client_requests.ticket[0] and (reason := why_none(self._store.parent / ENVIRONMENTS)):
             raise PermissionError(f"the owner of this node forbids transfers now ({name}): {reason}")
-        return client_requests.ask_client(topic, payload, name, partial(send, self._side))
+        answer = client_requests.ask_client(topic, payload, name, partial(send, self._side))
+        keep_to_rates(self._store.parent / ENVIRONMENTS, len(payload), len(answer))
+        return answer
 
     def _reserve(self, job: str, log: Path, size: int, more: int) -> None:
         mark_used(self._store, job, log.parent.name)

@@ -45,6 +45,15 @@ def names_in(archive: bytes, folder: Path) -> list[str]:
     return sorted([path.relative_to(folder).as_posix() for path in folder.rglob("*") if path.is_file()])
 
 
+def for_older_nodes(environment):
+    """Return the archives that a mesh of 0.4.0 gets; they have the files of the manifest."""
+    forget_environments()
+    packed = packed_environment(environment)
+    packed = environments._for_older_nodes(packed, environments.workspace_of(packed), sys)
+    assert described(packed).working_dir == environments._archives[packed][0].key[:-1]
+    return environments._archives[packed]
+
+
 def test_equal_folders_are_equal_bytes_and_tools_run(tmp_path: Path) -> None:
     one = make(tmp_path / "one", {"b.txt": "b", "tool.sh": "#!/bin/sh"})
     two = make(tmp_path / "two", {"tool.sh": "#!/bin/sh", "b.txt": "b"})
@@ -61,10 +70,8 @@ def test_a_working_directory_leaves_out_what_nobody_needs(tmp_path: Path) -> Non
     files = ["a.py", "pkg/b.py", ".git/config", "pkg/__pycache__/b.pyc", "env/pyvenv.cfg", "env/lib/x.py"]
     root = make(tmp_path / "work", dict.fromkeys([*files, "big/data.csv", "pkg/c.csv", "pkg/big/d"], "x"))
     (root / ".swarmignore").write_text("# data\n*.csv\n/big\npkg/bi*/\n")
-    packed = packed_environment({"working_dir": str(root)})
-    (archive,) = environments._archives[packed]
+    (archive,) = for_older_nodes({"working_dir": str(root)})
     assert names_in(archive.data, tmp_path / "out") == [".swarmignore", "a.py", "pkg/b.py"]
-    assert described(packed).working_dir == archive.key[:-1]
 
 
 @pytest.mark.skipif(not shutil.which("git"), reason="git is the reference")
@@ -94,15 +101,15 @@ def test_ignore_files_mean_what_they_mean_to_git(tmp_path: Path, top: str, inner
     subprocess.run(["git", "init", "-q"], cwd=root, check=True)
     listing = ["git", "ls-files", "--others", "--exclude-per-directory=.swarmignore"]
     expected = subprocess.check_output(listing, cwd=root, text=True).split()
-    (archive,) = environments._archives[packed_environment({"working_dir": str(root)})]
+    (archive,) = for_older_nodes({"working_dir": str(root)})
     assert names_in(archive.data, tmp_path / "out") == sorted(expected)
 
 
 def test_excludes_and_further_ignore_files_hold_for_modules_too(tmp_path: Path) -> None:
     root = make(tmp_path / "work", {"a.py": "", "key": "", "a.log": "", ".gitignore": "key\n!a.log"})
     more = {"excludes": ["*.log", ".gitignore"], "ignore_files": [".gitignore"]}
-    packed = packed_environment({"working_dir": str(root), "py_modules": [str(root)], **more})
-    sent = [names_in(one.data, tmp_path / str(i)) for i, one in enumerate(environments._archives[packed])]
+    archives = for_older_nodes({"working_dir": str(root), "py_modules": [str(root)], **more})
+    sent = [names_in(one.data, tmp_path / str(i)) for i, one in enumerate(archives)]
     assert sent == [["a.py"], ["work/a.py"]]
     for wrong in ("*.log", [3], ["a\\"]):
         with pytest.raises(ConfigError, match="excludes"):
@@ -112,9 +119,9 @@ def test_excludes_and_further_ignore_files_hold_for_modules_too(tmp_path: Path) 
 def test_a_name_that_is_not_utf8_can_be_left_out(tmp_path: Path) -> None:
     root = make(tmp_path / "work", {"a.py": "", "caf\udce9.txt": ""})
     with pytest.raises(ConfigError, match=r"udce9.txt' is not UTF-8 .*; rename it, or .* in \.swarmignore"):
-        packed_environment({"working_dir": str(root)})
+        for_older_nodes({"working_dir": str(root)})
     (root / ".swarmignore").write_text("caf*.txt\n")
-    (archive,) = environments._archives[packed_environment({"working_dir": str(root)})]
+    (archive,) = for_older_nodes({"working_dir": str(root)})
     assert names_in(archive.data, tmp_path / "out") == [".swarmignore", "a.py"]
 
 
@@ -158,7 +165,7 @@ def test_a_folder_that_is_too_large_names_its_largest_file(
     monkeypatch.setattr(environments, "SIZE_MAX", 10)
     root = make(tmp_path / "work", {"a": "1" * 6, "b": "1" * 5})
     with pytest.raises(ConfigError, match=r"'a' alone has.*\.swarmignore"):
-        packed_environment({"working_dir": str(root)})
+        for_older_nodes({"working_dir": str(root)})
 
 
 def test_paths_of_a_workflow_begin_at_its_file() -> None:
