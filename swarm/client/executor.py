@@ -85,15 +85,7 @@ class Executor(concurrent.futures.Executor):
     ) -> None:
         if max_workers is not None and max_workers <= 0:
             raise ValueError("max_workers must be greater than 0")
-        options, self._environment = {}, b""
-        if workspace is not False:
-            from swarm.client.specs.environments import packed_environment, with_live_workspace
-
-            options["environment"] = with_live_workspace({"inherit": mesh.environment}, workspace)
-            self._environment = packed_environment(options["environment"], self)
-        self._dispatcher: Final = _Dispatcher(mesh, max_workers, release, options)
-        if options:  # which outlives this while calls wait
-            packed_environment(options["environment"], self._dispatcher)
+        self._dispatcher: Final = _Dispatcher(mesh, max_workers, release, workspace)
         weakref.finalize(self, self._dispatcher.stop)
 
     @property
@@ -111,7 +103,7 @@ class Executor(concurrent.futures.Executor):
         """
         promise: concurrent.futures.Future[T] = concurrent.futures.Future()
         self._dispatcher.put(
-            (promise, fn, args, kwargs, self._dispatcher.mesh.in_callers_folder(self._environment))
+            (promise, fn, args, kwargs, self._dispatcher.mesh.in_callers_folder(self._dispatcher.environment))
         )
         step_aside()  # a task cannot tell its node when it waits for such a future
         return promise
@@ -152,11 +144,17 @@ class _Dispatcher:
     """The thread of an executor. It holds no reference to the executor, which ends when it is dropped."""
 
     def __init__(
-        self, mesh: Host, max_workers: int | None, release: Callable[[], object], options: dict[str, Any]
+        self, mesh: Host, max_workers: int | None, release: Callable[[], object], workspace: object
     ) -> None:
         self.limit = max_workers or CALLS_PER_SLOT * max(mesh.slots(), 1)
         self._count_at = float("inf") if max_workers else time.monotonic() + SLOTS_AGE_S
         self.mesh = mesh
+        options, self.environment = {}, b""
+        if workspace is not False:
+            from swarm.client.specs.environments import packed_environment, with_live_workspace
+
+            options["environment"] = with_live_workspace({"inherit": mesh.environment}, workspace)
+            self.environment = packed_environment(options["environment"], self)
         self._submit = mesh.options(**options).submit
         self._release = release
         self._lock = threading.RLock()  # a done callback may submit

@@ -46,7 +46,9 @@ _CLASSES: Final = {
 }
 """The character classes of POSIX, as in ``[[:digit:]]``, which git knows and pathspec does not."""
 
-_Rules = list[tuple[Path, "GitIgnoreSpec"]]
+_Patterns = tuple["GitIgnoreSpec", re.Pattern[str]]
+"""With the texts of which a name must have one to match any: asking each pattern takes far longer."""
+_Rules = list[tuple[Path, _Patterns]]
 """The patterns of one source, each with the folder that they are relative to, the innermost first."""
 
 
@@ -161,11 +163,14 @@ def files_to_send(
         say(f"{root} is sent without {listed(left_out)}; if tasks need one, make it a folder with a file")
 
 
-def _parse(lines: Sequence[str], where: str) -> GitIgnoreSpec:
+def _parse(lines: Sequence[str], where: str) -> _Patterns:
     from pathspec import GitIgnoreSpec  # few programs need it
 
     patterns: list[Any] = []
+    texts: set[str] = set()
     for line in [line for line in lines if line.strip(" /!") and line[0] != "#"]:
+        last = composed(line).removeprefix("!").rstrip().rstrip("/").rpartition("/")[2]
+        texts.add(max(re.split(r"^[^[]*\].*|\[.*\]|[*?\s\\]", last), key=len))
         try:
             with warnings.catch_warnings(action="ignore", category=FutureWarning):  # of `re`, about "[["
                 patterns += GitIgnoreSpec.from_lines([_exact(composed(line))]).patterns
@@ -175,7 +180,7 @@ def _parse(lines: Sequence[str], where: str) -> GitIgnoreSpec:
             raise ConfigError(
                 f"{where} has {line!r}, which is no pattern; write it as in .gitignore"
             ) from None
-    return GitIgnoreSpec(patterns)
+    return GitIgnoreSpec(patterns), re.compile("|".join(map(re.escape, texts)))
 
 
 def _exact(line: str) -> str:
@@ -192,9 +197,11 @@ def _exact(line: str) -> str:
     return f"{'!' * line.startswith('!')}{body}/\0{'d' if line.endswith('/') else '?'}"
 
 
-def _is_ignored(sources: list[list[tuple[str, GitIgnoreSpec]]], name: str, is_folder: bool) -> bool:
+def _is_ignored(sources: list[list[tuple[str, _Patterns]]], name: str, is_folder: bool) -> bool:
     for rules in sources:
-        for prefix, patterns in rules:
+        for prefix, (patterns, texts) in rules:
+            if not texts.search(composed(name)):
+                continue
             verdict = patterns.check_file(composed(f"{prefix}{name}/\0{'d' if is_folder else 'f'}")).include
             if verdict:
                 return True
