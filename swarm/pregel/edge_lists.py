@@ -202,7 +202,10 @@ def survey(how: Reading, block: Block) -> Iterator[tuple[str, Form]]:
     if comments and BANNER.match(comments[0][1]):
         yield block.path, (encoding, Matrix.of(block.path, comments[0][1], [*sample, (0, "")][0], how))
     elif sample := sample or [one for one in comments if _may_be_row(one[1], how.ends)][:_SAMPLE_ROWS]:
-        yield block.path, (encoding, _layout(block, sample, comments, how))
+        try:
+            yield block.path, (encoding, _layout(block, sample, comments, how))
+        except csv.Error as error:
+            raise PregelError(f"{block.path}: {error}; check the quotes in its first lines") from None
 
 
 def _layout(block: Block, sample: Numbered, comments: Numbered, how: Reading) -> Layout:

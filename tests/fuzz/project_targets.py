@@ -15,6 +15,7 @@ from swarm.client.packages.pylock import read_pylock
 from swarm.core.errors import ConfigError, DecodeError
 from swarm.packages.locks import Lock, Plan, Wheel, read_lock
 from swarm.packages.platforms import Platform
+from swarm.packages.unpacking import unpack_wheel
 from swarm.serialization.folders.archives import unpack_files
 from swarm.serialization.folders.directories import read_directory, unpack_directory
 from swarm.trees.ignore_files import IgnoreRules
@@ -132,6 +133,26 @@ def _chunks(data):
         assert (chunk := pack.read(digest)) is None or digest_of(chunk) == digest
 
 
+def _wheel(data):
+    """The input is names and contents between NUL bytes: a changed archive would only fail its checksums."""
+    parts = data.split(b"\0")
+    files = {
+        _text(name).lstrip("/") or "a": content
+        for name, content in zip(parts[::2], parts[1::2], strict=False)
+    }
+
+    def unpack(source, prefix):
+        with zipfile.ZipFile(source) as archive:
+            unpack_wheel(archive, "lab-1-py3-none-any.whl", prefix, "lib")
+
+    _unpacked(unpack, _zip(files))
+
+
+WHEEL = (
+    b"lab/a.py\0\0lab-1.data/scripts/run\0#!python\n\0lab-1.dist-info/RECORD\0lab/a.py,,\n\0"
+    b"lab-1.dist-info/WHEEL\0Wheel-Version: 1.0\nRoot-Is-Purelib: true\n\0"
+    b"lab-1.dist-info/entry_points.txt\0[console_scripts]\nlab = lab.a:main\n"
+)
 ENTRIES = {"a": Entry(0o40755), "a/é": Entry(0o100644, 3, 10**18), "b": Entry(0o120777, data=b"a")}
 MANIFEST = zlib.decompress(Manifest(Header("/project"), ENTRIES, {bytes(16): 5}).packed())
 CHUNKS = packs.MAGIC + b"".join(packs.record_of(digest_of(one), one) for one in (b"abc", bytes(500)))
@@ -154,6 +175,7 @@ PROJECT_TARGETS = [
     ),
     reader("code-archive", lambda data: _unpacked(unpack_files, data), ZIPS, (zipfile.BadZipFile, OSError)),
     reader("directory", _directory, TARS, (ValueError, OSError)),
+    reader("wheel", _wheel, [WHEEL], (ValueError, OSError)),
     reader("originals", lambda data: read_originals(_text(data)), [ORIGINALS], ()),
     reader(
         "lock",

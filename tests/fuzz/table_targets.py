@@ -1,5 +1,6 @@
 """Tables, lists and graphs that users write, or export from other programs."""
 
+import contextlib
 import importlib.util
 import io
 import json
@@ -54,6 +55,11 @@ def _named(data):
     return io.BufferedReader(file)
 
 
+def _lines(data):
+    with contextlib.redirect_stderr(io.StringIO()):  # it reports blank lines
+        map_tables.read_lines(_named(data))
+
+
 def _shell_script(data):
     command = ["sh", "-c", data.decode(errors="replace").replace("\0", "")]  # no argument has NUL
     map_template.check_syntax(command)
@@ -83,7 +89,7 @@ SPARK_JSON = b'[{"a": 1, "b": [1.5, null], "c": {"d": "x"}}, {"a": 9999999999999
 OF_MAP, OF_GRAPHS = (ConfigError, click.UsageError), (PregelError, DatasetError)
 
 TABLE_TARGETS = [
-    reader("map-lines", lambda data: map_tables.read_lines(_named(data)), [*TABLES, b"a\0b\0"], OF_MAP),
+    reader("map-lines", _lines, [*TABLES, b"a\0b\0"], OF_MAP),
     reader("map-csv", lambda data: map_tables.read_table(_named(data), None, True, True), TABLES, OF_MAP),
     reader(
         "map-columns", lambda data: map_tables.read_table(_named(data), r"\t", False, False), TABLES, OF_MAP

@@ -98,6 +98,12 @@ FINDS = [
     ("local-api-token", b'{"token": "\\ud800"}\n'),
     ("json-value", '{"a": {"base64": "é"}}'.encode()),
     ("block-answers", b"\n--\nHTTP/1.1 200\ncontent-length:84\n\n" + b"a" * 32),
+    ("directory", (b"a".ljust(124, b"\0") + b"7777").ljust(257, b"\0") + b"ustar"),
+    ("requirements", b"-r file://[a"),
+    ("requirements", b"-r file:%00"),
+    ("spark-json", b"[" * 5000),
+    pytest.param("edge-list", b'"%s",b' % (b"a" * 140_000), id="long-field"),
+    ("lock", pack([[[]], {}])),
 ]
 
 

@@ -6,6 +6,7 @@ built into wheels. Everything else is left to pip.
 
 from __future__ import annotations
 
+import contextlib
 import os
 import re
 import shlex
@@ -248,7 +249,10 @@ def _local_path(text: str) -> Path | None:
     if text.startswith("file:"):
         from urllib.request import url2pathname  # it loads ssl
 
-        return Path(url2pathname(urlsplit(text).path))
+        with contextlib.suppress(ValueError, OSError):
+            if "\0" not in (path := url2pathname(urlsplit(text).path)):
+                return Path(path)
+        raise ConfigError(f"{masked(text)!r} is no URL of a file; write its path instead")
     if "://" in text or text.startswith("${"):
         return None
     return Path(os.path.expanduser(text))  # noqa: PTH111 - a Path raises for an unknown user

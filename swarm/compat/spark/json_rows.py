@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import json
 import json.scanner
@@ -61,6 +62,14 @@ _SLOW_DECODER.parse_array = _keeping_text(_Array, _DECODER.parse_array)
 _SLOW_DECODER.scan_once = json.scanner.py_make_scanner(_SLOW_DECODER)  # type: ignore[attr-defined]
 
 
+@contextlib.contextmanager
+def _within_recursion_limit() -> Iterator[None]:
+    try:
+        yield
+    except RecursionError:
+        unsupported("JSON with hundreds of nested levels", "use textFile")
+
+
 class Json(Format):
     """The reader of JSON."""
 
@@ -86,10 +95,12 @@ class Json(Format):
             records = value if isinstance(value, list) else [value]
             yield text, records if all(isinstance(record, dict) for record in records) else None
 
+    @_within_recursion_limit()
     def infer(self, blocks: Dataset) -> dict[str, Type]:
         """Return the fields of all records."""
         return _settled(functools.reduce(_wider, blocks.run(self._type, name="inferSchema"), {})) or {}
 
+    @_within_recursion_limit()
     def _type(self, _index: int, blocks: Iterable[Block]) -> Type:
         kind: Type = {}
         for block in blocks:
@@ -101,6 +112,10 @@ class Json(Format):
 
     def rows(self, schema: dict[str, Type], block: Block) -> Iterator[Any]:
         """Yield the rows of a block. A field that is missing or not of its type is None."""
+        with _within_recursion_limit():
+            yield from self._rows(schema, block)
+
+    def _rows(self, schema: dict[str, Type], block: Block) -> Iterator[Any]:
         faults: list[object] = []
         convert, make = self._converter(schema, faults), columns.row_maker(schema)
         for text, records in self._documents(block):

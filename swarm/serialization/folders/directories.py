@@ -56,6 +56,17 @@ def pack_directory(folder: Path, target: Path, comment: str = "") -> None:
     os.truncate(target, size)  # tarfile pads to 10 kB, which adds up over many small results
 
 
+@contextlib.contextmanager
+def _damage_as_value_error() -> Iterator[None]:
+    import tarfile  # likewise
+
+    try:
+        yield
+    except tarfile.TarError as error:  # in a header, or in the midst of a file
+        raise ValueError(f"this is no packed directory: {error}") from None
+
+
+@_damage_as_value_error()
 def unpack_directory(
     source: IO[bytes], folder: Path, names: LocalNames | None = None, *, any_links: bool = False
 ) -> None:
@@ -115,6 +126,7 @@ def open_files(source: IO[bytes]) -> Iterator[tuple[str, IO[bytes]]]:
     return ((member.name, file) for member, file in _members(source) if file is not None)
 
 
+@_damage_as_value_error()
 def read_directory(source: IO[bytes]) -> dict[str, bytes]:
     """Return the files of a packed directory by path; a link to one of them is that file once more.
 
@@ -164,14 +176,11 @@ def write_mapping(files: Mapping[object, object], folder: Path) -> None:
 def _members(source: IO[bytes]) -> Iterator[tuple[tarfile.TarInfo, IO[bytes] | None]]:
     import tarfile  # likewise
 
-    try:
-        with tarfile.open(fileobj=source, mode="r|") as archive:
-            for member in archive:
-                if _leads_out(member.name):
-                    raise ValueError(f"the path {member.name!r} leads out of the directory")
-                yield member, archive.extractfile(member) if member.isreg() else None
-    except tarfile.TarError as error:
-        raise ValueError(f"this is no packed directory: {error}") from None
+    with _damage_as_value_error(), tarfile.open(fileobj=source, mode="r|") as archive:
+        for member in archive:
+            if _leads_out(member.name):
+                raise ValueError(f"the path {member.name!r} leads out of the directory")
+            yield member, archive.extractfile(member) if member.isreg() else None
 
 
 def _leads_out(path: str) -> bool:
