@@ -17,8 +17,6 @@ from swarm.core.ids import DIGEST_SIZE
 REPLACED: Final = 0
 APPENDED: Final = 1
 DELETED: Final = 2
-TAIL: Final = 3
-"""The task opened the file only to append, and the returned file has just the new bytes."""
 
 _PIECE_BYTES: Final = 1 << 20
 
@@ -28,7 +26,7 @@ class Original(NamedTuple):
 
     Attributes:
         digest: of its content; empty if the node never fetched that, and `mtime_ns` identifies the version.
-        size: in bytes; 0 for a folder, a link, and with `TAIL`.
+        size: in bytes; 0 for a folder, a link, and a file of which only the appended bytes are returned.
         change: what the task did to it.
     """
 

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import final
 
 from swarm.trees.changes import has_changed_since, version_at
-from swarm.trees.originals import APPENDED, DELETED, TAIL, Original
+from swarm.trees.originals import APPENDED, DELETED, Original
 from swarm.trees.save_log import SaveLog
 from swarm.trees.walk import Entry, walk
 from swarm.trees.writer import EDITED, NOT_SENT, TreeWriter
@@ -94,7 +94,7 @@ class ResultWriter:
         if target.is_file():
             self._before_change(target)
         appends = ""
-        if original and original.change in (APPENDED, TAIL):
+        if original and original.change == APPENDED:
             appends = f"{subject}\0{original.digest.hex()}"
             if (appends in self._extended or not is_forced) and self._append(
                 path, target, appends, key, original
