@@ -205,9 +205,11 @@ def variables_in(words: Iterable[str]) -> dict[str, str]:
 
 
 def follow_settings(opened: Mesh, words: Sequence[str], given: dict[str, Any]) -> None:
-    """Send the variables that a command line names, or the scripts that it starts."""
+    """Send the packages and variables that a command line names, or the scripts that it starts."""
+    from swarm.client.packages.commands import needs_of_command
     from swarm.trees.scripts import script_texts
 
+    opened.following.command_needs = needs_of_command(words)
     if (settings := opened.shell_settings) is not None:
         settings.cure, settings.given = "add --env {0}", set(variables_in(given["env"]))
         settings.note(b"", script_texts(words))

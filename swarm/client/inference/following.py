@@ -55,6 +55,7 @@ class Following:
         is_active: whether even a task that needs nothing may get another environment than it names.
         modules: changes with the own modules that are sent; empty if there are none.
         may_leave: whether work may outlive this session, and so takes the extras of its packages along.
+        command_needs: of the command line that this session submits.
         node_modules: top-level modules of which the nodes keep their own.
     """
 
@@ -69,6 +70,7 @@ class Following:
         self._stamp, self._offered, self._fresh_until_s = "", "", 0.0
         self._with_catalog: dict[object, bytes] = {}
         self.may_leave = False
+        self.command_needs: set[str] = set()
         self.node_modules: set[str] = set()
         self._session, self._access = session, access
         # A node downloads only in a task of its own, which obeys the owner's policy.
@@ -93,8 +95,8 @@ class Following:
         if not self.infers or self._session.mesh_level < LEVEL_0_4:
             return self.for_program(environment)
         needs, is_apart = self._needs_of(function), True
-        if environment:
-            needs = needs | _needs_of_files(environment)
+        if environment or self.command_needs:
+            needs = needs | self._needs_beside(environment)
         if pickle.STACK_GLOBAL in payload:
             needs = needs | needs_in(payload)
         for source in inputs:
@@ -114,14 +116,14 @@ class Following:
         """Return the environment of a script that was read from a path."""
         if not self.infers or self._session.mesh_level < LEVEL_0_4:
             return self.for_program(environment)
-        return self._loaded().for_script(environment, payload, path, _needs_of_files(environment))
+        return self._loaded().for_script(environment, payload, path, self._needs_beside(environment))
 
     def for_program(self, environment: bytes) -> bytes:
         """Return the environment of a task that has no imports besides those of its files."""
         found = self._plain.get(environment)
         if found is not None:
             return found
-        found, needs = environment, _needs_of_files(environment) if self.infers else set[str]()
+        found, needs = environment, self._needs_beside(environment) if self.infers else set[str]()
         if self._entered:
             from swarm.client.specs.environments import with_inherited_packages  # most tasks have none
 
@@ -183,6 +185,9 @@ class Following:
     def _state(self) -> tuple[str, bool]:
         self.offered()
         return self._stamp, self.may_leave or self._session.mesh_level < LEVEL_0_5
+
+    def _needs_beside(self, environment: bytes) -> set[str]:
+        return _needs_of_files(environment) | self.command_needs
 
     def _needs_of(self, data: Data) -> set[str]:
         found = self._known.get(data.key)

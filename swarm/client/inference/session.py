@@ -35,6 +35,7 @@ from swarm.net.security.keys import Credentials
 from swarm.packages.catalog import NODE_MODULES_VARIABLE, PLUGINS_VARIABLE
 from swarm.packages.installed import Installed, installed_here
 from swarm.packages.locks import Lock
+from swarm.packages.pip import masked
 from swarm.packages.plugins import unused_plugins
 from swarm.packages.sources import Unavailable
 from swarm.serialization.modules.needed_modules import OPTIONAL
@@ -218,6 +219,11 @@ class SessionPackages:
             say_once(
                 f"{error.reason.rpartition('; ')[2]}, so the nodes try with their own pip; else {error.cure}"
             )
+            for line in [masked(one) for one in lines if masked(one) != one and "${" not in one]:
+                cure = "keep it in ~/.netrc instead"
+                say_once(
+                    f"warning: the nodes store the password of `{line}`, and clients can read it; {cure}"
+                )
             return None
 
     def _lock_of(

@@ -6,6 +6,7 @@ import ast
 import re
 import warnings
 
+from swarm.client.packages.newer_syntax import parsed_for_imports
 from swarm.serialization.modules.needed_modules import LAZY, OPTIONAL, dynamic_among, is_foreign
 
 
@@ -13,7 +14,7 @@ def needs_of_source(source: str | bytes, package: str = "", prefix: str = "") ->
     """Return the needs of a module's source; none if this Python cannot parse it."""
     try:
         with warnings.catch_warnings(action="ignore"):
-            tree = ast.parse(source)
+            tree = parsed_for_imports(source)
     except (SyntaxError, ValueError, RecursionError, MemoryError):
         return set()
     found: set[str] = set()

@@ -21,7 +21,7 @@ def stricter_python(one: str, other: str) -> str:
 def note_cause(python: str, what: str) -> None:
     """Remember the function or script that has last needed some Pythons: the mesh knows only the need."""
     if python.endswith("+"):
-        cure = f"avoid that syntax, or run `swarm upgrade --python {PYTHON_VERSION}`"
+        cure = f"avoid that syntax, or run `swarm upgrade --python {max(PYTHON_VERSION, python[:-1])}`"
         note_explanation(python, f"{what} uses syntax of Python {python[:-1]}; {cure}")
     else:
         cure = "define it in a file or notebook cell, and load it again after editing it"

@@ -5,8 +5,12 @@ import sys
 
 import pytest
 
+from swarm.client.specs.script_syntax import python_for_script
 from swarm.client.specs.scripts import script_payload
+from swarm.client.specs.source_needs import needs_of_source
 from swarm.core.errors import ConfigError
+from swarm.packages.active import following_shell
+from tests.netns.household_cache import python_of
 
 
 def write(folder, files):
@@ -40,3 +44,19 @@ def test_what_python_refuses_is_one_line(tmp_path, source, message):
     write(tmp_path, {"job.py": source})
     with pytest.raises(ConfigError, match=message):
         script_payload(tmp_path / "job.py", [])
+
+
+def test_a_script_may_have_the_syntax_of_a_newer_active_python(tmp_path, monkeypatch):
+    if sys.version_info >= (3, 12) or not python_of("3.14").exists():
+        pytest.skip("it needs Python 3.11, and the household's 3.14")
+    (tmp_path / "beside.py").touch()
+    (script := tmp_path / "job.py").write_text("import beside\ndef first[T](items):\n    import late")
+    monkeypatch.delenv("VIRTUAL_ENV", raising=False)
+    monkeypatch.setenv("CONDA_PREFIX", str(python_of("3.14").parents[1]))
+    with following_shell():
+        payload = script_payload(script, [])
+        assert (list(payload["files"]), python_for_script(payload, list)) == (["beside.py"], "3.12+")
+        assert needs_of_source(payload["source"]) == {"beside", "?late"}
+        script.write_text("def first[")
+        with pytest.raises(ConfigError, match="not valid Python"):
+            script_payload(script, [])

@@ -1,0 +1,62 @@
+"""A project with an environment of its own, which has another Python than swarm's."""
+
+from __future__ import annotations
+
+import json
+import zipfile
+
+import pytest
+
+from tests.mesh_processes import wait_for
+from tests.netns.household import needs_household
+from tests.netns.household_cache import python_of
+from tests.wheels import make_wheel
+
+pytestmark = needs_household()
+
+ACTIVATE = ". .venv/bin/activate; export DEGREES=C; "
+REPORT = """
+    import glob, os, sys, time, kelvin
+    def main():
+        print(kelvin.VERSION, open("readings.txt").read(), os.environ.get("DEGREES"))
+        print(sorted(glob.glob("*")), sys.argv[1:], flush=True)
+        time.sleep(600 * ("serve" in sys.argv))
+"""
+
+
+@pytest.fixture
+def project(house):
+    """Install `weather` as `pip install -e .` does, with an older `kelvin` than the index has."""
+    house.sh(f"{python_of('3.13')} -m venv --without-pip .venv")
+    site, made = ".venv/lib/python3.13/site-packages", house.index.parent / "made"
+    zipfile.main(["-e", str(make_wheel(made, "kelvin")), str(house.work / site)])
+    house.publish(make_wheel(made, "kelvin", "2.0"))
+    about = f"{site}/weather-1.0.dist-info"
+    for name, text in {
+        "pyproject.toml": '[project]\nname = "weather"\ndependencies = ["kelvin"]',
+        "readings.txt": "21",
+        "src/weather/__init__.py": "",
+        "src/weather/report.py": REPORT,
+        "src/weather/__main__.py": "from .report import main\nmain()",
+        f"{site}/weather.pth": f"{house.work}/src",
+        f"{about}/METADATA": "Metadata-Version: 2.1\nName: weather\nVersion: 1.0\nRequires-Dist: kelvin\n",
+        f"{about}/RECORD": "weather.pth,,\n",
+        f"{about}/entry_points.txt": "[console_scripts]\nweather = weather.report:main\n",
+        f"{about}/direct_url.json": json.dumps({"url": house.work.as_uri(), "dir_info": {"editable": True}}),
+    }.items():
+        house.write(name, text)
+    return house
+
+
+@pytest.mark.parametrize("way", ["-m weather --", "--command -- weather", "--command -- python -m weather"])
+def test_a_module_or_console_script_gives_the_laptops_answer(project, way):
+    expected = project.sh(f"{ACTIVATE}python -m weather --days 3")[0]
+    assert project.sh(f"{ACTIVATE}swarm submit --no-stdin {way} --days 3")[0] == expected
+
+
+def test_a_console_script_as_a_service(project):
+    project.sh(f"{ACTIVATE}swarm service run weather -- weather serve")
+    try:
+        wait_for(lambda: "1.0 21 C" in project.sh("swarm logs weather")[0], 60.0, "the service's line")
+    finally:
+        project.sh("swarm service stop weather")
