@@ -72,7 +72,12 @@ class Imported:
             for one in found:
                 self._add(one, prefix)
             return
-        files = files or self._files_of(parts, "/")
+        # A workspace has all empty files, so an empty __init__.py does not show that its package is sent.
+        if not files and (
+            not places
+            or any([text and f"/{parts[0]}/" in f"{one[:-3]}/" for one, text in self._sources.items()])
+        ):
+            files = self._files_of(parts, "/")
         for file, package in files:
             if (file, prefix) not in self._read:
                 self._read.add((file, prefix))
