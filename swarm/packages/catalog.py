@@ -30,6 +30,8 @@ PACKAGES_TOPIC: Final = "packages"
 """Asks it for distributions: ``[node, names, versions that stay, names that arrived]``. It lists wheels."""
 MODULE_TOPIC: Final = "module"
 """Asks it for a module of an editable install: ``[node, name]``. It lists archives, as wheels."""
+TOPICS: Final = (CATALOG_TOPIC, PACKAGES_TOPIC, MODULE_TOPIC)
+"""A session inside a task passes these on, and answers with no bytes if its own client is gone."""
 
 
 class Entry(NamedTuple):

@@ -90,7 +90,7 @@ def laptop(tmp_path_factory):
             invitation = node.wait_ready().get("invitation")
         wait_for(lambda: agreed_leader(host.nodes), 60.0, "two nodes that agree")
         made = Laptop(tmp_path_factory.mktemp("laptop"), node.ask("invite", {"client": True})["invitation"])
-        for name in ("arrays", "dates", "child", "forked", "nested", "later", "unused"):
+        for name in ("arrays", "dates", "child", "forked", "nested", "inner", "later", "unused"):
             install(made.site, name)
         install(made.site, "checker", {"checker.py": CHECKER}, about="Requires-Dist: dates; extra == 'a'\n")
         yield made
@@ -101,7 +101,7 @@ def test_hidden_imports_in_tasks_children_and_actors(laptop):
     install(laptop.site, "one", {"space/one.py": "VALUE = 1", "INFO/entry_points.txt": points})
     install(laptop.site, "two", {"space/two.py": ""})
     install(laptop.site, "real", {"real/__init__.py": REAL, "../../../share/real/data": "shared"})
-    install(laptop.site, "paths", {"paths.pth": "inner", "inner/deep.py": "VALUE = 'deep'"})
+    install(laptop.site, "paths", {"paths.pth": "below", "below/deep.py": "VALUE = 'deep'"})
     install(laptop.site, "boxes", {"boxes.py": "class Box: side = 3"})
     output, errors = laptop.run("""
         import multiprocessing, subprocess, sys
@@ -136,8 +136,11 @@ def test_scripts_their_tasks_and_console_scripts(laptop):
         print(checker.VALUE)
         there("@('nested').VALUE")
         os.system("say" + "-it")
+        mesh.close()
+        mesh = swarm.connect(workspace=True)
+        there("@('inner').VALUE")
     """
-    assert laptop.run(source, "-m", "swarm", "submit")[0] == ["dates 1.0", "nested 1.0", "said"]
+    assert laptop.run(source, "-m", "swarm", "submit")[0] == ["dates 1.0", "nested 1.0", "said", "inner 1.0"]
 
 
 def test_detached_work_has_the_extras_and_names_what_it_lacks(laptop):

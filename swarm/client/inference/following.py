@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import os
 import pickle
@@ -13,6 +14,7 @@ from typing import TYPE_CHECKING, Any, Final, final
 
 from swarm.client.connection.session import Session
 from swarm.client.inference.catalogs import Installation
+from swarm.client.processes.desk import ask_desk
 from swarm.client.specs.parts import Data
 from swarm.core.ids import Address
 from swarm.exec.ipc.environment import (
@@ -24,9 +26,10 @@ from swarm.exec.ipc.environment import (
 )
 from swarm.exec.ipc.variables import NODE_VARIABLE
 from swarm.net.security.keys import Credentials
-from swarm.packages.catalog import CATALOG_VARIABLE, NAMED_VARIABLE, NODE_MODULES_VARIABLE
+from swarm.packages.catalog import CATALOG_VARIABLE, NAMED_VARIABLE, NODE_MODULES_VARIABLE, TOPICS
 from swarm.serialization.modules.needed_modules import needs_in
 from swarm.wire.levels import LEVEL_0_4, LEVEL_0_5
+from swarm.workspace.errors import ClientGone
 
 if TYPE_CHECKING:
     from swarm.client.inference.offer import Offer
@@ -128,6 +131,7 @@ class Following:
             from swarm.client.specs.environments import with_inherited_packages  # most tasks have none
 
             found = with_inherited_packages(environment, self._entered, self)
+            self._handlers().update({one: functools.partial(_forward, self._entered, one) for one in TOPICS})
         elif needs or (environment and described(environment).requirements and not self._is_on_node):
             is_known = self._session.mesh_level >= LEVEL_0_4
             return self._loaded().for_task(environment, needs, True) if is_known else environment
@@ -204,6 +208,14 @@ class Following:
 
                 self._packages = SessionPackages(self._session, self._access, self._state)
             return self._packages
+
+
+def _forward(entered: str, topic: str, request: bytes) -> bytes:
+    """Pass a request on to the client of this task: tasks with its own workspace ask this session."""
+    ticket = Path(entered, "ticket").read_bytes()
+    with contextlib.suppress(ClientGone):
+        return ticket and ask_desk(ticket, topic, request, lambda: None)
+    return b""
 
 
 def _is_wanted(variables: Mapping[str, str]) -> bool:

@@ -38,11 +38,14 @@ class Detached(EnvironmentFailed):
 def ask_for(topic: str, fields: list[object], label: str) -> bytes:
     """Return the client's answer to a request of `swarm.packages.catalog`; raises EnvironmentFailed."""
     try:
-        return ask_client(topic, pack([os.environ.get(NODE_VARIABLE, ""), *fields]), label)
+        answer = ask_client(topic, pack([os.environ.get(NODE_VARIABLE, ""), *fields]), label)
     except ClientGone as error:
         raise Detached(str(error)) from None
     except ClientRefused as error:
         raise EnvironmentFailed(str(error)) from None
+    if not answer:
+        raise Detached("the work runs without the program that submitted it")
+    return answer
 
 
 @final
