@@ -95,6 +95,8 @@ def test_fine(place: Place, words: list[str], extra: list[str]) -> None:
         assert "has failed without results" in err
     elif words == ["results", "DONE"] and not extra:
         assert f"`swarm logs {place.done}` shows the output" in err
+    elif words == ["invite", "--client"] and not extra:
+        assert "--sandbox isolated" in err
     elif words[0] not in ("submit", "run", "attach"):
         assert err in ("", "broken\n")
     for line in out.splitlines() if extra else []:
