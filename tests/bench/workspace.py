@@ -20,7 +20,7 @@ BAG = """
         mesh.get({})
         return time.perf_counter() - began
     with swarm.connect() as plain, swarm.connect(workspace=True) as inside:
-        print(round(statistics.median([timed(inside) / timed(plain) for _ in range(6)][1:]), 2))
+        print(round(statistics.median([timed(inside) / timed(plain) for _ in range(4)][1:]), 2))
 """
 
 
@@ -76,8 +76,8 @@ def large_folder(house):
 def tiny_tasks(house):
     for number in range(200):
         house.write(f"data/{number}", "x")
-    house.write("one.py", BAG.format("[mesh.submit(abs, n) for n in range(2000)]"))
-    house.write("all.py", BAG.format("mesh.map(abs, range(20_000))"))
+    house.write("one.py", BAG.format("[mesh.submit(abs, n) for n in range(1000)]"))
+    house.write("all.py", BAG.format("mesh.map(abs, range(10_000))"))
     return "{} with submit, {} with map".format(
         *house.sh("python one.py; python all.py", seconds=600)[0].split()
     )
