@@ -843,7 +843,8 @@ class Mesh:
         from swarm.client.inference.nodes import Nodes
         from swarm.client.node_caches import NodeCaches
 
-        return NodeCaches(Nodes(self._transport.reach.credentials, self.engine.addresses()))
+        nodes = Nodes(self._transport.reach.credentials, self.engine.addresses())
+        return NodeCaches(nodes, self.engine.session.mesh_level)
 
     def allow_groups(self, job: ClientJob) -> None:
         """Let a job use groups, slices and packs unasked, while the whole mesh knows them."""
