@@ -109,7 +109,7 @@ def test_failed(place: Place) -> None:
     code, out, _ = place.run("logs", "-f", "--json", place.failed)
     assert code == 1
     assert json.loads(out.splitlines()[0]) == {
-        "task": 0,
+        "task": place.node.ask("job", {"job": place.failed})["tasks_detail"][0]["task"],
         "name": "sh",
         "attempt": 1,
         "stream": 2,
