@@ -216,7 +216,10 @@ def test_very_many_files_do_not_blind_the_watchdog(tmp_path: Path, monkeypatch: 
     run_with_pool(tmp_path, test, limits=LIMITS)
 
 
-def test_fills_the_disk_with_one_file(tmp_path: Path) -> None:
+def test_fills_the_disk_with_one_file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    # The kernel's limit is tested. The file's blocks exceed it, so a watchdog that looked would kill too.
+    monkeypatch.setattr(usage, "folder_bytes", lambda *_, **__: 0)
+
     async def test(h: Harness) -> None:
         failure = await h.failure(h.call(fill, 2 * DISK, 1, disk_bytes=DISK))
         wanted = "the task wrote a file of more than 8 MB, which is its limit"
