@@ -165,7 +165,9 @@ def translate(files: list[str]) -> list[Extension]:
         from mypyc.build import mypycify
     except ImportError as error:
         raise SystemExit(f"compiling needs mypyc ({error}): install mypy, or set {VARIABLE}=0") from None
-    arguments = ["--config-file=", "--ignore-missing-imports", "--check-untyped-defs", *files]
+    # Neither the installed packages nor a type error in an interpreted module may decide whether it compiles.
+    isolation = ["--config-file=", "--no-site-packages", "--follow-imports=silent"]
+    arguments = [*isolation, "--ignore-missing-imports", "--check-untyped-defs", *files]
     extensions: list[Extension] = mypycify(
         arguments, opt_level=OPTIMISATION, debug_level="0", multi_file=True, group_name=GROUP
     )

@@ -49,7 +49,8 @@ def project(tmp_path):
         "swarm/version.py",
     ):
         shutil.copy(ROOT / name, tmp_path / name)
-    for name in ("__init__", "core/__init__", "core/timers"):
+    (tmp_path / "swarm/__init__.py").write_text("NUMBER: int = 'an interpreted module may have type errors'")
+    for name in ("core/__init__", "core/timers"):
         (tmp_path / f"swarm/{name}.py").write_text("NUMBER: int = 1\n")
     (tmp_path / "pyproject.toml").write_text(PROJECT)
     return tmp_path
