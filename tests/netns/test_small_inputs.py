@@ -7,8 +7,13 @@ import random
 
 import pytest
 
+from swarm.core.effects import Persist
+from swarm.core.ids import JOB_ID_SIZE, ids_beginning
+from swarm.daemon.storage.journal import Journal
+from swarm.scheduler.records.job_facts import TABLE_PARTS
+from swarm.wire.job_part import JobPart
 from tests.mesh_processes import finished
-from tests.netns.boards import Boards, needs_boards
+from tests.netns.boards import MIB, Boards, needs_boards
 
 pytestmark = [needs_boards(), pytest.mark.slow]
 
@@ -86,3 +91,22 @@ def test_lists_warn_while_a_board_is_not_back(boards):
     assert boards.run(LISTS) == "2"
     boards[1].restart()
     boards.leader()
+
+
+def test_a_board_starts_with_a_record_that_is_too_large_and_the_job_can_be_removed(boards):
+    boards.command("map", "--detach", "--range", "1", "--", "sh", "-c", "sleep 900", "{}")
+    job = json.loads(boards.command("jobs", "--json"))[-1]["job"]
+    for board in boards:
+        board.kill()
+    journal, key = Journal(boards[0].node.home.journal), ids_beginning(job, JOB_ID_SIZE)[0]
+    journal.open()
+    part = JobPart(1, {"inputs": bytes(MIB)}, []).to_wire()
+    for number in range(1, 131):
+        journal.commit([Persist(TABLE_PARTS, key + number.to_bytes(4, "big"), part, False)], False)
+    journal.close()
+    boards[0].restart()
+    boards.leader()
+    assert f"swarm rm {job}" in json.loads(boards.command("job", job, "--json"))["reason"]
+    assert boards.command("map", "--range", "7", "--", "echo") == "7"
+    boards.command("rm", job)
+    assert job not in boards.command("jobs")
