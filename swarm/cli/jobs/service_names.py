@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import warnings
 
 from swarm.client.errors import Refused
 from swarm.client.management.queries import Ask
@@ -14,7 +15,8 @@ from swarm.wire.processes import COMMAND_NAMESPACES, LIST, LIVING
 def living_jobs(ask: Ask, name: str) -> dict[str, str]:
     """Return the processes that run the command of that name, if there is one."""
     try:
-        rows = [row for row in ask(LIST, {}) if row["state"] in LIVING]
+        with warnings.catch_warnings(action="ignore"):  # if no job has that id either, that answer warns
+            rows = [row for row in ask(LIST, {}) if row["state"] in LIVING]
     except (Refused, CallRefused):  # a leader of 0.1.0
         return {}
     own = {row["pid"]: row for row in rows if row["name"] == name and row["namespace"] in COMMAND_NAMESPACES}
