@@ -115,7 +115,7 @@ class SchedulerConfig:
     jobs_max: int = 10_000
     unpacked_tasks_max: int = 12_000
     slice_tasks: int = 2_000
-    slice_jobs: int = 32
+    slice_jobs: int = 16
     checkpoint_bytes: int = 4 * 1024 * 1024
     checkpoint_copy_ratio: float = 16.0
     steal_backlog_s: float = 0.05

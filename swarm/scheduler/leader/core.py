@@ -165,7 +165,6 @@ class Scheduler:
         )
         self.dispatcher: Dispatcher = Dispatcher(config, before.dispatcher.experience if before else None)
         self.dispatcher.checkpoints = self.checkpoints.jobs
-
         term = Term(config, node_id, records, self.dispatcher.workers)
         self.term: Final = term
         self.jobs: Final = term.jobs
@@ -216,6 +215,7 @@ class Scheduler:
         self._directory: Final = Directory(term)
         self.is_leading, self._has_ended, self._order = False, False, 0
         self._doubtful: dict[JobId, list[Task]] = {}
+        self._live: Final[dict[int, Job]] = {}  # by their order; see `_live_jobs`
         self._loads: Final[dict[JobId, Load]] = {}
         self._losses: list[tuple[NodeId, list[object]]] = []
         self._timers: Final = Timers()
@@ -268,6 +268,7 @@ class Scheduler:
             if self._records.record(job_id) is not None:
                 after.watches.take_output_of(self.watches, job_id)
         self.background.clear()
+        self._live.clear()
         self.jobs.clear()  # the parts refer to each other, and may wait long for the garbage collector
         return after
 
@@ -884,6 +885,7 @@ class Scheduler:
         if job is not None or is_more or self.pending.has(job_id):
             self._effects.extend(tell_end(job_id, self._records, self.dispatcher, self._me))
         if job is not None:
+            self._live.pop(job.order, None)
             self.dispatcher.forget_job(job)
         self.pending.drop_job(job_id)
         self.checkpoints.drop_ended(job_id, None, self.dispatcher.workers)
@@ -892,7 +894,7 @@ class Scheduler:
         self._doubtful.pop(job_id, None)
         self._loads.pop(job_id, None)
         if job is not None and job.kept_bytes:  # another may have paused for memory
-            self._touch([one.job for one in self.jobs.values() if one.is_suspended])
+            self._touch([one.job for one in self._live.values() if one.is_suspended])
         if not is_archived:
             self.watches.drop_job(job_id)
         elif job is not None:
@@ -918,10 +920,7 @@ class Scheduler:
         earliest = min(earliest, self.watches.replay_at) if self.watches.replays else earliest
         if self._records.has_fresh():
             self.custody.want_spread(now)
-        jobs = [
-            job for job in self.jobs.values() if not job.verdict or job.changed or job.running or job.stall
-        ]
-        jobs = [job for job in jobs if not job.is_loading]
+        jobs = self._live_jobs()
         self._validator.begin_pass(self.jobs, now)
         self.dispatcher.stores_results = self._records.budget.stores_results()
         self.dispatcher.place(jobs, now)
@@ -946,6 +945,18 @@ class Scheduler:
             if entry[0] < earliest:
                 earliest = entry[0]
                 self._timers.set(TIMER_DELAYED, b"", earliest)
+
+    def _live_jobs(self) -> list[Job]:
+        """Return the jobs that run or have news, oldest first: a pass must not grow with the history."""
+        live: list[Job] = []
+        for order in sorted(self._live):
+            job = self._live[order]
+            is_quiet = job.verdict != "" and not (job.changed or job.running or job.stall or job.is_withheld)
+            if is_quiet or job.is_loading:
+                del self._live[order]
+            else:
+                live.append(job)
+        return live
 
     def _catch_up(self, now: float) -> None:
         """Draw the conclusions from the facts and orders that have come since the last pass."""
@@ -977,6 +988,7 @@ class Scheduler:
             job = self.jobs.get(job_id)
             if job is None or job.is_loading:
                 continue
+            self._live[job.order] = job
             self.dispatcher.cancel_stopped(job)
             if self._may_end(job, now):
                 self.custody.spread(now)
