@@ -835,11 +835,12 @@ class Mesh:
         from swarm.client.specs.workspaces import SessionFiles  # most programs have none
 
         with _making_files:
-            self._files = self._files or SessionFiles(self.desk.handlers, lambda: self.caches().held())
+            self._files = self._files or SessionFiles(self.desk.handlers, lambda: self.caches.held())  # noqa: PLW0108 - the addresses change
         return self._files
 
+    @property
     def caches(self) -> NodeCaches:
-        """Return the way to what the nodes cache."""
+        """The way to what the nodes cache."""
         from swarm.client.inference.nodes import Nodes
         from swarm.client.node_caches import NodeCaches
 

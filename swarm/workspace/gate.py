@@ -47,7 +47,8 @@ class Gate:
             return
         action, _, path, flags = request
         is_append = flags & (os.O_APPEND | os.O_TRUNC) == os.O_APPEND
-        if flags & os.O_ACCMODE and self._header.is_in_place and (name := self._name_of(path)):
+        is_change = flags & os.O_ACCMODE or action == REMOVE
+        if is_change and self._header.is_in_place and (name := self._name_of(path)):
             self.appends[name] = is_append and self.appends.get(name, True)
         try:
             status = os.lstat(path) if action == REMOVE else os.stat(path)

@@ -98,6 +98,10 @@ class Tree:
         entry = self.entries[name]
         return Original(self._digests.get(name, b""), entry.size, mtime_ns=entry.mtime_ns)
 
+    def has_inode(self, name: str, status: os.stat_result) -> bool:
+        """Return whether a file is the one that the task was given at a name, and no replacement."""
+        return self._signatures.get(name, 0) % 2**64 == status.st_ino
+
     # Placeholders
 
     def placeholder_at(self, path: str, status: os.stat_result) -> str:
@@ -287,7 +291,9 @@ class Tree:
 def _signature(status: os.stat_result) -> int:
     if stat.S_ISDIR(status.st_mode):
         return _FOLDER
-    return hash((status.st_ino, status.st_mode, status.st_size, status.st_mtime_ns, status.st_ctime_ns))
+    return (
+        hash((status.st_mode, status.st_size, status.st_mtime_ns, status.st_ctime_ns)) << 64 | status.st_ino
+    )
 
 
 def _status(path: str) -> os.stat_result | None:

@@ -71,8 +71,11 @@ class Writes:
         if original and is_kept and (status.st_size, status.st_mtime_ns) == (size, original.mtime_ns):
             if entry is None or mode == entry.mode & 0o777:  # it was only linked, or renamed and back
                 return None
-        is_append = is_kept and status.st_size >= size
-        is_append &= (self._appends or {}).get(name, original is not None and status.st_size > size)
+        is_append = is_kept and status.st_size >= size and (original is None or tree.has_inode(name, status))
+        if self._appends is None or missing:
+            is_append &= original is not None and status.st_size > size
+        else:  # a file that was written anew may begin as before, and would be doubled by a merge
+            is_append &= self._appends.get(name, False)
         if is_append and (missing or self._appends is not None):
             self._copy(path, name, size, mode)
             return Original(b"", 0, APPENDED)

@@ -332,3 +332,13 @@ def test_an_isolated_node_fetches_and_returns_files(host, tmp_path, monkeypatch,
     with swarm.connect(home=node.home.root, workspace=True) as mesh:
         mesh.submit(subprocess.check_call, ["gzip", str(tmp_path / "a")]).result()
     assert (gzip.decompress(Path("a.gz").read_bytes()), Path("a").exists()) == (b"content", False)
+
+
+@pytest.mark.parametrize("watches", ["1", "0"])
+def test_a_file_that_is_written_anew_with_its_old_beginning_is_no_append(laptop, watches):
+    write({"moved": "a", "rewritten": "a", "removed": "a"})
+    line = "printf ab > new; mv new moved; printf ab > rewritten; rm removed; printf ab >> removed"
+    environment = Workspace(in_place=True).environment({"env_vars": {"SWARM_WATCH_OPENS": watches}})
+    with swarm.connect(environment=environment) as mesh:
+        assert mesh.get(mesh.map(os.system, [f"cat * > /dev/null; {line}"] * 3)) == [0] * 3
+    assert tree(".") == dict.fromkeys(["moved", "rewritten", "removed"], "ab")

@@ -24,7 +24,7 @@ def save_failed_files(opened: Mesh, identity: str, folder: Path | None) -> None:
         names = {row["task"]: row["name"] for row in details["tasks_detail"] if row["state"] == "failed"}
         target = ResultFolder(Path(folder or "", f"swarm-{details['job']}-failed"), complain)
         with tempfile.TemporaryDirectory(prefix="swarm-") as scratch:
-            left = opened.caches().fetch_failed(details["job"], Path(scratch))
+            left = opened.caches.fetch_failed(details["job"], Path(scratch))
             for task in (tasks := sorted(left.keys() & names.keys())):
                 with left[task].open("rb") as file:
                     unpack_directory(file, target.folder_of(task, names[task]))

@@ -63,9 +63,9 @@ def remove_jobs(
         if row.get("parent") in removed and row.get("is_session"):
             with contextlib.suppress(Refused):  # it has just expired, or is still being cancelled
                 ask("remove", {"job": row["job"]})
-                opened.caches().remove(row["job"])
+                opened.caches.remove(row["job"])
     for job in removed:
-        opened.caches().remove(job)
+        opened.caches.remove(job)
     return removed
 
 

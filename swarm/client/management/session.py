@@ -11,8 +11,9 @@ from swarm.client.jobs.job import Owner
 class Session(Owner, Caller, Protocol):
     """An open mesh."""
 
+    @property
     def caches(self) -> Any:
-        """Return a `swarm.client.node_caches.NodeCaches`."""
+        """A `swarm.client.node_caches.NodeCaches`."""
 
     def fetch_output(self, job: bytes, task: int, output: int) -> tuple[bytes, int]:
         """Return the bytes and the encoding of a result of any job."""
