@@ -33,6 +33,9 @@ MODULE_TOPIC: Final = "module"
 TOPICS: Final = (CATALOG_TOPIC, PACKAGES_TOPIC, MODULE_TOPIC)
 """A session inside a task passes these on, and answers with no bytes if its own client is gone."""
 
+LOOSE: Final = "(loose)"
+"""The entry for the installed modules that no distribution lists. They travel as editable ones do."""
+
 
 class Entry(NamedTuple):
     """One distribution.
@@ -41,12 +44,14 @@ class Entry(NamedTuple):
         modules: the top-level ones; below a name that others share, such as ``google``, dotted ones.
         files: the texts of its metadata files, by name; None for those that only come with its wheel.
         origin: "" for an index, "editable" or "url".
+        listed: the top-level modules that `pkgutil` lists, and whether each is a package.
     """
 
     version: str
     modules: list[str]
     files: dict[str, str | None]
     origin: str
+    listed: dict[str, bool]
 
 
 def packed_catalog(entries: dict[str, Entry]) -> bytes:

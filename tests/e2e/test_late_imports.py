@@ -269,3 +269,25 @@ def test_a_package_without_room_leaves_nothing_behind(laptop):
     """)
     assert "no room" in output[0]
     assert output[1:] == ["([], 'dates 1.0')"]
+
+
+def test_listed_plugins_and_modules_without_metadata(laptop):
+    install(laptop.site, "plug_a")
+    install(laptop.site, "plug_b", {"plug_b/__init__.py": "VALUE = 'b'"})
+    install(laptop.site, "linked", {"linked.pth": "../beside"})
+    for name in ("left", "right"):
+        install(laptop.site, name, {f"parts/{name}.py": f"VALUE = '{name}'"})
+    laptop.site.with_name("beside").mkdir()
+    laptop.site.with_name("beside").joinpath("plug_c.py").write_text("VALUE = 'c'")
+    (laptop.site / "plug_d.py").write_text("VALUE = 'd'")
+    output, _ = laptop.run(f"""
+        import importlib, pkgutil, site
+        site.addsitedir("{laptop.site}")
+        def plugins():
+            import parts.left
+            found = [one for one in pkgutil.iter_modules() if one.name.startswith("plug_")]
+            found += pkgutil.iter_modules(parts.__path__, "parts.")
+            return {{importlib.import_module(one.name).VALUE: one.ispkg for one in found}}
+        print(mesh.submit(plugins).result() == plugins(), len(plugins()))
+    """)
+    assert output == ["True 6"]

@@ -14,6 +14,7 @@ from swarm.core.errors import ConfigError
 from swarm.home.directory import default_home
 from swarm.packages.active import active
 from swarm.packages.catalog import fingerprint, metadata_folders
+from swarm.version import __version__
 from swarm.wire.facts import digest_of
 
 _CACHED_MAX: Final = 32
@@ -38,8 +39,8 @@ class Installation:
         if keys != list(known := self._listed):
             listed = {key: known[key] if key in known else _stamps_in(key[0]) for key in keys}
             found = [one for stamps in listed.values() for one in stamps]
-            self.fingerprint = fingerprint([folder for folder, _ in found])
-            self._stamp, self._listed = digest_of(ascii(found).encode()).hex(), listed
+            self.fingerprint = fingerprint([folder for folder, _ in found if folder.endswith("-info")])
+            self._stamp, self._listed = digest_of(ascii([__version__, found]).encode()).hex(), listed
         return self._stamp
 
 
@@ -94,7 +95,11 @@ class Catalog:
 
 
 def _stamps_in(entry: str) -> list[tuple[str, int]]:
-    return [(folder, _modified_ns(folder)) for folder in metadata_folders([entry])]
+    found = [(folder, _modified_ns(folder)) for folder in metadata_folders([entry])]
+    with contextlib.suppress(OSError):  # a module may be copied there without any metadata
+        names = {one.name for one in os.scandir(entry)} if str(entry).endswith("-packages") else set()
+        found += [(name, 0) for name in sorted(names - {"__pycache__"}) if not name.endswith("-info")]
+    return found
 
 
 def _is_edited(place: str, since_ns: int) -> bool:

@@ -11,7 +11,8 @@ from pathlib import Path
 from typing import Final
 
 from swarm.client.inference.imported import OF_ADAPTERS
-from swarm.packages.catalog import Entry, packed_catalog
+from swarm.packages.active import active
+from swarm.packages.catalog import LOOSE, Entry, packed_catalog
 from swarm.packages.installed import Installed
 from swarm.packages.resolver import OF_SWARM
 
@@ -24,7 +25,31 @@ def catalog_of(installed: Mapping[str, Installed]) -> bytes:
     listed = [one for one in installed.values() if one.name not in OF_SWARM and one.name not in OF_ADAPTERS]
     modules: dict[str, list[str]] = {one.name: _unlisted_modules(one) for one in listed}
     _assign("", [one for one in listed if not one.origin[1]], modules)
-    return packed_catalog({one.name: _entry_of(one, modules[one.name]) for one in listed})
+    present = _present_modules()
+    entries = {one.name: _entry_of(one, modules[one.name], present) for one in listed}
+    owned = {name for names in modules.values() for name in names} | {
+        *OF_ADAPTERS,
+        "sitecustomize",
+        "usercustomize",
+    }
+    for one in [one for one in installed.values() if one.name not in modules]:
+        owned.update(_modules_in(one, ""), _unlisted_modules(one))
+    loose = {name: present[name] for name in sorted(present.keys() - owned) if name.isidentifier()}
+    return packed_catalog({**entries, LOOSE: Entry("", list(loose), {}, "editable", loose)})
+
+
+def _present_modules() -> dict[str, bool]:
+    """Return the modules in site folders and behind ``.pth`` files, and whether each is a package."""
+    sites = [Path(entry) for entry in active().path if str(entry).endswith("-packages")]
+    named = [site / line for site in sites for file in site.glob("*.pth") for line in _lines_of(file)]
+    folders = [str(folder) for folder in (*sites, *named) if os.path.isdir(folder)]  # noqa: PTH112 - it never raises
+    return {module.name: module.ispkg for module in pkgutil.iter_modules(folders)}
+
+
+def _lines_of(file: Path) -> list[str]:
+    with contextlib.suppress(OSError, ValueError):
+        return [line.rstrip() for line in os.fsdecode(file.read_bytes()).splitlines() if line.strip()]
+    return []
 
 
 def _assign(package: str, sharing: list[Installed], modules: dict[str, list[str]]) -> None:
@@ -54,7 +79,7 @@ def _unlisted_modules(one: Installed) -> list[str]:
         found = one.text("top_level.txt").split() or [one.name.replace("-", "_")]
     for name in re.findall(r"(?m)^([^/\n]+\.pth),", one.record):
         with contextlib.suppress(OSError, ValueError):
-            for line in filter(None, os.fsdecode((one.folder.parent / name).read_bytes()).splitlines()):
+            for line in _lines_of(one.folder.parent / name):
                 if not one.origin[1]:
                     found += _modules_in(one, f"{Path(line).as_posix()}/")
                 elif (folder := one.folder.parent / line).is_dir():
@@ -63,7 +88,7 @@ def _unlisted_modules(one: Installed) -> list[str]:
     return found
 
 
-def _entry_of(one: Installed, modules: list[str]) -> Entry:
+def _entry_of(one: Installed, modules: list[str], present: Mapping[str, bool]) -> Entry:
     modules = sorted({name for name in modules if name.replace(".", "").isidentifier()} - {*OF_ADAPTERS})
     files: dict[str, str | None] = {}
     for path in one.folder.rglob("*"):
@@ -76,4 +101,7 @@ def _entry_of(one: Installed, modules: list[str]) -> Entry:
     # Without top_level.txt, `packages_distributions` would bring every package for its list of files.
     tops = "".join(sorted({f"{name.partition('.')[0]}\n" for name in modules}))
     files |= {"METADATA": f"{head}\n", "top_level.txt": (files.get("top_level.txt") or "").lstrip() or tops}
-    return Entry(one.version, modules, files, "editable" if one.origin[1] else "url" if one.origin[0] else "")
+    origin = "editable" if one.origin[1] else "url" if one.origin[0] else ""
+    return Entry(
+        one.version, modules, files, origin, {name: present[name] for name in modules if name in present}
+    )

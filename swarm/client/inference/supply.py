@@ -15,6 +15,7 @@ from swarm.client.packages.declared import declarations
 from swarm.client.specs.environments import packed_unasked
 from swarm.core.errors import ConfigError, ConnectionLost
 from swarm.exec.ipc.wheels import wheel_file
+from swarm.packages.active import active
 from swarm.packages.catalog import read_catalog
 from swarm.packages.conflicts import conflict
 from swarm.packages.installed import installed_here
@@ -93,7 +94,10 @@ def supply_module(way: Nodes, catalog: Catalog, name: str, module: str) -> list[
     ):
         raise ConfigError(f"{module} is not installed on the submitter's computer; install it again")
     node = _named(way.survey(), name)
-    return [_send(way, node, module, packed_unasked(place).data) for place in places_of(module)]
+    places = places_of(module) or [Path(place) for place in active().places_of(module)]
+    if any([place.is_file() and place.suffix != ".py" for place in places]):
+        raise ConfigError(f"{module} is compiled, and belongs to no package; install it on the node")
+    return [_send(way, node, module, packed_unasked(place).data) for place in places]
 
 
 def _named(nodes: Sequence[Node], name: str) -> Node:

@@ -11,6 +11,7 @@ import sys
 import venv
 import zlib
 from collections.abc import Mapping, Sequence
+from importlib.machinery import PathFinder
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Final
@@ -20,7 +21,7 @@ from swarm.exec.runtime.packages.import_hook import ARRIVED, EXECUTORS, METADATA
 from swarm.exec.runtime.packages.kept_versions import kept_versions, providers
 from swarm.exec.runtime.packages.node_wheels import NodeWheels
 from swarm.exec.runtime.packages.recipe import Recipe
-from swarm.packages.catalog import Entry
+from swarm.packages.catalog import LOOSE, Entry
 from swarm.packages.locks import Wheel
 from swarm.packages.platforms import normalized
 from swarm.packages.unpacking import console_scripts, link_tree, write_program
@@ -36,7 +37,7 @@ class _Builder(venv.EnvBuilder):
 def build(recipe: Recipe, catalog: Mapping[str, Entry], wheels: NodeWheels, draft: Path) -> None:
     """Fill an empty folder that is then renamed to the recipe's name; raises as `NodeWheels`."""
     prefix = draft.with_name(recipe.name())
-    python = prefix / "bin/python"
+    python, catalog = prefix / "bin/python", _without_own_modules(catalog, recipe.node_path)
     roots = set() if recipe.is_named else providers(recipe.node_modules, recipe.own, recipe.node_path)
     roots |= {name for name in recipe.chosen_own if not recipe.is_named and _differs(recipe, catalog, name)}
     kept = kept_versions(roots, recipe.own, catalog) if roots else {}
@@ -57,7 +58,7 @@ def build(recipe: Recipe, catalog: Mapping[str, Entry], wheels: NodeWheels, draf
     absent = _absent(recipe, catalog, fixed)
     pending: dict[str, list[str]] = {}
     for name, entry in absent.items():
-        for module in {*entry.modules} - {*recipe.node_modules}:
+        for module in {*entry.modules} - set(recipe.node_modules if name != LOOSE else ()):
             pending.setdefault(module, []).append(name)
     provided = {module for entry in catalog.values() for module in entry.modules}
     for module in pending:  # importing a namespace brings none of its parts
@@ -75,6 +76,7 @@ def build(recipe: Recipe, catalog: Mapping[str, Entry], wheels: NodeWheels, draf
         "editable": {one for entry in absent.values() if entry.origin == "editable" for one in entry.modules},
         "replaced": set() if recipe.is_named else replaced,
         "shared": {module.partition(".")[0] for module in provided} | {"swarm", "trio", "cryptography"},
+        "listed": sorted([pair for entry in catalog.values() for pair in entry.listed.items()]),
         "fixed": fixed,
         "differing": {name: kept[name] for name in kept if _differs(recipe, catalog, name)},
     }
@@ -84,11 +86,21 @@ def build(recipe: Recipe, catalog: Mapping[str, Entry], wheels: NodeWheels, draf
             for file, text in one.files.items()
         }
         for name, one in absent.items()
+        if name != LOOSE
     }
     (draft / SETTINGS).write_bytes(marshal.dumps(settings))
     (draft / METADATA).write_bytes(marshal.dumps(texts))
     shutil.copyfile(import_hook.__file__, draft / SITE / f"{_HOOK}.py")
     (draft / SITE / "00-swarm.pth").write_text(f"import {_HOOK}; {_HOOK}.start({str(prefix)!a})\n")
+
+
+def _without_own_modules(catalog: Mapping[str, Entry], node_path: list[str]) -> dict[str, Entry]:
+    """Let the node keep its copies of modules without metadata: systems install compiled ones so."""
+    entries = dict(catalog)
+    if loose := entries.pop(LOOSE, None):
+        modules = [name for name in loose.modules if PathFinder.find_spec(name, node_path) is None]
+        entries |= {LOOSE: loose._replace(modules=modules)} if modules else {}
+    return entries
 
 
 def _differs(recipe: Recipe, catalog: Mapping[str, Entry], name: str) -> bool:

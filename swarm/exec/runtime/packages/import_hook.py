@@ -16,7 +16,15 @@ import marshal
 import os
 import site
 import sys
-from importlib.machinery import ExtensionFileLoader, ModuleSpec, PathFinder
+from importlib.machinery import (
+    EXTENSION_SUFFIXES,
+    ExtensionFileLoader,
+    FileFinder,
+    ModuleSpec,
+    PathFinder,
+    SourceFileLoader,
+    SourcelessFileLoader,
+)
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -54,6 +62,31 @@ def start(prefix: str) -> None:
         hook.install()
 
 
+class _SharedFolder:
+    """The finder for a package to which several distributions add; listing it brings them all."""
+
+    def __init__(self, path: str, parts: list[str], hook: ImportHook) -> None:
+        self.path, self._parts, self._hook = path, parts, hook
+
+    def _files(self) -> FileFinder:
+        return FileFinder(
+            self.path,
+            (ExtensionFileLoader, EXTENSION_SUFFIXES),
+            (SourceFileLoader, [".py"]),
+            (SourcelessFileLoader, [".pyc"]),
+        )
+
+    def find_spec(self, name: str, target: Any = None, /) -> ModuleSpec | None:
+        return self._files().find_spec(name, target)
+
+    def iter_modules(self, prefix: str = "") -> Any:
+        import pkgutil
+
+        for name in self._parts:
+            self._hook.find_spec(name, [self.path])
+        return vars(pkgutil)["iter_importer_modules"](self._files(), prefix)
+
+
 class ImportHook:
     """A finder of modules and distributions, just before the one for `sys.path`.
 
@@ -76,6 +109,15 @@ class ImportHook:
         sys.path[:] = [entry for entry in sys.path if entry not in last] + last
         finders: list[Any] = sys.meta_path
         finders.insert(finders.index(PathFinder), self)
+        for package in {name.rpartition(".")[0] for name in self._pending} - {""}:
+            folder = f"{self._site}/{package.replace('.', '/')}"
+            parts = [name for name in self._pending if name.rpartition(".")[0] == package]
+            finder: Any = _SharedFolder(folder, parts, self)
+            sys.path_importer_cache[folder] = finder
+
+    def iter_modules(self, prefix: str = "") -> list[tuple[str, bool]]:
+        """Return the client's top-level modules for `pkgutil`, and whether each is a package."""
+        return [(prefix + name, is_package) for name, is_package in self.settings["listed"]]
 
     def find_spec(self, name: str, path: Any = None, target: Any = None) -> ModuleSpec | None:
         """Bring a module if the client has it; return its spec if its loading is to be watched."""
