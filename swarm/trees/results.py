@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import os
 import shutil
+import stat
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import final
@@ -110,8 +111,12 @@ class ResultWriter:
                 return ""
             return NOT_SENT if original is None else EDITED * (not original.is_at(place))
 
-        before = version_at(target)
+        before, mode = version_at(target), path.lstat().st_mode
         saved = self._writer.put(path, name, label, key, guard)
+        if original and original.mtime_ns and stat.S_ISREG(mode) and version_at(target) != before:
+            # A task in a workspace had the file's mode. It may restrict that, or make the file executable.
+            with contextlib.suppress(OSError):  # FAT has no modes
+                target.chmod(mode & (target.stat().st_mode | 0o111) & 0o777)
         if saved == target and is_output:
             self._log.add(subject, str(version_at(target)), is_only=True)
         if appends and version_at(target) != before:

@@ -366,3 +366,12 @@ def test_the_inputs_of_a_map_keep_their_modes_and_times_in_the_workspace(laptop)
     command = ["sh", "-c", 'find "$0" -type f -printf "%m %T@\n"']
     right = "".join(subprocess.check_output([*command, name], text=True) for name in ("d", "own"))
     assert laptop.run("map", "--workspace", "d", "own", "--", *command)[0] == right
+
+
+def test_returned_files_have_the_modes_and_times_that_the_command_gave_them(laptop):
+    write({"photo": "p", "run": "r"})
+    os.utime("photo", (1e9, 1e9))
+    script = "mv photo moved; chmod +x run; seq 999999 > z.o; sleep 0.1; echo > app"
+    laptop.run("submit", "--save", ".", "--tree", "--command", "--", "sh", "-c", script)
+    assert (Path("moved").stat().st_mtime, os.access("run", os.X_OK)) == (1e9, True)
+    assert Path("z.o").stat().st_mtime_ns <= Path("app").stat().st_mtime_ns

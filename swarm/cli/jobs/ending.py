@@ -126,6 +126,7 @@ def _show_summary(job: ClientJob, name: str, delivery: Delivery, tasks: list[lis
     else:
         where = f"`swarm results {name} --save DIR` saves its results"
     complain(f"job {name} {state} ({counts}){why}")
-    if job.state != "done":
+    lacks_file = any(["FileUnavailable" in str(error) for error in job.failures.copy().values()])
+    if job.state != "done" and not lacks_file:  # a retry would lack it too
         complain(f"`swarm retry {name}{delivery.options()}` runs the tasks that did not succeed")
     complain(where)

@@ -70,6 +70,8 @@ def order_of(program: Program, position: Position) -> tuple[int, bytes, tuple[st
     }
     if created is not None:
         order["created"] = created
+        if program.options.validation is not None:
+            order["compared"] = True
     if program.writable:
         order["write"] = list(program.writable)
     if program.times:

@@ -10,6 +10,7 @@ A program's payload is a msgpack map; all keys but argv may be left out:
 * ``times``: modification times of such inputs by path, in nanoseconds;
 * ``stdout``: the output that takes its standard output: 0 unless a file is output 0; None streams it;
 * ``created``: the output that takes all files which it created or changed, as a directory;
+* ``compared``: that output is compared with those of other runs, so it has no times;
 * ``env``: variables besides the node's; ``shell``: argv[0] is a command line for the shell;
   ``python``: argv[0] is replaced by the Python of this node;
 * ``variants``: maps with a ``condition`` (`swarm.core.variants`), and keys that replace those above.
@@ -131,7 +132,10 @@ def run_program(
     environment = {**os.environ, **order.environment} if order.environment else None
     saved = _restored_file(order, folder)
     created = _track_files(
-        scratch, None if order.created is None else with_scripts(folder, argv), files.as_sent
+        scratch,
+        None if order.created is None else with_scripts(folder, argv),
+        files.as_sent,
+        order.is_compared,
     )
     try:
         with ExitStack() as stack:
@@ -194,13 +198,19 @@ def _place_for(scratch: Path, own: Iterable[str]) -> Path:
     return _tree[0].folder if _tree else scratch
 
 
-def _track_files(scratch: Path, words: list[str] | None, as_sent: AsSent) -> CreatedFiles | TreeFiles | None:
+def _track_files(
+    scratch: Path, words: list[str] | None, as_sent: AsSent, is_compared: bool = False
+) -> CreatedFiles | TreeFiles | None:
     """Begin to note what a task writes, once its inputs are in place; `words` is None if nothing returns."""
     if _tree:
         _tree[0].adopt()
     if words is None:
         return None
-    return TreeFiles(_tree[0], scratch, words) if _tree else CreatedFiles(scratch, words, as_sent, *_beside)
+    return (
+        TreeFiles(_tree[0], scratch, words, is_compared)
+        if _tree
+        else CreatedFiles(scratch, words, as_sent, *_beside)
+    )
 
 
 def _link_beside(folder: Path, outputs: Iterable[str], returns_files: bool) -> None:
@@ -298,6 +308,7 @@ class _ProgramOrder:
         self.environment = {
             key: relocated.given_text(str(value)) for key, value in _text_map(order, "env").items()
         }
+        self.is_compared = bool(order.get("compared"))
         self.is_shell = bool(order.get("shell"))
         self.is_python = bool(order.get("python"))
         first = self.argv[0]

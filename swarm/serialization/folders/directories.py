@@ -1,6 +1,6 @@
 """Directories as objects: a tar of files, folders and links, with equal bytes for equal content.
 
-Owners and times do not count and are not kept. Where a directory is an argument of a Python function, it is a
+Owners are not kept, and times only on request. Where a directory is an argument of a Python function, it is a
 mapping from path to bytes.
 """
 
@@ -10,6 +10,7 @@ import contextlib
 import os
 import posixpath
 import shutil
+import time
 from collections.abc import Iterator, Mapping
 from pathlib import Path, PurePosixPath
 from typing import IO, TYPE_CHECKING
@@ -21,8 +22,11 @@ if TYPE_CHECKING:
     import tarfile
 
 
-def pack_directory(folder: Path, target: Path, comment: str = "") -> None:
+def pack_directory(folder: Path, target: Path, comment: str = "", since: float | None = None) -> None:
     """Write everything in a folder into the new file `target`, with a comment that unpacking ignores.
+
+    `since` is the `time.time` at which a task began. Files that it has not written since, but moved or dated,
+    then keep their times. The others are unpacked in the order of theirs: this computer's clock may be wrong.
 
     Raises:
         ValueError: it has something that is no file, folder or link, or that may not be read.
@@ -36,13 +40,18 @@ def pack_directory(folder: Path, target: Path, comment: str = "") -> None:
             top = tarfile.TarInfo(".")
             top.type, top.mode = tarfile.DIRTYPE, 0o755
             archive.addfile(top)
-        for name, path, _ in walk(folder):
+        entries = list(walk(folder))
+        if since is not None:
+            entries.sort(key=lambda entry: entry.status.st_mtime_ns * entry.is_file)
+        for name, path, status in entries:
             if not (path.is_symlink() or path.is_file() or path.is_dir()):
                 raise ValueError(f"{name!r} is no file, folder or link")
             if not path.is_symlink() and not os.access(path, os.R_OK | (os.X_OK if path.is_dir() else 0)):
                 raise ValueError(f"{name!r} may not be read")
             member = archive.gettarinfo(path, name)
             member.mtime = member.uid = member.gid = 0
+            if since is not None and not since - 2 <= status.st_mtime <= time.time() + 2:  # FAT's steps
+                member.mtime = status.st_mtime
             member.mode = mode_for_nodes(path, path.lstat().st_mode)
             member.uname = member.gname = ""
             if member.islnk():  # a second name of a file that is in the archive already

@@ -211,7 +211,13 @@ def _write_input(index: int, given: TaskInput, place: Path, is_writable: bool) -
 
 
 def keep_place(
-    place: Path, index: int, label: str, path: str, writer: OutputWriter, comment: str = ""
+    place: Path,
+    index: int,
+    label: str,
+    path: str,
+    writer: OutputWriter,
+    comment: str = "",
+    since: float | None = None,
 ) -> Output:
     """Return the output that a task made at a place of its folder: a file, or a directory.
 
@@ -221,7 +227,7 @@ def keep_place(
         label: of the task, for messages.
         path: as the task's description has it.
         writer: keeps it.
-        comment: of a directory's archive.
+        comment, since: as for `pack_directory`.
 
     Raises:
         AttemptFailed: there is nothing.
@@ -230,7 +236,7 @@ def keep_place(
         message = f"{label} ended well and did not make its output {path!r}"
         raise AttemptFailed(Failure(ERROR_RESULT, "", message, "", b""))
     try:
-        return writer.keep_path(index, place, comment)
+        return writer.keep_path(index, place, comment, since)
     except ValueError as error:
         message = f"the output {path!r} of {label} cannot travel: {error}"
         raise AttemptFailed(Failure(ERROR_RESULT, "", message, "", b"")) from None

@@ -167,7 +167,7 @@ class OutputWriter:
             temporary.unlink(missing_ok=True)
         return Output(digest.digest(), size + len(gathered), encoding, None)
 
-    def keep_path(self, index: int, path: Path, comment: str = "") -> Output:
+    def keep_path(self, index: int, path: Path, comment: str = "", since: float | None = None) -> Output:
         """Return output number `index` made of a file, which is moved, or of a directory, which is packed.
 
         It is packed into the store: in the folder of the task it would count as the task's, once again.
@@ -184,7 +184,7 @@ class OutputWriter:
         packed = self.temporary_path(index)
         try:
             check_room(self._store, folder_bytes(path))
-            pack_directory(path, packed, comment)
+            pack_directory(path, packed, comment, since)
             size = packed.stat().st_size
             if size <= self._inline_room:
                 return self.keep(index, ENCODING_DIRECTORY, packed.read_bytes())

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, final
@@ -21,7 +22,10 @@ if TYPE_CHECKING:
 class TreeFiles:
     """Does for a tree what `CreatedFiles` does for a scratch folder, in which it gathers the files."""
 
-    def __init__(self, tree: TaskTree, scratch: Path, arguments: Sequence[str]) -> None:
+    def __init__(
+        self, tree: TaskTree, scratch: Path, arguments: Sequence[str], is_compared: bool = False
+    ) -> None:
+        self._since = None if is_compared else time.time()  # runs of a quorum must give equal bytes
         self._tree, self._scratch = tree, scratch
         self._outside = OutsideWrites(scratch, arguments)
 
@@ -35,4 +39,4 @@ class TreeFiles:
             stream(2, f"swarm: {warning}\n".encode(errors="replace"))
         if not originals and not any(self._scratch.iterdir()):
             return writer.keep(index, ENCODING_RAW, b"")
-        return keep_place(self._scratch, index, label, ".", writer, pack_originals(originals))
+        return keep_place(self._scratch, index, label, ".", writer, pack_originals(originals), self._since)

@@ -16,6 +16,7 @@ import select
 import signal
 import socket
 import struct
+import time
 from functools import partial
 from pathlib import Path
 from typing import IO, Any, Final, final
@@ -66,6 +67,9 @@ def receive(line: socket.socket) -> Any:
         return data
 
     return pickle.loads(exactly(_LENGTH.unpack(exactly(_LENGTH.size))[0]))
+
+
+_STARTED: Final = time.time()
 
 
 @final
@@ -194,7 +198,7 @@ class Watcher:
         """Send the client what a function wrote, given which attempt that was."""
         packed = folder.with_suffix(".tar")
         try:
-            pack_directory(folder, packed, pack_originals(originals))
+            pack_directory(folder, packed, pack_originals(originals), _STARTED)
             with packed.open("rb") as file:
                 for offset in range(0, size := packed.stat().st_size, _PIECE_BYTES):
                     piece = pack([*about, offset, size, file.read(_PIECE_BYTES)])
