@@ -96,6 +96,8 @@ class Workspace:
         self._added: dict[str, Path] = {}
         self._wanted: list[str] = []
         self._left_out: set[str] = set()
+        self._made: set[str] = set()
+        self._has_returns = False
         self._hidden: list[str] = []
         self._inputs: set[str] = set()
         self._entries: dict[str, Entry] | None = None
@@ -126,6 +128,7 @@ class Workspace:
         mentions = mentions_of(words, variables)
         self.selection.add_mentioned(mentions, [*without, *self._left_out])
         self._inputs.update(without)
+        self._made |= mentions.made - self._left_out
         self._left_out |= mentions.made
 
     def leave_out(self, names: Iterable[str]) -> None:
@@ -179,6 +182,10 @@ class Workspace:
             {*self._hidden} - self._inputs - self.entries().keys() - self.selection.withheld.keys()
         ):
             lines.append(f"not sending {listed(hidden)} (hidden); {self._cure(hidden[0])}")
+        made = sorted(self._made - self.entries().keys() - self._inputs)
+        made = [name for name in made if not os.path.isabs(name) and os.path.lexists(self.root / name)]
+        if made:
+            lines.append(f"tasks do not see {listed(made)} (the script creates it); {self._cure(made[0])}")
         if self._is_partial:
             lines.append(f"{self.root} is no project folder, so tasks see only the files that are named")
         elif self.is_detached and rest:
@@ -243,10 +250,13 @@ class Workspace:
             if self._events is None:
                 return before
             touched, began_s = self._events.take(), time.monotonic()
-            if touched is None and not self._events.is_complete and began_s < self._scan_due_s:
+            if touched is None:
+                is_due = self._events.is_complete or began_s >= self._scan_due_s
+            else:
+                is_due = any(["/." not in f"/{one}" or one in self._added for one in touched])
+            if not (is_due or self._has_returns):
                 return before
-            if touched is not None and all(["/." in f"/{one}" and one not in before for one in touched]):
-                return before
+            self._has_returns = False
             entries = self._capture()
             for name, entry in entries.items():
                 if name in before and before[name][:4] == entry[:4] and name not in (touched or ()):
@@ -292,8 +302,11 @@ class Workspace:
     def note_returned(self, names: Iterable[str]) -> None:
         """Record the names that a task has created or replaced in the folder."""
         with self._lock:
-            self.returned.update(names)
-            self._scan_due_s = min(self._scan_due_s, time.monotonic())
+            for name in names:
+                self.returned.add(name)
+                if self.is_live and "/." in f"/{name}" and not os.path.islink(self.root / name):
+                    self._added.setdefault(name, self.root / name)
+            self._has_returns = True
 
     # Capturing
 

@@ -342,3 +342,15 @@ def test_a_file_that_is_written_anew_with_its_old_beginning_is_no_append(laptop,
     with swarm.connect(environment=environment) as mesh:
         assert mesh.get(mesh.map(os.system, [f"cat * > /dev/null; {line}"] * 3)) == [0] * 3
     assert tree(".") == dict.fromkeys(["moved", "rewritten", "removed"], "ab")
+
+
+def test_later_calls_see_a_hidden_file_that_a_call_wrote_and_early_ones_are_named(laptop, capfd, tmp_path):
+    count = ["sh", "-c", "echo >> .count; wc -l < .count"]
+    with swarm.connect(workspace=True) as mesh:
+        assert [int(mesh.submit(subprocess.check_output, count).result()) for _ in range(3)] == [1, 2, 3]
+        assert "result()" not in capfd.readouterr().err
+        first = mesh.submit(os.system, f"until [ -e {tmp_path}/go ]; do sleep 0.1; done; echo > made")
+        second = mesh.submit(abs, first)
+        (tmp_path / "go").touch()
+        second.result()
+    assert "result()" in capfd.readouterr().err

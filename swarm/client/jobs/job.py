@@ -414,9 +414,9 @@ class ClientJob(FutureSource):
         """Return whether it may go on after this client has ended, and not just while that sleeps."""
         return not self.is_awaited and (self.meta.get("session") is not True or "owner" in self.meta)
 
-    def _expect_writes(self, task: int, workspace: Workspace, future: object) -> None:
+    def _expect_writes(self, task: int, workspace: Workspace, future: object, sources: list[int]) -> None:
         self.writes = self.writes or (self.session_files(), short(self.job))
-        self.writes[0].expect(self.writes[1], task, workspace, future)
+        self.writes[0].expect(self.writes[1], task, workspace, future, sources)
 
     def _ran(self, node: object, duration_s: object) -> tuple[str, float] | None:
         if isinstance(node, bytes) and isinstance(duration_s, (int, float)):

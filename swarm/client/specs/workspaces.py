@@ -61,6 +61,8 @@ class SessionFiles:
         self._writers: dict[Workspace, ResultWriter] = {}
         self._awaited: dict[tuple[str, int], tuple[Workspace, object]] = {}
         self._arrived: dict[tuple[str, int], dict[tuple[int, str, bool], Path]] = {}
+        self._with_dependents: set[tuple[str, int]] = set()
+        self._warned: set[str] = set()
         self._lock = threading.Lock()
 
     def pack_of(
@@ -89,15 +91,25 @@ class SessionFiles:
                 packs[key] = _written_pack(workspace, list(wanted))
             return packs[key], cached
 
-    def expect(self, job: str, task: int, workspace: Workspace, future: object) -> None:
+    def expect(self, job: str, task: int, workspace: Workspace, future: object, sources: list[int]) -> None:
         """Await the writes of a function. Its future is held, or the mesh would not tell how it has ended."""
         self._awaited[job, task] = (workspace, future)
+        if workspace.is_live:
+            self._with_dependents.update([(job, one) for one in sources if (job, one) in self._awaited])
 
     def on_ended(self, job: str, task: int, attempt: int, node: str, is_done: bool, label: str) -> None:
         """Merge the writes of a task's accepted attempt into the folder, and drop those of all others."""
         awaited, arrived = self._awaited.pop((job, task), None), self._arrived.pop((job, task), None)
+        has_dependents = (job, task) in self._with_dependents
+        self._with_dependents.discard((job, task))
         if awaited is None or not arrived:
             return
+        if has_dependents and is_done and job not in self._warned:
+            self._warned.add(job)
+            say(
+                f"swarm: warning: calls that got the future of {label!r} do not see the files that it wrote, "
+                "but those from before; submit them with its result() instead\n"
+            )
         # A new leader knows the node of a result, and only the number of the task's last attempt.
         fitting = [one for one in arrived if one[2] == is_done and (one[0] == attempt or one[1] == node)]
         try:

@@ -124,3 +124,13 @@ def test_only_whole_paths_are_relocated():
     assert pickle.loads(moved) == ["/tree", "--in=/tree/a b", "-I/tree", "file:///tree/x", *value[4:]]
     assert moved.endswith(b".rest")
     assert Relocation([r"C:\p"], "/tree").text(r"C:\p\a\b") == "/tree/a/b"
+
+
+def test_a_folder_that_is_left_out_for_a_mkdir_is_named():
+    write({"out/a": "1"})
+    for is_asked in (False, True):
+        workspace = Workspace()
+        if is_asked:
+            workspace.add("out")
+        workspace.scan(["sh", "-c", "mkdir out new"])
+        assert ("out/a" in workspace.entries()) == is_asked != ("--with out" in "".join(workspace.report()))

@@ -114,7 +114,7 @@ class JobBuilder:
         list_nodes: returns the rows of `swarm.Mesh.nodes`; none where the mesh cannot be asked.
         sent_modules: returns the modules that tasks import from an environment.
         is_detached: whether its tasks have to do without this client, even while it is connected.
-        expect_writes: is told each call whose files are merged into a workspace, with its future.
+        expect_writes: is told each call whose files are merged into a workspace, its future and sources.
         is_named: whether its id follows from its content, which then must not depend on this computer.
         following: adds packages and modules to environments; None where there is no mesh.
         settings: likewise for the time zone and variables.
@@ -146,7 +146,7 @@ class JobBuilder:
         self.memory_free: Callable[[], int] = lambda: 0
         self.list_nodes: Callable[[], list[dict[str, Any]]] = list
         self.sent_modules: Callable[[bytes], SentModules | None] = lambda _environment: None
-        self.expect_writes: Callable[[int, Workspace, object], None] = lambda *_: None
+        self.expect_writes: Callable[[int, Workspace, object, list[int]], None] = lambda *_: None
         self.is_detached = self.is_named = False
         self._offered = ""
         self._fixed_inputs: dict[bytes, list[int]] = {b"": []}  # of environments without a workspace
@@ -738,7 +738,7 @@ class JobBuilder:
             self._environments.workspaces.get(task.options.environment) if self._environments else None
         )
         if workspace is not None and workspace.is_in_place and task.kind == KIND_PYTHON:
-            self.expect_writes(future.index, workspace, future)
+            self.expect_writes(future.index, workspace, future, task.inputs[::2])
 
     def _placed(self, options: TaskOptions) -> TaskOptions:
         """Return options with their environment as the mesh gets it, and with the level that this needs."""
