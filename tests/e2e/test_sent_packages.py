@@ -42,7 +42,8 @@ def test_a_detached_job_gets_its_wheels_after_a_loss_a_restart_and_on_a_new_node
         second.join()
         late.join(second.ask("invite")["invitation"])
         wait_for(lambda: answer.exists() and answer.read_text() == "1.0", 120.0, "the script's answer")
-        assert len(list(late.home.store.glob(f"{WHEEL_FILES}*"))) == 1
+        stored = late.home.store.glob(f"{WHEEL_FILES}*")
+        assert sorted(map(zipfile.is_zipfile, stored)) == [False, True], "the catalog and one wheel"
 
 
 @pytest.mark.slow
