@@ -28,5 +28,8 @@ def environment_of(version, folder):
     archive = subprocess.run(command, capture_output=True, check=False)
     if archive.returncode:
         pytest.skip(f"this copy of the repository lacks release {version} (commit {COMMITS[version]})")
-    subprocess.run(["tar", "-x", "-C", folder], input=archive.stdout, check=True)
+    installed = folder / "site-packages"  # anywhere else, 0.4.0 takes its own modules for the user's
+    installed.mkdir()
+    subprocess.run(["tar", "-x", "-C", installed], input=archive.stdout, check=True)
+    (folder / "swarm").symlink_to(installed / "swarm")
     return {"PYTHONPATH": str(folder)}

@@ -127,7 +127,7 @@ def _installed_folders() -> tuple[str, ...]:
     folders = {sysconfig.get_path(name) for name in ("stdlib", "platstdlib", "purelib", "platlib")}
     for packages in (*site.getsitepackages(), site.getusersitepackages()):
         folders.update((packages, *_filled_folders_named_in(Path(packages))))
-    folders.add(str(Path(__file__).parents[1]))
+    folders.add(str(Path(__file__).parents[2]))  # swarm itself, which may be an editable install
     return tuple(sorted([os.path.realpath(folder) + os.sep for folder in folders]))
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shutil
 import site
 import subprocess
 import sys
@@ -59,3 +60,13 @@ def test_a_folder_of_packages_that_cannot_be_looked_at_is_passed_over(
     """Root may read everything; a name that is too long fails alike for all."""
     monkeypatch.setattr(site, "getusersitepackages", lambda: "/" + "x" * 300)
     LocalModules().take_as_installed(Path("anywhere"))  # looks at all folders, and must not raise
+
+
+def test_swarm_itself_is_installed_wherever_it_lies(tmp_path):
+    shutil.copytree(Path(swarm.__file__).parent, tmp_path / "swarm", ignore=shutil.ignore_patterns("*.so"))
+    program = (
+        "import swarm.serialization.modules.local_modules as local; local.LOCAL_MODULES.names(); "
+        "print(local.__file__, local.LOCAL_MODULES.is_local('swarm.version'))"
+    )
+    file, is_local = subprocess.check_output([sys.executable, "-c", program], cwd=tmp_path, text=True).split()
+    assert (Path(file).is_relative_to(tmp_path), is_local) == (True, "False")
