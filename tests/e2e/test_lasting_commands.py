@@ -34,9 +34,10 @@ def nodes():
 
 
 @pytest.fixture
-def command(nodes, capsys, monkeypatch):
+def command(nodes, capsys, monkeypatch, tmp_path_factory):
     """Give a function that runs a command of swarm through node a, and returns its JSON."""
     monkeypatch.setenv("SWARM_HOME", str(nodes["a"].home.root))
+    monkeypatch.chdir(tmp_path_factory.mktemp("empty"))  # a service takes a snapshot of its folder
 
     def call(*words, then=()):
         code = run([*words, "--json", *(["--", *then] if then else [])])
