@@ -61,7 +61,7 @@ with swarm.connect() as mesh:
 
 def test_annotations_that_cannot_be_evaluated_do_not_hold_code_back(house):
     house.write("lazy.py", LAZY)
-    assert house.sh("python lazy.py")[1] == ""
+    assert house.sh("SWARM_PROGRESS=0 python lazy.py")[1] == ""
 
 
 def test_newer_syntax_runs_on_the_nodes_that_know_it_and_the_others_are_named_once(house):
