@@ -21,6 +21,8 @@ LOWEST ?= $(VENV)-lowest
 DEMO ?= $(VENV)-demo
 ARGS ?=
 PART ?= 1/1
+# More targets for the end-to-end lanes of `test-slow`, which end before the simulations do.
+AFTER_E2E ?=
 BOARDS ?= arm64 armhf armel
 PYTHONS ?= python3.11 python3.12 python3.13 python3.14 python3.15
 TARGETS ?= pure $(foreach suite,bookworm trixie,$(addprefix $(suite)-,arm64 armhf amd64))
@@ -141,7 +143,7 @@ test: $(PURE)/.dev $(PURE)/.swarm  ## the quick tests, on the pure build; needs 
 # Real meshes mostly wait and simulations only compute, so they share two cores well.
 test-slow: $(VENV)/.dev $(VENV)/.swarm $(PURE)/.swarm  ## all tests on the compiled build, with namespaces (as root) and parity
 	@$(BIN)/python tools/side_by_side.py netns "$(MAKE) netns" cores "$(MAKE) -k cores sockets parity" \
-		e2e-1 "$(MAKE) e2e PART=1/3" e2e-2 "$(MAKE) e2e PART=2/3" e2e-3 "$(MAKE) e2e PART=3/3"
+		$(foreach part,1 2 3,e2e-$(part) "$(MAKE) -k e2e $(AFTER_E2E) PART=$(part)/3")
 
 changed: $(VENV)/.dev $(PURE)/.dev $(PURE)/.docs $(PURE)/.swarm  ## all deterministic checks, and tests with real nodes near the changes since BASE
 	@$(PURE_BIN)/python tools/changed.py $(BASE) $(CHANGED_SECONDS) > $(WORK)/changed.txt

@@ -36,7 +36,7 @@ def record(runs):
             found["all"].update(found[target])
     kept = {
         target: {file: round(s) for file, s in sorted(found[target].items()) if s >= 1 or target == "all"}
-        for target in ("all", "e2e", "pure")
+        for target in ("all", "e2e", "household", "pure")
     }
     DURATIONS.write_text(json.dumps(kept, indent=0) + "\n")
 
