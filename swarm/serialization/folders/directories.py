@@ -16,7 +16,7 @@ from pathlib import Path, PurePosixPath
 from typing import IO, TYPE_CHECKING
 
 from swarm.formats.file_names import LocalNames, mode_for_nodes
-from swarm.trees.walk import walk
+from swarm.trees.walk import Entry, walk
 
 if TYPE_CHECKING:
     import tarfile
@@ -40,14 +40,10 @@ def pack_directory(folder: Path, target: Path, comment: str = "", since: float |
             top = tarfile.TarInfo(".")
             top.type, top.mode = tarfile.DIRTYPE, 0o755
             archive.addfile(top)
-        entries = list(walk(folder))
+        entries = list(walk(folder, skip=_check_packable))
         if since is not None:
             entries.sort(key=lambda entry: entry.status.st_mtime_ns * entry.is_file)
         for name, path, status in entries:
-            if not (path.is_symlink() or path.is_file() or path.is_dir()):
-                raise ValueError(f"{name!r} is no file, folder or link")
-            if not path.is_symlink() and not os.access(path, os.R_OK | (os.X_OK if path.is_dir() else 0)):
-                raise ValueError(f"{name!r} may not be read")
             member = archive.gettarinfo(path, name)
             member.mtime = member.uid = member.gid = 0
             if since is not None and not since - 2 <= status.st_mtime <= time.time() + 2:  # FAT's steps
@@ -76,6 +72,13 @@ def _damage_as_value_error() -> Iterator[None]:
 
 
 @_damage_as_value_error()
+def _check_packable(entry: Entry) -> None:
+    if not (entry.is_link or entry.is_file or entry.is_folder):
+        raise ValueError(f"{entry.name!r} is no file, folder or link")
+    if not (entry.is_link or entry.is_readable):
+        raise ValueError(f"{entry.name!r} may not be read")
+
+
 def unpack_directory(
     source: IO[bytes], folder: Path, names: LocalNames | None = None, *, any_links: bool = False
 ) -> None:
