@@ -60,7 +60,15 @@ from swarm.wire.orders import (
 )
 from swarm.wire.ranges import RangeReport, range_report_untrusted
 from swarm.wire.signed_work import Signature, signature_untrusted
-from swarm.wire.slices import SliceEntry, entry_untrusted, index_untrusted, pack_index, slices_untrusted
+from swarm.wire.slices import (
+    SliceEntry,
+    entry_untrusted,
+    index_untrusted,
+    member_of,
+    member_untrusted,
+    pack_index,
+    slices_untrusted,
+)
 from swarm.wire.task_checkpoints import checkpoint_row_untrusted
 from swarm.wire.validation import Validation, validation_untrusted, verdict_untrusted
 from tests.audit import check_node
@@ -514,6 +522,12 @@ WIRE_TARGETS = [
     ),
     Target(
         "slice-entry", plain(entry_untrusted), lambda _: [_slice_entry().to_wire()], errors=(DecodeError,)
+    ),
+    Target(
+        "pack-member",
+        plain(member_untrusted),
+        lambda _: [member_of(7, _slice_entry())],
+        errors=(DecodeError,),
     ),
     Target(
         "indexed-object",
