@@ -66,7 +66,11 @@ def test_every_byte_arrives_as_it_was_on_both_streams(terminal: Terminal) -> Non
         assert (printed(events, 1), printed(events, 2)) == expected
     words = ["submit", "--mesh", terminal.invitation, "--command", "--", "sh", "-c", script]
     done = subprocess.run(
-        [terminal.host.python, "-m", "swarm", *words], capture_output=True, check=True, timeout=60
+        [terminal.host.python, "-m", "swarm", *words],
+        capture_output=True,
+        check=True,
+        timeout=60,
+        cwd=terminal.host.folder,
     )
     assert (done.stdout, done.stderr.rpartition(b"swarm: job ")[0]) == expected
 
