@@ -133,6 +133,8 @@ def test_an_isolated_script_is_a_client_and_sees_no_secret(host: Host) -> None:
     node = started(host, "--sandbox", "isolated")
     (host.folder / "job.py").write_text(SCRIPT)
     words = [str(host.folder / "job.py"), "--", str(node.home.root), str(host.folder)]
-    out = finished_well(host.swarm("submit", "--home", str(node.home.root), *words))
+    # Paths into the current folder would mean the script's workspace, and not the node's disk.
+    below = ("sh", "-c", 'mkdir project && cd project && exec "$@"', "sh", host.python, "-m", "swarm")
+    out = finished_well(host.spawn(*below, "submit", "--home", str(node.home.root), *words))
     refused = [f"a task may not ask this node for {op!r}" for op in ("invite", "stop")]
     assert out.splitlines() == ["hidden"] * 4 + refused + ["node", "6"]
