@@ -26,7 +26,7 @@ import pytest
 from swarm.provision.installer import make_environment
 from swarm.provision.wheel_choice import PROJECT, choose, describe, normalized, this_platform
 from swarm.provision.wheelhouse import repack_installed
-from tests.mesh_processes import COMMAND_TIMEOUT_S, agreed_leader, finished, finished_json, wait_for
+from tests.mesh_processes import agreed_leader, finished, finished_json, wait_for
 from tests.netns import boards, lab
 from tests.netns.household_cache import (
     CACHE,
@@ -37,6 +37,8 @@ from tests.netns.household_cache import (
     unpacked,
     wheels_of,
 )
+
+COMMAND_TIMEOUT_S = 600.0  # a first import may send large packages while other lanes of tests run
 
 
 def needs_household() -> list[pytest.MarkDecorator]:
