@@ -16,8 +16,9 @@ pytestmark = [needs_boards(), pytest.mark.slow, pytest.mark.timeout(300)]
 
 
 @pytest.fixture(scope="module")
-def house():
+def house(tmp_path_factory):
     with Boards(3, "--cores", "1", memory_mib=1024, cpu=None, mbit=None) as made:
+        made.gates = tmp_path_factory.mktemp("gates")
         made.start()
         made.lab.share("40mbit")
         yield made
@@ -52,11 +53,11 @@ def holders(house, data):
 
 def waiting(house, name):
     """Return a shell command that waits for `release`."""
-    return f"until [ -e {house.client.folder.parent}/{name}.go ]; do sleep 0.2; done"
+    return f"until [ -e {house.gates}/{name}.go ]; do sleep 0.2; done"
 
 
 def release(house, name):
-    (house.client.folder.parent / f"{name}.go").touch()
+    (house.gates / f"{name}.go").touch()
 
 
 def held_map(house, host, name, *options):
