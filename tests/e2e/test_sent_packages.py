@@ -17,7 +17,7 @@ from swarm.packages.locks import Wheel
 from swarm.wire.facts import digest_of
 from tests.e2e.test_files import ALONE
 from tests.leaks import without_leaks
-from tests.mesh_processes import Host, agreed_leader, finished, wait_for
+from tests.mesh_processes import Host, agreed_leader, finished, free_port, wait_for
 from tests.wheels import make_wheel
 
 
@@ -54,7 +54,8 @@ def test_an_upload_pauses_while_no_node_answers(tmp_path, monkeypatch):
     monkeypatch.delenv("SWARM_PROGRESS", raising=False)
     monkeypatch.setattr(status, "say", lambda _line: is_paused.set())
     with without_leaks(Host()) as host, ThreadPoolExecutor(1) as pool:
-        board = host.node("a", *ALONE, "--cores", "1")
+        # Not the first free default port: a node of another test would take it while this one is down.
+        board = host.node("a", *ALONE, "--cores", "1", "--port", str(free_port()))
         with swarm.connect(mesh=board.join("--new")["invitation"]) as mesh:
             way = nodes.Nodes(*mesh.following._access()[:2])
         (node,) = way.survey()
@@ -66,6 +67,6 @@ def test_an_upload_pauses_while_no_node_answers(tmp_path, monkeypatch):
         is_paused.clear()
         sending = pool.submit(way.send, node, wheels)
         assert is_paused.wait(60)
-        board.join("--port", str(node.addresses[0][1]))
+        board.join()
         assert sending.result() == ""
         assert len(list(board.home.store.glob(f"{WHEEL_FILES}*"))) == 1

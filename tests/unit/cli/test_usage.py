@@ -27,6 +27,7 @@ HELP_SHARE = 2.5
 def no_mesh(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.setenv("SWARM_HOME", str(tmp_path / "home"))
     monkeypatch.delenv("SWARM_MESH", raising=False)
+    monkeypatch.chdir(tmp_path)  # the current folder is the workspace, and other tests leave files in it
 
 
 def fails(capsys: pytest.CaptureFixture[str], *arguments: str) -> tuple[int, str]:
