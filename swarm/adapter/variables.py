@@ -5,11 +5,14 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Collection
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from swarm.client.inference.settings import OF_THIS_COMPUTER
 from swarm.exec.ipc.time_zones import zone_variables
 from swarm.exec.ipc.variables import LIBRARIES_VARIABLE
+
+if TYPE_CHECKING:
+    from swarm.client.mesh import Mesh
 
 _OF_THE_SESSION: Final = re.compile(
     r"(_|SSH_|GPG_|DBUS_|SUDO_|SYSTEMD_|G[DT]K_|GNOME_|GIO_|KDE_|QT_|XPC_|I?TERM|VTE_|TMUX|VSCODE_|WSL|WT_"
@@ -31,6 +34,22 @@ def sent_libraries(*names: str) -> dict[str, str]:
 def portable_variables() -> dict[str, str]:
     """Return the variables of this process, except those that describe this computer."""
     return {name: text for name, text in os.environ.items() if not re.fullmatch(OF_THIS_COMPUTER, name)}
+
+
+def without_secrets(mesh: Mesh, named: dict[str, str], given: Collection[str], cure: str) -> dict[str, str]:
+    """Return some variables, except those that look like secrets; a line on standard error names each.
+
+    Args:
+        mesh: where they go. Nodes that this process has started have all of them.
+        named: the variables that the work names.
+        given: the names of those that the user sends.
+        cure: how the user sends one, with ``{0}`` for its name.
+    """
+    if (settings := mesh.shell_settings) is None:
+        return named
+    settings.cure = cure
+    settings.given.update(given)
+    return {name: value for name, value in named.items() if settings.may_send(name, value)}
 
 
 def time_zone() -> dict[str, str]:

@@ -94,6 +94,7 @@ class Workspace:
         self.serial: Final = os.urandom(8)
         self._flag, self._is_partial = flag, not whole and is_home(self.root)
         self._added: dict[str, Path] = {}
+        self._links: dict[str, Entry] = {}
         self._wanted: list[str] = []
         self._left_out: set[str] = set()
         self._made: set[str] = set()
@@ -120,6 +121,10 @@ class Workspace:
             if self._added.setdefault(place, own) != own and own.is_file():
                 raise ConfigError(f"{own} and {self._added[place]} would both be called {place!r}")
         self.selection.files.update(added.files)
+
+    def add_link(self, name: str, target: str) -> None:
+        """Put a symbolic link into a folder that was added; each node resolves it on its own disk."""
+        self._links[name] = Entry(stat.S_IFLNK | 0o777, data=os.fsencode(target))
 
     def scan(
         self, words: Sequence[str], variables: Iterable[str] = (), without: Collection[str] = ()
@@ -329,6 +334,10 @@ class Workspace:
                 if entry.is_file and name in entries and entries[name].is_folder:
                     raise ConfigError(f"{path} and {self.root / name} would both be called {name!r}")
                 entries[name] = entry
+        for name, link in self._links.items():
+            if name in entries and entries[name].is_folder:
+                raise ConfigError(f"a link and {self.root / name} would both be called {name!r}")
+            entries[name] = link
         return entries
 
     def _choose_ahead(self, entries: dict[str, Entry]) -> None:

@@ -78,8 +78,8 @@ class Settings:
             texts += sources_of(environment).values()
         text = b"\0".join([one[:_END_BYTES] + one[_END_BYTES:][-_END_BYTES:] for one in texts])
         for word, name in [pair for pair in self._unnamed.items() if pair[0] in text] if text else ():
-            if _is_named(word, text):
-                self._take(name, environment, text)
+            if _is_named(word, text) and self.may_send(name, os.environ.get(name, ""), environment, text):
+                self._named = self._named | {name}
         if not self._zone and not (is_utc() and self._is_mesh_utc()):
             self._zone = self._variables = zone_variables()
 
@@ -101,12 +101,11 @@ class Settings:
         more = {name: text for name, text in self._variables.items() if name not in own and name not in kept}
         return with_variables(environment, more, self) if more else environment
 
-    def _take(self, name: str, environment: bytes, text: bytes) -> None:
-        value = os.environ.get(name, "")
+    def may_send(self, name: str, value: str, environment: bytes = b"", text: bytes = b"") -> bool:
+        """Return whether a variable may leave unasked; if not, say so once, unless the task has it anyway."""
         is_text = not re.search("[\ud800-\udfff]", name + value)
         if is_text and not (value and (re.search(_PRIVATE_NAME, name) or re.search(_PRIVATE_VALUE, value))):
-            self._named = self._named | {name}
-            return
+            return True
         is_given = name in self.given or (environment and name in described(environment).variables)
         is_in_task = len(value) >= 8 and os.fsencode(value) in text
         if not (is_given or is_in_task or name in self._withheld):
@@ -117,6 +116,7 @@ class Settings:
                 else "it is not UTF-8)"
             )
             say(f"swarm: not sending the variable {name} ({why}\n")
+        return False
 
 
 @functools.lru_cache(1024)

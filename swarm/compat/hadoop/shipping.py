@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any, Final
 
-from swarm.adapter.files import Selection, Workspace, mentions_of
+from swarm.adapter.files import Selection, Workspace, mentions_of, walk
 from swarm.adapter.serialization import unpack_archive
 from swarm.adapter.variables import portable_variables
 from swarm.compat.hadoop.options import Job
@@ -129,18 +129,17 @@ def _is_data(word: str) -> bool:
     return Path(word).parent.name != "bin"
 
 
-def add_to(workspace: Workspace, folder: Path) -> bool:
-    """Put a collected folder into a workspace; False if an archive has links, which only nodes resolve."""
+def add_to(workspace: Workspace, folder: Path) -> None:
+    """Put a collected folder into a workspace."""
     root = folder / _ROOT
     for archive in root.glob("archives/*"):
         unpack_archive(archive, root / "unpacked" / archive.name, any_links=True)
-    if any([path.is_symlink() for path in root.glob("unpacked/**/*")]):
-        shutil.rmtree(root / "unpacked")
-        return False
+    for link in [entry for entry in walk(root / "unpacked", is_strict=False) if entry.is_link]:
+        workspace.add_link(link.name, link.path.readlink().as_posix())
+        link.path.unlink()
     _make_executable(root)
     for path in [*root.glob("job/*"), *root.glob("unpacked/*")]:
         workspace.add(path, path.name)
-    return True
 
 
 def _make_executable(folder: Path) -> None:

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any, Final, final
 
 import swarm
 from swarm.adapter.files import Selection, Snapshot, Workspace, can_use_workspace, save_files, written_files
-from swarm.adapter.variables import settings_besides, time_zone
+from swarm.adapter.variables import settings_besides, time_zone, without_secrets
 from swarm.compat.hadoop import shipping
 from swarm.compat.hadoop.aggregate import aggregated
 from swarm.compat.hadoop.keys import Keys, LineFormat
@@ -295,10 +295,11 @@ def _inherited(job: Job, folder: Path, selection: Selection, mesh: Mesh, log: Lo
     """Return the variables of this process that programs get, and say which they do and do not."""
     if shipping.is_mrjob(job):
         return time_zone()
-    if named := shipping.named_variables(job, folder, selection):
+    read = shipping.named_variables(job, folder, selection)
+    if named := without_secrets(mesh, read, job.variables, 'add -cmdenv {0}="${0}"'):
         log(f"Programs get these variables of your computer: {', '.join(sorted(named))}")
     has_all = mesh.is_private and hasattr(mesh, "nodes_started")  # this process has started them
-    if job.commands and not has_all and (others := settings_besides(named | job.variables)):
+    if job.commands and not has_all and (others := settings_besides(read | job.variables)):
         log(f"Programs do not get {', '.join(others)}; pass one with -cmdenv NAME=VALUE")
     return time_zone() | named
 
@@ -334,7 +335,8 @@ def run_job(job: Job, mesh: Mesh, log: Log) -> None:
         )
         sent, written = selection.versions(), context.counter([], operator.iadd)
         uses_folder = job.commands and not shipping.is_mrjob(job)
-        if uses_folder and can_use_workspace(mesh) and shipping.add_to(workspace, Path(folder)):
+        if uses_folder and can_use_workspace(mesh):
+            shipping.add_to(workspace, Path(folder))
             context.options["environment"], notes = workspace.environment(), workspace.report()
         else:
             context.options["environment"] = shipping.environment(job, Path(folder), selection)

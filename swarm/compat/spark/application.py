@@ -23,7 +23,7 @@ import pyspark
 from pyspark.accumulators import _accumulatorRegistry
 
 import swarm.adapter
-from swarm.adapter.variables import sent_libraries, settings_besides
+from swarm.adapter.variables import sent_libraries, settings_besides, without_secrets
 from swarm.compat.spark import closures, worker
 from swarm.compat.spark.barrier import MeetingPoint
 from swarm.compat.spark.errors import ILLEGAL_ARGUMENT, JavaObject, JobFailed, java_errors
@@ -202,13 +202,15 @@ class Application(JavaObject):
         return command if self._is_embedded else command.replace(f"{self.files.root}{os.sep}", "./")
 
     def _environment(self) -> dict[str, Any]:
-        environment: dict[str, Any] = {"env_vars": self._inherited.for_tasks | self._variables}
+        given, cure = self._inherited.for_tasks | self._variables, 'add --conf spark.executorEnv.{0}="${0}"'
+        named = without_secrets(self.mesh, self._inherited.named, given, cure)
+        environment: dict[str, Any] = {"env_vars": named | given}
         if requirements := self._conf.values.get("spark.swarm.requirements"):
             environment["requirements"] = requirements.split()
         # A folder is packed, and read by an executor's importer, once for each environment.
         environment["env_vars"]["SWARM_SPARK_FILES"] = len(self.files.files + self.files.archives)
         if self._program:  # an embedded node has this Python, this disk and all variables
-            self._name_other_variables(environment["env_vars"])
+            self._name_other_variables(self._inherited.named | given)
             self._modules = environment["py_modules"] = self._modules or pyspark_modules(self.home)
             environment["env_vars"] |= sent_libraries("pyspark", "py4j")
             return self._program.environment(self.files, environment)

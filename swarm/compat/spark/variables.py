@@ -28,7 +28,8 @@ class Variables:
     """The driver's variables as they are when its context is made.
 
     Attributes:
-        for_tasks: those that tasks get.
+        for_tasks: those that the program has set, and the time zone.
+        named: those that its functions name; tasks get them unless they look like secrets.
         may_read_others: whether a function so far could read one that it does not name.
     """
 
@@ -36,11 +37,12 @@ class Variables:
         self._all = portable_variables()
         self.for_tasks = {name: text for name, text in self._all.items() if _AT_START.get(name) != text}
         self.for_tasks |= time_zone()
+        self.named: dict[str, str] = {}
         self.may_read_others = False
         self._read: set[str] = set()
 
     def add_named(self, function: bytes) -> None:
-        """Give later tasks the variables that a pickled function, or a module that it uses, may ask for."""
+        """Note the variables that a pickled function, or a module that it uses, may ask for."""
         texts, modules = [function], _own_modules(tuple(sys.modules), Path.cwd())
         self.may_read_others |= uses_library(function)
         for text in texts:
@@ -53,7 +55,7 @@ class Variables:
             if _READS.search(text):
                 self.may_read_others = True
                 named = {name: value for name, value in self._all.items() if _is_named(name, text)}
-                self.for_tasks = self.for_tasks | named
+                self.named = self.named | named
 
 
 def _is_named(name: str, text: bytes) -> bool:

@@ -262,3 +262,22 @@ def test_mrjob(hadoop):
     done = subprocess.run(words, capture_output=True, text=True, env=os.environ | {"PATH": path}, check=False)
     assert done.stdout.replace(" ", "") == '2\t["be","not","or","see"]\n4\t["to"]\n', done.stderr
     assert "\tlines\n\t\tpart-00000=2\n" in done.stderr
+
+
+def test_an_archive_with_links_joins_the_workspace_and_a_secret_stays(hadoop, monkeypatch):
+    for name in ("GIVEN_TOKEN", "KEPT_TOKEN", "UNIT"):
+        monkeypatch.setenv(name, name[0])
+    Path("env/bin").mkdir(parents=True)
+    Path("env/bin/sh").symlink_to("/bin/sh")
+    Path("env/sbin").symlink_to("bin")
+    shutil.make_archive("packed", "gztar", "env")
+    Path("rate").write_text("7")
+    Path("map.sh").write_text(
+        "cat >/dev/null; echo $GIVEN_TOKEN$KEPT_TOKEN$UNIT$(cat $(echo RATE | tr A-Z a-z))"
+    )
+    said = hadoop(
+        f"{STREAM} -archives packed.tar.gz#tools -D mapreduce.job.maps=1 -input text -output out "
+        "-mapper 'tools/sbin/sh map.sh' -reducer NONE -cmdenv GIVEN_TOKEN=G"
+    )
+    assert Path("out/part-00000").read_text().split() == ["GU7"]
+    assert (said.err.count("-cmdenv KEPT_TOKEN="), "GIVEN_TOKEN" in said.err) == (1, False)

@@ -302,6 +302,7 @@ print(sc.range(1).map(lambda _: hash("text")).first() == hash("text"))
 print(sc.parallelize(["MODE", "SECRET"]).map(lambda name: (os.getenv(name), os.getenv("LIMIT"))).collect())
 print(sc.parallelize("abab", 4).map(Pet).distinct().count(), sc.range(1).map(settings.unit).first())
 print(*sc.range(1).map(lambda _: (time.localtime(0).tm_hour, os.path.expandvars("$SIDE"))).first())
+print(*sc.range(1).map(lambda _: (os.getenv("KEPT_TOKEN"), os.getenv("GIVEN_TOKEN"))).first())
 """
 
 
@@ -312,12 +313,21 @@ def test_driver_and_tasks_agree(mesh, hidden):
     variables = clean_environment(
         SWARM_HOME=os.environ["SWARM_HOME"], PYTHONHASHSEED="7", LIMIT="3", UNIT="km", SECRET="x"
     )
-    variables |= {"TZ": "JST-9", "SIDE": "left"}
-    words = [sys.executable, "-m", "swarm", "spark-submit", "job.py"]
+    variables |= {"TZ": "JST-9", "SIDE": "left", "KEPT_TOKEN": "k", "GIVEN_TOKEN": "g"}
+    words = [
+        sys.executable,
+        "-m",
+        "swarm",
+        "spark-submit",
+        "--conf",
+        "spark.executorEnv.GIVEN_TOKEN=g",
+        "job.py",
+    ]
     done = subprocess.run(
         words, cwd=hidden / "agreeing", env=variables, text=True, capture_output=True, check=True
     )
-    assert done.stdout.splitlines() == ["True", "[('fast', '3'), (None, '3')]", "2 km", "9 left"]
+    assert done.stdout.splitlines() == ["True", "[('fast', '3'), (None, '3')]", "2 km", "9 left", "None g"]
+    assert (done.stderr.count("executorEnv.KEPT_TOKEN="), "GIVEN_TOKEN" in done.stderr) == (1, False)
     assert ("SECRET" in done.stderr, "LIMIT" in done.stderr) == (True, False)
 
 
