@@ -145,15 +145,7 @@ def _script(
     use_workspace(workspace, options)
     if given["shows_output"]:
         payload["env"] = {OUTPUT_VARIABLE: "1"}
-    # Most scripts read none, and should not wait long for a pipe that they merely inherit.
-    is_expected = (
-        given["is_module"]
-        or "-" in words
-        or re.search(r"stdin|input\(", f"{payload['source']}{payload['files']}")
-    )
-    piped = piped_input(stdin, is_expected=bool(is_expected))
-    if piped and not (stdin or is_expected):
-        complain("sending standard input to the script; --no-stdin leaves it unread")
+    piped = _inherited_input(words, payload, given["is_module"]) if stdin is None else piped_input(stdin)
 
     def fill(job: ClientJob) -> Kept:
         if not given["is_module"]:
@@ -165,6 +157,28 @@ def _script(
     if re.search(r"^(from|import) pyspark\b", str(payload["source"]), re.MULTILINE):
         hint = "nodes get pyspark from `swarm spark-submit`, which also has --detach"
     return _with_files(Work(name, fill, is_script=True, words=words, hint=hint), workspace)
+
+
+def _inherited_input(words: tuple[str, ...], payload: dict[str, Any], is_module: bool) -> bytes | None:
+    """Return the input of a script. If there is some that it does not get, its payload makes reading fail."""
+    from swarm.cli.submit.script_input import InputNotSent, script_input
+
+    # Most scripts read none, and should not wait long for a pipe that they merely inherit.
+    is_expected = (
+        is_module or "-" in words or re.search(r"stdin|input\(", f"{payload['source']}{payload['files']}")
+    )
+    cure = "--stdin waits for all of it and --no-stdin ignores it"
+    try:
+        piped = script_input(bool(is_expected))
+    except InputNotSent as reason:
+        complain(f"standard input {reason}, so the script cannot read it; {cure}")
+        payload["lacks_stdin"] = True
+        return None
+    if piped is None:
+        complain(f"no standard input has arrived, so the script runs without it; {cure}")
+    elif piped and not is_expected:
+        complain("sending standard input to the script; --no-stdin ignores it")
+    return piped
 
 
 def _as_input(piped: bytes | None, job: ClientJob) -> Data | None:

@@ -76,25 +76,20 @@ def absolute(path: Path) -> Path:
     return Path(os.path.abspath(path))  # noqa: PTH100 - resolve() follows links
 
 
-def piped_input(is_wanted: bool | None, is_expected: bool = True) -> bytes | None:
+def piped_input(is_wanted: bool | None) -> bytes | None:
     """Return all of standard input, None if there is none.
 
     Args:
         is_wanted: True waits for it however long it takes, False leaves it alone. None reads a pipe or file,
             and says so if nothing arrives within `STDIN_PATIENCE_S`.
-        is_expected: False waits only a moment, and rewinds a file, which a shell's loop may be reading.
     """
-    patience_s = STDIN_PATIENCE_S if is_expected else 0.2
-    first = b"" if is_wanted is False else _first_byte(None if is_wanted else patience_s)
+    first = b"" if is_wanted is False else _first_byte(None if is_wanted else STDIN_PATIENCE_S)
     if first is None:
         complain(
-            f"no standard input arrived in {patience_s:g} s, so the command runs without it; "
+            f"no standard input arrived in {STDIN_PATIENCE_S:g} s, so the command runs without it; "
             "--stdin waits for it and --no-stdin skips the wait"
         )
-    data = first + sys.stdin.buffer.read() if first else None
-    if data and not is_expected and sys.stdin.seekable():
-        os.lseek(sys.stdin.fileno(), -len(data), os.SEEK_CUR)
-    return data
+    return first + sys.stdin.buffer.read() if first else None
 
 
 def has_piped_input() -> bool:

@@ -74,6 +74,8 @@ FAILED_STDOUT_SIZE_MAX: Final = 4 * 1024 * 1024
 
 _STDOUT_SUFFIX: Final = ".stdout"
 """Standard output that is a result gathers beside the program's folder, which has the program's files."""
+_UNREADABLE: Final = Path(os.devnull)
+"""Stands for input that was not sent. As under nohup it is open for writing, so that reading it fails."""
 _PIECE_SIZE: Final = 65536
 READS_MAX: Final = 16
 """Pieces that are read of a pipe at its end: it holds no more, and somebody may print into it for ever."""
@@ -275,7 +277,7 @@ def run_script(
     label = f"script {name!r}"
     created = _track_files(scratch, None if order.get("created") is None else [*args, source], as_sent)
     with ExitStack() as stack:
-        stdin = None
+        stdin = _UNREADABLE if order.get("lacks_stdin") else None
         if order.get("stdin") is not None:  # outside its folder, where the script would list it
             apart = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=folder.parent)))
             stdin = InputFiles(list(inputs), apart).place(_index(order["stdin"], "stdin"))
@@ -434,7 +436,9 @@ class _Run:
         with ExitStack() as files:
             source: int | IO[bytes] = subprocess.DEVNULL
             target: int | IO[bytes] = subprocess.PIPE
-            if stdin is not None:
+            if stdin is _UNREADABLE:
+                source = files.enter_context(_UNREADABLE.open("wb"))
+            elif stdin is not None:
                 source = files.enter_context(stdin.open("rb"))
                 files.callback(stdin.unlink if _tree else tuple)  # else it would return as a result
             if stdout is not None:
