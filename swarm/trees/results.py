@@ -8,13 +8,15 @@ import shutil
 import stat
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
-from typing import final
+from typing import Final, final
 
 from swarm.trees.changes import has_changed_since, version_at
 from swarm.trees.originals import APPENDED, DELETED, Original
 from swarm.trees.save_log import SaveLog
 from swarm.trees.walk import Entry, walk
 from swarm.trees.writer import EDITED, NOT_SENT, TreeWriter
+
+_LINE_BYTES_MAX: Final = 4096
 
 
 @final
@@ -43,6 +45,7 @@ class ResultWriter:
         self._root, self._say, self._log, self._keep_after = root, say, SaveLog(log), keep_after
         self._writer = TreeWriter(root, lambda _path: NOT_SENT, say)
         self._extended: dict[str, object] = {}
+        self._repeating: set[Path] = set()
 
     def merge(self, folder: Path, label: str, key: str, originals: Mapping[str, Original]) -> None:
         """Apply all changes of a task, given a folder with the files that it wrote; see :meth:`put`."""
@@ -154,6 +157,16 @@ class ResultWriter:
         if not is_checked and not ((is_first or self._log.has(subject)) and original.begins(target)):
             return False
         if is_first or not self._log.has(subject, key):
+            if (
+                not original.size
+                and target not in self._repeating
+                and (line := _same_first_line(path, target))
+            ):
+                self._repeating.add(target)
+                self._say(
+                    f"warning: {target} repeats its first line {line[:60]!r}, and tasks do not see each "
+                    "other's writes; if that is a header, create the file with it before you submit"
+                )
             try:
                 with path.open("rb") as source, target.open("ab") as file:
                     source.seek(original.size)
@@ -164,3 +177,11 @@ class ResultWriter:
                 raise
         self._extended[subject] = version_at(target)
         return True
+
+
+def _same_first_line(part: Path, target: Path) -> str:
+    """Return the line with which two files begin, "" if they differ in it."""
+    with contextlib.suppress(OSError), part.open("rb") as one, target.open("rb") as other:
+        if (line := one.readline(_LINE_BYTES_MAX)) == other.readline(_LINE_BYTES_MAX):
+            return line.decode(errors="replace").strip()
+    return ""

@@ -375,3 +375,23 @@ def test_returned_files_have_the_modes_and_times_that_the_command_gave_them(lapt
     laptop.run("submit", "--save", ".", "--tree", "--command", "--", "sh", "-c", script)
     assert (Path("moved").stat().st_mtime, os.access("run", os.X_OK)) == (1e9, True)
     assert Path("z.o").stat().st_mtime_ns <= Path("app").stat().st_mtime_ns
+
+
+def test_a_script_runs_beside_an_open_pipe_and_cannot_take_it_for_empty(laptop):
+    write({"job.py": "print('began')\nprint(len(open(0).read()))"})
+    source, sink = os.pipe()
+    with os.fdopen(source) as stdin, os.fdopen(sink, "w"):
+        os.write(sink, b"first line\n")
+        process = laptop.start("submit", "--retries", "0", "job.py", stdin=stdin)
+        out, err = process.communicate(timeout=240)
+    assert (process.returncode, out, "--stdin" in err) == (1, "began\n", True)
+
+
+def test_a_header_that_each_task_adds_to_a_new_table_is_named(laptop):
+    write({"old.csv": "n\n"})
+    script = (
+        "for f in new.csv old.csv; do [ -s $f ] || echo n >> $f; echo {} >> $f; done; echo {} >> rows.csv"
+    )
+    err = laptop.run("map", "--workspace", "--", "sh", "-c", script, stdin="0\n1\n2\n")[1]
+    assert ["new.csv" in line for line in err.splitlines() if "header" in line] == [True], err
+    assert sorted(Path("old.csv").read_text().split()) == ["0", "1", "2", "n"]
