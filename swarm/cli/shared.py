@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import base64
+import functools
+import gc
 import json
 import math
 from collections.abc import Callable
@@ -116,7 +118,14 @@ def connect(home: Path | None, mesh: str, name: str = "") -> Mesh:
     """Return an open session with the mesh that the options mean."""
     from swarm.client.mesh import connect as connect_mesh
 
+    _freeze_modules()
     return connect_mesh(mesh=mesh, home=home, name=name, output=False)
+
+
+@functools.cache
+def _freeze_modules() -> None:
+    """Collecting what has been imported would take a sixth of a short command's processor time, at exit."""
+    gc.freeze()
 
 
 def ask(op: str, args: dict[str, Any], home: Path | None, mesh: str, timeout_s: float = 30.0) -> Any:

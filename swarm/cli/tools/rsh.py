@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import errno
-import gc
 import os
 import re
 import shlex
@@ -50,7 +49,6 @@ def session(home: Path | None, mesh: str, name: str) -> Iterator[Mesh]:
         from swarm.tools.agents import in_thread
 
         in_thread(lambda: opened.close(cancel=True)).join(CLOSE_S)
-        gc.freeze()  # collecting at exit would take a seventh of the processor time of a short command
 
 
 def _one_node(mesh: Mesh, word: str) -> dict[str, Any]:

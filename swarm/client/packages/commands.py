@@ -19,7 +19,7 @@ def needs_of_command(words: Sequence[str]) -> set[str]:
     Later words may be programs too, as behind ``timeout`` or in ``sh -c``. No node is left out for those.
     """
     tokens = re.findall(r"[\w./:=+-]+", " ".join(words))
-    scripts = _console_scripts(set(tokens))
+    scripts = _console_scripts(set(tokens)) if tokens else {}
     found = {(LAZY if name == tokens[0] else OPTIONAL) + module for name, module in scripts.items()}
     for before, token in itertools.pairwise(tokens):
         if before in ("-m", "-um") and any([re.fullmatch(r"python[\d.]*", one) for one in tokens]):
