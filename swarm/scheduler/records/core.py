@@ -279,6 +279,9 @@ class JobRecords:
         if job in self.archived.jobs:  # the same work again: its client is told the results
             self._effects.append(PartAccepted(token, job, number, [self._me]))
             return
+        first = self._records[job].first_version(number, blob, part) if job in self._records else None
+        if first is not None:
+            blob, part = first.blob, first
         refusal = self._why_refused(job, number, blob)
         if not refusal and (refusal := self._why_too_large(job, number, blob, part)):
             self.counts["jobs_refused"] += 1

@@ -107,6 +107,20 @@ class JobRecord:
         """Return whether a part is not one of those that were dropped for a checkpoint."""
         return self.trimmed is None or self.trimmed.needs_part(number)
 
+    def first_version(self, number: int, blob: bytes, part: JobPart) -> JobPart | None:
+        """Return the part that is held, if a job with ``--id`` gets it again with other options.
+
+        Its id covers the options, but not what their environments tell of the submitter's computer.
+        """
+        if self.parts.get(number, blob) == blob or 0 not in self.parts:
+            return None
+        if not str(job_part_untrusted(self.parts[0]).meta.get("submitter")).startswith("--id "):
+            return None
+        held = job_part_untrusted(self.parts[number])
+        ours = [(task.payload, task.inputs) for task in held.tasks]
+        theirs = [(task.payload, task.inputs) for task in part.tasks]
+        return held if held.first_task == part.first_task and ours == theirs else None
+
     def trim(self, job: JobId, scope: Scope) -> list[Effect]:
         """Drop the parts and facts that a checkpoint replaces; return what takes them off the disk."""
         self.trimmed = scope

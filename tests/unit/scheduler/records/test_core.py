@@ -22,6 +22,7 @@ from swarm.scheduler.records.job_facts import (
 from swarm.scheduler.records.pulls import STREAM_S
 from swarm.scheduler.records.tombstones import TABLE_TOMB_DATES
 from swarm.wire.codec import pack
+from swarm.wire.job_part import TaskOptions
 from swarm.wire.messages import (
     FACTS,
     INTENT_CANCEL,
@@ -94,6 +95,16 @@ def test_other_content_under_the_same_number_is_refused() -> None:
     env.accept()
     assert env.accept(bag(2)) == "part 0 of this job was submitted before with other content"
     assert env.core.counts["conflicting_parts"] == 1
+
+
+@pytest.mark.parametrize("submitter", ["--id nightly", "laptop"])
+def test_only_a_job_with_an_id_may_come_again_with_another_environment(submitter) -> None:
+    env, first = RecordsEnv(), bag(1, submitter=submitter)
+    env.accept(first)
+    options = TaskOptions(1.0, 0, 0, 0.0, (), "", environment=b"other packages")
+    assert bool(env.accept(bag(1, options=options, submitter=submitter))) == (submitter == "laptop")
+    assert env.accept(bag(2, submitter=submitter))
+    assert env.core.record(JOB).parts == {0: first.to_wire()}
 
 
 def test_the_number_of_jobs_is_bounded() -> None:
