@@ -66,7 +66,8 @@ class Platform(NamedTuple):
     def takes(self, wheel: str) -> bool:
         """Return whether it can use a wheel, given its file name or its tag."""
         pythons, abis, systems = [part.split(".") for part in wheel.removesuffix(".whl").split("-")[-3:]]
-        return not _supported(self).isdisjoint(itertools.product(pythons, abis, systems))
+        system = next((one for one in self.tags() if one in systems), "-")  # all would make a thousand tags
+        return not _supported(self, system).isdisjoint(itertools.product(pythons, abis, systems))
 
     def markers(self) -> dict[str, str]:
         """Return the values of environment markers (PEP 508)."""
@@ -83,10 +84,10 @@ class Platform(NamedTuple):
 
 
 @functools.cache
-def _supported(target: Platform) -> set[tuple[str, str, str]]:
+def _supported(target: Platform, system: str) -> set[tuple[str, str, str]]:
     from packaging import tags
 
-    version, systems = (3, target.minor), target.tags()
+    version, systems = (3, target.minor), [system]
     compiled = tags.cpython_tags(version, [target.abi], systems)
     others = tags.compatible_tags(version, f"cp3{target.minor}", systems)
     return {(tag.interpreter, tag.abi, tag.platform) for tag in (*compiled, *others)}

@@ -55,7 +55,6 @@ class Following:
 
     Attributes:
         infers: whether imports are followed.
-        is_active: whether even a task that needs nothing may get another environment than it names.
         modules: changes with the own modules that are sent; empty if there are none.
         may_leave: whether work may outlive this session, and so takes the extras of its packages along.
         command_needs: of the command line that this session submits.
@@ -80,7 +79,6 @@ class Following:
         self._is_on_node = NODE_VARIABLE in os.environ
         self._entered = entered_folder() or os.environ.get(INHERITED_VARIABLE, "")
         self.infers = _is_wanted(os.environ) and not self._is_on_node
-        self.is_active = bool(self._entered)
         self.modules: list[bytes] = []
         self._known: dict[bytes, set[str]] = {}
         self._plain: dict[bytes, bytes] = {}
@@ -111,7 +109,6 @@ class Following:
             return self.for_program(environment)
         packages = self._loaded()
         found = packages.for_task(environment, needs, is_apart)
-        self.is_active |= found != environment
         self.modules = packages.module_keys()
         return found
 
@@ -173,7 +170,7 @@ class Following:
         if not _is_wanted(given.variables):
             return environment
         with self._lock:
-            self._offer = self._offer or Offer(self._session, self._access, self._handlers(), self._activated)
+            self._offer = self._offer or Offer(self._session, self._access, self._handlers(), self._loaded)
         variables = {CATALOG_VARIABLE: self._offer.name_of(self._installation.stamp())}
         if self._packages is not None and not self._packages.named_locks.isdisjoint(given.requirements):
             variables[NAMED_VARIABLE] = "1"
@@ -181,10 +178,6 @@ class Following:
             known = given.variables.get(NODE_MODULES_VARIABLE, "").split()
             variables[NODE_MODULES_VARIABLE] = " ".join(sorted(self.node_modules.union(known)))
         return extended(with_variables(environment, variables, self), [], b"", self, asks_client=True)
-
-    def _activated(self) -> SessionPackages:
-        self.is_active = True
-        return self._loaded()
 
     def _state(self) -> tuple[str, bool]:
         self.offered()

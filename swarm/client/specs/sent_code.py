@@ -16,7 +16,6 @@ from swarm.serialization.sent_modules import SentModules, digest
 class Follower(Protocol):
     """Adds what tasks import to their environments; see `swarm.client.inference.following`."""
 
-    is_active: bool
     may_leave: bool
     modules: list[bytes]
 

@@ -68,12 +68,13 @@ class LocalModules:
     def _look(self) -> None:
         folders = self._folders = self._folders or _installed_folders()
         names = self._names[:]
+        resolved: dict[str, str] = {}
         for name, module in list(sys.modules.items()):
             if name in self._looked_at:
                 continue
             self._looked_at.add(name)
             places = _places_of(name, module)
-            if places and not any([_is_installed(place, folders) for place in places]):
+            if places and not any([_is_installed(place, folders, resolved) for place in places]):
                 self._local.add(name)
                 names.append(name.encode())
             elif name == STORES_MODULE:
@@ -106,8 +107,13 @@ def _places_of(name: str, module: object) -> list[str]:
     return [path] if isinstance(path, str) and path.endswith(_SUFFIXES) else []
 
 
-def _is_installed(file: str, folders: tuple[str, ...]) -> bool:
-    path = os.path.realpath(file)
+def _is_installed(file: str, folders: tuple[str, ...], resolved: dict[str, str]) -> bool:
+    """`resolved` collects the real paths of folders: a scientific program loads thousands of modules."""
+    folder, name = os.path.split(file)
+    if folder not in resolved:
+        resolved[folder] = os.path.realpath(folder)
+    is_link = os.path.islink(file)  # noqa: PTH114 - quicker
+    path = os.path.realpath(file) if is_link else f"{resolved[folder]}{os.sep}{name}"
     if path.startswith(folders) or not _PACKAGE_FOLDERS.isdisjoint(Path(path).parts):
         return True
     around = [entry for entry in sys.path if file.startswith(f"{entry}{os.sep}")]

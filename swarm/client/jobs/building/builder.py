@@ -90,7 +90,16 @@ _FUNCTIONS_MIN: Final = 4
 _SHARES: Final = b"swarm.localfiles."
 _GLOBAL: Final = 0x93
 """The opcode with which a pickle names something of a module."""
+_FRESH_S: Final = 0.01
 _UNRUN: Final = (KIND_DATA, KIND_GROUP)
+
+
+class _PlainCall:
+    """A call whose arguments name no code. For a moment, the next such calls need what it has needed."""
+
+    def __init__(self, function: Data | None, given: TaskOptions, followed: TaskOptions) -> None:
+        self.function, self.given, self.followed = function, given, followed
+        self.fresh_until_s = time.monotonic() + _FRESH_S
 
 
 class JobBuilder:
@@ -154,7 +163,7 @@ class JobBuilder:
         self.settings: SettingsFollower | None = None
         self._searched: Data | None = None
         self._variables: dict[str, str] = {}
-        self._needs_nothing: Data | None = None
+        self._last_call: _PlainCall | None = None
         self.may_slice = self.is_checkpointed
         self._owner = owner
         self._meta: Final = meta
@@ -266,8 +275,10 @@ class JobBuilder:
             sharing = self.snapshots.sharing(function, outputs, batch, (args, kwargs))
         if plain is not None and len(plain) <= INLINE_SIZE_MAX and not (sharing or outputs or needs):
             options = self._pinned(options, python) if python else options
-            if data is self._needs_nothing and not environment and _GLOBAL not in plain:
-                return self._add(KIND_PYTHON, name, data, plain, None, options, ())
+            last = self._last_call
+            if last is not None and last.given is options and last.function is data:
+                if _GLOBAL not in plain and time.monotonic() < last.fresh_until_s:
+                    return self._add(KIND_PYTHON, name, data, plain, None, last.followed, (), None, True)
             inputs, payload = None, plain
         else:
             found = Definitions(self.snapshots, function, outputs, data.data)
@@ -289,7 +300,10 @@ class JobBuilder:
         if self.following and self.following.modules != modules:  # what they define now travels by name
             (batch or {}).clear()
             return self.add_call(function, args, kwargs, options, name, outputs, needs, batch)
-        return self._add(KIND_PYTHON, name, data, payload, inputs, followed, outputs)
+        future = self._add(KIND_PYTHON, name, data, payload, inputs, followed, outputs)
+        if inputs is None and _GLOBAL not in payload:
+            self._last_call = _PlainCall(data, options, followed)
+        return future
 
     def _followed(
         self, options: TaskOptions, function: Data, payload: bytes, inputs: Inputs | None
@@ -301,7 +315,6 @@ class JobBuilder:
             if following
             else named
         )
-        self._needs_nothing = None if following and following.is_active else function
         return self._inside(options, found)
 
     def _with_catalog(self, options: TaskOptions) -> TaskOptions:
@@ -653,12 +666,14 @@ class JobBuilder:
         options: TaskOptions,
         names: tuple[str, ...],
         adopted: Future[Any] | None = None,
+        is_repeated: bool = False,
     ) -> Future[Any]:
         is_new = function is not None and (
             has_release_check(function.data) or has_release_check(payload) or payload.startswith(MARK)
         )
-        self._note_settings(options, function, payload, inputs)
-        offered = "" if self.following is None else self.following.offered()
+        offered = self._offered if is_repeated else self._inspect(options, function, payload, inputs)
+        if self.settings is not None and (variables := self.settings.current()) is not self._variables:
+            self._variables, self._last_completed = variables, (None, False, options)
         given, was_new, completed = self._last_completed
         if options is not given or is_new is not was_new or offered != self._offered:
             completed, self._offered = options, offered  # the caches below hash all options
@@ -830,18 +845,17 @@ class JobBuilder:
             self._function_data.put(data.key, index, len(data.data))
         return index
 
-    def _note_settings(
+    def _inspect(
         self, options: TaskOptions, function: Data | None, payload: bytes, inputs: Inputs | None
-    ) -> None:
-        if self.settings is None or options.pin:
-            return
-        if function is not self._searched or inputs is not None or _GLOBAL in payload:
+    ) -> str:
+        """Search a task for the names of variables, and return what `Following.offered` does."""
+        self._last_call = None
+        is_code = function is None or function is not self._searched or _GLOBAL in payload
+        if self.settings is not None and not options.pin and (is_code or inputs is not None):
             values = [function, *(inputs.sources if inputs else ())]
-            is_code = function is None or function is not self._searched or _GLOBAL in payload
             self.settings.note(options.environment or self.environment, [payload] * is_code, values)
             self._searched = function
-        if (variables := self.settings.current()) is not self._variables:
-            self._variables, self._last_completed = variables, (None, False, options)
+        return "" if self.following is None else self.following.offered()
 
     def _with_settings(self, options: TaskOptions) -> TaskOptions:
         if (
